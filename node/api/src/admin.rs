@@ -116,7 +116,7 @@ pub async fn reload(
 }
 
 /// A name that must be there.
-fn named(name: &str) -> Result<(), Problem> {
+fn require_name(name: &str) -> Result<(), Problem> {
     if name.is_empty() {
         return Err(Problem::invalid("missing_field", "/name", "missing field `name`"));
     }

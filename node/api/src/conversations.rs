@@ -114,14 +114,14 @@ pub async fn start(
 ) -> Result<Response, Problem> {
     let customer = on_behalf_of(&identity, body.customer)?;
     if identity.customer().is_some() {
-        only_staff(body.priority.is_some(), "/priority")?;
-        only_staff(!body.queues.is_empty(), "/queues")?;
-        only_staff(!body.tags.is_empty(), "/tags")?;
-        only_staff(body.to.is_some(), "/to")?;
+        reject_staff_only_field(body.priority.is_some(), "/priority")?;
+        reject_staff_only_field(!body.queues.is_empty(), "/queues")?;
+        reject_staff_only_field(!body.tags.is_empty(), "/tags")?;
+        reject_staff_only_field(body.to.is_some(), "/to")?;
     }
     let channel = body.channel.map_or_else(web_chat, Channel);
     let mut start = Start::new(&identity, customer, channel, body.attributes, body.schedule)?;
-    start.tags = tags::known(&state, identity.tenant, body.tags, "/tags").await?;
+    start.tags = tags::validate_tags(&state, identity.tenant, body.tags, "/tags").await?;
     let mut start = Start {
         message: body.message,
         callback: body.callback,
@@ -191,7 +191,7 @@ fn on_behalf_of(identity: &Identity, given: Option<String>) -> Result<CustomerId
     }
 }
 
-fn only_staff(given: bool, pointer: &str) -> Result<(), Problem> {
+fn reject_staff_only_field(given: bool, pointer: &str) -> Result<(), Problem> {
     match given {
         true => Err(Problem::forbidden("this is for staff to say").at(pointer)),
         false => Ok(()),
@@ -277,12 +277,12 @@ pub async fn page(
     let next = views.last().filter(|_| is_full(&views, limit));
     Ok(axum::Json(ConversationPage {
         next_cursor: next.map(|view| view.conversation.to_string()),
-        conversations: shown(state, &views, identity),
+        conversations: visible_views(state, &views, identity),
     }))
 }
 
 /// Those that the caller may see, as they may see them.
-pub fn shown(state: &AppState, views: &[ConversationView], identity: &Identity) -> Vec<Conversation> {
+pub fn visible_views(state: &AppState, views: &[ConversationView], identity: &Identity) -> Vec<Conversation> {
     views
         .iter()
         .filter(|view| identity.may_see(view))
@@ -332,11 +332,11 @@ pub async fn get(
     Caller(identity): Caller,
     PathParams(conversation): PathParams<ConversationId>,
 ) -> Reply<Conversation> {
-    shown_whole(&state, &identity, conversation).await
+    detailed_view(&state, &identity, conversation).await
 }
 
 /// One conversation, and where it stands as long as it waits.
-pub async fn shown_whole(state: &AppState, identity: &Identity, conversation: ConversationId) -> Reply<Conversation> {
+pub async fn detailed_view(state: &AppState, identity: &Identity, conversation: ConversationId) -> Reply<Conversation> {
     let view = state.authorize(identity, Action::Read, conversation).await?;
     let mut shown = state.render_conversation(identity, &view);
     if view.phase == Phase::Waiting {
@@ -372,11 +372,11 @@ pub async fn why(
     PathParams(conversation): PathParams<ConversationId>,
     QueryParams(ExplanationParams { agent }): QueryParams<ExplanationParams>,
 ) -> Reply<ExplanationResponse> {
-    answer_why(&state, &identity, conversation, agent).await
+    explain_routing(&state, &identity, conversation, agent).await
 }
 
 /// Why, for agents and administrators.
-pub async fn answer_why(
+pub async fn explain_routing(
     state: &AppState,
     identity: &Identity,
     conversation: ConversationId,

@@ -314,7 +314,7 @@ pub async fn patch(
 ) -> Reply<ReceiptBody> {
     let known = ContactValidator::of(&state, identity.tenant).await?.read(news, "")?;
     let customer = CustomerId(customer);
-    learn(
+    commit_updates(
         &state,
         &identity,
         key,
@@ -324,7 +324,7 @@ pub async fn patch(
 }
 
 /// Has the log note it.
-pub(super) async fn learn(
+pub(super) async fn commit_updates(
     state: &AppState,
     identity: &Identity,
     key: RequestKey,
@@ -386,7 +386,7 @@ async fn same(
             return Err(Problem::invalid("already_merged", "/merged_id", detail));
         }
     }
-    learn(
+    commit_updates(
         &state,
         &identity,
         key,

@@ -23,8 +23,8 @@ use crate::customers::profile;
 /// Its routes.
 pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new()
-        .routes(routes!(forget_customer))
-        .routes(routes!(forget_conversation))
+        .routes(routes!(erase_customer))
+        .routes(routes!(erase_conversation))
 }
 
 /// What nobody can read any more.
@@ -44,29 +44,33 @@ pub struct ErasureResponse {
     params(("customer" = String, Path, description = "Their id")),
     responses((status = 200, body = ErasureResponse))
 )]
-pub async fn forget_customer(
+pub async fn erase_customer(
     State(state): State<AppState>,
     Caller(identity): Caller,
     PathParams(customer): PathParams<String>,
 ) -> Reply<ErasureResponse> {
     supervisor(&identity)?;
-    of_customer(&state, &identity, customer).await
+    erase_customer_data(&state, &identity, customer).await
 }
 
 /// With all that is theirs.
-pub(super) async fn of_customer(state: &AppState, identity: &Identity, customer: String) -> Reply<ErasureResponse> {
+pub(super) async fn erase_customer_data(
+    state: &AppState,
+    identity: &Identity,
+    customer: String,
+) -> Reply<ErasureResponse> {
     let known = profile(state, identity.tenant, customer).await?;
     let customers = [vec![known.customer], known.others].concat();
-    let conversations = begun(state, identity.tenant, &customers).await?;
+    let conversations = conversations_of_customers(state, identity.tenant, &customers).await?;
     let forgotten = ErasureResponse {
         conversations: conversations.len(),
         customers: customers.iter().map(|customer| customer.0.clone()).collect(),
     };
     // Who they are goes last: should this end before, it can be done again.
     for some in conversations.chunks(ERASE_BATCH_MAX) {
-        forget(state, identity, some.to_vec(), Vec::new()).await?;
+        erase(state, identity, some.to_vec(), Vec::new()).await?;
     }
-    forget(state, identity, Vec::new(), customers).await?;
+    erase(state, identity, Vec::new(), customers).await?;
     Ok(axum::Json(forgotten))
 }
 
@@ -76,14 +80,14 @@ pub(super) async fn of_customer(state: &AppState, identity: &Identity, customer:
     params(("conversation" = String, Path, description = "`conv_…`")),
     responses((status = 200, body = ErasureResponse))
 )]
-pub async fn forget_conversation(
+pub async fn erase_conversation(
     State(state): State<AppState>,
     Caller(identity): Caller,
     PathParams(conversation): PathParams<ConversationId>,
 ) -> Reply<ErasureResponse> {
     supervisor(&identity)?;
     closed(&state.authorize(&identity, Action::Read, conversation).await?)?;
-    forget(&state, &identity, vec![conversation], Vec::new()).await?;
+    erase(&state, &identity, vec![conversation], Vec::new()).await?;
     Ok(axum::Json(ErasureResponse {
         conversations: 1,
         customers: Vec::new(),
@@ -109,7 +113,11 @@ fn closed(view: &ConversationView) -> Result<(), Problem> {
 }
 
 /// All conversations that these have begun; refused if one is open.
-async fn begun(state: &AppState, tenant: TenantId, customers: &[CustomerId]) -> Result<Vec<ConversationId>, Problem> {
+async fn conversations_of_customers(
+    state: &AppState,
+    tenant: TenantId,
+    customers: &[CustomerId],
+) -> Result<Vec<ConversationId>, Problem> {
     let (mut all, mut before) = (Vec::new(), None);
     loop {
         let question = query::ContactHistory {
@@ -127,7 +135,7 @@ async fn begun(state: &AppState, tenant: TenantId, customers: &[CustomerId]) -> 
     }
 }
 
-async fn forget(
+async fn erase(
     state: &AppState,
     identity: &Identity,
     conversations: Vec<ConversationId>,

@@ -130,7 +130,7 @@ pub async fn probe(engine: &Engine) -> Readiness {
 }
 
 /// [`probe`] for [`NodeControl::readiness`], asked at most every half second.
-pub fn readiness_of(engine: Engine) -> ReadinessProbe {
+pub fn cached_readiness(engine: Engine) -> ReadinessProbe {
     let cache: Cache<(), Readiness> = Cache::builder().time_to_live(PROBE_TTL).build();
     Arc::new(move || {
         let (engine, cache) = (engine.clone(), cache.clone());

@@ -15,7 +15,7 @@ use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use crate::conversations::shown;
+use crate::conversations::visible_views;
 use crate::model::agent::{Agent, Me, RoleName};
 
 /// Conversations of a customer that `/v1/me` shows; `/v1/conversations` gives all, by pages.
@@ -67,7 +67,7 @@ pub async fn me(State(state): State<AppState>, Caller(identity): Caller) -> Repl
         tenant: identity.tenant.to_string(),
         customer: identity.customer().map(|customer| customer.0.clone()),
         agent: record.as_ref().map(Agent::from),
-        conversations: shown(&state, &views, &identity),
+        conversations: visible_views(&state, &views, &identity),
         next_cursor: next.map(|view| view.conversation.to_string()),
     }))
 }

@@ -21,7 +21,7 @@ use utoipa_axum::routes;
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<AppState> {
-    OpenApiRouter::new().routes(routes!(list)).routes(routes!(see))
+    OpenApiRouter::new().routes(routes!(list)).routes(routes!(mark_seen))
 }
 
 /// A note in which the caller is mentioned, or a delivery failure in one of their conversations.
@@ -66,11 +66,15 @@ fn of(identity: &Identity) -> Result<AgentId, Problem> {
 pub async fn list(State(state): State<AppState>, Caller(identity): Caller) -> Reply<MentionList> {
     let agent = of(&identity)?;
     let all = state.query(identity.tenant, query::Mentions(agent)).await?;
-    let mentions = try_join_all(all.into_iter().map(|mention| shown(&state, &identity, mention))).await?;
+    let mentions = try_join_all(
+        all.into_iter()
+            .map(|mention| mention_response(&state, &identity, mention)),
+    )
+    .await?;
     Ok(axum::Json(MentionList { mentions }))
 }
 
-async fn shown(state: &AppState, identity: &Identity, mention: Mention) -> Result<MentionResponse, Problem> {
+async fn mention_response(state: &AppState, identity: &Identity, mention: Mention) -> Result<MentionResponse, Problem> {
     let Mention {
         agent_seq,
         at_ms,
@@ -105,7 +109,7 @@ async fn shown(state: &AppState, identity: &Identity, mention: Mention) -> Resul
     post, path = "/v1/me/mentions/seen", tag = "me", request_body = MarkMentionsSeenRequest,
     responses((status = 200, body = ReceiptBody))
 )]
-pub async fn see(
+pub async fn mark_seen(
     State(state): State<AppState>,
     Caller(identity): Caller,
     key: RequestKey,

@@ -82,7 +82,7 @@ impl OpenApiSpec {
 
     fn built(&self) -> &(Value, Bytes) {
         self.document.get_or_init(|| {
-            let document = exact::exact(admin::resources::per_kind(json!(build(&self.features))));
+            let document = exact::refine(admin::resources::per_kind(json!(build(&self.features))));
             let json = document.to_string().into();
             (document, json)
         })

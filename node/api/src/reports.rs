@@ -32,7 +32,7 @@ use self::feedback::{FeedbackReport, FeedbackReportParams};
 use self::intraday::{IntradayParams, IntradayReport};
 use self::replay::{ReplayRequest, ReplayResponse};
 use self::wallboard::Wallboard;
-use crate::admin::policy::{PolicyVersionList, PolicyView, in_force, last_versions};
+use crate::admin::policy::{PolicyVersionList, PolicyView, current_policy, last_versions};
 use crate::model::report::{LiveBody, Report, ReportRow};
 
 /// The routes of this file.
@@ -40,8 +40,8 @@ pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new()
         .routes(routes!(report))
         .routes(routes!(live))
-        .routes(routes!(own_board))
-        .routes(routes!(own_day))
+        .routes(routes!(own_wallboard))
+        .routes(routes!(own_intraday))
         .routes(routes!(own_feedback))
         .routes(routes!(own_replay))
         .routes(routes!(own_policy))
@@ -144,7 +144,7 @@ fn may_read(identity: &Identity, wanted: &ReportParams) -> Result<(), Problem> {
 }
 
 /// Lines of quarter hours, added up to longer steps.
-fn in_steps(lines: Vec<ReportLine>, from_ms: Millis, step_ms: u64) -> Vec<ReportLine> {
+fn aggregate_intervals(lines: Vec<ReportLine>, from_ms: Millis, step_ms: u64) -> Vec<ReportLine> {
     let mut steps = BTreeMap::new();
     for mut line in lines {
         line.key.quarter_ms = line.key.quarter_ms.map(|at_ms| at_ms - (at_ms - from_ms) % step_ms);
@@ -155,7 +155,7 @@ fn in_steps(lines: Vec<ReportLine>, from_ms: Millis, step_ms: u64) -> Vec<Report
 }
 
 /// A report of a tenant, in the form that was asked for.
-pub(crate) async fn answer(
+pub(crate) async fn build_report(
     state: &AppState,
     tenant: TenantId,
     wanted: &ReportParams,
@@ -165,7 +165,7 @@ pub(crate) async fn answer(
     let (from_ms, until_ms) = (quarter_hour_of(question.from_ms), question.until_ms);
     let lines = state.query(tenant, query::Report(question)).await?;
     let intervals = wanted.intervals.map_or(1, NonZeroU16::get);
-    let lines = in_steps(lines, from_ms, u64::from(intervals) * QUARTER_HOUR_MS);
+    let lines = aggregate_intervals(lines, from_ms, u64::from(intervals) * QUARTER_HOUR_MS);
     let rows: Vec<ReportRow> = lines.iter().map(ReportRow::from).collect();
     if !csv {
         let report = Report {
@@ -175,12 +175,12 @@ pub(crate) async fn answer(
         };
         return Ok(axum::Json(report).into_response());
     }
-    let text = csv_of(&rows).map_err(|_| Problem::internal())?;
+    let text = to_csv(&rows).map_err(|_| Problem::internal())?;
     Ok(([(header::CONTENT_TYPE, "text/csv; charset=utf-8")], text).into_response())
 }
 
 /// A header line and one line per row (RFC 4180). A heading stands also over nothing.
-pub fn csv_of(rows: &[ReportRow]) -> Result<Vec<u8>, csv::Error> {
+pub fn to_csv(rows: &[ReportRow]) -> Result<Vec<u8>, csv::Error> {
     let mut writer = csv::Writer::from_writer(Vec::new());
     if rows.is_empty() {
         let mut heading = csv::Writer::from_writer(Vec::new());
@@ -200,7 +200,7 @@ pub fn csv_of(rows: &[ReportRow]) -> Result<Vec<u8>, csv::Error> {
     let mut lines = csv::ReaderBuilder::new().has_headers(false).from_reader(&*plain);
     for line in lines.records() {
         for cell in &line? {
-            writer.write_field(&*no_formula(cell))?;
+            writer.write_field(&*escape_formula(cell))?;
         }
         writer.write_record(None::<&[u8]>)?;
     }
@@ -209,7 +209,7 @@ pub fn csv_of(rows: &[ReportRow]) -> Result<Vec<u8>, csv::Error> {
 
 /// A cell that a spreadsheet shows, and does not carry out: with an apostrophe before it, if it would begin a formula and is no number
 /// (OWASP, "CSV Injection"). Names of queues and channels are anybody's.
-fn no_formula(cell: &str) -> Cow<'_, str> {
+fn escape_formula(cell: &str) -> Cow<'_, str> {
     let begins = cell.starts_with(['=', '+', '-', '@', '\t', '\r', '\n', '＝', '＋', '－', '＠']);
     match begins && !cell.parse::<f64>().is_ok_and(f64::is_finite) {
         true => Cow::Owned(format!("'{cell}")),
@@ -218,7 +218,7 @@ fn no_formula(cell: &str) -> Cow<'_, str> {
 }
 
 /// The tenant now.
-pub(crate) async fn now(state: &AppState, tenant: TenantId) -> Reply<LiveBody> {
+pub(crate) async fn live_report(state: &AppState, tenant: TenantId) -> Reply<LiveBody> {
     let live = state.query(tenant, query::LiveMetrics).await?;
     Ok(axum::Json(LiveBody::from(*live)))
 }
@@ -237,13 +237,13 @@ pub async fn report(
     QueryParams(wanted): QueryParams<ReportParams>,
 ) -> Result<Response, Problem> {
     may_read(&identity, &wanted)?;
-    answer(&state, identity.tenant, &wanted, &headers).await
+    build_report(&state, identity.tenant, &wanted, &headers).await
 }
 
 /// KPIs now: the current quarter hour and the last four, who waits and for how long, and how evenly work is spread.
 #[utoipa::path(get, path = "/v1/reports/live", tag = "reports", responses((status = 200, body = LiveBody)))]
 pub async fn live(State(state): State<AppState>, Supervisor(identity): Supervisor) -> Reply<LiveBody> {
-    now(&state, identity.tenant).await
+    live_report(&state, identity.tenant).await
 }
 
 /// What a wallboard shows: queues, agents, offers and the longest waits, at most a second old. Cheap to ask for every second.
@@ -251,8 +251,11 @@ pub async fn live(State(state): State<AppState>, Supervisor(identity): Superviso
     get, path = "/v1/reports/wallboard", tag = "reports",
     responses((status = 200, body = Wallboard))
 )]
-pub async fn own_board(State(state): State<AppState>, Supervisor(identity): Supervisor) -> Result<Response, Problem> {
-    wallboard::answer(&state, identity.tenant).await
+pub async fn own_wallboard(
+    State(state): State<AppState>,
+    Supervisor(identity): Supervisor,
+) -> Result<Response, Problem> {
+    wallboard::wallboard_response(&state, identity.tenant).await
 }
 
 /// A day again, minute by minute: how many waited, were served, and were available; and its longest waits.
@@ -260,12 +263,12 @@ pub async fn own_board(State(state): State<AppState>, Supervisor(identity): Supe
     get, path = "/v1/reports/day", tag = "reports", params(IntradayParams),
     responses((status = 200, body = IntradayReport))
 )]
-pub async fn own_day(
+pub async fn own_intraday(
     State(state): State<AppState>,
     Supervisor(identity): Supervisor,
     QueryParams(wanted): QueryParams<IntradayParams>,
 ) -> Reply<IntradayReport> {
-    intraday::answer(&state, identity.tenant, wanted).await
+    intraday::build_report(&state, identity.tenant, wanted).await
 }
 
 /// What customers said of the conversations of a period, and bought after them: satisfaction, NPS, their words, conversion.
@@ -278,7 +281,7 @@ pub async fn own_feedback(
     Supervisor(identity): Supervisor,
     QueryParams(wanted): QueryParams<FeedbackReportParams>,
 ) -> Reply<FeedbackReport> {
-    feedback::answer(&state, identity.tenant, wanted).await
+    feedback::build_report(&state, identity.tenant, wanted).await
 }
 
 /// Runs a period again under other policies, with the same customers and shifts. Changes nothing.
@@ -291,13 +294,13 @@ pub async fn own_replay(
     Supervisor(identity): Supervisor,
     JsonBody(wanted): JsonBody<ReplayRequest, POLICY_MAX_BYTES>,
 ) -> Reply<ReplayResponse> {
-    replay::answer(&state, identity.tenant, wanted).await
+    replay::run_replay(&state, identity.tenant, wanted).await
 }
 
 /// The policy in force, for supervisors who want to try another.
 #[utoipa::path(get, path = "/v1/policy", tag = "policy", responses((status = 200, body = PolicyView)))]
 pub async fn own_policy(State(state): State<AppState>, Supervisor(identity): Supervisor) -> Reply<PolicyView> {
-    in_force(&state, identity.tenant).await
+    current_policy(&state, identity.tenant).await
 }
 
 /// Its last versions, newest first.
@@ -318,13 +321,13 @@ mod tests {
             ..ReportRow::default()
         };
         row.arrived = 100;
-        let text = csv_of(&[row.clone(), row]).expect("to memory");
+        let text = to_csv(&[row.clone(), row]).expect("to memory");
         let mut reader = csv::Reader::from_reader(text.as_slice());
         let back: Vec<ReportRow> = reader.deserialize().map(|row| row.expect("a row")).collect();
         assert_eq!(back.len(), 2);
         assert_eq!(back[0].name.as_deref(), Some("support, \"first\" line"));
         assert_eq!((back[1].arrived, back[1].service_level), (100, Some(0.7778)));
-        let nothing = String::from_utf8(csv_of(&[]).expect("to memory")).expect("text");
+        let nothing = String::from_utf8(to_csv(&[]).expect("to memory")).expect("text");
         assert_eq!(nothing.lines().count(), 1);
         assert!(nothing.starts_with("interval_ms,queue,agent,name,channel,service_level,"));
     }
@@ -342,17 +345,17 @@ mod tests {
             "＝1+1",
             "-inf",
         ] {
-            assert_eq!(no_formula(formula), format!("'{formula}"));
+            assert_eq!(escape_formula(formula), format!("'{formula}"));
         }
         for harmless in ["", "support", "a=b", "-3", "-0.25", "+81", "1e-7", "'quoted'"] {
-            assert_eq!(no_formula(harmless), harmless);
+            assert_eq!(escape_formula(harmless), harmless);
         }
         let row = ReportRow {
             name: Some("=HYPERLINK(\"http://evil.example\",\"a\"),=1".to_owned()),
             channel: Some("@chat".to_owned()),
             ..ReportRow::default()
         };
-        let text = csv_of(&[row]).expect("to memory");
+        let text = to_csv(&[row]).expect("to memory");
         let mut reader = csv::Reader::from_reader(text.as_slice());
         let back: ReportRow = reader.deserialize().next().expect("a line").expect("a row");
         assert_eq!(

@@ -17,7 +17,7 @@ pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new()
         .routes(routes!(snooze))
         .routes(routes!(unsnooze))
-        .routes(routes!(call_back))
+        .routes(routes!(request_callback))
         .routes(routes!(request_human))
         .routes(routes!(rate))
 }
@@ -89,7 +89,9 @@ pub async fn unsnooze(ActionRequest(on, EmptyRequest {}): ActionRequest<EmptyReq
     params(("conversation" = String, Path, description = "`conv_…`")),
     responses((status = 200, body = ReceiptBody))
 )]
-pub async fn call_back(ActionRequest(on, CallbackBody { contact }): ActionRequest<CallbackBody>) -> Reply<ReceiptBody> {
+pub async fn request_callback(
+    ActionRequest(on, CallbackBody { contact }): ActionRequest<CallbackBody>,
+) -> Reply<ReceiptBody> {
     let frame = ClientFrame::Callback {
         number: on.number(),
         conversation: on.conversation,

@@ -38,7 +38,7 @@ pub struct TagChanges {
 }
 
 /// Returns the tags as a set, or `unknown_tag` for the first that is undefined or retired. `pointer` locates the list in the request.
-pub(super) async fn known(
+pub(super) async fn validate_tags(
     state: &AppState,
     tenant: TenantId,
     tags: Vec<String>,
@@ -86,7 +86,7 @@ pub async fn change(
     on.authorize(Action::Tag).await?;
     let command = Command::ChangeTags {
         conversation: on.conversation,
-        add: known(&state, on.identity.tenant, add, "/add").await?,
+        add: validate_tags(&state, on.identity.tenant, add, "/add").await?,
         remove: remove.into_iter().collect(),
     };
     on.submit(command).await

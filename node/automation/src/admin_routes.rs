@@ -24,7 +24,7 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use crate::bots::flow;
-use crate::bots::turn::{BotTurn, attribute, language_of, wants_person};
+use crate::bots::turn::{BotTurn, attribute, language_of, requests_human};
 use crate::knowledge_base::{self, ArticleVotes, UNANSWERED};
 use crate::routes::{ArticleSearchRequest, ArticleSearchResponse, Translation, TranslationRequest};
 
@@ -37,7 +37,7 @@ const QUESTIONS_MAX: usize = 100;
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new()
-        .routes(routes!(try_flow))
+        .routes(routes!(test_flow))
         .routes(routes!(find))
         .routes(routes!(votes))
         .routes(routes!(unanswered))
@@ -86,7 +86,7 @@ pub struct FlowTestResponse {
     post, path = "/v1/admin/tenants/{tenant}/flows/try", tag = "automation", request_body = FlowTestRequest,
     params(("tenant" = String, Path, description = "`ten_…`")), responses((status = 200, body = FlowTestResponse))
 )]
-pub async fn try_flow(
+pub async fn test_flow(
     State(state): State<AppState>,
     by: Administrator,
     PathParams(tenant): PathParams<TenantId>,
@@ -117,7 +117,7 @@ pub async fn try_flow(
         moves: BotActions::default(),
         vote: None,
     };
-    let place = match wants_person(&talk) {
+    let place = match requests_human(&talk) {
         true => Err("the customer asked for a person".to_owned()),
         false => {
             flow::run(
@@ -130,7 +130,7 @@ pub async fn try_flow(
             .await?
         }
     };
-    let place = place.map_err(|why| talk.give_up(&why)).ok();
+    let place = place.map_err(|why| talk.hand_off_with_error(&why)).ok();
     let said = talk.moves.messages.into_iter().map(|body| {
         text_and_choices(&Text {
             media_type: body.media_type,

@@ -27,7 +27,7 @@ use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::bots::turn::spoken;
+use crate::bots::turn::message_text;
 
 /// Of what a model is given to read. With the tokens of its answer this bounds the price of a call, so that a budget can count calls.
 pub const TEXT_MAX_BYTES: usize = 12_000;
@@ -87,7 +87,7 @@ pub(crate) struct Completion {
     pub is_cut: bool,
 }
 
-fn away(why: impl std::fmt::Display) -> Problem {
+fn llm_unavailable(why: impl std::fmt::Display) -> Problem {
     Problem::new(
         StatusCode::BAD_GATEWAY,
         "llm_unavailable",
@@ -98,7 +98,7 @@ fn away(why: impl std::fmt::Display) -> Problem {
 /// The last messages, as many as fit, one after the other. None is cut: half a card number would not be recognised.
 pub(crate) fn transcript(entries: &[Entry], room: usize) -> Vec<String> {
     let (mut lines, mut bytes) = (Vec::new(), 0);
-    for (theirs, text) in entries.iter().rev().filter_map(spoken) {
+    for (theirs, text) in entries.iter().rev().filter_map(message_text) {
         let who = if theirs { "\nCustomer: " } else { "\nAgent: " };
         bytes += who.len() + text.len();
         if !lines.is_empty() && bytes > room {
@@ -154,7 +154,7 @@ impl<'a> LlmClient<'a> {
     }
 
     /// Also by the tenant's masks: a first message and a draft have not been through the log.
-    async fn masked(&self, mut pieces: Vec<String>) -> Result<String, Problem> {
+    async fn redact(&self, mut pieces: Vec<String>) -> Result<String, Problem> {
         let all = list_resources(self.core, self.tenant, RedactionRule::KIND).await?;
         let all: Result<Vec<RedactionRule>, _> = all
             .iter()
@@ -177,7 +177,7 @@ impl<'a> LlmClient<'a> {
     }
 
     /// Before a call that a customer has caused: one who begins conversations without end must not use up the budget of all.
-    fn allow(&self, customer: &CustomerId) -> Result<(), Problem> {
+    fn check_customer_limit(&self, customer: &CustomerId) -> Result<(), Problem> {
         let calls = CUSTOMER_CALLS.get_with((now_ms() / DAY_MS, self.tenant, customer.clone()), Arc::default);
         if calls.fetch_add(1, Ordering::Relaxed) < CALLS_PER_CUSTOMER_MAX {
             return Ok(());
@@ -188,7 +188,7 @@ impl<'a> LlmClient<'a> {
     }
 
     /// In the log before the call leaves, so that no node and no restart goes beyond the budget.
-    async fn spend(&self) -> Result<(), Problem> {
+    async fn consume_daily_quota(&self) -> Result<(), Problem> {
         let (today, most) = (now_ms() / DAY_MS, self.set.requests_per_day);
         let count = |used: &mut DailyUsage| {
             if used.day < today {
@@ -220,11 +220,11 @@ impl<'a> LlmClient<'a> {
         let model: LlmProvider = self
             .resource(self.set.llm_provider.as_ref())
             .await?
-            .ok_or_else(|| away("none is named"))?;
+            .ok_or_else(|| llm_unavailable("none is named"))?;
         let key: Option<Secret> = self.resource(model.key.as_ref()).await?;
-        let mut text = self.masked(text).await?;
+        let mut text = self.redact(text).await?;
         text.truncate(text.floor_char_boundary(TEXT_MAX_BYTES));
-        self.spend().await?;
+        self.consume_daily_quota().await?;
         let messages = json!([{ "role": "system", "content": task }, { "role": "user", "content": text }]);
         let mut body =
             json!({ "model": model.model, "messages": messages, "max_tokens": tokens_max, "temperature": 0 });
@@ -234,7 +234,7 @@ impl<'a> LlmClient<'a> {
         }
         let said = call(&model, key, &body).await;
         metrics::model_call(if said.is_ok() { "answered" } else { "failed" });
-        said.map_err(away)
+        said.map_err(llm_unavailable)
     }
 
     /// Whole, or not at all.
@@ -253,7 +253,7 @@ impl<'a> LlmClient<'a> {
             })
             .await?;
         if said.is_cut {
-            Err(away("its translation does not end"))
+            Err(llm_unavailable("its translation does not end"))
         } else {
             Ok(said)
         }

@@ -15,7 +15,7 @@ use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use crate::bots::turn::{language_of, recent, spoken};
+use crate::bots::turn::{language_of, message_text, recent};
 use crate::knowledge_base;
 use crate::llm::{LlmClient, Prompt, TEXT_MAX_BYTES, language_name, transcript};
 
@@ -139,7 +139,7 @@ pub async fn suggest(
     let questions: Vec<_> = entries
         .iter()
         .rev()
-        .filter_map(spoken)
+        .filter_map(message_text)
         .filter(|(theirs, _)| *theirs)
         .take(QUESTIONS_MAX)
         .collect();

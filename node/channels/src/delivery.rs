@@ -56,15 +56,15 @@ struct AccountDestination {
 #[async_trait]
 impl Destination for AccountDestination {
     fn wants(&self, event: &OutboundEvent) -> bool {
-        !self.sender.going(event).is_empty()
+        !self.sender.outbound_messages(event).is_empty()
     }
 
     fn wants_if_customer_leaves(&self, event: &OutboundEvent) -> bool {
-        self.sender.may_yet_want(event)
+        self.sender.wants_if_customer_leaves(event)
     }
 
     fn is_idempotent(&self) -> bool {
-        self.sender.repeats()
+        self.sender.is_idempotent()
     }
 
     async fn send(&self, event: Arc<OutboundEvent>, may_have_left: bool) -> DeliveryOutcome {
@@ -75,10 +75,10 @@ impl Destination for AccountDestination {
         let attempt = move || {
             let (sender, event) = (sender.clone(), event.clone());
             // A second call follows a panic, which may have come after the provider accepted the message.
-            let is_uncertain = started.swap(true, Ordering::Relaxed) && !sender.repeats();
+            let is_uncertain = started.swap(true, Ordering::Relaxed) && !sender.is_idempotent();
             async move {
                 if is_uncertain {
-                    sender.unknown(&event).await;
+                    sender.record_unknown_outcome(&event).await;
                     return DeliveryOutcome::Delivered;
                 }
                 sender.send(event).await

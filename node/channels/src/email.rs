@@ -58,7 +58,7 @@ pub fn message_id(conversation: ConversationId, seq: Seq, host: &str) -> String 
 }
 
 /// The entry that an id of ours is about.
-fn ours(text: &str, host: &str) -> Option<(ConversationId, Seq)> {
+fn parse_message_id(text: &str, host: &str) -> Option<(ConversationId, Seq)> {
     let end = format!("@{host}");
     text.match_indices(&end).find_map(|(at, _)| {
         let before = &text[..at];
@@ -70,7 +70,7 @@ fn ours(text: &str, host: &str) -> Option<(ConversationId, Seq)> {
 }
 
 /// The mailbox and the conversation of an address that somebody answers: `support+<conversation>@shop.example`.
-pub fn untagged(address: &str) -> (String, Option<ConversationId>) {
+pub fn split_plus_address(address: &str) -> (String, Option<ConversationId>) {
     let address = address.trim().to_lowercase();
     let Some((name, host)) = address.split_once('@') else {
         return (address, None);
@@ -103,7 +103,7 @@ pub fn read(raw: &[u8], sender: &str, (address, thread): (&str, Option<Conversat
         if !has_failed {
             return Some(ParsedEmail::Ignored);
         }
-        let (conversation, seq) = ours(&whole, host)?;
+        let (conversation, seq) = parse_message_id(&whole, host)?;
         let why = whole.lines().find_map(|line| line.strip_prefix("Diagnostic-Code:"));
         let why = why
             .map_or("the mail came back", |why| why.rsplit(';').next().unwrap_or(why))
@@ -116,15 +116,15 @@ pub fn read(raw: &[u8], sender: &str, (address, thread): (&str, Option<Conversat
     let first = |to: Option<&mail_parser::Address<'_>>| of(to.and_then(|to| to.first()));
     let from_address = first(mail.reply_to()).or_else(|| first(mail.from()));
     let from_address = from_address.unwrap_or_else(|| sender.to_lowercase());
-    if untagged(&from_address).0 == address {
+    if split_plus_address(&from_address).0 == address {
         return Some(ParsedEmail::Ignored);
     }
     let subject = header("subject");
-    let subject = topic(&subject);
+    let subject = strip_reply_prefixes(&subject);
     let id = header("message-id");
     let mut attributes = Attributes::new();
     let mut set = |name: &str, value: &str| {
-        let value = crate::fit(value, routing::limits::ATTRIBUTE_VALUE_MAX_BYTES);
+        let value = crate::truncate(value, routing::limits::ATTRIBUTE_VALUE_MAX_BYTES);
         attributes.insert(name.to_owned(), Attribute::Text(value.to_owned()));
     };
     set(SUBJECT, subject);
@@ -132,9 +132,10 @@ pub fn read(raw: &[u8], sender: &str, (address, thread): (&str, Option<Conversat
         set(MAIL_ID, &id);
     }
     // Said of each, since it counts for the conversation until the next.
-    let automatic = automatic(sender, &header).map_or(Attribute::Bool(false), |why| Attribute::Text(why.to_owned()));
+    let automatic =
+        auto_reply_reason(sender, &header).map_or(Attribute::Bool(false), |why| Attribute::Text(why.to_owned()));
     attributes.insert(AUTOMATIC.to_owned(), automatic);
-    let name = answer_to.and_then(|from| name_in(&from));
+    let name = answer_to.and_then(|from| display_name(&from));
     let files = mail.attachments().take(FILES_MAX).map(|part| {
         let name = part.attachment_name().unwrap_or("file").to_owned();
         (name, Bytes::copy_from_slice(part.contents()))
@@ -149,7 +150,7 @@ pub fn read(raw: &[u8], sender: &str, (address, thread): (&str, Option<Conversat
         from: from_address,
         text,
         name,
-        thread: thread.or_else(|| ours(&refers, host).map(|(conversation, _)| conversation)),
+        thread: thread.or_else(|| parse_message_id(&refers, host).map(|(conversation, _)| conversation)),
         continues_latest: false,
         attributes,
         files: files.chain([original]).collect(),
@@ -157,7 +158,7 @@ pub fn read(raw: &[u8], sender: &str, (address, thread): (&str, Option<Conversat
 }
 
 /// A subject without what programs put before it in answers.
-fn topic(subject: &str) -> &str {
+fn strip_reply_prefixes(subject: &str) -> &str {
     let mut rest = subject.trim();
     while let Some((before, after)) = rest.split_once([':', '：']) {
         if !REPLY_PREFIXES.contains(&before.trim().to_lowercase().as_str()) {
@@ -169,7 +170,7 @@ fn topic(subject: &str) -> &str {
 }
 
 /// Whether a program wrote it (RFC 3834, and what is used beside it): why.
-fn automatic(sender: &str, header: &impl Fn(&str) -> String) -> Option<&'static str> {
+fn auto_reply_reason(sender: &str, header: &impl Fn(&str) -> String) -> Option<&'static str> {
     let is = |name: &str, words: &[&str]| {
         let value = header(name).to_lowercase();
         words.iter().any(|word| value.contains(word))
@@ -202,11 +203,11 @@ pub fn header_of(raw: &[u8], name: &str) -> Option<String> {
             }
         }
     }
-    Some(decoded(&value?).trim().to_owned())
+    Some(decode_encoded_words(&value?).trim().to_owned())
 }
 
 /// Encoded words (RFC 2047). Neighbours of one alphabet are put together before they are decoded.
-fn decoded(value: &[u8]) -> String {
+fn decode_encoded_words(value: &[u8]) -> String {
     // Japanese programs of long ago write it as it is.
     let text = match std::str::from_utf8(value) {
         Ok(text) if text.contains("\x1b$") => ISO_2022_JP.decode(value).0.into_owned(),
@@ -233,7 +234,7 @@ fn decoded(value: &[u8]) -> String {
                                 + &"=".repeat((4 - word.trim_end_matches('=').len() % 4) % 4),
                         )
                         .ok()?,
-                    "Q" | "q" => unquoted(word),
+                    "Q" | "q" => strip_quotes(word),
                     _ => return None,
                 };
                 Some((encoding, bytes, after.strip_prefix('=')?))
@@ -276,7 +277,7 @@ fn flush(last: &mut Option<(&'static Encoding, Vec<u8>)>, out: &mut String) {
     }
 }
 
-fn unquoted(word: &str) -> Vec<u8> {
+fn strip_quotes(word: &str) -> Vec<u8> {
     let (mut bytes, mut rest) = (Vec::new(), word.as_bytes());
     while let Some((first, after)) = rest.split_first() {
         let code = after
@@ -297,7 +298,7 @@ fn unquoted(word: &str) -> Vec<u8> {
 }
 
 /// The name before an address.
-fn name_in(from: &str) -> Option<String> {
+fn display_name(from: &str) -> Option<String> {
     let (name, _) = from.rsplit_once('<')?;
     let name = name.trim().trim_matches('"').trim();
     (!name.is_empty()).then(|| name.to_owned())
@@ -321,7 +322,7 @@ impl ChannelConfig for EmailService {
     fn is_valid_address(&self, address: &str) -> bool {
         // `reachable` would quote a list of addresses, or a display name, into one local part.
         let is_single = address.matches('@').count() == 1 && !address.contains([' ', ',', ';', '<']);
-        is_single && reachable(address).is_some()
+        is_single && smtp_address(address).is_some()
     }
 }
 
@@ -387,7 +388,7 @@ impl EmailChannel {
     ) -> Result<Message, String> {
         let (local, host) = self.address.split_once('@').ok_or("the mailbox has no address")?;
         let named = |address: &str, name: &str| -> Result<Mailbox, String> {
-            let address = reachable(address).ok_or_else(|| format!("`{address}` cannot be reached by mail"))?;
+            let address = smtp_address(address).ok_or_else(|| format!("`{address}` cannot be reached by mail"))?;
             Ok(Mailbox::new((!name.is_empty()).then(|| name.to_owned()), address))
         };
         let tagged = format!("{local}+{:032x}@{host}", { message.conversation.0 });
@@ -487,7 +488,7 @@ impl Channel for EmailChannel {
 }
 
 /// An address as mail servers take it. Some of those that Japanese telephone companies gave away have dots where none may stand: in quotation marks they may.
-fn reachable(address: &str) -> Option<Address> {
+fn smtp_address(address: &str) -> Option<Address> {
     let plain = address.parse::<Address>().ok();
     plain.or_else(|| {
         let (local, host) = address.rsplit_once('@')?;

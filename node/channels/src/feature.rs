@@ -56,7 +56,7 @@ impl Feature for ChannelsFeature {
         engine
             .workers()
             .spawn_with("imap", arguments, |(engine, state, mailboxes)| {
-                imap::keep(engine, state, mailboxes)
+                imap::run(engine, state, mailboxes)
             });
         if let Some(Lmtp { listener, runtime }) = &self.lmtp {
             // A worker runs on the runtime that starts it.

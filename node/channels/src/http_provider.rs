@@ -226,8 +226,8 @@ impl HttpChannel {
         };
         match algorithm {
             SignatureAlgorithm::Secret => given.as_bytes().ct_eq(secret.as_bytes()).into(),
-            SignatureAlgorithm::HmacSha256 => signs::<Hmac<Sha256>>(secret, &before, call.body, &bytes()),
-            SignatureAlgorithm::HmacSha1 => signs::<Hmac<Sha1>>(secret, &before, call.body, &bytes()),
+            SignatureAlgorithm::HmacSha256 => verify_signature::<Hmac<Sha256>>(secret, &before, call.body, &bytes()),
+            SignatureAlgorithm::HmacSha1 => verify_signature::<Hmac<Sha1>>(secret, &before, call.body, &bytes()),
         }
     }
 
@@ -260,7 +260,7 @@ impl HttpChannel {
     }
 
     /// Waits until the service may be called again.
-    async fn turn(&self) {
+    async fn wait_for_rate_limit(&self) {
         let Some((between, next)) = &self.pace else { return };
         let at = {
             let mut next = next.lock();
@@ -379,7 +379,7 @@ impl Channel for HttpChannel {
     }
 
     async fn send(&self, message: &OutboundMessage) -> SendResult {
-        self.turn().await;
+        self.wait_for_rate_limit().await;
         let values = Self::send_variables(message);
         let mut over: Vec<(&str, &Value)> = values.iter().map(|(name, value)| (*name, value)).collect();
         over.push(("secrets", &self.secrets));
@@ -477,7 +477,7 @@ fn map(pairs: impl Iterator<PayloadItem = (String, String)>) -> Value {
     )
 }
 
-fn signs<M: Mac + hmac::digest::KeyInit>(secret: &str, before: &str, body: &[u8], given: &[u8]) -> bool {
+fn verify_signature<M: Mac + hmac::digest::KeyInit>(secret: &str, before: &str, body: &[u8], given: &[u8]) -> bool {
     let Ok(mut mac) = <M as hmac::digest::KeyInit>::new_from_slice(secret.as_bytes()) else {
         return false;
     };
@@ -494,7 +494,7 @@ fn unhex(text: &str) -> Vec<u8> {
 
 /// Resources that come with kaiwa, as examples for people and for tests.
 #[cfg(test)]
-pub(crate) fn shipped() -> [(&'static str, &'static str); 6] {
+pub(crate) fn bundled_providers() -> [(&'static str, &'static str); 6] {
     [
         ("line", include_str!("../../../../ops/channels/line.toml")),
         ("whatsapp", include_str!("../../../../ops/channels/whatsapp.toml")),

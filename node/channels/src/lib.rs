@@ -51,7 +51,7 @@ use crate::message::InboundMessage;
 use crate::registry::ActiveChannel;
 
 /// As much of a text as there is room for; whole characters.
-fn fit(text: &str, most: usize) -> &str {
+fn truncate(text: &str, most: usize) -> &str {
     &text[..text.floor_char_boundary(most)]
 }
 
@@ -65,7 +65,7 @@ pub async fn receive(
     (account, channel): (&str, &str),
     message: InboundMessage,
 ) -> Result<ConversationId, Problem> {
-    files::routes::can_be_told(state, tenant).await?;
+    files::routes::require_public_url(state, tenant).await?;
     let channel = Channel(channel.to_owned());
     let address = message.from.clone();
     let question = query::ContactsByAddress {
@@ -85,10 +85,10 @@ pub async fn receive(
     let name = message.name.as_deref().unwrap_or(&address);
     attributes.insert(
         "name".to_owned(),
-        Attribute::Text(fit(name, ATTRIBUTE_VALUE_MAX_BYTES).to_owned()),
+        Attribute::Text(truncate(name, ATTRIBUTE_VALUE_MAX_BYTES).to_owned()),
     );
     let mut start = Start::new(&identity, customer.clone(), channel.clone(), attributes, None)?;
-    start.message = Some(Text::plain(fit(&message.text, BODY_MAX_BYTES)));
+    start.message = Some(Text::plain(truncate(&message.text, BODY_MAX_BYTES)));
     start.unless = message
         .thread
         .map(ContinueTarget::Thread)
@@ -96,7 +96,7 @@ pub async fn receive(
     let classification = classify(state, &identity, &mut start).await?;
     let text = match message.text.trim() {
         "" => "–",
-        text => fit(text, BODY_MAX_BYTES),
+        text => truncate(text, BODY_MAX_BYTES),
     };
     let from = ChannelAddress {
         account: account.into(),
@@ -123,18 +123,18 @@ pub async fn receive(
     let receipt = commands::submit(&*state.backend, &identity, key, command).await?;
     let conversation = receipt.conversation.ok_or_else(Problem::internal)?;
     let mut there = match receipt.repeated && !message.files.is_empty() {
-        true => files_in(state, tenant, conversation).await?,
+        true => attachment_sizes(state, tenant, conversation).await?,
         false => Vec::new(),
     };
     // Customers see what is in their conversation, and others' addresses are not theirs to know.
-    let is_beside = !message.files.is_empty() && takes_part(state, tenant, conversation, &from).await?;
+    let is_beside = !message.files.is_empty() && is_external_participant(state, tenant, conversation, &from).await?;
     for (name, content) in message.files {
         // Each stands for one: a message may have two of a size.
         let kept = there.iter().position(|bytes| *bytes == content.len() as u64);
         if kept.map(|at| there.swap_remove(at)).is_some() || (is_beside && name == ORIGINAL_EMAIL) {
             continue;
         }
-        match files::routes::keep(state, &identity, conversation, &name, content).await {
+        match files::routes::store_attachment(state, &identity, conversation, &name, content).await {
             Ok(()) => {}
             // The words are there, and a repeat brings what is missing.
             Err(problem) if problem.retry_after_ms.is_some() => return Err(problem),
@@ -186,7 +186,7 @@ async fn classify(state: &AppState, identity: &Identity, start: &mut Start) -> R
 }
 
 /// Has the log note what somebody tells of a message that went out; `by` is their name. What is not known here any more was long ago, or somebody else's.
-pub(crate) async fn note_fate(
+pub(crate) async fn record_delivery_status(
     state: &AppState,
     (tenant, by): (TenantId, &str),
     sent: SentMessage,
@@ -208,7 +208,7 @@ pub(crate) async fn note_fate(
 }
 
 /// Whether a message would be refused for ever: for what it is, and not for how the tenant is set up, which somebody can mend while it comes again.
-pub(crate) fn is_hopeless(problem: &Problem) -> bool {
+pub(crate) fn is_permanent_error(problem: &Problem) -> bool {
     matches!(problem.code, "invalid_value" | "too_large")
 }
 
@@ -259,7 +259,7 @@ async fn opt_out(state: &AppState, customer: &Identity, account: &str) -> Result
 }
 
 /// Whether somebody takes part in a conversation whose customer is another.
-async fn takes_part(
+async fn is_external_participant(
     state: &AppState,
     tenant: TenantId,
     conversation: ConversationId,
@@ -272,7 +272,11 @@ async fn takes_part(
 }
 
 /// The sizes of files that a conversation has.
-async fn files_in(state: &AppState, tenant: TenantId, conversation: ConversationId) -> Result<Vec<u64>, Problem> {
+async fn attachment_sizes(
+    state: &AppState,
+    tenant: TenantId,
+    conversation: ConversationId,
+) -> Result<Vec<u64>, Problem> {
     let (mut after, mut found) = (0, Vec::new());
     loop {
         let limit = ENTRIES_PAGE_MAX;

@@ -105,22 +105,22 @@ impl ChannelSender {
     }
 
     /// Whether a message is sent again when nobody knows whether it has left.
-    pub fn repeats(&self) -> bool {
+    pub fn is_idempotent(&self) -> bool {
         self.active.is_ok() && self.capabilities.idempotent
     }
 
     /// The message of an event, for each of this account's people who are to have it: the customer first.
-    pub fn going(&self, event: &OutboundEvent) -> Vec<OutboundMessage> {
-        self.going_when(event, false)
+    pub fn outbound_messages(&self, event: &OutboundEvent) -> Vec<OutboundMessage> {
+        self.outbound_messages_when(event, false)
     }
 
     /// Whether it is for this account if the customer of a chat turns out to have left before they saw it.
-    pub fn may_yet_want(&self, event: &OutboundEvent) -> bool {
+    pub fn wants_if_customer_leaves(&self, event: &OutboundEvent) -> bool {
         let follows_chats = self.capabilities.email_continuity || self.capabilities.is_notification_only();
-        follows_chats && !self.going_when(event, true).is_empty()
+        follows_chats && !self.outbound_messages_when(event, true).is_empty()
     }
 
-    fn going_when(&self, event: &OutboundEvent, leaves: bool) -> Vec<OutboundMessage> {
+    fn outbound_messages_when(&self, event: &OutboundEvent, leaves: bool) -> Vec<OutboundMessage> {
         #[derive(Deserialize)]
         struct EventPayload {
             data: TranscriptEntry,
@@ -267,7 +267,7 @@ impl ChannelSender {
     /// Sends it to all who are to have it, and has the log note what became of it.
     pub async fn send(&self, event: Arc<OutboundEvent>) -> DeliveryOutcome {
         let number = event.number;
-        let all = self.going(&event);
+        let all = self.outbound_messages(&event);
         let mut held = None;
         for going in &all {
             let this = (number, going.to.clone());
@@ -284,7 +284,7 @@ impl ChannelSender {
             let now = match self.send_to(going).await {
                 Ok(()) => SendAttempt::Done,
                 Err((why, _)) if going.external.is_some() && since.elapsed() > EXTERNAL_RETRY_WINDOW => {
-                    self.note(going, DeliveryStatus::Failed(why)).await;
+                    self.record_status(going, DeliveryStatus::Failed(why)).await;
                     SendAttempt::Done
                 }
                 // It says nothing of the account: others have another browser, another number.
@@ -334,11 +334,11 @@ impl ChannelSender {
         // Any `Taken` removes the message from the outbox, so earlier parts are recorded only when the last one was accepted too.
         if matches!(fate, DeliveryStatus::Accepted(_)) {
             for id in parts {
-                self.note(going, DeliveryStatus::Accepted(Some(provider_id(&self.name, &id))))
+                self.record_status(going, DeliveryStatus::Accepted(Some(provider_id(&self.name, &id))))
                     .await;
             }
         }
-        self.note(going, fate).await;
+        self.record_status(going, fate).await;
         Ok(())
     }
 
@@ -417,16 +417,16 @@ impl ChannelSender {
     fn file_url(&self, file: &OutboundFile) -> Result<String, String> {
         let directory = self.leader.directory.read().clone();
         let near = (&*directory, self.leader.shards.node().0);
-        let url = files::routes::address(near, self.tenant, file.file, FILE_LINK_TTL_S);
+        let url = files::routes::signed_url(near, self.tenant, file.file, FILE_LINK_TTL_S);
         url.ok_or_else(|| format!("{} has no address yet", file.name))
     }
 
     /// It was on its way when a server died.
-    pub async fn unknown(&self, event: &OutboundEvent) {
-        for going in self.going(event) {
+    pub async fn record_unknown_outcome(&self, event: &OutboundEvent) {
+        for going in self.outbound_messages(event) {
             if going.external.is_some() || !self.is_taken(&going) {
                 let why = "it may have been sent: a server died in that moment".to_owned();
-                self.note(&going, DeliveryStatus::Failed(why)).await;
+                self.record_status(&going, DeliveryStatus::Failed(why)).await;
             }
         }
     }
@@ -437,7 +437,7 @@ impl ChannelSender {
         tenant.is_some_and(|tenant| tenant.is_taken(going.conversation, going.seq))
     }
 
-    async fn note(&self, going: &OutboundMessage, fate: DeliveryStatus) {
+    async fn record_status(&self, going: &OutboundMessage, fate: DeliveryStatus) {
         // How far a message came is told of the customer; of others only that it did not.
         let fate = match (&going.external, fate) {
             (None, fate) => fate,

@@ -24,14 +24,14 @@ use utoipa_axum::routes;
 
 use crate::channel::{DeliveryReceipt, DeliveryStatus as ReceiptStatus, RemoteFile, WebhookError, WebhookRequest};
 use crate::registry::ActiveChannel;
-use crate::{Account, ChannelCache, is_hopeless, note_fate, receive};
+use crate::{Account, ChannelCache, is_permanent_error, receive, record_delivery_status};
 
 /// Attribute with the moment after which the service lets nobody answer until the customer writes again; the desk shows it.
 const REPLY_DEADLINE: &str = "answer_until_ms";
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<AppState> {
-    OpenApiRouter::new().routes(routes!(call)).routes(routes!(try_out))
+    OpenApiRouter::new().routes(routes!(call)).routes(routes!(test_channel))
 }
 
 /// For the messaging service of a channel: what its customers say, and what became of answers. It is told that all is well when all of it is on disk at a
@@ -49,7 +49,7 @@ pub async fn call(
     headers: HeaderMap,
     body: Bytes,
 ) -> Result<Response, Problem> {
-    take(&state, at, query, &headers, &body).await
+    process_payload(&state, at, query, &headers, &body).await
 }
 
 /// The same for services that call with parameters alone, or only ask whether the address is right.
@@ -58,13 +58,13 @@ pub async fn call(
     params(("tenant" = String, Path, description = "`ten_…`"), ("channel" = String, Path, description = "The name of its resource")),
     responses((status = 200, description = "Taken", body = String))
 )]
-pub async fn try_out(
+pub async fn test_channel(
     State(state): State<AppState>,
     at: PathParams<(TenantId, String)>,
     query: RawQuery,
     headers: HeaderMap,
 ) -> Result<Response, Problem> {
-    take(&state, at, query, &headers, &[]).await
+    process_payload(&state, at, query, &headers, &[]).await
 }
 
 fn unknown_channel(name: &str) -> Problem {
@@ -87,7 +87,7 @@ async fn load(state: &AppState, tenant: TenantId, name: &str) -> Result<Arc<Acti
     })
 }
 
-async fn take(
+async fn process_payload(
     state: &AppState,
     PathParams((tenant, name)): PathParams<(TenantId, String)>,
     RawQuery(query): RawQuery,
@@ -150,7 +150,7 @@ async fn take(
         metrics::channel_received(taken.is_ok());
         match taken {
             // It would be refused for ever, and hold up what came with it.
-            Err(problem) if is_hopeless(&problem) => {
+            Err(problem) if is_permanent_error(&problem) => {
                 tracing::warn!(%tenant, channel = name, why = problem.detail, "a message is refused");
             }
             Err(problem) => {
@@ -166,7 +166,7 @@ async fn take(
         (0..count).for_each(|_| metrics::channel_received(false));
     }
     for receipt in payload.receipts {
-        note(state, tenant, (&name, &active), receipt).await?;
+        record_receipt(state, tenant, (&name, &active), receipt).await?;
     }
     // Without a word: a gateway for text messages would send it to the customer.
     Ok(StatusCode::OK.into_response())
@@ -200,7 +200,7 @@ fn called(url: &str, id: &str, content: &[u8]) -> String {
     }
 }
 
-async fn note(
+async fn record_receipt(
     state: &AppState,
     tenant: TenantId,
     (name, active): (&str, &ActiveChannel),
@@ -228,7 +228,7 @@ async fn note(
     }
     let id = provider_id(name, &receipt.id);
     for customer in customers {
-        note_fate(
+        record_delivery_status(
             state,
             (tenant, name),
             SentMessage::ByProviderId { customer, id },

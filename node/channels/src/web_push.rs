@@ -88,7 +88,7 @@ impl WebPushChannel {
     }
 
     /// Whether it goes to a maker of browsers. A customer names it, and what stands before the host's end is not always the host.
-    fn is_known(&self, endpoint: &Url) -> bool {
+    fn is_known_push_service(&self, endpoint: &Url) -> bool {
         let host = endpoint.origin().ascii_serialization() + "/";
         let is = |known: &String| match known.split_once('*') {
             Some((begin, end)) => host.strip_prefix(begin).is_some_and(|rest| rest.ends_with(end)),
@@ -147,7 +147,11 @@ impl Channel for WebPushChannel {
         let Some(to) = &message.push_subscription else {
             return SendResult::AddressGone("their browser has given no address".to_owned());
         };
-        if !to.endpoint.parse().is_ok_and(|endpoint| self.is_known(&endpoint)) {
+        if !to
+            .endpoint
+            .parse()
+            .is_ok_and(|endpoint| self.is_known_push_service(&endpoint))
+        {
             return SendResult::AddressGone(
                 "their browser's notifications go to nobody who is in `allowed_endpoints`".to_owned(),
             );
@@ -214,7 +218,7 @@ mod tests {
             "https://fcm.googleapis.com/fcm/send/x",
             "https://wns2-par02p.notify.windows.com/w/?token=x",
         ] {
-            assert!(pusher.is_known(&known.parse().unwrap()), "{known}");
+            assert!(pusher.is_known_push_service(&known.parse().unwrap()), "{known}");
         }
         for other in [
             "http://127.0.0.1:9200/",
@@ -226,7 +230,7 @@ mod tests {
             "https://10.0.0.5#x.notify.windows.com/",
             "https://a.notify.windows.com:9200/",
         ] {
-            assert!(!pusher.is_known(&other.parse().unwrap()), "{other}");
+            assert!(!pusher.is_known_push_service(&other.parse().unwrap()), "{other}");
         }
     }
 }

@@ -41,7 +41,7 @@ const RENEWAL_WINDOW_S: u64 = 30 * 24 * 3_600;
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new()
-        .routes(routes!(get, visit))
+        .routes(routes!(get, issue_visitor_token))
         .routes(routes!(set_push_subscription))
 }
 
@@ -151,7 +151,7 @@ async fn notifications(state: &AppState, tenant: TenantId, account: &str) -> Res
 }
 
 /// The origin of the page that asks, if it may have the widget; none for a program.
-fn page(headers: &HeaderMap, widget: &Widget) -> Result<Option<String>, Problem> {
+fn allowed_origin(headers: &HeaderMap, widget: &Widget) -> Result<Option<String>, Problem> {
     let Some(origin) = headers.get(header::ORIGIN) else {
         return Ok(None);
     };
@@ -175,7 +175,7 @@ pub async fn get(
     headers: HeaderMap,
 ) -> Reply<WidgetResponse> {
     let widget = find(&state, tenant, name).await?;
-    page(&headers, &widget.widget)?;
+    allowed_origin(&headers, &widget.widget)?;
     Ok(axum::Json(WidgetResponse::clone(&widget)))
 }
 
@@ -185,17 +185,17 @@ pub async fn get(
     params(("tenant" = String, Path, description = "`ten_…`"), ("widget" = String, Path, description = "Its name")),
     responses((status = 200, body = VisitorToken))
 )]
-pub async fn visit(
+pub async fn issue_visitor_token(
     State(state): State<AppState>,
     PathParams((tenant, name)): PathParams<(TenantId, String)>,
     comes_from: Option<Extension<ClientAddress>>,
     headers: HeaderMap,
     JsonBody(VisitorTokenRequest { token }): JsonBody<VisitorTokenRequest>,
 ) -> Reply<VisitorToken> {
-    let origin = page(&headers, &find(&state, tenant, name).await?.widget)?;
-    limited(&state, tenant, comes_from)?;
+    let origin = allowed_origin(&headers, &find(&state, tenant, name).await?.widget)?;
+    check_rate_limit(&state, tenant, comes_from)?;
     let key = state.signing_key(tenant, kid(tenant)).await?;
-    let known = token.and_then(|token| who_was(&token, &key));
+    let known = token.and_then(|token| previous_visitor(&token, &key));
     let subject = known.unwrap_or_else(|| format!("visitor-{:020x}", rand::random::<u128>() >> 48));
     let now_s = unix_now_s();
     let TokenClaims { audience, issuer } = state.token_claims.clone();
@@ -218,7 +218,11 @@ pub async fn visit(
 }
 
 /// All visitors of one address together have what one customer has: whoever makes up visitors gains nothing by it.
-fn limited(state: &AppState, tenant: TenantId, comes_from: Option<Extension<ClientAddress>>) -> Result<(), Problem> {
+fn check_rate_limit(
+    state: &AppState,
+    tenant: TenantId,
+    comes_from: Option<Extension<ClientAddress>>,
+) -> Result<(), Problem> {
     let Some(Extension(ClientAddress(address))) = comes_from else {
         return Ok(());
     };
@@ -243,7 +247,7 @@ struct PreviousVisitorClaims {
 }
 
 /// Whose token it was, if it is one of ours.
-fn who_was(token: &str, key: &TenantKey) -> Option<String> {
+fn previous_visitor(token: &str, key: &TenantKey) -> Option<String> {
     let mut validation = Validation::new(Algorithm::HS256);
     validation.validate_aud = false;
     validation.validate_exp = false;

@@ -58,7 +58,7 @@ pub struct CampaignRecipient {
     pub time_zone: Option<String>,
 }
 
-fn later(code: &'static str, detail: impl Into<String>, after_ms: u64) -> Problem {
+fn retry_later(code: &'static str, detail: impl Into<String>, after_ms: u64) -> Problem {
     let problem = Problem::new(StatusCode::TOO_MANY_REQUESTS, code, detail);
     Problem {
         retry_after_ms: Some(after_ms.max(1)),
@@ -89,11 +89,11 @@ pub async fn send(
     JsonBody(to): JsonBody<CampaignRecipient>,
 ) -> Reply<ReceiptBody> {
     let campaign: Campaign = state.resource(tenant, &name).await?.ok_or_else(|| unknown(&name))?;
-    write_to(&state, &admin.within(tenant), (name, campaign), key, to).await
+    send_to_recipient(&state, &admin.within(tenant), (name, campaign), key, to).await
 }
 
 /// One message of a campaign.
-pub(crate) async fn write_to(
+pub(crate) async fn send_to_recipient(
     state: &AppState,
     identity: &Identity,
     (name, campaign): (String, Campaign),
@@ -126,13 +126,13 @@ pub(crate) async fn write_to(
                 "in {zone} messages leave from {} to {}",
                 campaign.start_time, campaign.end_time
             );
-            return Err(later("outside_hours", detail, wait_ms));
+            return Err(retry_later("outside_hours", detail, wait_ms));
         }
     }
     let room = state.query(tenant, query::QueueCapacity(campaign.queue)).await?;
     let room = room.ok_or_else(Problem::internal)?;
     let pace_ms = pace_ms(&campaign, &room)?;
-    files::routes::can_be_told(state, tenant).await?;
+    files::routes::require_public_url(state, tenant).await?;
     let customer = known.map_or_else(|| generated_customer_id(&channel.0, &address), |known| known.customer);
     let attributes: Attributes = to
         .values
@@ -160,7 +160,7 @@ pub(crate) async fn write_to(
     };
     let sent = state.submit(identity, key, command).await;
     sent.map_err(|problem| match problem.code {
-        "not_due" => later("too_fast", "the agents who have the answers could not keep up", pace_ms),
+        "not_due" => retry_later("too_fast", "the agents who have the answers could not keep up", pace_ms),
         _ => problem,
     })
 }
@@ -175,7 +175,7 @@ fn wants(campaign: &Campaign, known: Option<&Profile>) -> bool {
 /// So long after this message the next may leave: the answers to come are no more than the free agents could serve.
 fn pace_ms(campaign: &Campaign, room: &SpareCapacity) -> Result<u64, Problem> {
     if !room.open {
-        return Err(later(
+        return Err(retry_later(
             "queue_closed",
             "nobody would be there for the answers",
             MINUTE_MS,
@@ -183,7 +183,7 @@ fn pace_ms(campaign: &Campaign, room: &SpareCapacity) -> Result<u64, Problem> {
     }
     if room.waiting > 0 || room.free == 0 {
         let detail = "customers wait for the agents who would have the answers";
-        return Err(later("agents_busy", detail, BUSY_RETRY_MS));
+        return Err(retry_later("agents_busy", detail, BUSY_RETRY_MS));
     }
     let handle_ms = if room.handle_ms == 0 {
         DEFAULT_HANDLE_TIME_MS

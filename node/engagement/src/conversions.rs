@@ -62,7 +62,7 @@ pub async fn own_order(
 ) -> Reply<ConversionResponse> {
     let customer = identity.customer().cloned();
     let customer = customer.ok_or_else(|| Problem::forbidden("this is for customers"))?;
-    count(&state, &identity, customer, order).await
+    record_conversion(&state, &identity, customer, order).await
 }
 
 /// A customer has ordered something, as the shop's server says.
@@ -77,10 +77,10 @@ pub async fn order(
     PathParams((tenant, customer)): PathParams<(TenantId, String)>,
     JsonBody(order): JsonBody<ConversionRequest>,
 ) -> Reply<ConversionResponse> {
-    count(&state, &admin.within(tenant), CustomerId(customer), order).await
+    record_conversion(&state, &admin.within(tenant), CustomerId(customer), order).await
 }
 
-async fn count(
+async fn record_conversion(
     state: &AppState,
     by: &Identity,
     customer: CustomerId,
@@ -95,7 +95,7 @@ async fn count(
         ));
     }
     let mut chosen = None;
-    for view in lately_served(state, by.tenant, customer, clock::now_ms()).await? {
+    for view in recent_conversations(state, by.tenant, customer, clock::now_ms()).await? {
         let verdicts = feedback::of(state, by.tenant, view.conversation).await?;
         let orders: Vec<&str> = verdicts.iter().filter_map(FeedbackKind::order).collect();
         // A page that is loaded again tells it again, perhaps after another chat.
@@ -124,7 +124,7 @@ async fn count(
 }
 
 /// Under all of their ids, the newest first.
-async fn lately_served(
+async fn recent_conversations(
     state: &AppState,
     tenant: TenantId,
     customer: CustomerId,

@@ -198,7 +198,7 @@ async fn all_entries(
         let (entries, next) = visible_entries(state, identity, conversation, from, ENTRIES_PAGE_MAX).await?;
         bytes += entries
             .iter()
-            .filter_map(said)
+            .filter_map(author_and_text)
             .map(|(_, body)| body.text.len())
             .sum::<usize>();
         if bytes > EXPORT_MAX_BYTES {
@@ -212,7 +212,7 @@ async fn all_entries(
 }
 
 /// Who wrote, and what, if it is something written.
-fn said(entry: &TranscriptEntry) -> Option<(Party, &Text)> {
+fn author_and_text(entry: &TranscriptEntry) -> Option<(Party, &Text)> {
     match &entry.content {
         EntryContent::Message { author, body } => Some((author.clone(), body)),
         EntryContent::Note { agent, body } | EntryContent::Whisper { agent, body } => {
@@ -311,7 +311,9 @@ impl ConversationExport {
                 }
                 _ => {}
             }
-            let Some((writer, body)) = said(entry) else { continue };
+            let Some((writer, body)) = author_and_text(entry) else {
+                continue;
+            };
             let writer = place(writer);
             let to_customer = matches!(entry.content, EntryContent::Message { .. }).then_some(0);
             let mut all = vec![writer];

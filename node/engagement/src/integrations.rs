@@ -185,7 +185,7 @@ impl IntegrationClient {
     }
 
     /// Whether notes can be written into it.
-    pub fn takes_notes(&self) -> bool {
+    pub fn accepts_notes(&self) -> bool {
         self.notes.is_some()
     }
 

@@ -120,7 +120,7 @@ pub async fn set_external_participant(
     let contact = match at {
         None => None,
         Some(ExternalAddress { account, address }) => {
-            files::routes::can_be_told(&state, tenant).await?;
+            files::routes::require_public_url(&state, tenant).await?;
             let said: Option<ChannelAccount> = state.resource(tenant, &account).await?;
             let said = said.filter(|said| !registry::capabilities(said).is_notification_only());
             let said = said.ok_or_else(|| {
@@ -199,7 +199,7 @@ pub async fn integration_lookup(
     let (customer, unconfirmed) = integrations::customer(&state, identity.tenant, &view).await?;
     Ok(axum::Json(IntegrationResponse {
         cards: system.cards(&customer).await?,
-        takes_notes: system.takes_notes(),
+        takes_notes: system.accepts_notes(),
         unconfirmed,
     }))
 }

@@ -32,7 +32,9 @@ use self::token::{SurveyToken, unknown};
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<AppState> {
-    OpenApiRouter::new().routes(routes!(after)).routes(routes!(get, answer))
+    OpenApiRouter::new()
+        .routes(routes!(post_chat_survey))
+        .routes(routes!(get, answer))
 }
 
 /// A survey about one conversation.
@@ -69,7 +71,7 @@ pub struct SurveyAnswers {
     params(("conversation" = String, Path, description = "`conv_…`")),
     responses((status = 200, body = PostChatSurvey))
 )]
-pub async fn after(
+pub async fn post_chat_survey(
     State(state): State<AppState>,
     Caller(identity): Caller,
     PathParams(conversation): PathParams<ConversationId>,
@@ -84,7 +86,7 @@ pub async fn after(
     });
     let survey = match found {
         Some((survey, said)) => Some(
-            asked(
+            survey_prompt(
                 &state,
                 &SurveyToken {
                     tenant,
@@ -107,8 +109,8 @@ pub async fn after(
     responses((status = 200, body = SurveyPrompt))
 )]
 pub async fn get(State(state): State<AppState>, PathParams(ticket): PathParams<String>) -> Reply<SurveyPrompt> {
-    let (ticket, survey, _) = opened(&state, &ticket).await?;
-    asked(&state, &ticket, survey).await.map(axum::Json)
+    let (ticket, survey, _) = resolve_token(&state, &ticket).await?;
+    survey_prompt(&state, &ticket, survey).await.map(axum::Json)
 }
 
 /// Answers a survey. Who answers again replaces what they said.
@@ -122,17 +124,17 @@ pub async fn answer(
     PathParams(ticket): PathParams<String>,
     JsonBody(SurveyAnswers { answers }): JsonBody<SurveyAnswers>,
 ) -> Reply<ReceiptBody> {
-    let (ticket, survey, view) = opened(&state, &ticket).await?;
+    let (ticket, survey, view) = resolve_token(&state, &ticket).await?;
     let customer = Identity {
         tenant: ticket.tenant,
         who: IdentityKind::Customer(view.customer.clone()),
         signed: Default::default(),
     };
     check_rate_limit(&state, &customer)?;
-    record(&state, &customer, &view, opinion(ticket.survey, &survey, answers)?).await
+    record(&state, &customer, &view, to_feedback(ticket.survey, &survey, answers)?).await
 }
 
-async fn opened(state: &AppState, ticket: &str) -> Result<(SurveyToken, Survey, ConversationView), Problem> {
+async fn resolve_token(state: &AppState, ticket: &str) -> Result<(SurveyToken, Survey, ConversationView), Problem> {
     let ticket = SurveyToken::verified(state, ticket).await?;
     let survey = state
         .resource(ticket.tenant, &ticket.survey)
@@ -148,7 +150,7 @@ async fn opened(state: &AppState, ticket: &str) -> Result<(SurveyToken, Survey, 
     }
 }
 
-async fn asked(state: &AppState, ticket: &SurveyToken, survey: Survey) -> Result<SurveyPrompt, Problem> {
+async fn survey_prompt(state: &AppState, ticket: &SurveyToken, survey: Survey) -> Result<SurveyPrompt, Problem> {
     let verdicts = feedback::of(state, ticket.tenant, ticket.conversation).await?;
     Ok(SurveyPrompt {
         token: ticket.signed(state).await?,
@@ -157,7 +159,7 @@ async fn asked(state: &AppState, ticket: &SurveyToken, survey: Survey) -> Result
     })
 }
 
-fn opinion(name: String, survey: &Survey, answers: Attributes) -> Result<FeedbackKind, Problem> {
+fn to_feedback(name: String, survey: &Survey, answers: Attributes) -> Result<FeedbackKind, Problem> {
     if answers.is_empty() {
         return Err(Problem::invalid(
             "invalid_value",

@@ -39,7 +39,7 @@ impl Feature for FilesFeature {
         engine
             .workers()
             .spawn_with("upload_cleanup", arguments, |(engine, files)| {
-                orphans::keep(engine, files)
+                orphans::run(engine, files)
             });
     }
 }

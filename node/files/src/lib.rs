@@ -58,7 +58,7 @@ impl FileService {
     ///
     /// # Errors
     /// Too many others wait, for a scanner or a store that is slow.
-    pub async fn turn(&self) -> Result<Option<SemaphorePermit<'_>>, EngineError> {
+    pub async fn acquire_permit(&self) -> Result<Option<SemaphorePermit<'_>>, EngineError> {
         if self.scanner.is_none() && self.store.is_none() {
             return Ok(None);
         }

@@ -16,11 +16,11 @@ use crate::FileService;
 const SWEEP_INTERVAL: Duration = Duration::from_secs(60);
 
 /// Looks for ever, if there is a store.
-pub async fn keep(engine: Engine, files: Arc<FileService>) {
+pub async fn run(engine: Engine, files: Arc<FileService>) {
     let mut left_behind = OrphanedUploads::default();
     while files.store.is_some() {
         tokio::time::sleep(SWEEP_INTERVAL).await;
-        left_behind.look(&engine, &files, engine.unfinished_files()).await;
+        left_behind.sweep(&engine, &files, engine.unfinished_files()).await;
     }
 }
 
@@ -30,7 +30,7 @@ pub struct OrphanedUploads(Vec<FileRef>);
 
 impl OrphanedUploads {
     /// Removes what the store has of those that are not among them any more, and are no file now.
-    pub async fn look(&mut self, core: &dyn CommandExecutor, files: &FileService, unfinished: Vec<FileRef>) {
+    pub async fn sweep(&mut self, core: &dyn CommandExecutor, files: &FileService, unfinished: Vec<FileRef>) {
         let before = std::mem::replace(&mut self.0, unfinished);
         for whose in before {
             if !self.0.contains(&whose) && !is_settled(core, files, &whose).await {

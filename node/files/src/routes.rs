@@ -55,8 +55,8 @@ const SCANNER_UNAVAILABLE: &str = "scanner_unavailable";
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new()
-        .routes(routes!(begin))
-        .routes(routes!(download, upload_state, go_on, remove))
+        .routes(routes!(create_upload))
+        .routes(routes!(download, upload_state, resume_upload, remove))
         .routes(routes!(link))
 }
 
@@ -107,7 +107,7 @@ struct LinkClaims {
 
 impl SignedToken for LinkClaims {}
 
-fn key_of(tenant: TenantId) -> String {
+fn link_key(tenant: TenantId) -> String {
     format!("files.{tenant}")
 }
 
@@ -130,7 +130,7 @@ fn number(headers: &HeaderMap, name: &HeaderName) -> Option<u64> {
 }
 
 /// The name in the metadata of tus: `filename <Base64>`, among others.
-fn name_in(headers: &HeaderMap) -> Option<String> {
+fn metadata_filename(headers: &HeaderMap) -> Option<String> {
     let all = headers.get(UPLOAD_METADATA)?.to_str().ok()?;
     let words = all.split(',').filter_map(|pair| pair.trim().split_once(' '));
     let (_, name) = words.into_iter().find(|(key, _)| ["filename", "name"].contains(key))?;
@@ -138,7 +138,7 @@ fn name_in(headers: &HeaderMap) -> Option<String> {
 }
 
 /// So that it has room: the end, where its kind is, stays.
-fn short(name: &str) -> String {
+fn truncate_name(name: &str) -> String {
     let name: String = name
         .chars()
         .filter(|c| !c.is_control() && *c != '/' && *c != '\\')
@@ -153,7 +153,7 @@ fn short(name: &str) -> String {
     }
 }
 
-fn of_tus(status: StatusCode, headers: impl IntoIterator<Item = (HeaderName, String)>) -> Response {
+fn with_tus_headers(status: StatusCode, headers: impl IntoIterator<Item = (HeaderName, String)>) -> Response {
     let mut response = status.into_response();
     response
         .headers_mut()
@@ -174,7 +174,7 @@ fn of_tus(status: StatusCode, headers: impl IntoIterator<Item = (HeaderName, Str
     request_body(content = Vec<u8>, content_type = "application/octet-stream"),
     responses((status = 201, description = "All of it is there, or the upload has begun", body = UploadResponse, headers(("Location" = String))))
 )]
-pub async fn begin(
+pub async fn create_upload(
     State(state): State<AppState>,
     Caller(identity): Caller,
     PathParams(conversation): PathParams<ConversationId>,
@@ -198,29 +198,29 @@ pub async fn begin(
         file,
         conversation,
         by: identity.principal(),
-        name: short(&name.or_else(|| name_in(headers)).unwrap_or_default()),
+        name: truncate_name(&name.or_else(|| metadata_filename(headers)).unwrap_or_default()),
         bytes,
     };
     let _ = state.submit(&identity, RequestKey::own(), command).await?;
     let location = (header::LOCATION, format!("/v1/files/{file}"));
     if is_tus {
-        return Ok(of_tus(StatusCode::CREATED, [location]));
+        return Ok(with_tus_headers(StatusCode::CREATED, [location]));
     }
-    let received = take(&state, &identity, (file, bytes, 0), request.into_body()).await?;
+    let received = append_body(&state, &identity, (file, bytes, 0), request.into_body()).await?;
     if received != bytes {
-        give_up(&state, &identity, file).await;
+        abort_upload(&state, &identity, file).await;
         return Err(Problem::bad_request("body_unreadable", "the body ended early"));
     }
     let sent = finish(&state, &identity, file).await;
     let is_undone = |problem: &Problem| [SCANNER_UNAVAILABLE, "overloaded"].contains(&problem.code);
     if sent.as_ref().is_err_and(is_undone) {
-        give_up(&state, &identity, file).await;
+        abort_upload(&state, &identity, file).await;
     }
     Ok((StatusCode::CREATED, [location], axum::Json(sent?)).into_response())
 }
 
 /// Has a file said in a conversation that is here as a whole.
-pub async fn keep(
+pub async fn store_attachment(
     state: &AppState,
     identity: &Identity,
     conversation: ConversationId,
@@ -238,20 +238,20 @@ pub async fn keep(
         file,
         conversation,
         by: identity.principal(),
-        name: short(name),
+        name: truncate_name(name),
         bytes,
     };
     let _ = state.submit(identity, RequestKey::own(), command).await?;
-    take(state, identity, (file, bytes, 0), Body::from(content)).await?;
+    append_body(state, identity, (file, bytes, 0), Body::from(content)).await?;
     let sent = finish(state, identity, file).await;
     if sent.is_err() {
-        give_up(state, identity, file).await;
+        abort_upload(state, identity, file).await;
     }
     sent.map(drop)
 }
 
 /// Removes an upload that nobody is to finish: it is refused, or its sender was not told which file it is and will send it anew.
-async fn give_up(state: &AppState, identity: &Identity, file: FileId) {
+async fn abort_upload(state: &AppState, identity: &Identity, file: FileId) {
     let command = Command::RemoveFile { file, bytes: 0 };
     if let Err(problem) = state.submit(identity, RequestKey::own(), command).await {
         tracing::debug!(%file, why = problem.detail, "an upload that nobody is to finish stays for a day");
@@ -259,7 +259,7 @@ async fn give_up(state: &AppState, identity: &Identity, file: FileId) {
 }
 
 /// Appends what comes, from `offset` on; so many bytes are there at the end.
-async fn take(
+async fn append_body(
     state: &AppState,
     identity: &Identity,
     (file, bytes, offset): (FileId, u64, u64),
@@ -293,7 +293,7 @@ async fn finish(state: &AppState, identity: &Identity, file: FileId) -> Result<U
     let FileState::Uploading(upload) = find(state, identity.tenant, file).await? else {
         return Err(unknown());
     };
-    let turn = state.extension::<Arc<FileService>>().turn().await?;
+    let turn = state.extension::<Arc<FileService>>().acquire_permit().await?;
     let (mut sum, mut kept) = (Sha256::new(), Vec::new());
     for offset in parts(upload.bytes) {
         let part = part(state, identity.tenant, file, offset).await?;
@@ -309,7 +309,7 @@ async fn finish(state: &AppState, identity: &Identity, file: FileId) -> Result<U
     };
     scan(state, identity, &whose, &kept).await?;
     let elsewhere = match &state.extension::<Arc<FileService>>().store {
-        Some(store) => store.keep(&whose, &key(state, &whose).await?, &kept).await,
+        Some(store) => store.put(&whose, &key(state, &whose).await?, &kept).await,
         None => false,
     };
     let media_type = media_type(kept.first().map_or(&[], |Blob(first)| first));
@@ -338,7 +338,7 @@ async fn scan(state: &AppState, identity: &Identity, whose: &FileRef, parts: &[B
         ScanResult::Clean => Ok(()),
         ScanResult::Infected(found) => {
             tracing::warn!(%tenant, conversation = %whose.conversation, %file, found, "a file was refused: the scanner has found something");
-            give_up(state, identity, *file).await;
+            abort_upload(state, identity, *file).await;
             let detail = format!("the file is not safe: the scanner has found {found}");
             Err(Problem::unprocessable("file_infected", detail))
         }
@@ -362,7 +362,7 @@ fn media_type(first: &[u8]) -> &'static str {
 }
 
 /// FileRef upload it is, as far as it has come.
-async fn theirs(state: &AppState, identity: &Identity, file: FileId) -> Result<Upload, Problem> {
+async fn own_upload(state: &AppState, identity: &Identity, file: FileId) -> Result<Upload, Problem> {
     match find(state, identity.tenant, file).await? {
         FileState::Uploading(upload) if upload.by == identity.principal() => Ok(upload),
         _ => Err(unknown()),
@@ -399,7 +399,7 @@ pub async fn upload_state(
         (UPLOAD_LENGTH, bytes.to_string()),
         (header::CACHE_CONTROL, "no-store".to_owned()),
     ];
-    Ok(of_tus(StatusCode::OK, headers))
+    Ok(with_tus_headers(StatusCode::OK, headers))
 }
 
 /// The next bytes of an upload, by tus 1.0. With the last of them the file is in its conversation.
@@ -409,14 +409,14 @@ pub async fn upload_state(
     request_body(content = Vec<u8>, content_type = "application/offset+octet-stream"),
     responses((status = 204, description = "So many are there: `Upload-Offset`", headers(("Upload-Offset" = u64))))
 )]
-pub async fn go_on(
+pub async fn resume_upload(
     State(state): State<AppState>,
     Caller(identity): Caller,
     PathParams(file): PathParams<FileId>,
     request: Request,
 ) -> Result<Response, Problem> {
     let offset = number(request.headers(), &UPLOAD_OFFSET);
-    let upload = theirs(&state, &identity, file).await?;
+    let upload = own_upload(&state, &identity, file).await?;
     if offset != Some(upload.received) {
         let detail = format!(
             "the file has {} bytes so far: go on there, in `Upload-Offset`",
@@ -425,11 +425,14 @@ pub async fn go_on(
         return Err(Problem::new(StatusCode::CONFLICT, "wrong_offset", detail));
     }
     let at = (file, upload.bytes, upload.received);
-    let received = take(&state, &identity, at, request.into_body()).await?;
+    let received = append_body(&state, &identity, at, request.into_body()).await?;
     if received == upload.bytes {
         finish(&state, &identity, file).await?;
     }
-    Ok(of_tus(StatusCode::NO_CONTENT, [(UPLOAD_OFFSET, received.to_string())]))
+    Ok(with_tus_headers(
+        StatusCode::NO_CONTENT,
+        [(UPLOAD_OFFSET, received.to_string())],
+    ))
 }
 
 /// An address of a file for a browser, for an hour.
@@ -443,8 +446,8 @@ pub async fn link(
     Caller(identity): Caller,
     PathParams(file): PathParams<FileId>,
 ) -> Reply<FileLink> {
-    seen(&state, &identity, file).await?;
-    let key = state.signing_key(identity.tenant, key_of(identity.tenant)).await?;
+    visible_file(&state, &identity, file).await?;
+    let key = state.signing_key(identity.tenant, link_key(identity.tenant)).await?;
     let exp = unix_now_s() + LINK_TTL_S;
     let signed = LinkClaims { file, exp }.sign(identity.tenant, &key);
     let signed = signed.map_err(|_| Problem::internal())?;
@@ -454,19 +457,19 @@ pub async fn link(
     }))
 }
 
-/// Before somebody is written to by a channel: it tells them where files are ([`address`]), and makes no keys.
-pub async fn can_be_told(state: &AppState, tenant: TenantId) -> Result<(), Problem> {
-    state.signing_key(tenant, key_of(tenant)).await.map(drop)
+/// Before somebody is written to by a channel: it tells them where files are ([`signed_url`]), and makes no keys.
+pub async fn require_public_url(state: &AppState, tenant: TenantId) -> Result<(), Problem> {
+    state.signing_key(tenant, link_key(tenant)).await.map(drop)
 }
 
 /// Where anybody can have a file for so many seconds, from this node if it has a public address; `None`: the tenant has no key for it yet, or no node has one.
-pub fn address(
+pub fn signed_url(
     (directory, near): (&ClusterMetadata, u64),
     tenant: TenantId,
     file: FileId,
     for_s: u64,
 ) -> Option<String> {
-    let (_, key) = directory.keys.get(&key_of(tenant))?;
+    let (_, key) = directory.keys.get(&link_key(tenant))?;
     let staying = |(node, _): &(&u64, &String)| !directory.draining.contains(node);
     let mut staying = directory.nodes.iter().filter(staying);
     let first = staying.clone().next();
@@ -477,7 +480,7 @@ pub fn address(
 }
 
 /// The file, if they may see its conversation.
-async fn seen(state: &AppState, identity: &Identity, file: FileId) -> Result<FileHead, Problem> {
+async fn visible_file(state: &AppState, identity: &Identity, file: FileId) -> Result<FileHead, Problem> {
     let FileState::Whole(head) = find(state, identity.tenant, file).await? else {
         return Err(unknown());
     };
@@ -511,7 +514,7 @@ pub async fn download(
                 )
             };
             let (tenant, signed) = tenant_of(&link).ok_or_else(wrong)?;
-            let key = state.backend.metadata().keys.get(&key_of(tenant)).cloned();
+            let key = state.backend.metadata().keys.get(&link_key(tenant)).cloned();
             let said = key.and_then(|(_, key)| LinkClaims::read(signed, &key));
             said.filter(|said| said.file == file).ok_or_else(wrong)?;
             match find(&state, tenant, file).await? {
@@ -521,7 +524,7 @@ pub async fn download(
         }
         None => {
             let Caller(identity) = Caller::from_request_parts(&mut parts, &state).await?;
-            (identity.tenant, seen(&state, &identity, file).await?)
+            (identity.tenant, visible_file(&state, &identity, file).await?)
         }
     };
     let etag = format!(
@@ -629,14 +632,14 @@ fn stream(
     })
 }
 
-fn store_away(why: &str) -> Problem {
+fn store_unavailable(why: &str) -> Problem {
     tracing::warn!(why, "the store of files does not serve");
     let detail = "the store that has this file does not answer at the moment: try again";
     Problem::new(StatusCode::SERVICE_UNAVAILABLE, "file_store_unavailable", detail)
 }
 
 fn no_store() -> Problem {
-    store_away("a file is in a store, and none is configured here")
+    store_unavailable("a file is in a store, and none is configured here")
 }
 
 /// The bytes of a file that are not in the cluster.
@@ -651,10 +654,10 @@ async fn open(
         .store
         .as_ref()
         .ok_or_else(no_store)?;
-    let whose = whose(tenant, head);
+    let whose = file_owner(tenant, head);
     let key = key(state, &whose).await?;
     let opened = store.open((whose, key), range, head.bytes).await;
-    let opened = opened.map_err(|error| store_away(&format!("{error:#}")))?;
+    let opened = opened.map_err(|error| store_unavailable(&format!("{error:#}")))?;
     opened.ok_or_else(|| {
         tracing::error!(%tenant, file = %head.file, "the store does not have this file");
         unknown()
@@ -668,7 +671,7 @@ async fn key(state: &AppState, whose: &FileRef) -> Result<Cipher, Problem> {
     Ok(Cipher::new(&key))
 }
 
-fn whose(tenant: TenantId, head: &FileHead) -> FileRef {
+fn file_owner(tenant: TenantId, head: &FileHead) -> FileRef {
     FileRef {
         tenant,
         conversation: head.conversation,
@@ -700,7 +703,7 @@ pub async fn remove(
         }
         FileState::Uploading(_) => return Err(unknown()),
         FileState::Whole(_) => {
-            let head = seen(&state, &identity, file).await?;
+            let head = visible_file(&state, &identity, file).await?;
             if !identity.oversees() {
                 return Err(Problem::forbidden("only supervisors remove files"));
             }
@@ -709,18 +712,18 @@ pub async fn remove(
             }
             // What is elsewhere takes no room here.
             let bytes = if head.elsewhere { 0 } else { head.bytes };
-            (Some(whose(identity.tenant, &head)), bytes)
+            (Some(file_owner(identity.tenant, &head)), bytes)
         }
     };
     // The store comes first: should it fail, the file is still known, and this can be done again. It may also have a copy of what the cluster
     // keeps, if it was slow to answer when that was sent.
     if let (Some(store), Some(whose)) = (&state.extension::<Arc<FileService>>().store, whose) {
         let removed = store.remove(&whose).await;
-        removed.map_err(|error| store_away(&format!("{error:#}")))?;
+        removed.map_err(|error| store_unavailable(&format!("{error:#}")))?;
     }
     let command = Command::RemoveFile { file, bytes };
     let _ = state.submit(&identity, RequestKey::own(), command).await?;
-    Ok(of_tus(StatusCode::NO_CONTENT, []))
+    Ok(with_tus_headers(StatusCode::NO_CONTENT, []))
 }
 
 #[cfg(test)]
@@ -742,7 +745,10 @@ mod tests {
         assert_eq!(media_type(b"\x89PNG\r\n\x1a\n0000"), "image/png");
         assert_eq!(media_type("grüezi".as_bytes()), "text/plain");
         assert_eq!(media_type(&[0, 1, 2, 255]), "application/octet-stream");
-        assert_eq!(short("../../etc/passwd\n"), "....etcpasswd");
-        assert_eq!((short(""), short(&"é".repeat(40)).len()), ("file".to_owned(), 64));
+        assert_eq!(truncate_name("../../etc/passwd\n"), "....etcpasswd");
+        assert_eq!(
+            (truncate_name(""), truncate_name(&"é".repeat(40)).len()),
+            ("file".to_owned(), 64)
+        );
     }
 }

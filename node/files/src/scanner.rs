@@ -44,7 +44,7 @@ impl Scanner {
     /// Has a whole file looked at.
     pub async fn scan(&self, parts: &[Blob]) -> ScanResult {
         let verdict = match timeout(SCAN_TIMEOUT, self.ask(parts)).await {
-            Ok(Ok(answer)) => read(&answer),
+            Ok(Ok(answer)) => parse_response(&answer),
             Ok(Err(error)) => ScanResult::Away(error.to_string()),
             Err(_) => ScanResult::Away(format!("no answer within {} s", SCAN_TIMEOUT.as_secs())),
         };
@@ -58,13 +58,13 @@ impl Scanner {
 
     async fn ask(&self, parts: &[Blob]) -> io::Result<String> {
         match self.at.starts_with('/') {
-            true => talk(UnixStream::connect(&self.at).await?, parts).await,
-            false => talk(TcpStream::connect(&self.at).await?, parts).await,
+            true => exchange(UnixStream::connect(&self.at).await?, parts).await,
+            false => exchange(TcpStream::connect(&self.at).await?, parts).await,
         }
     }
 }
 
-async fn talk(mut clamd: impl AsyncRead + AsyncWrite + Unpin, parts: &[Blob]) -> io::Result<String> {
+async fn exchange(mut clamd: impl AsyncRead + AsyncWrite + Unpin, parts: &[Blob]) -> io::Result<String> {
     let sent = send(&mut clamd, parts).await;
     let mut answer = String::new();
     let read = clamd.take(RESPONSE_MAX_BYTES).read_to_string(&mut answer).await;
@@ -86,7 +86,7 @@ async fn send(clamd: &mut (impl AsyncWrite + Unpin), parts: &[Blob]) -> io::Resu
 }
 
 /// `stream: OK`, `stream: Eicar-Test-Signature FOUND`, or what is wrong.
-fn read(answer: &str) -> ScanResult {
+fn parse_response(answer: &str) -> ScanResult {
     let answer = answer.trim_end_matches(['\0', '\n']);
     let said = answer.strip_prefix("stream: ").unwrap_or(answer);
     match said.strip_suffix(" FOUND") {
@@ -102,11 +102,11 @@ mod tests {
 
     #[test]
     fn only_a_clear_answer_lets_a_file_in() {
-        assert_eq!(read("stream: OK\0"), ScanResult::Clean);
+        assert_eq!(parse_response("stream: OK\0"), ScanResult::Clean);
         let found = ScanResult::Infected("Eicar-Test-Signature".to_owned());
-        assert_eq!(read("stream: Eicar-Test-Signature FOUND\0"), found);
+        assert_eq!(parse_response("stream: Eicar-Test-Signature FOUND\0"), found);
         for other in ["INSTREAM size limit exceeded. ERROR\0", "stream: ", "OK, but"] {
-            assert!(matches!(read(other), ScanResult::Away(_)), "{other}");
+            assert!(matches!(parse_response(other), ScanResult::Away(_)), "{other}");
         }
     }
 }

@@ -42,7 +42,7 @@ fn decode(key: &Cipher, offset: u64, stored: &[u8]) -> io::Result<Bytes> {
 }
 
 /// Where a part begins in the object, or, given the file's length, where it ends.
-fn place(offset: u64) -> u64 {
+fn part_offset(offset: u64) -> u64 {
     offset + offset.div_ceil(PART_BYTES) * PART_OVERHEAD_BYTES
 }
 
@@ -67,7 +67,7 @@ impl FileStore {
     }
 
     /// Brings a whole file there. `false`: it is not there, and the cluster has to keep it.
-    pub async fn keep(&self, whose: &FileRef, key: &Cipher, parts: &[Blob]) -> bool {
+    pub async fn put(&self, whose: &FileRef, key: &Cipher, parts: &[Blob]) -> bool {
         if (*self.left_alone_until.lock()).is_some_and(|until| Instant::now() < until) {
             return false;
         }
@@ -101,7 +101,10 @@ impl FileStore {
     ) -> Result<Option<StoredFileReader>> {
         let first = from / PART_BYTES * PART_BYTES;
         let end = until.next_multiple_of(PART_BYTES).min(bytes);
-        let got = self.s3.get(&name(&whose), Some((place(first), place(end)))).await;
+        let got = self
+            .s3
+            .get(&name(&whose), Some((part_offset(first), part_offset(end))))
+            .await;
         metrics::file_store_call("get", got.is_ok());
         let Some(answer) = got? else {
             return Ok(None);
@@ -154,7 +157,7 @@ impl StoredFileReader {
     /// The answer has ended early, or is not what was brought there.
     pub async fn next(&mut self) -> io::Result<Bytes> {
         let end = (self.at + PART_BYTES).min(self.bytes);
-        let wanted = (place(end) - place(self.at)) as usize;
+        let wanted = (part_offset(end) - part_offset(self.at)) as usize;
         while self.read.len() < wanted {
             // Its address is signed, and no business of the log.
             let some = self

@@ -13,7 +13,7 @@ use runtime::problem::Problem;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use crate::oidc::kid;
+use crate::oidc::login_key_id;
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<AppState> {
@@ -77,8 +77,8 @@ pub async fn put(
         .backend
         .update_metadata(MetadataCommand::PutLogin { tenant, login })
         .await?;
-    if !state.backend.metadata().keys.contains_key(&kid(tenant)) {
-        state.backend.put_key(tenant, new_key(kid(tenant))).await?;
+    if !state.backend.metadata().keys.contains_key(&login_key_id(tenant)) {
+        state.backend.put_key(tenant, new_key(login_key_id(tenant))).await?;
     }
     Ok(StatusCode::NO_CONTENT)
 }
@@ -99,8 +99,8 @@ pub async fn remove(
         return Err(no_login());
     }
     state.audit_change(&admin.within(tenant), "remove_login", "").await?;
-    if directory.keys.contains_key(&kid(tenant)) {
-        state.backend.remove_key(tenant, kid(tenant)).await?;
+    if directory.keys.contains_key(&login_key_id(tenant)) {
+        state.backend.remove_key(tenant, login_key_id(tenant)).await?;
     }
     let login = None;
     state

@@ -6,7 +6,7 @@
 //! ```
 //!
 //! Any node may finish what another has begun: the browser keeps it. The token is like every other of the tenant, and signed with a key
-//! of its own ([`kid`]); whoever removes the login removes the key, and everybody who came by it is gone. Where the provider lets it be renewed, it is
+//! of its own ([`login_key_id`]); whoever removes the login removes the key, and everybody who came by it is gone. Where the provider lets it be renewed, it is
 //! short ([`LoginSession`]).
 
 mod session;
@@ -48,7 +48,7 @@ const CONCURRENT_REQUESTS_MAX: usize = 32;
 const LEEWAY_S: u64 = 60;
 
 /// Id of the key that signs the tokens of a tenant's logins.
-pub fn kid(tenant: TenantId) -> String {
+pub fn login_key_id(tenant: TenantId) -> String {
     format!("login.{tenant}")
 }
 
@@ -290,7 +290,7 @@ impl OidcClient {
         let mut claims = match &tokens.id_token {
             Some(token) => {
                 let keys: JwkSet = self.ask(self.http().await?.get(&provider.jwks_uri)).await?;
-                verified(token, &keys, login, nonce)?
+                verify_id_token(token, &keys, login, nonce)?
             }
             None => IdTokenClaims::new(),
         };
@@ -368,7 +368,7 @@ impl OidcClient {
             // What it must know when it does not say what it knows.
             Some(secret) if methods.is_empty() || knows("client_secret_basic") => {
                 // Both are encoded like a form before they are put together (RFC 6749, 2.3.1).
-                request = request.basic_auth(as_in_a_form(&login.client_id), Some(as_in_a_form(secret)));
+                request = request.basic_auth(form_encode(&login.client_id), Some(form_encode(secret)));
             }
             Some(secret) => form.extend([("client_id", login.client_id.as_str()), ("client_secret", secret)]),
             None => form.push(("client_id", &login.client_id)),
@@ -405,7 +405,7 @@ impl OidcClient {
 }
 
 /// A text as forms, queries and the fragments of our pages have it.
-pub(crate) fn as_in_a_form(text: &str) -> String {
+pub(crate) fn form_encode(text: &str) -> String {
     reqwest::Url::parse_with_params("a:", [(text, "")])
         .ok()
         .and_then(|url| Some(url.query()?.trim_end_matches('=').to_owned()))
@@ -413,7 +413,12 @@ pub(crate) fn as_in_a_form(text: &str) -> String {
 }
 
 /// The claims of an ID token that the provider has signed, for us, for this attempt if it is the first (OpenID Connect Core 1.0, 3.1.3.7).
-fn verified(token: &str, keys: &JwkSet, login: &Login, nonce: Option<&str>) -> Result<IdTokenClaims, LoginError> {
+fn verify_id_token(
+    token: &str,
+    keys: &JwkSet,
+    login: &Login,
+    nonce: Option<&str>,
+) -> Result<IdTokenClaims, LoginError> {
     let wrong = |why: String| LoginError::Provider(format!("its ID token is not accepted: {why}"));
     let header = decode_header(token).map_err(|error| wrong(error.to_string()))?;
     let fits = |kid: &Option<String>| header.kid.is_none() || *kid == header.kid;

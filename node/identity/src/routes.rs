@@ -16,7 +16,9 @@ use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use crate::oidc::{ATTEMPT_TTL_S, LoginAttempt, LoginError, LoginSession, OidcClient, SignedIn, as_in_a_form, kid};
+use crate::oidc::{
+    ATTEMPT_TTL_S, LoginAttempt, LoginError, LoginSession, OidcClient, SignedIn, form_encode, login_key_id,
+};
 
 /// What was begun.
 const ATTEMPT_COOKIE: &str = "kaiwa_login";
@@ -27,7 +29,7 @@ const SESSION_COOKIE: &str = "kaiwa_session";
 pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new()
         .routes(routes!(begin))
-        .routes(routes!(back))
+        .routes(routes!(callback))
         .routes(routes!(renew))
 }
 
@@ -60,8 +62,8 @@ pub async fn begin(
         Ok::<_, LoginError>((to, attempt.map_err(|error| LoginError::Refused(error.to_string()))?))
     };
     match begun.await {
-        Ok((to, attempt)) => sent(&to, [cookie(&state, ATTEMPT_COOKIE, &attempt, ATTEMPT_TTL_S)]),
-        Err(why) => refused(&state, &why),
+        Ok((to, attempt)) => redirect(&to, [cookie(&state, ATTEMPT_COOKIE, &attempt, ATTEMPT_TTL_S)]),
+        Err(why) => login_error(&state, &why),
     }
 }
 
@@ -87,13 +89,13 @@ pub struct CallbackParams {
     get, path = "/v1/login/callback", tag = "me", params(CallbackParams), security(()),
     responses((status = 303, description = "to the desk, signed in or told why not"))
 )]
-pub async fn back(
+pub async fn callback(
     State(state): State<AppState>,
     QueryParams(back): QueryParams<CallbackParams>,
     headers: HeaderMap,
 ) -> Response {
     let finished = async {
-        let (tenant, signed) = brought(&headers, ATTEMPT_COOKIE)
+        let (tenant, signed) = read_cookie(&headers, ATTEMPT_COOKIE)
             .and_then(tenant_of)
             .ok_or(LoginError::NotBegun)?;
         let (login, key) = login_of(&state, tenant)?;
@@ -109,14 +111,14 @@ pub async fn back(
             .extension::<OidcClient>()
             .finish(&attempt, answer, &login, &key)
             .await?;
-        Ok((token, kept(&state, session, (tenant, &key))))
+        Ok((token, session_cookie(&state, session, (tenant, &key))))
     };
     match finished.await {
         Ok((token, session)) => {
             let cookies = [cookie(&state, ATTEMPT_COOKIE, "", 0), session];
-            sent(&format!("/workspace#token={token}"), cookies)
+            redirect(&format!("/workspace#token={token}"), cookies)
         }
-        Err(why) => refused(&state, &why),
+        Err(why) => login_error(&state, &why),
     }
 }
 
@@ -135,7 +137,7 @@ pub struct RenewTokenResponse {
 pub async fn renew(State(state): State<AppState>, headers: HeaderMap) -> Result<Response, Problem> {
     let renewed = async {
         let over = || LoginError::Refused("this sign-in is over: sign in again".to_owned());
-        let cookie = brought(&headers, SESSION_COOKIE).ok_or_else(over)?;
+        let cookie = read_cookie(&headers, SESSION_COOKIE).ok_or_else(over)?;
         let (tenant, _) = tenant_of(cookie).ok_or_else(over)?;
         let (login, key) = login_of(&state, tenant)?;
         let session = LoginSession::open(cookie, &key).ok_or_else(over)?;
@@ -143,7 +145,7 @@ pub async fn renew(State(state): State<AppState>, headers: HeaderMap) -> Result<
             .extension::<OidcClient>()
             .renew((tenant, &key), session, &login)
             .await?;
-        Ok::<_, LoginError>((token, kept(&state, session, (tenant, &key))))
+        Ok::<_, LoginError>((token, session_cookie(&state, session, (tenant, &key))))
     };
     let (token, session) = renewed.await.map_err(|why| match why {
         // It may answer in a moment.
@@ -157,7 +159,7 @@ pub async fn renew(State(state): State<AppState>, headers: HeaderMap) -> Result<
     Ok((headers, axum::Json(RenewTokenResponse { token })).into_response())
 }
 
-fn kept(state: &AppState, session: Option<LoginSession>, (tenant, key): (TenantId, &TenantKey)) -> String {
+fn session_cookie(state: &AppState, session: Option<LoginSession>, (tenant, key): (TenantId, &TenantKey)) -> String {
     let sealed = session.as_ref().and_then(|session| session.seal(tenant, key));
     let left_s = session.map_or(0, |session| session.until_s.saturating_sub(unix_now_s()));
     cookie(state, SESSION_COOKIE, sealed.as_deref().unwrap_or_default(), left_s)
@@ -165,14 +167,14 @@ fn kept(state: &AppState, session: Option<LoginSession>, (tenant, key): (TenantI
 
 fn login_of(state: &AppState, tenant: TenantId) -> Result<(Login, TenantKey), LoginError> {
     let directory = state.backend.metadata();
-    let key = directory.keys.get(&kid(tenant)).map(|(_, key)| key.clone());
+    let key = directory.keys.get(&login_key_id(tenant)).map(|(_, key)| key.clone());
     let login = directory.logins.get(&tenant).cloned().zip(key);
     login.ok_or_else(|| {
         LoginError::Refused("there is no login of a company here: ask for a link with a token".to_owned())
     })
 }
 
-fn brought<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
+fn read_cookie<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
     let all = headers.get_all(header::COOKIE).into_iter();
     let mut pairs = all
         .filter_map(|value| value.to_str().ok())
@@ -189,7 +191,7 @@ fn cookie(state: &AppState, name: &str, value: &str, seconds: u64) -> String {
     format!("{name}={value}; Path=/v1/login; Max-Age={seconds}; HttpOnly; SameSite=Lax{secure}")
 }
 
-fn sent<const N: usize>(to: &str, cookies: [String; N]) -> Response {
+fn redirect<const N: usize>(to: &str, cookies: [String; N]) -> Response {
     let headers = [
         (header::LOCATION, to),
         (header::CACHE_CONTROL, "no-store"),
@@ -199,9 +201,9 @@ fn sent<const N: usize>(to: &str, cookies: [String; N]) -> Response {
     (StatusCode::SEE_OTHER, headers, AppendHeaders(cookies)).into_response()
 }
 
-fn refused(state: &AppState, why: &LoginError) -> Response {
+fn login_error(state: &AppState, why: &LoginError) -> Response {
     metrics::auth_failure("login");
     tracing::info!(%why, "somebody was not signed in by the login of their company");
-    let to = format!("/workspace#problem={}", as_in_a_form(&why.to_string()));
-    sent(&to, [cookie(state, ATTEMPT_COOKIE, "", 0)])
+    let to = format!("/workspace#problem={}", form_encode(&why.to_string()));
+    redirect(&to, [cookie(state, ATTEMPT_COOKIE, "", 0)])
 }

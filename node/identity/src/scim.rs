@@ -44,7 +44,7 @@ const MEDIA_TYPE: &str = "application/scim+json";
 /// `/scim/v2/{tenant}/…`, for the public listener.
 pub fn router(state: AppState) -> Router {
     let routes = Router::new()
-        .route("/ServiceProviderConfig", get(abilities))
+        .route("/ServiceProviderConfig", get(service_provider_config))
         .route("/ResourceTypes", get(types))
         .route("/ResourceTypes/User", get(user_type))
         .route("/Schemas", get(schemas))
@@ -53,8 +53,8 @@ pub fn router(state: AppState) -> Router {
         .route("/Users/.search", post(search))
         .route("/Users", get(list).post(create))
         .route("/Users/{user}", get(show).put(replace).patch(patch).delete(remove))
-        .fallback(nothing)
-        .layer(from_fn_with_state(state.clone(), with_key))
+        .fallback(not_found)
+        .layer(from_fn_with_state(state.clone(), authenticate))
         .layer(axum::extract::DefaultBodyLimit::max(REQUEST_MAX_BYTES));
     Router::new().nest("/scim/v2/{tenant}", routes).with_state(state)
 }
@@ -110,7 +110,7 @@ fn answer(status: StatusCode, body: &Value) -> Response {
 type ScimResult = Result<Response, ScimError>;
 
 /// Lets in who has the tenant's key, as one who administers that tenant.
-async fn with_key(
+async fn authenticate(
     State(state): State<AppState>,
     Path(path): Path<Vec<(String, String)>>,
     mut request: Request,
@@ -138,7 +138,7 @@ async fn with_key(
     }
 }
 
-async fn nothing() -> ScimError {
+async fn not_found() -> ScimError {
     ScimError::new(
         StatusCode::NOT_FOUND,
         None,
@@ -155,7 +155,11 @@ fn location(state: &AppState, headers: &HeaderMap, tenant: TenantId) -> String {
     )
 }
 
-async fn abilities(State(state): State<AppState>, who: AuthenticatedIdentity, headers: HeaderMap) -> Response {
+async fn service_provider_config(
+    State(state): State<AppState>,
+    who: AuthenticatedIdentity,
+    headers: HeaderMap,
+) -> Response {
     let no = json!({"supported": false});
     let body = json!({
         "schemas": ["urn:ietf:params:scim:schemas:core:2.0:ServiceProviderConfig"],
@@ -171,7 +175,7 @@ async fn abilities(State(state): State<AppState>, who: AuthenticatedIdentity, he
     answer(StatusCode::OK, &body)
 }
 
-fn type_of_users(base: &str) -> Value {
+fn user_resource_type(base: &str) -> Value {
     json!({
         "schemas": ["urn:ietf:params:scim:schemas:core:2.0:ResourceType"],
         "id": "User", "name": "User", "endpoint": "/Users", "description": "An agent", "schema": USER_SCHEMA,
@@ -179,7 +183,7 @@ fn type_of_users(base: &str) -> Value {
     })
 }
 
-fn schema_of_users(base: &str) -> Value {
+fn user_schema(base: &str) -> Value {
     let attribute = |name: &str, kind: &str, required: bool, unique: &str, description: &str| {
         json!({
             "name": name, "type": kind, "multiValued": false, "required": required, "caseExact": true, "mutability": "readWrite",
@@ -205,15 +209,18 @@ fn page(resources: &[Value], total: usize, start: usize) -> Response {
 }
 
 async fn types(State(state): State<AppState>, who: AuthenticatedIdentity, headers: HeaderMap) -> Response {
-    page(&[type_of_users(&location(&state, &headers, who.tenant))], 1, 1)
+    page(&[user_resource_type(&location(&state, &headers, who.tenant))], 1, 1)
 }
 
 async fn user_type(State(state): State<AppState>, who: AuthenticatedIdentity, headers: HeaderMap) -> Response {
-    answer(StatusCode::OK, &type_of_users(&location(&state, &headers, who.tenant)))
+    answer(
+        StatusCode::OK,
+        &user_resource_type(&location(&state, &headers, who.tenant)),
+    )
 }
 
 async fn schemas(State(state): State<AppState>, who: AuthenticatedIdentity, headers: HeaderMap) -> Response {
-    page(&[schema_of_users(&location(&state, &headers, who.tenant))], 1, 1)
+    page(&[user_schema(&location(&state, &headers, who.tenant))], 1, 1)
 }
 
 async fn schema(
@@ -225,7 +232,7 @@ async fn schema(
     match schema == USER_SCHEMA {
         true => Ok(answer(
             StatusCode::OK,
-            &schema_of_users(&location(&state, &headers, who.tenant)),
+            &user_schema(&location(&state, &headers, who.tenant)),
         )),
         false => Err(ScimError::new(
             StatusCode::NOT_FOUND,
@@ -275,7 +282,7 @@ impl ScimContext {
 
     async fn list(&self, asked: &ListParams, wanted: &AttributeSelection) -> ScimResult {
         let start = usize::try_from(asked.start_index).unwrap_or(1).max(1);
-        let found = match asked.filter.as_deref().map(filtered) {
+        let found = match asked.filter.as_deref().map(parse_filter) {
             None => {
                 let (_, agents) = routing_config(&self.state, self.who.tenant).await?;
                 agents
@@ -372,7 +379,7 @@ impl ScimContext {
 }
 
 /// The name of an attribute: in any case, and with its schema before it if somebody likes.
-fn plain(attribute: &str) -> String {
+fn normalize_attribute(attribute: &str) -> String {
     let attribute = attribute.trim();
     let plain = attribute.strip_prefix(USER_SCHEMA).unwrap_or(attribute);
     plain.trim_start_matches(':').to_ascii_lowercase()
@@ -390,7 +397,7 @@ struct UserUpdate {
 impl UserUpdate {
     /// Takes one attribute. Some directories write truth as a text.
     fn take(&mut self, attribute: &str, value: &Value) -> Result<(), ScimError> {
-        match plain(attribute).as_str() {
+        match normalize_attribute(attribute).as_str() {
             "username" => match value.as_str().filter(|name| !name.is_empty()) {
                 Some(name) => self.name = Some(name.to_owned()),
                 None => return Err(ScimError::invalid("`userName` is a text")),
@@ -490,8 +497,9 @@ struct AttributeSelection {
 
 impl AttributeSelection {
     fn of(&self, mut user: Value) -> Value {
-        let names =
-            |list: &Option<String>| -> Option<Vec<String>> { Some(list.as_ref()?.split(',').map(plain).collect()) };
+        let names = |list: &Option<String>| -> Option<Vec<String>> {
+            Some(list.as_ref()?.split(',').map(normalize_attribute).collect())
+        };
         let (wanted, unwanted) = (names(&self.attributes), names(&self.excluded_attributes));
         if let Some(fields) = user.as_object_mut() {
             fields.retain(|name, _| {
@@ -524,7 +532,7 @@ impl Default for ListParams {
 }
 
 /// `userName eq "ann"`: what directories ask before they make somebody.
-fn filtered(filter: &str) -> Option<(String, String)> {
+fn parse_filter(filter: &str) -> Option<(String, String)> {
     let (attribute, rest) = filter.trim().split_once(' ')?;
     let (operator, value) = rest.trim().split_once(' ')?;
     let value: String = serde_json::from_str(value.trim()).ok()?;
@@ -692,8 +700,8 @@ mod tests {
     #[test]
     fn filters_are_read() {
         let is = |attribute: &str, value: &str| Some((attribute.to_owned(), value.to_owned()));
-        assert_eq!(filtered(r#"userName eq "ann""#), is("username", "ann"));
-        assert_eq!(filtered(r#"userName Eq "a \"b\" c""#), is("username", r#"a "b" c"#));
-        assert_eq!(filtered("userName sw ann"), None);
+        assert_eq!(parse_filter(r#"userName eq "ann""#), is("username", "ann"));
+        assert_eq!(parse_filter(r#"userName Eq "a \"b\" c""#), is("username", r#"a "b" c"#));
+        assert_eq!(parse_filter("userName sw ann"), None);
     }
 }

@@ -258,7 +258,7 @@ async fn start_engine(config: &NodeConfig) -> Result<(Engine, Replicas, OpenedRe
 fn node_control(config: &NodeConfig, engine: &Engine, reloader: &Arc<Reloader>) -> NodeControl {
     let (to_drain, shards, reloader) = (engine.clone(), engine.shards().clone(), Arc::clone(reloader));
     NodeControl {
-        readiness: health::readiness_of(engine.clone()),
+        readiness: health::cached_readiness(engine.clone()),
         metrics: Arc::new(move || {
             shards.report_metrics();
             metrics::render()

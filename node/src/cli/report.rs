@@ -12,7 +12,7 @@ use super::{CliError, block_on, print_json, print_line};
 use api::model::report::LiveBody;
 use api::model::report::Report;
 use api::model::report::ReportRow;
-use api::reports::csv_of;
+use api::reports::to_csv;
 use runtime::clock;
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
@@ -95,7 +95,7 @@ async fn show(args: &ReportArgs) -> Result<(), CliError> {
 fn print(rows: &[ReportRow], format: Format) -> Result<(), CliError> {
     match format {
         Format::Csv => {
-            let text = csv_of(rows).map_err(anyhow::Error::from)?;
+            let text = to_csv(rows).map_err(anyhow::Error::from)?;
             print_line(String::from_utf8_lossy(&text).trim_end());
         }
         Format::Table | Format::Json => print_line(&render(rows)),

@@ -45,7 +45,7 @@ const CALLBACK_RETRY_MS: u64 = 5 * 60_000;
 const ANSWERED: &str = "☎";
 
 /// An attribute that is a text.
-pub(crate) fn text_of<'v>(view: &'v ConversationView, name: &str) -> Option<&'v str> {
+pub(crate) fn string_attribute<'v>(view: &'v ConversationView, name: &str) -> Option<&'v str> {
     match view.attributes.get(name)? {
         Value::Text(text) => Some(text),
         _ => None,
@@ -98,7 +98,7 @@ fn stage(view: &ConversationView) -> CallStage {
 }
 
 /// Changes when a bridge should report again.
-pub(crate) fn mark(view: &ConversationView) -> String {
+pub(crate) fn change_marker(view: &ConversationView) -> String {
     let matters = cluster::codec::encode(&(stage(view), seats(view), view.customer_present));
     format!("{:x}", xxhash_rust::xxh3::xxh3_64(&matters))
 }
@@ -113,7 +113,7 @@ pub struct AuthenticatedLine {
 
 impl AuthenticatedLine {
     pub(crate) fn has(&self, view: &ConversationView) -> bool {
-        text_of(view, TELEPHONE_LINE) == Some(&self.name)
+        string_attribute(view, TELEPHONE_LINE) == Some(&self.name)
     }
 
     /// One of its calls: its secret is good for no other conversation.
@@ -185,7 +185,7 @@ impl AuthenticatedLine {
         };
         Ok(CallPlan {
             conversation: Some(conversation),
-            mark: mark(&view),
+            mark: change_marker(&view),
             stage,
             seats: seats(&view).into_iter().map(seat).collect(),
             callback,
@@ -282,7 +282,7 @@ impl AuthenticatedLine {
     async fn note_answer(&self, view: &ConversationView, report: &CallReport) -> Result<Option<u64>, Problem> {
         let (conversation, epoch) = (view.conversation, view.epoch);
         let is_due = view.phase == Phase::Assigned && report.caller == LegState::Up && report.answered != Some(epoch.0);
-        let Some(agent) = view.agent.filter(|agent| is_due && is_up(report, *agent)) else {
+        let Some(agent) = view.agent.filter(|agent| is_due && is_connected(report, *agent)) else {
             return Ok(report.answered);
         };
         let (author, body) = (Author::Agent { agent, epoch }, Text::plain(ANSWERED).into());
@@ -316,7 +316,7 @@ impl AuthenticatedLine {
     }
 }
 
-fn is_up(report: &CallReport, agent: AgentId) -> bool {
+fn is_connected(report: &CallReport, agent: AgentId) -> bool {
     report
         .legs
         .iter()
@@ -407,7 +407,7 @@ fn of_agent(view: &ConversationView, report: &CallReport, leg: &LegReport) -> Op
         (_, LegState::Up) => return None,
         (SeatRole::Owner, state) => {
             let takes_over = |(guest, role): &&(AgentId, Role)| {
-                matches!(role, Role::Consult | Role::Conference) && is_up(report, *guest)
+                matches!(role, Role::Consult | Role::Conference) && is_connected(report, *guest)
             };
             let expects_colleague = !view.invited.is_empty()
                 || view

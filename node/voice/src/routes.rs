@@ -24,7 +24,7 @@ use utoipa::IntoParams;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use crate::calls::{AuthenticatedLine, DIALED, PHONE, mark, text_of};
+use crate::calls::{AuthenticatedLine, DIALED, PHONE, change_marker, string_attribute};
 
 /// For so long a change is waited for.
 const WAIT_MAX: Duration = Duration::from_secs(4);
@@ -93,12 +93,22 @@ pub async fn open(line: AuthenticatedLine) -> Reply<OpenCalls> {
         let open = page
             .iter()
             .filter(|view| line.has(view) && !matches!(view.phase, Phase::Closed | Phase::WrapUp));
-        calls.extend(open.map(|view| CallReport {
-            call: format!("{:032x}", { view.conversation.0 }),
-            conversation: Some(view.conversation),
-            from: text_of(view, PHONE).unwrap_or_default().chars().take(16).collect(),
-            to: text_of(view, DIALED).unwrap_or_default().chars().take(16).collect(),
-            ..CallReport::default()
+        calls.extend(open.map(|view| {
+            CallReport {
+                call: format!("{:032x}", { view.conversation.0 }),
+                conversation: Some(view.conversation),
+                from: string_attribute(view, PHONE)
+                    .unwrap_or_default()
+                    .chars()
+                    .take(16)
+                    .collect(),
+                to: string_attribute(view, DIALED)
+                    .unwrap_or_default()
+                    .chars()
+                    .take(16)
+                    .collect(),
+                ..CallReport::default()
+            }
         }));
         if !is_full(&page, limit) {
             return Ok(axum::Json(OpenCalls { calls }));
@@ -136,7 +146,7 @@ pub async fn changes(
             Some(view) => (view, LOCAL_POLL_INTERVAL),
             None => (line.call(known.conversation).await?, REMOTE_POLL_INTERVAL),
         };
-        if mark(&view) != known.mark {
+        if change_marker(&view) != known.mark {
             break;
         }
         sleep(pause).await;
@@ -170,6 +180,6 @@ pub async fn recording(
 ) -> Result<StatusCode, Problem> {
     let most = FILE_MAX_BYTES as usize;
     let wav = whole(body, most, deadline(most)).await?;
-    line.keep(part.conversation, part.at_ms, wav).await?;
+    line.store_recording(part.conversation, part.at_ms, wav).await?;
     Ok(StatusCode::NO_CONTENT)
 }

@@ -24,7 +24,7 @@ use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use crate::calls::{phone_of, seats, text_of};
+use crate::calls::{phone_of, seats, string_attribute};
 
 /// For so long a TURN server takes a credential, in seconds.
 const CREDENTIAL_TTL_S: u64 = 4 * 3_600;
@@ -68,8 +68,8 @@ pub struct SessionDescription {
 }
 
 /// They and the telephone line, if the desk is their phone in this call.
-fn at_the_desk<'v>(state: &AppState, identity: &Identity, view: &'v ConversationView) -> Option<(AgentId, &'v str)> {
-    let (agent, line) = (identity.agent()?, text_of(view, TELEPHONE_LINE)?);
+fn browser_call<'v>(state: &AppState, identity: &Identity, view: &'v ConversationView) -> Option<(AgentId, &'v str)> {
+    let (agent, line) = (identity.agent()?, string_attribute(view, TELEPHONE_LINE)?);
     let has_seat = seats(view).iter().any(|(seated, ..)| *seated == agent);
     (has_seat && phone_of(state, identity.tenant, agent).is_none()).then_some((agent, line))
 }
@@ -86,7 +86,7 @@ pub async fn setup(
     PathParams(conversation): PathParams<ConversationId>,
 ) -> Reply<CallSetup> {
     let view = state.authorize(&identity, Action::Read, conversation).await?;
-    let softphone = at_the_desk(&state, &identity, &view).is_some();
+    let softphone = browser_call(&state, &identity, &view).is_some();
     let mut setup = CallSetup {
         ice_servers: Vec::new(),
         relay_only: false,
@@ -143,7 +143,7 @@ pub async fn softphone(
     JsonBody(SessionDescription { sdp }): JsonBody<SessionDescription>,
 ) -> Reply<SessionDescription> {
     let view = state.authorize(&identity, Action::Read, conversation).await?;
-    let (agent, line) = at_the_desk(&state, &identity, &view).ok_or_else(|| {
+    let (agent, line) = browser_call(&state, &identity, &view).ok_or_else(|| {
         Problem::forbidden("this is for agents who are in a telephone call and have no attribute `phone`")
     })?;
     let away = |why: String| {

@@ -183,7 +183,7 @@ struct RecentMessages {
 
 impl RecentMessages {
     /// Returns the time until the next check, if one is needed.
-    fn check_in(&self) -> Option<Duration> {
+    fn next_check_delay(&self) -> Option<Duration> {
         let elapsed = self
             .checked
             .map_or(DEPARTURE_CHECK_INTERVAL, |checked| checked.elapsed());
@@ -191,8 +191,8 @@ impl RecentMessages {
     }
 
     /// Removes and returns the messages whose customers have left without reading them.
-    fn wanted_now(&mut self, destination: &dyn Destination) -> Vec<Arc<OutboundEvent>> {
-        if self.check_in() != Some(Duration::ZERO) {
+    fn take_departed(&mut self, destination: &dyn Destination) -> Vec<Arc<OutboundEvent>> {
+        if self.next_check_delay() != Some(Duration::ZERO) {
             return Vec::new();
         }
         (self.checked, self.is_stale) = (Some(Instant::now()), false);
@@ -233,7 +233,7 @@ pub async fn deliver(
         };
         let mut progress = DeliveryProgress::read(&checkpoint.content, checkpoint.begins_after);
         if std::mem::take(&mut retry_now) {
-            progress.try_now();
+            progress.retry_now();
         }
         let mut delivery = DeliveryLoop {
             subscription: &mut *subscription,
@@ -279,16 +279,17 @@ struct DeliveryLoop<'a> {
 impl DeliveryLoop<'_> {
     /// Loads the events that the checkpoint lists as undelivered, and settles those that must not be sent again.
     async fn recover(&mut self) -> anyhow::Result<()> {
-        let open: Vec<u64> = self.deliveries.kept().open.keys().copied().collect();
+        let open: Vec<u64> = self.deliveries.checkpoint().open.keys().copied().collect();
         for number in open {
             let found = self.pages.at(number).await?;
             let mut event = found.filter(|event| self.destination.wants(event));
-            let is_uncertain = self.deliveries.kept().leaving.contains(&number) && !self.destination.is_idempotent();
+            let is_uncertain =
+                self.deliveries.checkpoint().leaving.contains(&number) && !self.destination.is_idempotent();
             if is_uncertain && let Some(event) = event.take() {
                 // If this fails too, the outbox's deadline marks the message as failed.
                 self.destination.send(event, true).await;
             }
-            self.deliveries.came(number, event);
+            self.deliveries.push_event(number, event);
         }
         Ok(())
     }
@@ -299,27 +300,27 @@ impl DeliveryLoop<'_> {
         loop {
             let is_stopping = self.subscription.is_stopping();
             if is_stopping && sending.is_empty() {
-                return self.note().await;
+                return self.write_checkpoint().await;
             }
             if !is_stopping {
                 self.read_feed().await?;
                 let due: Vec<_> = std::iter::from_fn(|| self.deliveries.next(now_ms())).collect();
                 if !due.is_empty() && !self.destination.is_idempotent() {
                     // The next leader has to know that these may have been sent.
-                    self.deliveries.leave(&due);
-                    self.note().await?;
+                    self.deliveries.mark_in_flight(&due);
+                    self.write_checkpoint().await?;
                 }
                 for event in due {
                     sending.push(attempt(self.destination, event));
                 }
             }
             if self.deliveries.changed && self.noted.elapsed() >= CHECKPOINT_INTERVAL {
-                self.note().await?;
+                self.write_checkpoint().await?;
             }
             self.report_lag();
             let deadline = self.next_deadline().filter(|_| !is_stopping);
             tokio::select! {
-                Some((number, outcome)) = sending.next() => self.answered(number, outcome),
+                Some((number, outcome)) = sending.next() => self.record_outcome(number, outcome),
                 _ = self.subscription.changed(), if !is_stopping => self.young.is_stale = true,
                 () = tokio::time::sleep(deadline.unwrap_or_default()), if deadline.is_some() => {}
             }
@@ -332,13 +333,13 @@ impl DeliveryLoop<'_> {
     /// Reads new events for as long as there is room for them.
     async fn read_feed(&mut self) -> anyhow::Result<()> {
         let (destination, deliveries, young) = (self.destination, &mut self.deliveries, &mut self.young);
-        for event in young.wanted_now(destination) {
-            deliveries.came(event.number, Some(event));
+        for event in young.take_departed(destination) {
+            deliveries.push_event(event.number, Some(event));
         }
         let last = self.subscription.feed_end();
-        while !self.subscription.is_stopping() && deliveries.has_room() && deliveries.kept().read < last {
-            let (first, events) = self.pages.after(deliveries.kept().read).await?;
-            deliveries.begins_at(first);
+        while !self.subscription.is_stopping() && deliveries.has_capacity() && deliveries.checkpoint().read < last {
+            let (first, events) = self.pages.after(deliveries.checkpoint().read).await?;
+            deliveries.skip_to(first);
             if events.is_empty() {
                 break;
             }
@@ -349,11 +350,11 @@ impl DeliveryLoop<'_> {
                         .before(&event)
                         .into_iter()
                         .filter(|before| destination.wants(before));
-                    before.for_each(|event| deliveries.came(event.number, Some(event)));
+                    before.for_each(|event| deliveries.push_event(event.number, Some(event)));
                 } else if destination.wants_if_customer_leaves(&event) {
                     young.events.push_back(event.clone());
                 }
-                deliveries.came(event.number, wanted.then_some(event));
+                deliveries.push_event(event.number, wanted.then_some(event));
             }
         }
         Ok(())
@@ -366,14 +367,22 @@ impl DeliveryLoop<'_> {
         let note = (self.deliveries.changed).then(|| CHECKPOINT_INTERVAL.saturating_sub(self.noted.elapsed()));
         let report =
             (self.deliveries.oldest_ms() > 0).then(|| LAG_REPORT_INTERVAL.saturating_sub(self.reported.elapsed()));
-        [retry, note, report, self.young.check_in()].into_iter().flatten().min()
+        [retry, note, report, self.young.next_check_delay()]
+            .into_iter()
+            .flatten()
+            .min()
     }
 
-    fn answered(&mut self, number: u64, outcome: DeliveryOutcome) {
-        let before = self.deliveries.kept().down.as_ref().map_or(0, |down| down.attempts);
-        self.deliveries.answered(number, outcome, now_ms());
+    fn record_outcome(&mut self, number: u64, outcome: DeliveryOutcome) {
+        let before = self
+            .deliveries
+            .checkpoint()
+            .down
+            .as_ref()
+            .map_or(0, |down| down.attempts);
+        self.deliveries.record_outcome(number, outcome, now_ms());
         // Once per outage, and not for each failed call.
-        if let Some(down) = &self.deliveries.kept().down
+        if let Some(down) = &self.deliveries.checkpoint().down
             && before < down.attempts
             && down.attempts == OUTAGE_LOG_ATTEMPT
         {
@@ -397,12 +406,12 @@ impl DeliveryLoop<'_> {
     }
 
     /// Writes the checkpoint.
-    async fn note(&mut self) -> anyhow::Result<()> {
+    async fn write_checkpoint(&mut self) -> anyhow::Result<()> {
         (self.deliveries.changed, self.noted) = (false, Instant::now());
         let command = Command::Checkpoint {
             resource: self.subscription.resource.clone(),
             expected: self.revision,
-            content: self.deliveries.kept().write(),
+            content: self.deliveries.checkpoint().write(),
         };
         let (leader, tenant) = (&self.subscription.leader, self.subscription.tenant);
         leader

@@ -91,13 +91,13 @@ impl DeliveryProgress {
     }
 
     /// Does not wait any longer with what is to be tried again.
-    pub fn try_now(&mut self) {
+    pub fn retry_now(&mut self) {
         let all = self.open.values_mut().flatten().chain(&mut self.down);
         all.for_each(|trouble| (trouble.next_ms, trouble.attempts) = (0, 0));
     }
 
     /// Sends again what was given up, and, with `after`, all that came after that; and goes on if it had stopped.
-    pub fn again(&mut self, after: Option<u64>) {
+    pub fn requeue(&mut self, after: Option<u64>) {
         let parked = std::mem::take(&mut self.parked);
         self.open.extend(parked.into_keys().map(|number| (number, None)));
         self.open.values_mut().for_each(|trouble| *trouble = None);
@@ -133,7 +133,7 @@ impl DeliveryQueue {
     }
 
     /// As it is to be kept. What is being sent counts as not delivered.
-    pub fn kept(&self) -> &DeliveryProgress {
+    pub fn checkpoint(&self) -> &DeliveryProgress {
         &self.kept
     }
 
@@ -145,12 +145,12 @@ impl DeliveryQueue {
     }
 
     /// Whether to read on.
-    pub fn has_room(&self) -> bool {
+    pub fn has_capacity(&self) -> bool {
         self.kept.stopped.is_none() && self.kept.open.len() < WEBHOOK_OPEN_MAX
     }
 
     /// The next event of the feed; `None`: one that is not wanted. Also one that is open, after a start.
-    pub fn came(&mut self, number: u64, event: Option<Arc<OutboundEvent>>) {
+    pub fn push_event(&mut self, number: u64, event: Option<Arc<OutboundEvent>>) {
         self.changed |= number > self.kept.read && event.is_some();
         self.kept.read = self.kept.read.max(number);
         match event {
@@ -164,7 +164,7 @@ impl DeliveryQueue {
     }
 
     /// The feed is kept from `first` on: what came before is lost to this webhook.
-    pub fn begins_at(&mut self, first: u64) {
+    pub fn skip_to(&mut self, first: u64) {
         if first > self.kept.read + 1 {
             self.kept.missed += first - 1 - self.kept.read;
             self.kept.read = first - 1;
@@ -184,7 +184,7 @@ impl DeliveryQueue {
     }
 
     /// How many may be on their way, and when the next may follow.
-    fn room(&self) -> (usize, Millis) {
+    fn send_limits(&self) -> (usize, Millis) {
         match &self.kept.down {
             _ if self.kept.stopped.is_some() => (0, 0),
             Some(down) => (1, down.next_ms),
@@ -194,7 +194,7 @@ impl DeliveryQueue {
 
     /// Something to send now.
     pub fn next(&mut self, now_ms: Millis) -> Option<Arc<OutboundEvent>> {
-        let (most, from_ms) = self.room();
+        let (most, from_ms) = self.send_limits();
         if self.sending.len() >= most || from_ms > now_ms {
             return None;
         }
@@ -211,19 +211,19 @@ impl DeliveryQueue {
     }
 
     /// These are about to be sent.
-    pub fn leave(&mut self, events: &[Arc<OutboundEvent>]) {
+    pub fn mark_in_flight(&mut self, events: &[Arc<OutboundEvent>]) {
         self.kept.leaving.extend(events.iter().map(|event| event.number));
     }
 
     /// When there will be something to send, after [`Self::next`] had nothing, if nothing else happens until then.
     pub fn due_ms(&self) -> Option<Millis> {
-        let (most, from_ms) = self.room();
+        let (most, from_ms) = self.send_limits();
         let (first_ms, _) = self.heads().min().filter(|_| self.sending.len() < most)?;
         Some(if self.kept.down.is_some() { from_ms } else { first_ms })
     }
 
     /// What came of sending an event.
-    pub fn answered(&mut self, number: u64, outcome: DeliveryOutcome, now_ms: Millis) {
+    pub fn record_outcome(&mut self, number: u64, outcome: DeliveryOutcome, now_ms: Millis) {
         self.sending.remove(&number);
         self.kept.leaving.remove(&number);
         self.changed = true;
@@ -235,8 +235,8 @@ impl DeliveryQueue {
             }
             DeliveryOutcome::Refused(answer) => {
                 self.kept.down = None;
-                let trouble = again(trouble, answer, now_ms, u64::MAX);
-                self.hold(number, trouble, now_ms);
+                let trouble = next_failure(trouble, answer, now_ms, u64::MAX);
+                self.schedule_retry(number, trouble, now_ms);
                 self.make_room(now_ms);
             }
             DeliveryOutcome::Silent(answer, retry_after_ms) => {
@@ -245,25 +245,25 @@ impl DeliveryQueue {
                 let again_already = down.as_ref().is_some_and(|down| down.next_ms > now_ms);
                 let mut down = match down {
                     Some(down) if again_already => down,
-                    before => again(before, answer.clone(), now_ms, OUTAGE_BACKOFF_MAX_MS),
+                    before => next_failure(before, answer.clone(), now_ms, OUTAGE_BACKOFF_MAX_MS),
                 };
                 down.next_ms = down.next_ms.max(now_ms + retry_after_ms);
-                let trouble = again(trouble, answer, now_ms, OUTAGE_BACKOFF_MAX_MS);
+                let trouble = next_failure(trouble, answer, now_ms, OUTAGE_BACKOFF_MAX_MS);
                 if down.since_ms + WEBHOOK_RETRY_WINDOW_MS <= now_ms {
                     self.stop(format!("no answer for three days: {}", down.answer), now_ms);
                 }
                 self.kept.down = Some(down);
-                self.hold(number, trouble, now_ms);
+                self.schedule_retry(number, trouble, now_ms);
             }
             DeliveryOutcome::Gone => self.stop("410 Gone: the receiver wants no more".to_owned(), now_ms),
         }
     }
 
     /// To be tried again, unless it was for too long. A receiver that has answered nothing in that time has stopped, and loses nothing.
-    fn hold(&mut self, number: u64, trouble: DeliveryFailure, now_ms: Millis) {
+    fn schedule_retry(&mut self, number: u64, trouble: DeliveryFailure, now_ms: Millis) {
         let too_long = trouble.since_ms + WEBHOOK_RETRY_WINDOW_MS <= now_ms;
         match too_long && self.kept.stopped.is_none() {
-            true => self.park(number, trouble.answer, now_ms),
+            true => self.dead_letter(number, trouble.answer, now_ms),
             false => _ = self.kept.open.insert(number, Some(trouble)),
         }
     }
@@ -284,7 +284,7 @@ impl DeliveryQueue {
         }
     }
 
-    fn park(&mut self, number: u64, answer: String, at_ms: Millis) {
+    fn dead_letter(&mut self, number: u64, answer: String, at_ms: Millis) {
         self.close(number);
         self.kept.parked.insert(number, DeadLetter { at_ms, answer });
         while self.kept.parked.len() > WEBHOOK_PARKED_MAX {
@@ -303,12 +303,12 @@ impl DeliveryQueue {
                 .filter(|(number, _)| !self.sending.contains(number));
             let oldest = waiting.find_map(|(number, trouble)| Some((*number, trouble.as_ref()?.answer.clone())));
             let Some((number, answer)) = oldest else { return };
-            self.park(number, answer, now_ms);
+            self.dead_letter(number, answer, now_ms);
         }
     }
 }
 
-fn again(before: Option<DeliveryFailure>, answer: String, now_ms: Millis, pause_max_ms: u64) -> DeliveryFailure {
+fn next_failure(before: Option<DeliveryFailure>, answer: String, now_ms: Millis, pause_max_ms: u64) -> DeliveryFailure {
     let DeliveryFailure { since_ms, attempts, .. } = before.unwrap_or(DeliveryFailure {
         since_ms: now_ms,
         ..DeliveryFailure::default()
@@ -344,7 +344,7 @@ mod tests {
     fn with(events: &[(u64, &str)]) -> DeliveryQueue {
         let mut all = DeliveryQueue::new(DeliveryProgress::default());
         for (number, subject) in events {
-            all.came(*number, Some(event(*number, subject)));
+            all.push_event(*number, Some(event(*number, subject)));
         }
         all
     }
@@ -359,32 +359,32 @@ mod tests {
     fn each_conversation_in_order_and_none_for_another() {
         let mut all = with(&[(1, "a"), (2, "a"), (3, "b"), (4, "a")]);
         assert_eq!(due(&mut all, 0), [1, 3]);
-        all.answered(3, DeliveryOutcome::Delivered, 0);
+        all.record_outcome(3, DeliveryOutcome::Delivered, 0);
         assert_eq!(due(&mut all, 0), [0; 0]);
-        all.answered(1, DeliveryOutcome::Refused("400".to_owned()), 0);
+        all.record_outcome(1, DeliveryOutcome::Refused("400".to_owned()), 0);
         assert_eq!(due(&mut all, 0), [0; 0], "2 waits for 1");
-        all.came(5, Some(event(5, "b")));
+        all.push_event(5, Some(event(5, "b")));
         assert_eq!(due(&mut all, 0), [5]);
         assert_eq!(due(&mut all, 2_000), [1]);
-        all.answered(1, DeliveryOutcome::Delivered, 2_000);
+        all.record_outcome(1, DeliveryOutcome::Delivered, 2_000);
         assert_eq!(due(&mut all, 2_000), [2]);
-        let open: Vec<_> = all.kept().open.keys().copied().collect();
-        assert_eq!((all.kept().read, open), (5, vec![2, 4, 5]));
+        let open: Vec<_> = all.checkpoint().open.keys().copied().collect();
+        assert_eq!((all.checkpoint().read, open), (5, vec![2, 4, 5]));
     }
 
     #[test]
     fn another_leader_sends_what_was_not_answered_and_nothing_else() {
         let mut all = with(&[(1, "a"), (2, "b"), (3, "b")]);
-        all.came(4, None);
+        all.push_event(4, None);
         due(&mut all, 0);
-        all.answered(1, DeliveryOutcome::Delivered, 0);
-        let kept = DeliveryProgress::read(&all.kept().write(), 0);
-        assert_eq!(&kept, all.kept());
+        all.record_outcome(1, DeliveryOutcome::Delivered, 0);
+        let kept = DeliveryProgress::read(&all.checkpoint().write(), 0);
+        assert_eq!(&kept, all.checkpoint());
         let mut next = DeliveryQueue::new(kept);
         for number in [2, 3] {
-            next.came(number, Some(event(number, "b")));
+            next.push_event(number, Some(event(number, "b")));
         }
-        assert_eq!((next.kept().read, due(&mut next, 0)), (4, vec![2]));
+        assert_eq!((next.checkpoint().read, due(&mut next, 0)), (4, vec![2]));
         assert_eq!(
             DeliveryProgress::read("", 7).read,
             7,
@@ -397,32 +397,32 @@ mod tests {
         let mut all = with(&[(1, "a"), (2, "b"), (3, "c")]);
         assert_eq!(due(&mut all, 0), [1, 2, 3]);
         for number in 1..=3 {
-            all.answered(number, DeliveryOutcome::Silent("refused".to_owned(), 0), 0);
+            all.record_outcome(number, DeliveryOutcome::Silent("refused".to_owned(), 0), 0);
         }
         assert_eq!(
-            all.kept().down.as_ref().map(|down| down.attempts),
+            all.checkpoint().down.as_ref().map(|down| down.attempts),
             Some(1),
             "all at once is once"
         );
         assert_eq!(due(&mut all, 0), [0; 0]);
         let mut now_ms = 0;
         let mut tries = 0;
-        while all.kept().stopped.is_none() {
+        while all.checkpoint().stopped.is_none() {
             now_ms = all.due_ms().expect("it is tried again");
             let sent = due(&mut all, now_ms);
             assert_eq!(sent.len(), 1, "at {now_ms}");
-            all.answered(sent[0], DeliveryOutcome::Silent("refused".to_owned(), 0), now_ms);
+            all.record_outcome(sent[0], DeliveryOutcome::Silent("refused".to_owned(), 0), now_ms);
             tries += 1;
         }
         assert!((72 * HOUR_MS..73 * HOUR_MS).contains(&now_ms), "{now_ms}");
         assert!((7_000..9_000).contains(&tries), "each half minute: {tries}");
         assert_eq!((due(&mut all, now_ms * 2), all.due_ms()), (vec![], None));
 
-        let mut kept = all.kept().clone();
-        kept.again(None);
+        let mut kept = all.checkpoint().clone();
+        kept.requeue(None);
         let mut back = DeliveryQueue::new(kept);
         for (number, subject) in [(1, "a"), (2, "b"), (3, "c")] {
-            back.came(number, Some(event(number, subject)));
+            back.push_event(number, Some(event(number, subject)));
         }
         assert_eq!(due(&mut back, now_ms), [1, 2, 3], "nothing was lost");
     }
@@ -431,17 +431,17 @@ mod tests {
     fn what_is_refused_for_three_days_is_parked_and_the_next_has_its_turn() {
         let mut all = with(&[(1, "a"), (2, "a")]);
         let mut now_ms = 0;
-        while all.kept().parked.is_empty() {
+        while all.checkpoint().parked.is_empty() {
             assert_eq!(due(&mut all, now_ms), [1]);
-            all.answered(1, DeliveryOutcome::Refused("500".to_owned()), now_ms);
+            all.record_outcome(1, DeliveryOutcome::Refused("500".to_owned()), now_ms);
             now_ms = all.due_ms().unwrap_or(0).max(now_ms);
         }
         assert!(now_ms >= 72 * HOUR_MS - 14_400_000 * 2, "{now_ms}");
         assert_eq!(due(&mut all, now_ms), [2]);
-        let mut kept = all.kept().clone();
-        kept.again(None);
+        let mut kept = all.checkpoint().clone();
+        kept.requeue(None);
         assert_eq!(kept.open.keys().copied().collect::<Vec<_>>(), [1, 2]);
-        kept.again(Some(0));
+        kept.requeue(Some(0));
         assert_eq!((kept.read, kept.open.len()), (0, 0), "all of it comes again");
     }
 
@@ -450,18 +450,18 @@ mod tests {
         let last = WEBHOOK_HELD_MAX as u64 + 1;
         let mut all = DeliveryQueue::new(DeliveryProgress::default());
         for number in 1..=last {
-            all.came(number, Some(event(number, &number.to_string())));
+            all.push_event(number, Some(event(number, &number.to_string())));
             assert_eq!(due(&mut all, 0), [number]);
             if number < last {
-                all.answered(number, DeliveryOutcome::Refused("400".to_owned()), 0);
+                all.record_outcome(number, DeliveryOutcome::Refused("400".to_owned()), 0);
             }
         }
         let again = due(&mut all, HOUR_MS);
         assert_eq!(again, (1..WEBHOOK_CONCURRENCY as u64).collect::<Vec<_>>());
-        all.answered(last, DeliveryOutcome::Refused("400".to_owned()), HOUR_MS);
-        let parked: Vec<_> = all.kept().parked.keys().copied().collect();
+        all.record_outcome(last, DeliveryOutcome::Refused("400".to_owned()), HOUR_MS);
+        let parked: Vec<_> = all.checkpoint().parked.keys().copied().collect();
         assert_eq!(parked, [WEBHOOK_CONCURRENCY as u64], "the oldest that waits");
-        all.answered(1, DeliveryOutcome::Refused("400".to_owned()), HOUR_MS);
+        all.record_outcome(1, DeliveryOutcome::Refused("400".to_owned()), HOUR_MS);
         assert!(due(&mut all, 2 * HOUR_MS).contains(&1), "it comes again");
     }
 
@@ -470,14 +470,17 @@ mod tests {
         let subjects: Vec<String> = (0..WEBHOOK_HELD_MAX as u64 + 50).map(|n| n.to_string()).collect();
         let mut all = DeliveryQueue::new(DeliveryProgress::default());
         for (number, subject) in (1..).zip(&subjects) {
-            assert!(all.has_room());
-            all.came(number, Some(event(number, subject)));
+            assert!(all.has_capacity());
+            all.push_event(number, Some(event(number, subject)));
             assert_eq!(due(&mut all, 0), [number]);
-            all.answered(number, DeliveryOutcome::Refused("x".repeat(500)), 0);
+            all.record_outcome(number, DeliveryOutcome::Refused("x".repeat(500)), 0);
         }
-        assert_eq!((all.kept().open.len(), all.kept().parked.len()), (WEBHOOK_HELD_MAX, 50));
+        assert_eq!(
+            (all.checkpoint().open.len(), all.checkpoint().parked.len()),
+            (WEBHOOK_HELD_MAX, 50)
+        );
         for number in 1_000..1_000 + (WEBHOOK_OPEN_MAX + WEBHOOK_PARKED_MAX) as u64 {
-            all.came(number, Some(event(number, "one")));
+            all.push_event(number, Some(event(number, "one")));
             all.kept.parked.entry(number - 900).or_insert_with(|| DeadLetter {
                 at_ms: u64::MAX,
                 answer: "y".repeat(RESPONSE_EXCERPT_MAX),
@@ -489,7 +492,7 @@ mod tests {
         while all.kept.open.len() > WEBHOOK_OPEN_MAX {
             all.kept.open.pop_last();
         }
-        let most = all.kept().write().len();
+        let most = all.checkpoint().write().len();
         assert!(most < routing::limits::CHECKPOINT_MAX_BYTES, "{most}");
     }
 
@@ -497,10 +500,10 @@ mod tests {
     fn who_says_gone_is_left_alone_and_what_is_not_kept_is_counted() {
         let mut all = with(&[(1, "a")]);
         due(&mut all, 0);
-        all.answered(1, DeliveryOutcome::Gone, 5);
-        assert!(!all.has_room() && all.next(u64::MAX).is_none());
+        all.record_outcome(1, DeliveryOutcome::Gone, 5);
+        assert!(!all.has_capacity() && all.next(u64::MAX).is_none());
         let mut late = DeliveryQueue::new(DeliveryProgress::default());
-        late.begins_at(11);
-        assert_eq!((late.kept().read, late.kept().missed), (10, 10));
+        late.skip_to(11);
+        assert_eq!((late.checkpoint().read, late.checkpoint().missed), (10, 10));
     }
 }

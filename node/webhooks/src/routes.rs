@@ -202,7 +202,7 @@ fn unknown(name: &str) -> Problem {
 }
 
 /// The number in a cursor.
-fn number(feed: &Feed, cursor: &str) -> Result<u64, Problem> {
+fn parse_cursor(feed: &Feed, cursor: &str) -> Result<u64, Problem> {
     let number = feed.number(cursor).ok().flatten();
     number.ok_or_else(|| Problem::bad_request("bad_cursor", "`after` is the id of an event of this cluster's feed"))
 }
@@ -308,7 +308,7 @@ pub async fn deliveries(
     let found = DestinationState::named::<Webhook>(&state, tenant, &name).await?;
     let (types, progress) = (found.types, found.progress);
     let feed = Feed::of(tenant, state.backend.status().cluster);
-    let after = wanted.after.map_or(Ok(0), |cursor| number(&feed, &cursor))?;
+    let after = wanted.after.map_or(Ok(0), |cursor| parse_cursor(&feed, &cursor))?;
     // What happened before there was a webhook was never for it.
     let after = after.max(found.checkpoint.begins_after);
     let page = state.query(tenant, query::Feed { after, limit }).await?;
@@ -362,7 +362,7 @@ pub async fn replay(
     key: RequestKey,
     JsonBody(wanted): JsonBody<RedeliveryRequest>,
 ) -> Reply<ReceiptBody> {
-    again::<Webhook>(&state, (tenant, &name), admin, key, wanted).await
+    redeliver::<Webhook>(&state, (tenant, &name), admin, key, wanted).await
 }
 
 /// Lets an account go on that has stopped, because its service said nothing for three days. Messages that are still unsent are tried again.
@@ -379,10 +379,10 @@ pub async fn replay_channel(
     key: RequestKey,
     JsonBody(wanted): JsonBody<RedeliveryRequest>,
 ) -> Reply<ReceiptBody> {
-    again::<ChannelAccount>(&state, (tenant, &name), admin, key, wanted).await
+    redeliver::<ChannelAccount>(&state, (tenant, &name), admin, key, wanted).await
 }
 
-async fn again<T: Resource>(
+async fn redeliver<T: Resource>(
     state: &AppState,
     (tenant, name): (TenantId, &str),
     admin: Administrator,
@@ -390,7 +390,7 @@ async fn again<T: Resource>(
     RedeliveryRequest { after }: RedeliveryRequest,
 ) -> Reply<ReceiptBody> {
     let feed = Feed::of(tenant, state.backend.status().cluster);
-    let after = after.map(|cursor| number(&feed, &cursor)).transpose()?;
+    let after = after.map(|cursor| parse_cursor(&feed, &cursor)).transpose()?;
     let identity = admin.within(tenant);
     for attempt in 0.. {
         let DestinationState {
@@ -398,7 +398,7 @@ async fn again<T: Resource>(
             mut progress,
             ..
         } = DestinationState::named::<T>(state, tenant, name).await?;
-        progress.again(after);
+        progress.requeue(after);
         let command = Command::Checkpoint {
             resource: id_of::<T>(name),
             expected: checkpoint.revision,

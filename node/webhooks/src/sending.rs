@@ -60,8 +60,8 @@ impl WebhookEndpoint {
             )
             .body(event.body.clone());
         match request.send().await {
-            Ok(answer) => judge(answer.status(), answer.headers().get(header::RETRY_AFTER)),
-            Err(error) => DeliveryOutcome::Silent(why(&error), 0),
+            Ok(answer) => classify_response(answer.status(), answer.headers().get(header::RETRY_AFTER)),
+            Err(error) => DeliveryOutcome::Silent(root_cause(&error), 0),
         }
     }
 }
@@ -88,7 +88,7 @@ fn signatures(keys: &[SigningKey], id: &str, at_s: u64, body: &[u8]) -> String {
     keys.iter().map(sign).collect::<Vec<_>>().join(" ")
 }
 
-fn judge(status: StatusCode, retry_after: Option<&header::HeaderValue>) -> DeliveryOutcome {
+fn classify_response(status: StatusCode, retry_after: Option<&header::HeaderValue>) -> DeliveryOutcome {
     let asked_s = retry_after.and_then(|value| value.to_str().ok()?.trim().parse::<u64>().ok());
     // A day at most: nobody stops a webhook by a mistake in a header.
     let asked_ms = asked_s.unwrap_or(0).min(86_400) * 1_000;
@@ -105,7 +105,7 @@ fn judge(status: StatusCode, retry_after: Option<&header::HeaderValue>) -> Deliv
 }
 
 /// In the words of the last cause: those before it name the URL again.
-fn why(error: &reqwest::Error) -> String {
+fn root_cause(error: &reqwest::Error) -> String {
     if error.is_timeout() {
         return format!("no answer within {} s", WEBHOOK_RESPONSE_TIMEOUT.as_secs());
     }
@@ -135,9 +135,12 @@ mod tests {
     #[test]
     fn an_answer_says_whether_to_come_again() {
         let later = header::HeaderValue::from_static("120");
-        assert_eq!(judge(StatusCode::NO_CONTENT, None), DeliveryOutcome::Delivered);
-        assert_eq!(judge(StatusCode::GONE, None), DeliveryOutcome::Gone);
-        let busy = judge(StatusCode::TOO_MANY_REQUESTS, Some(&later));
+        assert_eq!(
+            classify_response(StatusCode::NO_CONTENT, None),
+            DeliveryOutcome::Delivered
+        );
+        assert_eq!(classify_response(StatusCode::GONE, None), DeliveryOutcome::Gone);
+        let busy = classify_response(StatusCode::TOO_MANY_REQUESTS, Some(&later));
         assert_eq!(
             busy,
             DeliveryOutcome::Silent("429 Too Many Requests".to_owned(), 120_000)
@@ -148,7 +151,7 @@ mod tests {
             StatusCode::INTERNAL_SERVER_ERROR,
         ] {
             assert!(
-                matches!(judge(status, Some(&later)), DeliveryOutcome::Refused(_)),
+                matches!(classify_response(status, Some(&later)), DeliveryOutcome::Refused(_)),
                 "{status}"
             );
         }

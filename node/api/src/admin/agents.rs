@@ -28,7 +28,7 @@ pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new()
         .routes(routes!(list))
         .routes(routes!(get, put, remove))
-        .routes(routes!(allowed, allow))
+        .routes(routes!(get_access, put_access))
 }
 
 /// Which page.
@@ -98,7 +98,7 @@ pub struct SaveAgentParams {
 }
 
 /// Refuses (`would_be_unroutable`) to take from an agent, or to remove one, whom somebody waits for and nobody else can stand in for.
-async fn strands_nobody(
+async fn check_routable(
     state: &AppState,
     tenant: TenantId,
     agent: AgentId,
@@ -115,7 +115,7 @@ async fn strands_nobody(
         Some(settings) => _ = after.insert(agent, settings.clone()),
         None => _ = after.remove(&agent),
     }
-    unroutable::refuse(state, tenant, (&policy, &before), (&policy, &after)).await
+    unroutable::reject_if_unroutable(state, tenant, (&policy, &before), (&policy, &after)).await
 }
 
 /// Makes or replaces an agent; what is assigned stays. Refused (`would_be_unroutable`) when somebody who waits could be served by nobody any
@@ -135,10 +135,10 @@ pub async fn put(
     key: RequestKey,
     JsonBody(settings): JsonBody<AgentBody>,
 ) -> Reply<ReceiptBody> {
-    crate::admin::named(&settings.name)?;
+    crate::admin::require_name(&settings.name)?;
     let settings = settings.into();
     if !saving.force {
-        strands_nobody(&state, tenant, agent, Some(&settings)).await?;
+        check_routable(&state, tenant, agent, Some(&settings)).await?;
     }
     state
         .submit(&admin.within(tenant), key, Command::PutAgent { agent, settings })
@@ -162,7 +162,7 @@ pub async fn remove(
     key: RequestKey,
 ) -> Reply<ReceiptBody> {
     if !saving.force {
-        strands_nobody(&state, tenant, agent, None).await?;
+        check_routable(&state, tenant, agent, None).await?;
     }
     state.remove_agent(&admin.within(tenant), key, agent).await
 }
@@ -181,7 +181,7 @@ pub struct AccessBody {
     params(("tenant" = String, Path, description = "`ten_…`"), ("agent" = String, Path, description = "`agt_…`")),
     responses((status = 200, body = AccessBody))
 )]
-pub async fn allowed(
+pub async fn get_access(
     State(state): State<AppState>,
     admin: Administrator,
     PathParams((tenant, agent)): PathParams<(TenantId, AgentId)>,
@@ -197,7 +197,7 @@ pub async fn allowed(
     params(("tenant" = String, Path, description = "`ten_…`"), ("agent" = String, Path, description = "`agt_…`")),
     responses((status = 200, body = AccessBody))
 )]
-pub async fn allow(
+pub async fn put_access(
     State(state): State<AppState>,
     admin: Administrator,
     PathParams((tenant, agent)): PathParams<(TenantId, AgentId)>,

@@ -41,7 +41,7 @@ pub fn routes() -> OpenApiRouter<AppState> {
         .routes(routes!(set_replicas))
         .routes(routes!(transfer_leader))
         .routes(routes!(enable_version))
-        .routes(routes!(back_up))
+        .routes(routes!(backup))
 }
 
 /// A node and where the others reach it.
@@ -125,7 +125,7 @@ pub async fn init(
     }
     let mut peers = BTreeMap::new();
     for (index, NodeBody { id, address }) in nodes.into_iter().enumerate() {
-        let address = reached_at(&address, format!("/nodes/{index}/address"))?;
+        let address = parse_node_address(&address, format!("/nodes/{index}/address"))?;
         if peers.insert(NodeId(id), address).is_some() {
             return Err(Problem::invalid(
                 "invalid",
@@ -141,7 +141,7 @@ pub async fn init(
     }))
 }
 
-fn reached_at(address: &str, place: impl Into<String>) -> Result<PeerAddress, Problem> {
+fn parse_node_address(address: &str, place: impl Into<String>) -> Result<PeerAddress, Problem> {
     let wrong = |error: NoAddress| Problem::invalid("invalid_value", place, error.to_string());
     address.parse().map_err(wrong)
 }
@@ -250,7 +250,7 @@ pub async fn add_node(
     _: Administrator,
     JsonBody(NodeBody { id, address }): JsonBody<NodeBody>,
 ) -> Result<StatusCode, Problem> {
-    let address = reached_at(&address, "/address")?;
+    let address = parse_node_address(&address, "/address")?;
     if state.backend.metadata().retired.contains(&id) {
         let why = format!("node {id} was removed, and its number is never used again: give the new one another");
         return Err(Problem::new(StatusCode::CONFLICT, "node_id_in_use", why));
@@ -355,7 +355,7 @@ impl From<BackupError> for Problem {
     params(("shard" = u32, Path, description = "The shard; 0 is the directory"), BackupParams),
     responses((status = 200, content_type = "application/octet-stream", body = Vec<u8>))
 )]
-pub async fn back_up(
+pub async fn backup(
     State(state): State<AppState>,
     _: Administrator,
     PathParams(shard): PathParams<u32>,

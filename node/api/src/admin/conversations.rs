@@ -15,7 +15,7 @@ use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use crate::conversations::{ConversationListParams, ExplanationParams, answer_why, page, shown_whole};
+use crate::conversations::{ConversationListParams, ExplanationParams, detailed_view, explain_routing, page};
 use crate::handling::{AssignBody, OverrideBody};
 use crate::model::explanation::ExplanationResponse;
 
@@ -60,7 +60,7 @@ pub async fn get(
     admin: Administrator,
     PathParams((tenant, conversation)): PathParams<(TenantId, ConversationId)>,
 ) -> Reply<Conversation> {
-    shown_whole(&state, &admin.within(tenant), conversation).await
+    detailed_view(&state, &admin.within(tenant), conversation).await
 }
 
 /// Why it went to whom it went, or why it still waits.
@@ -79,7 +79,7 @@ pub async fn why(
     PathParams((tenant, conversation)): PathParams<(TenantId, ConversationId)>,
     QueryParams(ExplanationParams { agent }): QueryParams<ExplanationParams>,
 ) -> Reply<ExplanationResponse> {
-    answer_why(&state, &admin.within(tenant), conversation, agent).await
+    explain_routing(&state, &admin.within(tenant), conversation, agent).await
 }
 
 /// Changes its priority, its queue or the skills that it asks for at once, or puts it in front.

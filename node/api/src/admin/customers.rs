@@ -13,15 +13,15 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use crate::customers::{
-    ContactListParams, ContactUpdateRequest, ContactValidator, Customer, CustomerPage, learn, page, profile,
+    ContactListParams, ContactUpdateRequest, ContactValidator, Customer, CustomerPage, commit_updates, page, profile,
 };
-use crate::erasure::{ErasureResponse, of_customer};
+use crate::erasure::{ErasureResponse, erase_customer_data};
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new()
-        .routes(routes!(list, tell))
-        .routes(routes!(get, forget))
+        .routes(routes!(list, update_batch))
+        .routes(routes!(get, erase))
 }
 
 /// What is known of one of several customers.
@@ -79,12 +79,12 @@ pub async fn get(
     params(("tenant" = String, Path, description = "`ten_…`"), ("customer" = String, Path, description = "Their id")),
     responses((status = 200, body = ErasureResponse))
 )]
-pub async fn forget(
+pub async fn erase(
     State(state): State<AppState>,
     admin: Administrator,
     PathParams((tenant, customer)): PathParams<(TenantId, String)>,
 ) -> Reply<ErasureResponse> {
-    of_customer(&state, &admin.within(tenant), customer).await
+    erase_customer_data(&state, &admin.within(tenant), customer).await
 }
 
 /// Notes what else is known of customers, many at a time.
@@ -93,7 +93,7 @@ pub async fn forget(
     params(("tenant" = String, Path, description = "`ten_…`")),
     responses((status = 200, body = ReceiptBody))
 )]
-pub async fn tell(
+pub async fn update_batch(
     State(state): State<AppState>,
     admin: Administrator,
     PathParams(tenant): PathParams<TenantId>,
@@ -107,5 +107,5 @@ pub async fn tell(
         let known = fields.read(update, &format!("/customers/{at}/update"))?;
         news.extend(known.into_iter().map(|known| (customer.clone(), known)));
     }
-    learn(&state, &admin.within(tenant), key, news).await
+    commit_updates(&state, &admin.within(tenant), key, news).await
 }

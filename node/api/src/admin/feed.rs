@@ -222,7 +222,7 @@ fn events(reader: FeedReader) -> impl stream::Stream<Item = Result<Event, Infall
 /// Streams the feed over a WebSocket, then completes the closing handshake.
 async fn serve_socket(mut socket: WebSocket, reader: FeedReader, mut shutdown: ShutdownSignal) {
     let closing = tokio::select! {
-        closing = tell(&mut socket, reader) => closing,
+        closing = send_events(&mut socket, reader) => closing,
         () = shutdown.fired() => Some((close::GOING_AWAY, "draining")),
     };
     if let Some((code, reason)) = closing {
@@ -234,7 +234,7 @@ async fn serve_socket(mut socket: WebSocket, reader: FeedReader, mut shutdown: S
 }
 
 /// Sends events until the client leaves (`None`) or the node has to close the socket (the close code and reason).
-async fn tell(socket: &mut WebSocket, mut reader: FeedReader) -> Option<(u16, &'static str)> {
+async fn send_events(socket: &mut WebSocket, mut reader: FeedReader) -> Option<(u16, &'static str)> {
     loop {
         let until = Instant::now() + Duration::from_secs(WAIT_MAX_S) / 4;
         let events = tokio::select! {

@@ -36,7 +36,7 @@ use super::unroutable;
 pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new()
         .routes(routes!(get, put))
-        .routes(routes!(lint_in_force, lint_given))
+        .routes(routes!(lint_current, lint_submitted))
         .routes(routes!(versions))
         .routes(routes!(version))
 }
@@ -140,7 +140,7 @@ impl From<PolicyVersionRecord> for PolicyVersionSummary {
             version: from.version,
             index: from.index,
             at_ms: from.at_ms,
-            by: from.by.map(by_whom),
+            by: from.by.map(author_name),
             note: from.note,
             changed: from.changed,
         }
@@ -148,7 +148,7 @@ impl From<PolicyVersionRecord> for PolicyVersionSummary {
 }
 
 /// `admin NAME`, or an agent's id.
-pub(super) fn by_whom(by: Principal) -> String {
+pub(super) fn author_name(by: Principal) -> String {
     match by {
         Principal::Admin(name) => format!("admin {name}"),
         Principal::Agent(agent) => agent.to_string(),
@@ -183,7 +183,7 @@ async fn all_findings(
 }
 
 /// What differs, by names.
-pub fn difference(before: &Policy, after: &Policy) -> Vec<Change> {
+pub fn diff(before: &Policy, after: &Policy) -> Vec<Change> {
     let tree = |policy: &Policy| serde_json::to_value(PolicyBody::from(policy)).unwrap_or(Value::Null);
     let mut names: BTreeMap<String, String> = BTreeMap::new();
     for policy in [before, after] {
@@ -207,21 +207,21 @@ pub fn difference(before: &Policy, after: &Policy) -> Vec<Change> {
     changes(&with_names(&tree(before), &alone), &with_names(&tree(after), &alone))
 }
 
-pub(super) fn shown(findings: &[Finding]) -> Vec<FindingBody> {
+pub(super) fn render_findings(findings: &[Finding]) -> Vec<FindingBody> {
     findings.iter().map(Finding::shown).collect()
 }
 
-fn counted(findings: &[Finding]) -> LintResponse {
+fn count_findings(findings: &[Finding]) -> LintResponse {
     let errors = findings.iter().filter(|one| one.severity == Severity::Error).count();
     LintResponse {
         errors,
         warnings: findings.len() - errors,
-        findings: shown(findings),
+        findings: render_findings(findings),
     }
 }
 
 /// Errors of the policy itself: an agent's capacity is none of it.
-fn refusal(findings: &[Finding]) -> Option<Problem> {
+fn lint_problem(findings: &[Finding]) -> Option<Problem> {
     let of_policy =
         |one: &&Finding| one.severity == Severity::Error && !matches!(one.spot.thing, FindingSubject::Agent(_));
     let errors: Vec<&Finding> = findings.iter().filter(of_policy).collect();
@@ -247,10 +247,10 @@ pub async fn get(
     _: Administrator,
     PathParams(tenant): PathParams<TenantId>,
 ) -> Reply<PolicyView> {
-    in_force(&state, tenant).await
+    current_policy(&state, tenant).await
 }
 
-pub(crate) async fn in_force(state: &AppState, tenant: TenantId) -> Reply<PolicyView> {
+pub(crate) async fn current_policy(state: &AppState, tenant: TenantId) -> Reply<PolicyView> {
     let (version, policy) = policy(state, tenant, None).await?;
     let policy = policy.ok_or_else(Problem::internal)?;
     Ok(axum::Json(PolicyView {
@@ -288,13 +288,13 @@ pub async fn put(
     let (before, agents) = routing_config(&state, tenant).await?;
     let mut policy: Policy = body.into();
     let findings = all_findings(&state, tenant, &policy, &agents).await?;
-    if let Some(problem) = refusal(&findings).filter(|_| !saving.force && !saving.dry_run) {
+    if let Some(problem) = lint_problem(&findings).filter(|_| !saving.force && !saving.dry_run) {
         return Err(problem);
     }
     if !saving.force && !saving.dry_run {
-        unroutable::refuse(&state, tenant, (&before, &agents), (&policy, &agents)).await?;
+        unroutable::reject_if_unroutable(&state, tenant, (&before, &agents), (&policy, &agents)).await?;
     }
-    let changes = difference(&before, &policy);
+    let changes = diff(&before, &policy);
     let made = prepare(&mut policy, Some(&before), now_ms());
     let identity = admin.within(tenant);
     let command = Command::ActivatePolicy {
@@ -315,7 +315,7 @@ pub async fn put(
             version: Some(current),
             dry_run: true,
             changes,
-            findings: shown(&findings),
+            findings: render_findings(&findings),
         }));
     }
     made.map_err(|(calendar, error)| {
@@ -333,7 +333,7 @@ pub async fn put(
         version,
         dry_run: false,
         changes,
-        findings: shown(&findings),
+        findings: render_findings(&findings),
     }))
 }
 
@@ -343,14 +343,14 @@ pub async fn put(
     params(("tenant" = String, Path, description = "`ten_…`")),
     responses((status = 200, body = LintResponse))
 )]
-pub async fn lint_in_force(
+pub async fn lint_current(
     State(state): State<AppState>,
     _: Administrator,
     PathParams(tenant): PathParams<TenantId>,
 ) -> Reply<LintResponse> {
     let (policy, agents) = routing_config(&state, tenant).await?;
     let findings = all_findings(&state, tenant, &policy, &agents).await?;
-    Ok(axum::Json(counted(&findings)))
+    Ok(axum::Json(count_findings(&findings)))
 }
 
 /// What the linter says of a policy that is given, with the tenant's agents. Changes nothing.
@@ -359,7 +359,7 @@ pub async fn lint_in_force(
     params(("tenant" = String, Path, description = "`ten_…`")),
     responses((status = 200, body = LintResponse))
 )]
-pub async fn lint_given(
+pub async fn lint_submitted(
     State(state): State<AppState>,
     _: Administrator,
     PathParams(tenant): PathParams<TenantId>,
@@ -367,7 +367,7 @@ pub async fn lint_given(
 ) -> Reply<LintResponse> {
     let (_, agents) = routing_config(&state, tenant).await?;
     let findings = all_findings(&state, tenant, &body.into(), &agents).await?;
-    Ok(axum::Json(counted(&findings)))
+    Ok(axum::Json(count_findings(&findings)))
 }
 
 /// The last versions of the policy, newest first.
@@ -422,7 +422,7 @@ pub async fn version(
     };
     Ok(axum::Json(PolicyVersionView {
         header,
-        changes: before.map(|before| difference(&before, &found)).unwrap_or_default(),
+        changes: before.map(|before| diff(&before, &found)).unwrap_or_default(),
         policy: (&found).into(),
     }))
 }

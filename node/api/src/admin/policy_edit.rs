@@ -21,7 +21,7 @@ use runtime::problem::{FieldProblem, Problem};
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 
-use super::policy::shown;
+use super::policy::render_findings;
 use super::unroutable;
 
 /// How a part of the policy is saved.
@@ -65,7 +65,7 @@ impl PolicyEdit {
     }
 
     /// The policy with it. Hours and days are as they were: the linter makes its own.
-    fn put_into(&self, policy: &mut Policy) {
+    fn apply_to(&self, policy: &mut Policy) {
         match self {
             Self::Skill(skill, text) => _ = policy.skills.insert(skill.clone(), text.clone()),
             Self::Queue(queue, settings) => _ = policy.queues.insert(*queue, QueueSettings::clone(settings)),
@@ -110,7 +110,7 @@ impl PolicyEdit {
     }
 
     /// How long people wait, and for what, is the queue's.
-    fn may_strand(&self) -> bool {
+    fn may_make_unroutable(&self) -> bool {
         matches!(self, Self::Queue(..))
     }
 
@@ -167,7 +167,7 @@ pub(super) async fn save(
     let (before, agents) = routing_config(state, identity.tenant).await?;
     let now_ms = now_ms();
     let mut after = before.clone();
-    part.put_into(&mut after);
+    part.apply_to(&mut after);
     let known = lint(&before, &agents, now_ms);
     let mut findings = lint(&after, &agents, now_ms);
     findings.retain(|finding| part.is(&finding.spot.thing) || !known.contains(finding));
@@ -175,14 +175,14 @@ pub(super) async fn save(
     if let Some(problem) = part.refusal(&alone, &known).filter(|_| !saving.force) {
         return Err(problem);
     }
-    if !saving.force && part.may_strand() {
-        unroutable::refuse(state, identity.tenant, (&before, &agents), (&after, &agents)).await?;
+    if !saving.force && part.may_make_unroutable() {
+        unroutable::reject_if_unroutable(state, identity.tenant, (&before, &agents), (&after, &agents)).await?;
     }
     let command = part.command(&before, now_ms);
     let command = command.map_err(|error| refused(error.to_string()))?;
     let axum::Json(receipt) = state.submit(identity, key, command).await?;
     Ok(axum::Json(PolicyEditResponse {
         receipt,
-        findings: shown(&findings),
+        findings: render_findings(&findings),
     }))
 }

@@ -108,7 +108,7 @@ pub async fn put(
     key: RequestKey,
     JsonBody(settings): JsonBody<QueueSettings>,
 ) -> Reply<PolicyEditResponse> {
-    crate::admin::named(&settings.name)?;
+    crate::admin::require_name(&settings.name)?;
     let part = PolicyEdit::Queue(queue, Box::new(settings));
     policy_edit::save(&state, &admin.within(tenant), key, saving, part).await
 }

@@ -17,15 +17,15 @@ use crate::reports::feedback::{self, FeedbackReport, FeedbackReportParams};
 use crate::reports::intraday::{self, IntradayParams, IntradayReport};
 use crate::reports::replay::{self, ReplayRequest, ReplayResponse};
 use crate::reports::wallboard::{self, Wallboard};
-use crate::reports::{ReportParams, answer, now};
+use crate::reports::{ReportParams, build_report, live_report};
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new()
         .routes(routes!(tenant_report))
         .routes(routes!(tenant_live))
-        .routes(routes!(tenant_board))
-        .routes(routes!(tenant_day))
+        .routes(routes!(tenant_wallboard))
+        .routes(routes!(tenant_intraday))
         .routes(routes!(tenant_feedback))
         .routes(routes!(tenant_replay))
 }
@@ -44,7 +44,7 @@ pub async fn tenant_report(
     headers: HeaderMap,
     QueryParams(wanted): QueryParams<ReportParams>,
 ) -> Result<Response, Problem> {
-    answer(&state, tenant, &wanted, &headers).await
+    build_report(&state, tenant, &wanted, &headers).await
 }
 
 /// KPIs of a tenant now, as `/v1/reports/live` gives them to its supervisors.
@@ -58,7 +58,7 @@ pub async fn tenant_live(
     _: Administrator,
     PathParams(tenant): PathParams<TenantId>,
 ) -> Reply<LiveBody> {
-    now(&state, tenant).await
+    live_report(&state, tenant).await
 }
 
 /// What `/v1/reports/wallboard` gives a tenant's supervisors.
@@ -67,12 +67,12 @@ pub async fn tenant_live(
     params(("tenant" = String, Path, description = "`ten_…`")),
     responses((status = 200, body = Wallboard))
 )]
-pub async fn tenant_board(
+pub async fn tenant_wallboard(
     State(state): State<AppState>,
     _: Administrator,
     PathParams(tenant): PathParams<TenantId>,
 ) -> Result<Response, Problem> {
-    wallboard::answer(&state, tenant).await
+    wallboard::wallboard_response(&state, tenant).await
 }
 
 /// What `/v1/reports/day` gives a tenant's supervisors.
@@ -81,13 +81,13 @@ pub async fn tenant_board(
     params(("tenant" = String, Path, description = "`ten_…`"), IntradayParams),
     responses((status = 200, body = IntradayReport))
 )]
-pub async fn tenant_day(
+pub async fn tenant_intraday(
     State(state): State<AppState>,
     _: Administrator,
     PathParams(tenant): PathParams<TenantId>,
     QueryParams(wanted): QueryParams<IntradayParams>,
 ) -> Reply<IntradayReport> {
-    intraday::answer(&state, tenant, wanted).await
+    intraday::build_report(&state, tenant, wanted).await
 }
 
 /// What `/v1/reports/feedback` gives a tenant's supervisors.
@@ -102,7 +102,7 @@ pub async fn tenant_feedback(
     PathParams(tenant): PathParams<TenantId>,
     QueryParams(wanted): QueryParams<FeedbackReportParams>,
 ) -> Reply<FeedbackReport> {
-    feedback::answer(&state, tenant, wanted).await
+    feedback::build_report(&state, tenant, wanted).await
 }
 
 /// What `/v1/reports/replay` gives a tenant's supervisors.
@@ -117,5 +117,5 @@ pub async fn tenant_replay(
     PathParams(tenant): PathParams<TenantId>,
     JsonBody(wanted): JsonBody<ReplayRequest, POLICY_MAX_BYTES>,
 ) -> Reply<ReplayResponse> {
-    replay::answer(&state, tenant, wanted).await
+    replay::run_replay(&state, tenant, wanted).await
 }

@@ -24,7 +24,7 @@ use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use super::policy::by_whom;
+use super::policy::author_name;
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<AppState> {
@@ -163,14 +163,14 @@ impl From<ResourceVersion> for AnyResourceVersion {
             name: from.resource.name,
             version: from.version,
             at_ms: from.at_ms,
-            by: by_whom(from.by),
+            by: author_name(from.by),
             note: from.note,
             resource: from.body.map(said).map(AnyResource),
         }
     }
 }
 
-fn known(kind: &str) -> Result<Kind, Problem> {
+fn find_kind(kind: &str) -> Result<Kind, Problem> {
     known_of(kind, |_| true)
 }
 
@@ -198,7 +198,7 @@ pub(in engine::service) async fn page(
     kind: String,
     wanted: ResourcesAsked,
 ) -> Reply<AnyResourcePage> {
-    known(&kind)?;
+    find_kind(&kind)?;
     let limit = page_limit(wanted.limit, PAGE_MAX)?;
     let after = wanted.cursor.unwrap_or_default();
     let resources = state.query(tenant, query::Resources { kind, after, limit }).await?;
@@ -239,7 +239,7 @@ pub async fn get(
     PathParams((tenant, kind, name)): PathParams<(TenantId, String, String)>,
     QueryParams(VersionParams { version }): QueryParams<VersionParams>,
 ) -> Result<([(HeaderName, String); 1], axum::Json<AnyResourceVersion>), Problem> {
-    known(&kind)?;
+    find_kind(&kind)?;
     let resource = ResourceId { kind, name };
     let unknown = match version {
         Some(version) => Problem::not_found("unknown_version", format!("{resource} has had no version {version}")),
@@ -266,7 +266,7 @@ pub async fn versions(
     PathParams((tenant, kind, name)): PathParams<(TenantId, String, String)>,
     QueryParams(wanted): QueryParams<VersionListParams>,
 ) -> Reply<AnyResourceHistory> {
-    known(&kind)?;
+    find_kind(&kind)?;
     let limit = page_limit(wanted.limit, PAGE_MAX)?;
     let question = query::ResourceVersions {
         id: ResourceId { kind, name },
@@ -331,7 +331,7 @@ pub async fn put(
     key: RequestKey,
     RawJsonBody(tree): RawJsonBody,
 ) -> Reply<ReceiptBody> {
-    let content = Some(read(&state, known(&kind)?, &tree, "")?);
+    let content = Some(read(&state, find_kind(&kind)?, &tree, "")?);
     let only_new = headers.get(header::IF_NONE_MATCH).is_some_and(|value| value == "*");
     let change = ResourceChange {
         resource: ResourceId { kind, name },
@@ -358,7 +358,7 @@ pub async fn remove(
     headers: HeaderMap,
     key: RequestKey,
 ) -> Reply<ReceiptBody> {
-    known(&kind)?;
+    find_kind(&kind)?;
     let change = ResourceChange {
         resource: ResourceId { kind, name },
         expected: if_match(&headers)?,
@@ -381,7 +381,7 @@ pub async fn change(
     JsonBody(body): JsonBody<ResourceChanges, TENANT_MAX_BYTES>,
 ) -> Reply<ReceiptBody> {
     let change = |(at, change): (usize, ResourceChangeBody)| {
-        let kind = known(&change.kind).map_err(|problem| problem.at(format!("/changes/{at}/kind")))?;
+        let kind = find_kind(&change.kind).map_err(|problem| problem.at(format!("/changes/{at}/kind")))?;
         let content = change.resource.map(|AnyResource(said)| {
             let tree = json_tree(said.to_string().as_bytes()).map_err(|_| Problem::internal())?;
             read(&state, kind, &tree, &format!("/changes/{at}/resource"))

@@ -23,7 +23,7 @@ use utoipa_axum::routes;
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<AppState> {
-    OpenApiRouter::new().routes(routes!(try_out))
+    OpenApiRouter::new().routes(routes!(test_rules))
 }
 
 /// A conversation that is only thought of.
@@ -72,7 +72,7 @@ pub struct RuleTestResponse {
     params(("tenant" = String, Path, description = "`ten_…`")),
     responses((status = 200, body = RuleTestResponse))
 )]
-pub async fn try_out(
+pub async fn test_rules(
     State(state): State<AppState>,
     _: Administrator,
     PathParams(tenant): PathParams<TenantId>,

@@ -24,7 +24,7 @@ use utoipa_axum::routes;
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<AppState> {
-    OpenApiRouter::new().routes(routes!(look))
+    OpenApiRouter::new().routes(routes!(check))
 }
 
 /// Settings as they would be.
@@ -52,7 +52,7 @@ pub struct UnroutableList {
     params(("tenant" = String, Path, description = "`ten_…`")),
     responses((status = 200, body = UnroutableList))
 )]
-pub async fn look(
+pub async fn check(
     State(state): State<AppState>,
     _: Administrator,
     PathParams(tenant): PathParams<TenantId>,
@@ -76,7 +76,7 @@ async fn of(
 }
 
 /// Refuses the change if it would strand anybody.
-pub(super) async fn refuse(
+pub(super) async fn reject_if_unroutable(
     state: &AppState,
     tenant: TenantId,
     before: (&Policy, &Agents),

@@ -21,22 +21,22 @@ fn reference(name: &str) -> Value {
 }
 
 /// The document, made exact.
-pub(super) fn exact(mut document: Value) -> Value {
+pub(super) fn refine(mut document: Value) -> Value {
     complete(&mut document);
     parameters(&mut document);
     let mut schemas = match document["components"]["schemas"].take() {
         Value::Object(schemas) => schemas,
         _ => Map::new(),
     };
-    name_forms(&mut schemas);
-    for name in taken_in(&document, &schemas) {
+    extract_variant_schemas(&mut schemas);
+    for name in request_schemas(&document, &schemas) {
         if let Some(schema) = schemas.get_mut(&name)
             && schema["properties"].is_object()
         {
             schema["additionalProperties"] = json!(false);
         }
     }
-    may_be_empty(&mut document, &schemas);
+    mark_optional_bodies(&mut document, &schemas);
     document["components"]["schemas"] = schemas.into();
     document
 }
@@ -48,13 +48,13 @@ fn operations(document: &mut Value) -> impl Iterator<Item = (&String, &mut Value
 }
 
 /// A body of which nothing is needed may be left out, but where it replaces something.
-fn may_be_empty(document: &mut Value, schemas: &Map<String, Value>) {
+fn mark_optional_bodies(document: &mut Value, schemas: &Map<String, Value>) {
     for (_, operation) in operations(document).filter(|(method, _)| *method != "put") {
         let Some(body) = operation.get_mut("requestBody") else {
             continue;
         };
         let mut named = Vec::new();
-        referred(&body["content"]["application/json"]["schema"], &mut named);
+        collect_references(&body["content"]["application/json"]["schema"], &mut named);
         let schema = named.first().and_then(|name| schemas.get(name));
         if schema.is_some_and(|schema| schema["properties"].is_object() && schema.get("required").is_none()) {
             body["required"] = json!(false);
@@ -90,7 +90,7 @@ fn parameters(document: &mut Value) {
 }
 
 /// Forms that are objects get components of their own: `EntryContent` has `EntryContentMessage`. What only a later version would say is no form.
-fn name_forms(schemas: &mut Map<String, Value>) {
+fn extract_variant_schemas(schemas: &mut Map<String, Value>) {
     let mut made = Map::new();
     for (name, schema) in schemas.iter_mut() {
         let Some(forms) = schema.get_mut("oneOf").and_then(Value::as_array_mut) else {
@@ -99,8 +99,8 @@ fn name_forms(schemas: &mut Map<String, Value>) {
         forms.retain(|form| form["properties"]["kind"]["enum"][0] != "unknown");
         let (mut tag, mut tagged) = (None, Map::new());
         for form in forms {
-            let Some(word) = word_of(form) else { continue };
-            let part = format!("{name}{}", camel(&word));
+            let Some(word) = variant_name(form) else { continue };
+            let part = format!("{name}{}", pascal_case(&word));
             if let Some((key, _)) = tag_of(form) {
                 tag = Some(key.to_owned());
                 tagged.insert(word.clone(), json!(format!("#/components/schemas/{part}")));
@@ -120,39 +120,39 @@ fn name_forms(schemas: &mut Map<String, Value>) {
 }
 
 /// What a form that is an object is called by: its only key, or the one value of its tag.
-fn word_of(form: &Value) -> Option<String> {
+fn variant_name(form: &Value) -> Option<String> {
     let first = || form["properties"].as_object()?.keys().next().map(String::as_str);
     tag_of(form).map(|(_, word)| word).or_else(first).map(str::to_owned)
 }
 
-fn camel(word: &str) -> String {
+fn pascal_case(word: &str) -> String {
     let capital = |part: &str| part[..1].to_uppercase() + &part[1..];
     word.split('_').filter(|part| !part.is_empty()).map(capital).collect()
 }
 
 /// Components that requests have, directly or within others.
-fn taken_in(document: &Value, schemas: &Map<String, Value>) -> BTreeSet<String> {
+fn request_schemas(document: &Value, schemas: &Map<String, Value>) -> BTreeSet<String> {
     let mut found = BTreeSet::new();
     let mut open = Vec::new();
     let paths = document["paths"].as_object().into_iter().flatten();
     let operations = paths.flat_map(|(_, item)| item.as_object().into_iter().flatten());
-    operations.for_each(|(_, operation)| referred(&operation["requestBody"], &mut open));
+    operations.for_each(|(_, operation)| collect_references(&operation["requestBody"], &mut open));
     while let Some(name) = open.pop() {
         if found.insert(name.clone()) {
-            referred(&schemas[&name], &mut open);
+            collect_references(&schemas[&name], &mut open);
         }
     }
     found
 }
 
-fn referred(value: &Value, found: &mut Vec<String>) {
+fn collect_references(value: &Value, found: &mut Vec<String>) {
     match value {
         Value::Object(fields) => {
             let name = fields.get("$ref").and_then(|to| to.as_str()?.rsplit('/').next());
             found.extend(name.map(str::to_owned));
-            fields.values().for_each(|value| referred(value, found));
+            fields.values().for_each(|value| collect_references(value, found));
         }
-        Value::Array(list) => list.iter().for_each(|value| referred(value, found)),
+        Value::Array(list) => list.iter().for_each(|value| collect_references(value, found)),
         _ => {}
     }
 }

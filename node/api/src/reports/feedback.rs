@@ -200,7 +200,11 @@ impl FeedbackReport {
     }
 }
 
-pub(crate) async fn answer(state: &AppState, tenant: TenantId, wanted: FeedbackReportParams) -> Reply<FeedbackReport> {
+pub(crate) async fn build_report(
+    state: &AppState,
+    tenant: TenantId,
+    wanted: FeedbackReportParams,
+) -> Reply<FeedbackReport> {
     let past = HistoryRange::new(state, tenant, (wanted.from_ms, wanted.until_ms), FEEDBACK_HOURS_MAX)?;
     let (mut body, mut read) = (FeedbackReport::default(), 0);
     let take = |heard: FeedbackRow| {

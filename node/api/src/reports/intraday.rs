@@ -90,7 +90,7 @@ impl IntradayWait {
     }
 }
 
-pub(crate) async fn answer(state: &AppState, tenant: TenantId, wanted: IntradayParams) -> Reply<IntradayReport> {
+pub(crate) async fn build_report(state: &AppState, tenant: TenantId, wanted: IntradayParams) -> Reply<IntradayReport> {
     let past = HistoryRange::new(state, tenant, (wanted.from_ms, wanted.until_ms), DAY_HOURS_MAX)?;
     let open = |after: Option<ConversationId>| query::Conversations {
         filter: ConversationFilter::All,
@@ -127,7 +127,7 @@ impl MinuteRange {
             Presence::Available => there.insert(agent).then_some((*at_ms, 1)),
             _ => there.remove(agent).then_some((*at_ms, -1)),
         });
-        let (counts, available) = (self.counts(&all), self.most(changes.collect()));
+        let (counts, available) = (self.counts(&all), self.peak_per_minute(changes.collect()));
         all.sort_by_key(|one| {
             Reverse(
                 one.waited_until_ms()
@@ -153,13 +153,13 @@ impl MinuteRange {
             .iter()
             .filter_map(|one| Some(span(one.answered_at_ms?, one.ended_at_ms)));
         IntradayCounts {
-            waiting: self.most(waits.collect()),
-            serving: self.most(services.flatten().collect()),
+            waiting: self.peak_per_minute(waits.collect()),
+            serving: self.peak_per_minute(services.flatten().collect()),
         }
     }
 
     /// The highest that a count was in each minute, from when it changed and by how much.
-    fn most(&self, mut changes: Vec<(Millis, i32)>) -> Vec<u32> {
+    fn peak_per_minute(&self, mut changes: Vec<(Millis, i32)>) -> Vec<u32> {
         changes.sort_unstable();
         let (mut changes, mut count) = (changes.into_iter().peekable(), 0);
         let in_minute = |from_ms: Millis| {

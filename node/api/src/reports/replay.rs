@@ -126,7 +126,7 @@ impl ReplayRun {
     }
 }
 
-pub(crate) async fn answer(state: &AppState, tenant: TenantId, wanted: ReplayRequest) -> Reply<ReplayResponse> {
+pub(crate) async fn run_replay(state: &AppState, tenant: TenantId, wanted: ReplayRequest) -> Reply<ReplayResponse> {
     let past = HistoryRange::new(state, tenant, (wanted.from_ms, wanted.until_ms), REPLAY_HOURS_MAX)?;
     let mut policies = Vec::new();
     for (at, one) in wanted.policies.into_iter().enumerate() {

@@ -121,7 +121,7 @@ impl Default for WallboardCache {
     }
 }
 
-pub(crate) async fn answer(state: &AppState, tenant: TenantId) -> Result<Response, Problem> {
+pub(crate) async fn wallboard_response(state: &AppState, tenant: TenantId) -> Result<Response, Problem> {
     let json = state
         .extension::<WallboardCache>()
         .0

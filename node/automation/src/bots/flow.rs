@@ -124,7 +124,7 @@ impl FlowRun<'_> {
                 return Ok(());
             };
             let next = match std::mem::take(&mut waited) {
-                true => self.hear(step)?,
+                true => self.handle_answer(step)?,
                 false => self.enter(step).await?,
             };
             match next {
@@ -262,7 +262,7 @@ impl FlowRun<'_> {
     }
 
     /// Takes the answer to a step's question. Of several messages, the last that fits counts.
-    fn hear(&mut self, step: &FlowStep) -> Result<Option<usize>, FlowStop> {
+    fn handle_answer(&mut self, step: &FlowStep) -> Result<Option<usize>, FlowStop> {
         let said: Vec<String> = [self.talk.text()]
             .into_iter()
             .chain(self.talk.said.iter().rev().cloned())
@@ -296,7 +296,9 @@ impl FlowRun<'_> {
             .filter(|retry| !retry.is_empty());
         match self.place.tries < ATTEMPTS_MAX {
             true => self.say(retry.unwrap_or(&step.say), step)?,
-            false => self.talk.give_up("the bot did not understand the customer's answers"),
+            false => self
+                .talk
+                .hand_off_with_error("the bot did not understand the customer's answers"),
         }
         Ok(None)
     }

@@ -98,7 +98,7 @@ impl BotTurn {
     }
 
     /// Hands over, and tells people why.
-    pub(crate) fn give_up(&mut self, why: &str) {
+    pub(crate) fn hand_off_with_error(&mut self, why: &str) {
         self.moves = BotActions {
             messages: std::mem::take(&mut self.moves.messages),
             ..given_up(self.people, why)
@@ -149,7 +149,7 @@ pub(crate) async fn recent(
 }
 
 /// Whether the customer said it, and its words; of a file, its name. Notes and greetings are none of it.
-pub(crate) fn spoken(entry: &Entry) -> Option<(bool, String)> {
+pub(crate) fn message_text(entry: &Entry) -> Option<(bool, String)> {
     let (author, text) = match &entry.kind {
         EntryKind::Message { author, body } => (
             author,
@@ -173,7 +173,7 @@ fn unanswered(entries: &[Entry], read: Seq) -> Vec<String> {
         .iter()
         .rev()
         .take_while(|entry| entry.seq > read)
-        .filter_map(spoken);
+        .filter_map(message_text);
     let mut said: Vec<_> = new.map_while(|(theirs, text)| theirs.then_some(text)).collect();
     said.reverse();
     said
@@ -255,10 +255,12 @@ async fn answer(
             return Ok(Some(Duration::from_millis(left_ms)));
         }
         talk.moves.then = BotOutcome::Close { resolved: false };
-    } else if wants_person(&talk) {
-        talk.give_up("the customer asked for a person");
+    } else if requests_human(&talk) {
+        talk.hand_off_with_error("the customer asked for a person");
     } else if bot.url.is_some() {
-        failed = webhook::ask(state, &bot, (view, &entries), &mut talk).await?.err();
+        failed = webhook::request_turn(state, &bot, (view, &entries), &mut talk)
+            .await?
+            .err();
     } else {
         failed = follow(state, &bot, view, &mut progress, &mut talk).await?.err();
     }
@@ -268,7 +270,7 @@ async fn answer(
     Ok(Some(Duration::ZERO))
 }
 
-pub(crate) fn wants_person(talk: &BotTurn) -> bool {
+pub(crate) fn requests_human(talk: &BotTurn) -> bool {
     let asks = |text: &String| HANDOFF_KEYWORDS.contains(&folded(text).trim_matches(|c: char| !c.is_alphanumeric()));
     talk.said.iter().any(asks)
 }
@@ -331,7 +333,7 @@ async fn propose(
         state.backend.command(tenant, None, Command::ApplyTurn(Box::new(turn)))
     };
     if let Some(why) = &failed {
-        talk.give_up(why);
+        talk.hand_off_with_error(why);
     }
     let mut outcome = match talk.moves.then {
         _ if failed.is_some() => "failed",

@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 use tokio::time::timeout;
 use webhooks::sending::signed;
 
-use super::turn::{BotTurn, spoken};
+use super::turn::{BotTurn, message_text};
 use crate::knowledge_base;
 
 const RESPONSE_MAX_BYTES: usize = 96 << 10;
@@ -46,7 +46,7 @@ struct HandoffTarget {
 }
 
 /// The outer error is the cluster's, the inner one the bot's.
-pub(super) async fn ask(
+pub(super) async fn request_turn(
     state: &AppState,
     bot: &Bot,
     (view, entries): (&ConversationView, &[Entry]),
@@ -58,7 +58,7 @@ pub(super) async fn ask(
         .await?;
     let articles = knowledge_base::search(state, tenant, (&text, &talk.language), false).await?;
     let line = |(theirs, text)| json!({ "role": if theirs { "customer" } else { "agent" }, "text": text });
-    let messages: Vec<_> = entries.iter().filter_map(spoken).map(line).collect();
+    let messages: Vec<_> = entries.iter().filter_map(message_text).map(line).collect();
     let body = json!({
         "conversation": view.conversation, "customer": view.customer, "channel": talk.channel, "language": talk.language,
         "text": text, "messages": messages, "attributes": attributes, "trusted": trusted, "articles": articles,

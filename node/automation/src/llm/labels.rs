@@ -20,7 +20,7 @@ use runtime::metrics;
 use runtime::problem::Problem;
 use serde_json::{Value, json};
 
-use super::{LlmClient, Prompt, away};
+use super::{LlmClient, Prompt, llm_unavailable};
 use crate::bots::turn::attribute;
 
 pub(super) const ANGRY: &str = "angry";
@@ -45,7 +45,7 @@ impl LlmClient<'_> {
         text: Vec<String>,
         wanted: &[LabelSpec<'w>],
     ) -> Result<(BTreeMap<&'w str, String>, String), Problem> {
-        self.allow(customer)?;
+        self.check_customer_limit(customer)?;
         let lines: Vec<_> = wanted
             .iter()
             .map(|(name, what, values)| format!("\"{name}\": {what}. One of: {}.", values.join(", ")))
@@ -75,7 +75,7 @@ impl LlmClient<'_> {
             .text
             .trim_start_matches(|c| c != '{')
             .trim_end_matches(|c| c != '}');
-        let object: Value = serde_json::from_str(object).map_err(|_| away("it says no JSON"))?;
+        let object: Value = serde_json::from_str(object).map_err(|_| llm_unavailable("it says no JSON"))?;
         let given = wanted.iter().filter_map(|(name, _, values)| {
             Some((
                 *name,
@@ -97,7 +97,7 @@ impl LlmClient<'_> {
                     .attributes
                     .extend([LANGUAGE, INTENT, SENTIMENT].into_iter().filter_map(label));
             }
-            None => self.label_anew(start).await,
+            None => self.relabel(start).await,
         }
         Ok(())
     }
@@ -118,7 +118,7 @@ impl LlmClient<'_> {
     }
 
     /// Adds what is found in the first message. What staff or a token says stays.
-    async fn label_anew(&self, start: &mut Start) {
+    async fn relabel(&self, start: &mut Start) {
         let has_room = start.attributes.len() + LABELS.len() <= ATTRIBUTES_MAX;
         let Some(text) = start
             .message
@@ -185,7 +185,7 @@ impl LlmClient<'_> {
     }
 
     /// After the rules.
-    pub(crate) fn raise(&self, start: &mut Start, given: &mut Classification) {
+    pub(crate) fn escalate_priority(&self, start: &mut Start, given: &mut Classification) {
         let is_angry =
             start.attributes.get(SENTIMENT) == Some(&attribute(ANGRY)) && start.attributes.contains_key(LABELED);
         if let Some(priority) = self
@@ -227,7 +227,7 @@ impl Labeler for LlmLabeler {
         classification: &mut Classification,
     ) {
         if let Some(helper) = LlmClient::of(core, tenant, assistant) {
-            helper.raise(start, classification);
+            helper.escalate_priority(start, classification);
         }
     }
 }

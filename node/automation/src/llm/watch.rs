@@ -21,7 +21,7 @@ use runtime::problem::Problem;
 
 use super::labels::{ANGRY, sentiment};
 use super::{DailyUsage, LlmClient, Prompt, TEXT_MAX_BYTES, transcript};
-use crate::bots::turn::{attribute, recent, spoken};
+use crate::bots::turn::{attribute, message_text, recent};
 
 /// Beside `staff.summary`, which agents write.
 const SUMMARY: &str = "staff.model_summary";
@@ -104,7 +104,7 @@ impl AssistantSink {
             if read > noted && (has_asked || is_stopping || is_far_behind) {
                 let until = read;
                 let note = |used: &mut DailyUsage| std::mem::replace(&mut used.read, until) < until;
-                patiently(|| async { Ok(counters::change(core, tenant, &id, note).await?) }).await;
+                with_retries(|| async { Ok(counters::change(core, tenant, &id, note).await?) }).await;
                 noted = until;
             }
             if is_stopping {
@@ -151,7 +151,7 @@ impl AssistantSink {
 
 /// Repeats one step for as long as the cluster says that it may work later, so that the model is not paid again for the steps before it. `None`: it
 /// will not work. The task ends when its node no longer leads.
-async fn patiently<T, F: Future<Output = Result<T, Problem>>>(step: impl Fn() -> F) -> Option<T> {
+async fn with_retries<T, F: Future<Output = Result<T, Problem>>>(step: impl Fn() -> F) -> Option<T> {
     loop {
         let problem = match step().await {
             Ok(done) => return Some(done),
@@ -197,22 +197,22 @@ impl LlmClient<'_> {
     /// Whether the model may have been asked.
     async fn attend(&self, conversation: ConversationId, due: PendingWork) -> bool {
         let (core, tenant) = (self.core, self.tenant);
-        let found = patiently(|| async { Ok(core.query(tenant, query::Conversation(conversation)).await?) });
+        let found = with_retries(|| async { Ok(core.query(tenant, query::Conversation(conversation)).await?) });
         let Some(Some(view)) = found.await else {
             return false;
         };
-        let has_felt = patiently(|| self.feel(&view, &due.messages)).await != Some(false);
+        let has_felt = with_retries(|| self.analyze_sentiment(&view, &due.messages)).await != Some(false);
         if due.review
-            && let Some(entries) = patiently(|| recent(core, tenant, &view)).await
+            && let Some(entries) = with_retries(|| recent(core, tenant, &view)).await
         {
-            patiently(|| self.sum_up(&view, &entries)).await;
-            patiently(|| self.tag(&view, &entries)).await;
+            with_retries(|| self.summarize(&view, &entries)).await;
+            with_retries(|| self.tag(&view, &entries)).await;
         }
         has_felt || due.review
     }
 
     /// Whether it mattered how they feel.
-    async fn feel(&self, view: &ConversationView, messages: &[Entry]) -> Result<bool, Problem> {
+    async fn analyze_sentiment(&self, view: &ConversationView, messages: &[Entry]) -> Result<bool, Problem> {
         let owner = view
             .agent
             .and_then(|agent| self.core.agent_settings(self.tenant, agent));
@@ -231,7 +231,7 @@ impl LlmClient<'_> {
         let (Some(priority), Some(last)) = (higher, later.last()) else {
             return Ok(false);
         };
-        let said = later.iter().filter_map(|entry| spoken(entry));
+        let said = later.iter().filter_map(|entry| message_text(entry));
         let text = said.flat_map(|(_, text)| [text, "\n".to_owned()]).collect();
         let (labels, by) = self.labels(&view.customer, text, &[sentiment()]).await?;
         if labels.values().any(|label| label == ANGRY) {
@@ -248,11 +248,11 @@ impl LlmClient<'_> {
         Ok(true)
     }
 
-    async fn sum_up(&self, view: &ConversationView, entries: &[Entry]) -> Result<(), Problem> {
-        if !self.set.summaries || entries.iter().filter_map(spoken).count() < 2 {
+    async fn summarize(&self, view: &ConversationView, entries: &[Entry]) -> Result<(), Problem> {
+        if !self.set.summaries || entries.iter().filter_map(message_text).count() < 2 {
             return Ok(());
         }
-        self.allow(&view.customer)?;
+        self.check_customer_limit(&view.customer)?;
         let task = "Summarize this support conversation for the next agent in at most three sentences: what the customer wants, what was done, and what is still open.";
         let mut text = transcript(entries, TEXT_MAX_BYTES - REQUEST.len());
         text.push(REQUEST.to_owned());
@@ -320,6 +320,6 @@ impl LlmClient<'_> {
             priority,
             owner: None,
         }));
-        patiently(|| async { Ok(self.core.command(self.tenant, None, command.clone()).await?) }).await;
+        with_retries(|| async { Ok(self.core.command(self.tenant, None, command.clone()).await?) }).await;
     }
 }

@@ -21,8 +21,8 @@ use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsConnector;
 
-use super::inbound::{IngestResult, MailboxCache, TenantMailbox, take};
-use super::{header_of, untagged};
+use super::inbound::{IngestResult, MailboxCache, TenantMailbox, ingest};
+use super::{header_of, split_plus_address};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(10);
 /// A visit to a mailbox; what is left is fetched by the next.
@@ -34,7 +34,7 @@ const AGE_MAX_S: u64 = 7 * 24 * 3_600;
 const RECIPIENT_HEADERS: [&str; 4] = ["delivered-to", "x-original-to", "to", "cc"];
 
 /// Looks after the mailboxes of tenants whose shard this node leads, until the process ends.
-pub async fn keep(engine: Engine, state: AppState, boxes: Arc<MailboxCache>) {
+pub async fn run(engine: Engine, state: AppState, boxes: Arc<MailboxCache>) {
     let mut troubles: HashMap<String, String> = HashMap::new();
     loop {
         sleep(POLL_INTERVAL).await;
@@ -53,7 +53,7 @@ pub async fn keep(engine: Engine, state: AppState, boxes: Arc<MailboxCache>) {
         let ours = all.iter().filter(|(_, one)| one.said.imap.is_some() && leads(one));
         let visits = ours.map(async |(address, one)| {
             // One mail that nobody thought of must not end it for all.
-            let visit = AssertUnwindSafe(timeout(POLL_TIMEOUT, visit(&state, address, one))).catch_unwind();
+            let visit = AssertUnwindSafe(timeout(POLL_TIMEOUT, poll_mailbox(&state, address, one))).catch_unwind();
             let done = match visit.await {
                 Ok(Ok(done)) => done,
                 Ok(Err(_)) => Err(anyhow::anyhow!("nothing came for {} s", POLL_TIMEOUT.as_secs())),
@@ -80,7 +80,7 @@ pub async fn keep(engine: Engine, state: AppState, boxes: Arc<MailboxCache>) {
     }
 }
 
-async fn visit(state: &AppState, address: &str, one: &TenantMailbox) -> anyhow::Result<()> {
+async fn poll_mailbox(state: &AppState, address: &str, one: &TenantMailbox) -> anyhow::Result<()> {
     let url: reqwest::Url = one.said.imap.as_deref().unwrap_or_default().parse()?;
     let host = url.host_str().context("`imap` names no server")?.to_owned();
     let is_plain = url.scheme() == "imap";
@@ -116,7 +116,7 @@ where
     let session = client.login(user, password).await;
     let mut session = session.map_err(|(error, _)| error).context("the login")?;
     session.select("INBOX").await?;
-    let since = day(now_ms() / 1_000 - AGE_MAX_S);
+    let since = imap_date(now_ms() / 1_000 - AGE_MAX_S);
     let mut new: Vec<u32> = session
         .uid_search(format!("UNSEEN SINCE {since} SMALLER {MAIL_MAX_BYTES}"))
         .await?
@@ -131,7 +131,7 @@ where
             continue;
         };
         let (to, sender) = envelope(mail, address);
-        let flags = match take(state, one, (&to, &sender), mail).await {
+        let flags = match ingest(state, one, (&to, &sender), mail).await {
             IngestResult::Accepted => "+FLAGS.SILENT (\\Seen)",
             // For somebody to find there.
             IngestResult::Rejected(_) => "+FLAGS.SILENT (\\Seen \\Flagged)",
@@ -145,7 +145,7 @@ where
 }
 
 /// As IMAP writes it: `3-Aug-2026`.
-fn day(unix_s: u64) -> String {
+fn imap_date(unix_s: u64) -> String {
     const MONTHS: [&str; 12] = [
         "Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec",
     ];
@@ -161,7 +161,9 @@ fn envelope(mail: &[u8], mailbox: &str) -> (String, String) {
         let parts = header.split([' ', ',', '<', '>', '"', ';']);
         parts.map(str::to_owned).collect::<Vec<_>>()
     });
-    let to = words.filter(|word| untagged(word).0 == mailbox).max_by_key(String::len);
+    let to = words
+        .filter(|word| split_plus_address(word).0 == mailbox)
+        .max_by_key(String::len);
     // `<>` is a sender, too: what nobody may answer.
     let sender = header_of(mail, "return-path").or_else(|| header_of(mail, "from"));
     let sender = sender.unwrap_or_default();
@@ -180,7 +182,7 @@ mod tests {
 
     #[test]
     fn a_day_is_written_as_imap_wants_it() {
-        assert_eq!(day(1_785_715_200), "3-Aug-2026");
+        assert_eq!(imap_date(1_785_715_200), "3-Aug-2026");
     }
 
     #[test]

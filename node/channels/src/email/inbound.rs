@@ -13,8 +13,8 @@ use runtime::cache::TtlCache;
 use runtime::metrics;
 use runtime::problem::Problem;
 
-use super::{ParsedEmail, read, untagged};
-use crate::{is_hopeless, note_fate, receive};
+use super::{ParsedEmail, read, split_plus_address};
+use crate::{is_permanent_error, receive, record_delivery_status};
 
 /// A mailbox with the tenant and the channel account that it belongs to.
 #[derive(Clone, Debug)]
@@ -94,7 +94,7 @@ pub(crate) enum IngestResult {
 }
 
 /// A mail to an address of a mailbox, from the envelope's `sender`.
-pub(crate) async fn take(
+pub(crate) async fn ingest(
     state: &AppState,
     to: &TenantMailbox,
     (address, sender): (&str, &str),
@@ -106,7 +106,7 @@ pub(crate) async fn take(
         channel,
         ..
     } = to;
-    let (mailbox, thread) = untagged(address);
+    let (mailbox, thread) = split_plus_address(address);
     let said = match read(mail, sender, (&mailbox, thread)) {
         Some(ParsedEmail::Message(came)) => {
             let taken = receive(state, *tenant, (account, channel), *came).await;
@@ -114,7 +114,7 @@ pub(crate) async fn take(
         }
         Some(ParsedEmail::Bounce(conversation, seq, why)) => {
             let sent = SentMessage::Entry { conversation, seq };
-            note_fate(state, (*tenant, "mail"), sent, DeliveryStatus::Failed(why)).await
+            record_delivery_status(state, (*tenant, "mail"), sent, DeliveryStatus::Failed(why)).await
         }
         Some(ParsedEmail::Ignored) => {
             tracing::info!(%tenant, account, "a mail of our own, or a report that says nothing new, is not taken as a customer's");
@@ -131,7 +131,7 @@ pub(crate) async fn take(
         Err(problem) => {
             let why = problem.detail.to_string();
             // The same would be said of it for ever.
-            if is_hopeless(&problem) {
+            if is_permanent_error(&problem) {
                 tracing::warn!(%tenant, account, why, "a mail is refused");
                 return IngestResult::Rejected(why);
             }

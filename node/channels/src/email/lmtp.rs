@@ -10,8 +10,8 @@ use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
-use super::inbound::{IngestResult, MailboxCache, TenantMailbox, take};
-use super::untagged;
+use super::inbound::{IngestResult, MailboxCache, TenantMailbox, ingest};
+use super::split_plus_address;
 
 /// A mail server says its next word within this time (RFC 5321, 4.5.3.2).
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(300);
@@ -117,7 +117,7 @@ impl LmtpSession {
                     // One answer for each of them, in order.
                     let mut answers = Vec::new();
                     for recipient in std::mem::take(&mut self.to) {
-                        answers.push(self.take(&mail, &recipient).await);
+                        answers.push(self.deliver_message(&mail, &recipient).await);
                     }
                     self.sender = None;
                     answers.join("\r\n")
@@ -144,7 +144,7 @@ impl LmtpSession {
         if self.to.len() >= MAIL_RECIPIENTS_MAX {
             return "452 4.5.3 no more at once".to_owned();
         }
-        let (mailbox, _) = untagged(address);
+        let (mailbox, _) = split_plus_address(address);
         let Some(boxes) = self.boxes.including(&self.state, &mailbox).await else {
             return "451 4.3.0 the cluster has no leader: come again".to_owned();
         };
@@ -157,9 +157,9 @@ impl LmtpSession {
         }
     }
 
-    async fn take(&self, mail: &[u8], (mailbox, address): &(TenantMailbox, String)) -> String {
+    async fn deliver_message(&self, mail: &[u8], (mailbox, address): &(TenantMailbox, String)) -> String {
         let sender = self.sender.as_deref().unwrap_or_default();
-        match take(&self.state, mailbox, (address, sender), mail).await {
+        match ingest(&self.state, mailbox, (address, sender), mail).await {
             IngestResult::Accepted => "250 2.0.0 on disk at a majority".to_owned(),
             IngestResult::Rejected(why) => format!("554 5.6.0 refused: {}", one_line(&why)),
             IngestResult::Retry(why) => format!("451 4.3.0 not taken: {}", one_line(&why)),

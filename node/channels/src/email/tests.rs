@@ -50,7 +50,7 @@ fn subjects_are_read_raw_and_cut_inside_a_character() {
     let words = [one, other].map(|part| format!("=?utf-8?B?{}?=", STANDARD.encode(part)));
     let raw = format!("From: {}\r\n {} <a@b.example>\r\n\r\n", words[0], words[1]);
     let from = header_of(raw.as_bytes(), "from").unwrap();
-    assert_eq!(name_in(&from).as_deref(), Some("高橋はな子"));
+    assert_eq!(display_name(&from).as_deref(), Some("高橋はな子"));
     let raw = b"Subject: =?iso-8859-1?Q?Gr=FC=DFe_aus?= Bern =?nonsense?= 100 =?\r\n\r\n";
     assert_eq!(
         header_of(raw, "subject").as_deref(),
@@ -67,9 +67,9 @@ fn a_subject_is_about_the_same_thing_in_an_answer() {
         "返信：Order 7",
         "Fwd: Re: Order 7",
     ] {
-        assert_eq!(topic(subject), "Order 7");
+        assert_eq!(strip_reply_prefixes(subject), "Order 7");
     }
-    assert_eq!(topic("Order: 7"), "Order: 7");
+    assert_eq!(strip_reply_prefixes("Order: 7"), "Order: 7");
 }
 
 #[test]
@@ -82,8 +82,11 @@ fn an_answer_finds_its_conversation() {
     let raw = "From: a@b.example\r\nIn-Reply-To: <\u{e9}@shop.example>\r\n\r\nyes";
     assert_eq!(said(raw.as_bytes()).thread, None);
     let tagged = format!("Support+{:032x}@Shop.example", { id.0 });
-    assert_eq!(untagged(&tagged), (MAILBOX.to_owned(), Some(id)));
-    assert_eq!(untagged("support+news@shop.example"), (MAILBOX.to_owned(), None));
+    assert_eq!(split_plus_address(&tagged), (MAILBOX.to_owned(), Some(id)));
+    assert_eq!(
+        split_plus_address("support+news@shop.example"),
+        (MAILBOX.to_owned(), None)
+    );
 }
 
 #[test]

@@ -10,7 +10,10 @@ use crate::registry::ActiveChannel;
 
 /// The account of a shipped resource; every secret is its own name.
 fn account(name: &str) -> Account {
-    let (_, text) = shipped().into_iter().find(|(known, _)| *known == name).unwrap();
+    let (_, text) = bundled_providers()
+        .into_iter()
+        .find(|(known, _)| *known == name)
+        .unwrap();
     let file: toml::Value = toml::from_str(text).unwrap();
     let mut said = file["channel"][0].clone();
     let called = said.as_table_mut().unwrap().remove("name").unwrap();
@@ -95,7 +98,7 @@ fn texts(said: &WebhookPayload) -> Vec<(&str, &str)> {
 
 #[test]
 fn every_shipped_resource_can_be_used() {
-    for (name, _) in shipped() {
+    for (name, _) in bundled_providers() {
         ActiveChannel::build(&account(name)).unwrap();
     }
 }
@@ -282,6 +285,6 @@ async fn a_service_is_called_no_faster_than_it_allows() {
     // A quiet time earns no rush.
     tokio::time::sleep(Duration::from_secs(60)).await;
     let began = Instant::now();
-    futures::future::join_all((0..=160).map(|_| whatsapp.turn())).await;
+    futures::future::join_all((0..=160).map(|_| whatsapp.wait_for_rate_limit())).await;
     assert_eq!(began.elapsed().as_secs(), 2, "80 in a second");
 }

@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 use testing::{AIKO, OWN_TENANT, QUEUE, TestNode, customer, supervisor};
 
-use crate::email::inbound::{IngestResult, MailboxCache, TenantMailbox, take};
+use crate::email::inbound::{IngestResult, MailboxCache, TenantMailbox, ingest};
 
 fn path(rest: &str) -> String {
     format!("/v1/admin/tenants/{OWN_TENANT}/{rest}")
@@ -68,7 +68,7 @@ async fn both_are_queued(rig: &TestNode, sender: &str) {
     let from = format!("{sender}@home.example");
     let mail = format!("From: {from}\r\nMessage-ID: <{from}>\r\nSubject: Help\r\n\r\nHello\r\n");
     if let IngestResult::Retry(why) | IngestResult::Rejected(why) =
-        take(&rig.state, &to, (&to.said.address, &from), mail.as_bytes()).await
+        ingest(&rig.state, &to, (&to.said.address, &from), mail.as_bytes()).await
     {
         panic!("the email was refused: {why}");
     }

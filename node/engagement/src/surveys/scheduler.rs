@@ -28,7 +28,7 @@ use text::template::Template;
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::token::SurveyToken;
-use crate::campaigns::{CampaignRecipient, write_to};
+use crate::campaigns::{CampaignRecipient, send_to_recipient};
 use crate::integrations;
 
 /// The longest delay before an invitation is tried again, except outside the campaign's hours.
@@ -285,7 +285,7 @@ impl InvitationSender {
         let instance = xxh3_64(self.name.as_bytes());
         let key = RequestKey { instance, number };
         let campaign = (self.later.campaign.clone(), self.campaign.clone());
-        let sent = write_to(&self.state, &identity, campaign, key, to).await;
+        let sent = send_to_recipient(&self.state, &identity, campaign, key, to).await;
         let Err(problem) = sent else { return Ok(()) };
         let is_of_the_campaign = matches!(problem.code, "invalid_value" | "channel_misconfigured");
         if is_of_the_campaign || problem.status == 429 || problem.status >= 500 {

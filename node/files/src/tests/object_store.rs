@@ -223,8 +223,8 @@ async fn nothing_is_left_in_the_store_of_an_upload_that_nobody_finished() {
         };
         let key = Cipher::new(&[1; 16]);
         let store = files.store.as_ref().unwrap();
-        assert!(store.keep(&whose, &key, &[Blob(PNG.into())]).await);
-        left_behind.look(&*rig.node, &files, vec![whose]).await;
+        assert!(store.put(&whose, &key, &[Blob(PNG.into())]).await);
+        left_behind.sweep(&*rig.node, &files, vec![whose]).await;
         let end = match is_finished {
             true => Command::FinishFile {
                 file,
@@ -235,7 +235,7 @@ async fn nothing_is_left_in_the_store_of_an_upload_that_nobody_finished() {
             false => Command::RemoveFile { file, bytes },
         };
         rig.run(OWN_TENANT, end);
-        left_behind.look(&*rig.node, &files, vec![]).await;
+        left_behind.sweep(&*rig.node, &files, vec![]).await;
     }
     let objects = store.objects.lock();
     let kept: Vec<_> = objects.keys().collect();

@@ -59,12 +59,12 @@ impl LoginSession {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::oidc::kid;
+    use crate::oidc::login_key_id;
     use engine::service::signed::new_key;
 
     #[test]
     fn a_session_is_its_own_clusters_and_has_an_end() {
-        let (tenant, key) = (TenantId(7), new_key(kid(TenantId(7))));
+        let (tenant, key) = (TenantId(7), new_key(login_key_id(TenantId(7))));
         let session = |until_s, length| LoginSession {
             refresh_token: "r".repeat(length),
             subject: "ann.of.the.shop".to_owned(),
@@ -74,7 +74,7 @@ mod tests {
         let cookie = good.seal(tenant, &key).unwrap();
         assert!(!cookie.contains("ann.of") && cookie.starts_with(&tenant.to_string()));
         assert_eq!(LoginSession::open(&cookie, &key), Some(good));
-        assert_eq!(LoginSession::open(&cookie, &new_key(kid(tenant))), None);
+        assert_eq!(LoginSession::open(&cookie, &new_key(login_key_id(tenant))), None);
         let over = session(unix_now_s() - 1, 9).seal(tenant, &key).unwrap();
         assert_eq!(LoginSession::open(&over, &key), None);
         assert_eq!(session(0, 4_000).seal(tenant, &key), None, "no browser keeps that");

@@ -52,7 +52,7 @@ fn an_id_token_counts_for_whom_and_what_it_was_made_for() {
         "iss": "https://login.example", "aud": ["a client"], "sub": "1", "exp": unix_now_s() + 60, "nonce": "n", "azp": "a client",
     });
     let keys = |of: &Signer| serde_json::from_value(of.keys.clone()).unwrap();
-    let accepts = |claims: &Value| verified(&ours.sign(claims), &keys(&ours), &login, Some("n")).is_ok();
+    let accepts = |claims: &Value| verify_id_token(&ours.sign(claims), &keys(&ours), &login, Some("n")).is_ok();
     assert!(accepts(&good));
     for (claim, wrong) in [
         ("iss", json!("https://other.example")),
@@ -66,13 +66,13 @@ fn an_id_token_counts_for_whom_and_what_it_was_made_for() {
         claims[claim] = wrong;
         assert!(!accepts(&claims), "{claim}");
     }
-    assert!(verified(&ours.sign(&good), &keys(&other), &login, Some("n")).is_err());
+    assert!(verify_id_token(&ours.sign(&good), &keys(&other), &login, Some("n")).is_err());
     // Whoever knows a client's secret could sign for everybody.
     let shared = json!({"keys": [{"kty": "oct", "kid": "one", "k": URL_SAFE_NO_PAD.encode("100 %")}]});
     let mut header = Header::new(Algorithm::HS256);
     header.kid = Some("one".to_owned());
     let forged = encode(&header, &good, &EncodingKey::from_secret(b"100 %")).unwrap();
-    assert!(verified(&forged, &serde_json::from_value(shared).unwrap(), &login, Some("n")).is_err());
+    assert!(verify_id_token(&forged, &serde_json::from_value(shared).unwrap(), &login, Some("n")).is_err());
 }
 
 #[test]
@@ -164,7 +164,7 @@ async fn who_comes_back_from_the_provider_gets_a_token() {
     );
     nonce.lock().clone_from(&asked["nonce"]);
 
-    let key = || new_key(kid(TENANT));
+    let key = || new_key(login_key_id(TENANT));
     let (key, other_key) = (key(), key());
     let cookie = attempt.sign(TENANT, &key).unwrap();
     let (tenant, signed) = tenant_of(&cookie).unwrap();

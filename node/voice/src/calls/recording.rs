@@ -24,7 +24,12 @@ const RESPONSE_MAX_BYTES: usize = 1 << 20;
 
 impl AuthenticatedLine {
     /// Keeps the part of a call's recording that began at this moment.
-    pub(crate) async fn keep(&self, conversation: ConversationId, at_ms: u64, wav: Bytes) -> Result<(), Problem> {
+    pub(crate) async fn store_recording(
+        &self,
+        conversation: ConversationId,
+        at_ms: u64,
+        wav: Bytes,
+    ) -> Result<(), Problem> {
         self.call(conversation).await?;
         if !self.said.record {
             return Err(Problem::forbidden(
@@ -33,7 +38,7 @@ impl AuthenticatedLine {
         }
         let (identity, name) = (self.identity(&conversation.to_string()), format!("call-{at_ms}.wav"));
         if !self.has_file(conversation, &name).await? {
-            files::routes::keep(&self.state, &identity, conversation, &name, wav.clone()).await?;
+            files::routes::store_attachment(&self.state, &identity, conversation, &name, wav.clone()).await?;
         }
         let Some(named) = &self.said.transcribe_with else {
             return Ok(());

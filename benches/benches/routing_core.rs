@@ -24,15 +24,15 @@ use std::time::{Duration, Instant};
 
 use criterion::{Criterion, Throughput};
 use hdrhistogram::Histogram;
-use shop::{Policies, Shop, Size};
-use whole::Whole;
+use shop::{ContactCenter, Policies, Size};
+use whole::FullStack;
 
-struct Counting;
+struct CountingAllocator;
 
 static LIVE_BYTES: AtomicIsize = AtomicIsize::new(0);
 
 // SAFETY: every call is handed on to the system's allocator unchanged.
-unsafe impl GlobalAlloc for Counting {
+unsafe impl GlobalAlloc for CountingAllocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         LIVE_BYTES.fetch_add(layout.size() as isize, Ordering::Relaxed);
         // SAFETY: the caller's promises are passed on.
@@ -53,7 +53,7 @@ unsafe impl GlobalAlloc for Counting {
 }
 
 #[global_allocator]
-static ALLOCATOR: Counting = Counting;
+static ALLOCATOR: CountingAllocator = CountingAllocator;
 
 /// Time that this thread has spent on a core, so that neighbours on a shared machine do not count; a system call, for batches.
 /// Elsewhere than on Linux, time that has passed.
@@ -89,7 +89,7 @@ const MANY: usize = 100_000;
 const BATCH: usize = 1_000;
 
 /// Processor time in `decide` for `decisions` of them, taken in batches.
-fn batched(shop: &mut Shop, decisions: u64, explained: bool) -> Duration {
+fn batched(shop: &mut ContactCenter, decisions: u64, explained: bool) -> Duration {
     let (mut spent, mut made) = (Duration::ZERO, 0);
     while made < decisions {
         shop.free(BATCH);
@@ -103,7 +103,7 @@ fn batched(shop: &mut Shop, decisions: u64, explained: bool) -> Duration {
 }
 
 /// Time that passes in each single decision, one freed slot at a time.
-fn singly(shop: &mut Shop, decisions: usize, explained: bool) -> Histogram<u64> {
+fn singly(shop: &mut ContactCenter, decisions: usize, explained: bool) -> Histogram<u64> {
     let mut nanos = Histogram::new_with_bounds(1, 60_000_000_000, 3).expect("a range and three digits");
     // A batch may have left room for others (an offer to several gives some back): everybody is busy from here on.
     shop.exhaust();
@@ -133,7 +133,10 @@ fn figures() {
         ("every feature on", Policies::Everything),
     ] {
         println!("\n== {name}: 10,000 agents, 1,000 profiles, 1,000 classes, {MANY} waiting");
-        let (mut few, mut many) = (Shop::new(Size::of(FEW), policies), Shop::new(Size::of(MANY), policies));
+        let (mut few, mut many) = (
+            ContactCenter::new(Size::of(FEW), policies),
+            ContactCenter::new(Size::of(MANY), policies),
+        );
         for (what, explained) in [("choice alone", false), ("choice with explanation", true)] {
             batched(&mut many, 20_000, explained);
             let rates = (0..5)
@@ -170,7 +173,7 @@ fn figures() {
         }
     }
     memory();
-    let mut whole = Whole::new(MANY);
+    let mut whole = FullStack::new(MANY);
     whole.circle(5_000);
     let rates: Vec<f64> = (0..5).map(|_| 10_000.0 / whole.circle(10_000).as_secs_f64()).collect();
     println!(
@@ -182,10 +185,10 @@ fn figures() {
 fn memory() {
     let live = || LIVE_BYTES.load(Ordering::Relaxed);
     let mut before = live();
-    let empty = Shop::new(Size::of(0), Policies::Plain).into_manager();
+    let empty = ContactCenter::new(Size::of(0), Policies::Plain).into_manager();
     let without = live() - before;
     before = live();
-    let full = Shop::new(Size::of(MANY), Policies::Plain).into_manager();
+    let full = ContactCenter::new(Size::of(MANY), Policies::Plain).into_manager();
     let with = live() - before;
     black_box((&empty, &full));
     println!(
@@ -202,13 +205,13 @@ fn criteria(criterion: &mut Criterion) {
             .throughput(Throughput::Elements(1))
             .sample_size(20)
             .measurement_time(Duration::from_secs(3));
-        let mut shop = Shop::new(Size::of(waiting), Policies::Plain);
+        let mut shop = ContactCenter::new(Size::of(waiting), Policies::Plain);
         group.bench_function("choice", |b| b.iter_custom(|n| batched(&mut shop, n, false)));
         group.bench_function("choice_with_explanation", |b| {
             b.iter_custom(|n| batched(&mut shop, n, true))
         });
         drop(shop);
-        let mut whole = Whole::new(waiting);
+        let mut whole = FullStack::new(waiting);
         group.bench_function("choice_with_apply", |b| b.iter_custom(|n| whole.circle(n)));
         group.finish();
     }

@@ -145,7 +145,7 @@ const QUANTITIES: [Quantity; 9] = [
 
 /// What is said of a measure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Word {
+enum Assessment {
     Worse,
     Better,
     Same,
@@ -156,7 +156,7 @@ struct Row {
     name: &'static str,
     medians: (f64, f64),
     chance: f64,
-    word: Word,
+    word: Assessment,
     /// Independent values that either side is worth.
     worth: (f64, f64),
 }
@@ -169,7 +169,7 @@ pub(crate) fn run(args: &CompareArgs) -> Result<ExitCode> {
     let rows = compare(&before, &after, args.alpha, args.least / 100.0);
     ensure!(!rows.is_empty(), "the reports have no measure in common");
     crate::run::say(&text(&before, &after, &rows, args))?;
-    let worse = rows.iter().any(|row| row.word == Word::Worse);
+    let worse = rows.iter().any(|row| row.word == Assessment::Worse);
     Ok(if worse {
         ExitCode::from(EXIT_WORSE)
     } else {
@@ -255,7 +255,7 @@ fn compare(before: &[Report], after: &[Report], alpha: f64, least: f64) -> Vec<R
             name: quantity.name,
             medians: (of(before), of(after)),
             chance: by_chance(a, b),
-            word: if worse { Word::Worse } else { Word::Better },
+            word: if worse { Assessment::Worse } else { Assessment::Better },
             worth: (a.worth, b.worth),
         });
     }
@@ -264,7 +264,7 @@ fn compare(before: &[Report], after: &[Report], alpha: f64, least: f64) -> Vec<R
         row.chance = chance;
         let (a, b) = row.medians;
         if chance >= alpha || (b - a).abs() < least * a.abs().max(f64::MIN_POSITIVE) {
-            row.word = Word::Same;
+            row.word = Assessment::Same;
         }
     }
     rows
@@ -288,13 +288,13 @@ fn text(before: &[Report], after: &[Report], rows: &[Row], args: &CompareArgs) -
     );
     for row in rows {
         let word = match row.word {
-            Word::Worse => "slower",
-            Word::Better => "faster",
-            Word::Same => "no difference found",
+            Assessment::Worse => "slower",
+            Assessment::Better => "faster",
+            Assessment::Same => "no difference found",
         };
         let word = match (row.word, row.name.starts_with("CPU") || row.name.starts_with("memory")) {
-            (Word::Worse, true) => "more",
-            (Word::Better, true) => "less",
+            (Assessment::Worse, true) => "more",
+            (Assessment::Better, true) => "less",
             _ => word,
         };
         let (a, b) = row.medians;
@@ -314,8 +314,8 @@ fn text(before: &[Report], after: &[Report], rows: &[Row], args: &CompareArgs) -
              known from this; a difference found here may be one between two moments of the machine."
         );
     }
-    let has = |wanted: &[Word]| rows.iter().any(|row| wanted.contains(&row.word));
-    let verdict = match (has(&[Word::Worse]), has(&[Word::Better])) {
+    let has = |wanted: &[Assessment]| rows.iter().any(|row| wanted.contains(&row.word));
+    let verdict = match (has(&[Assessment::Worse]), has(&[Assessment::Better])) {
         (true, false) => "B is slower",
         (false, true) => "B is faster",
         (true, true) => "B is slower in some and faster in others",

@@ -11,7 +11,7 @@ use clap::Args;
 use policy::toml_input::duration_ms;
 
 use crate::report::{Report, Verdict};
-use crate::run::{self, Job, PlaceArgs};
+use crate::run::{self, Job, TargetArgs};
 use crate::search::Search;
 
 /// The search's unit: scales are looked for in percent.
@@ -41,7 +41,7 @@ pub(crate) struct FindMaxArgs {
     #[arg(long)]
     plain: bool,
     #[command(flatten)]
-    place: PlaceArgs,
+    place: TargetArgs,
 }
 
 /// Limits, all of which must hold.

@@ -1,15 +1,15 @@
 //! `kaiwa-bench messages`: three real nodes, customers and agents over WebSocket on different nodes, messages both ways
 //! on a schedule that does not wait for answers.
 
+mod connection;
 mod drive;
+mod fixture;
+mod idle;
 pub(crate) mod instructions;
 mod recorder;
 mod report;
 mod schedule;
 mod search;
-mod stage;
-mod standing;
-mod talker;
 
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -22,8 +22,8 @@ use serde_json::json;
 
 use crate::machine;
 use drive::{Plan, Run};
+use fixture::{MessageFixture, Population};
 use schedule::Arrivals;
-use stage::{Crowd, Stage};
 
 /// What to measure.
 #[derive(Debug, Args)]
@@ -122,16 +122,16 @@ fn binary(named: Option<&Path>) -> Result<PathBuf> {
 async fn measure(args: &MessagesArgs) -> Result<bool> {
     let temporary = tempfile::tempdir()?;
     let dir = args.dir.clone().unwrap_or_else(|| temporary.path().to_owned());
-    let crowd = Crowd {
+    let crowd = Population {
         conversations: args.conversations,
         per_customer: args.per_customer.into(),
         per_agent: args.per_agent.into(),
     };
     let options = LocalOptions {
         shards: 4,
-        ..LocalOptions::new(binary(args.binary.as_deref())?, &dir, stage::NODES as u64)
+        ..LocalOptions::new(binary(args.binary.as_deref())?, &dir, fixture::NODES as u64)
     };
-    let stage = Stage::set(options, crowd)
+    let stage = MessageFixture::set(options, crowd)
         .await
         .context("the cluster was not made ready")?;
     let pids: Vec<u32> = stage
@@ -157,7 +157,7 @@ async fn measure(args: &MessagesArgs) -> Result<bool> {
     }
     let cost = match args.standing {
         0 => None,
-        count => Some(standing::open(&stage, count).await?),
+        count => Some(idle::open(&stage, count).await?),
     };
     if let Some(cost) = cost.as_ref().filter(|_| !args.json) {
         let mib = |bytes: u64| bytes >> 20;

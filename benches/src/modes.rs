@@ -25,14 +25,14 @@ use clap::{Args, Subcommand};
 use serde::Serialize;
 use serde_json::Value;
 
-use page::Picture;
+use page::Chart;
 
 use crate::machine::CpuTimes;
 use crate::report::text::{self, latency as row};
 use crate::report::{Environment, Verdict};
+use crate::run::fixture::{RunFixture, TargetCluster};
 use crate::run::record::{Summary, histogram, took};
 use crate::run::sampler::Sample;
-use crate::run::stage::{Place, Stage};
 use crate::run::{environment, say, verdict};
 
 /// A mode.
@@ -101,18 +101,18 @@ pub(crate) struct Finding {
     #[serde(skip)]
     text: String,
     #[serde(skip)]
-    pictures: Vec<Picture>,
+    pictures: Vec<Chart>,
 }
 
 /// Where it was found.
 #[derive(Debug)]
-struct Setting {
+struct ModeEnvironment {
     durability: String,
     environment: Environment,
 }
 
-impl Setting {
-    fn of(stage: &Stage, place: &Place, load_before: String) -> Self {
+impl ModeEnvironment {
+    fn of(stage: &RunFixture, place: &TargetCluster, load_before: String) -> Self {
         Self {
             durability: stage.durability.clone(),
             environment: environment::look(stage, place, load_before),
@@ -121,14 +121,14 @@ impl Setting {
 }
 
 /// Who uses how much CPU from a time on.
-struct Watch {
+struct CpuMonitor {
     nodes: usize,
     all: Vec<u32>,
     before: CpuTimes,
     since: Instant,
 }
 
-impl Watch {
+impl CpuMonitor {
     /// Of nodes and generators, by their processes.
     fn begin(nodes: &[u32], generators: &[u32]) -> Result<Self> {
         let all = [nodes, generators].concat();
@@ -180,13 +180,13 @@ fn cores() -> f64 {
 
 /// What speaks against the cluster, and against the measurement.
 #[derive(Debug, Default)]
-pub(crate) struct Against {
+pub(crate) struct Failures {
     faults: BTreeMap<&'static str, u64>,
     failures: Vec<String>,
     invalid: Vec<String>,
 }
 
-impl Against {
+impl Failures {
     /// Something that must not happen, so often.
     pub(crate) fn fault(&mut self, name: &'static str, count: u64) {
         *self.faults.entry(name).or_default() += count;
@@ -219,7 +219,7 @@ impl Output {
     }
 
     /// Says where it runs.
-    pub(crate) fn introduce(&self, stage: &Stage) -> Result<()> {
+    pub(crate) fn introduce(&self, stage: &RunFixture) -> Result<()> {
         self.say(&stage.introduction())
     }
 
@@ -242,8 +242,8 @@ impl Output {
 
 impl Finding {
     /// With the verdict.
-    fn new(mode: &'static str, setting: Setting, against: Against, figures: Value, text: String) -> Self {
-        let Against {
+    fn new(mode: &'static str, setting: ModeEnvironment, against: Failures, figures: Value, text: String) -> Self {
+        let Failures {
             faults,
             failures,
             invalid,

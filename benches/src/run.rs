@@ -2,14 +2,14 @@
 
 mod display;
 pub(crate) mod environment;
+pub(crate) mod events;
 mod exporter;
+pub(crate) mod fixture;
 pub(crate) mod fleet;
-pub(crate) mod line;
 pub(crate) mod live;
 pub(crate) mod record;
 pub(crate) mod sampler;
 mod screen;
-pub(crate) mod stage;
 pub(crate) mod transcripts;
 pub(crate) mod verdict;
 mod world;
@@ -30,11 +30,11 @@ use policy::toml_input::duration_ms;
 use crate::report::{self, Report, prediction};
 use crate::scenario::Scenario;
 pub(crate) use display::say;
+use events::{EventSender, WorldEvent};
+use fixture::{RunFixture, TargetCluster};
 use fleet::{Coordinator, Fleet, Welcome};
-use line::{News, Wire};
 use live::{Control, Live};
 use sampler::Sampler;
-use stage::{Place, Stage};
 use verdict::Findings;
 pub(crate) use world::Lost;
 use world::{Parts, World};
@@ -52,7 +52,7 @@ pub(crate) struct RunArgs {
     #[arg(value_name = "SCENARIO")]
     scenario: PathBuf,
     #[command(flatten)]
-    pub place: PlaceArgs,
+    pub place: TargetArgs,
     /// Seed, instead of the scenario's
     #[arg(long)]
     seed: Option<u64>,
@@ -91,7 +91,7 @@ pub(crate) struct CoordinateArgs {
 
 /// The cluster to run on.
 #[derive(Clone, Debug, Args)]
-pub(crate) struct PlaceArgs {
+pub(crate) struct TargetArgs {
     /// URL of a node's public API; repeat it for each. Without any, a cluster of its own is started
     #[arg(long, value_name = "URL", requires = "admin", requires = "key")]
     target: Vec<String>,
@@ -105,12 +105,12 @@ pub(crate) struct PlaceArgs {
     #[arg(long, value_name = "NAME", default_value = "bench")]
     tenant: String,
     #[command(flatten)]
-    pub own: OwnArgs,
+    pub own: LocalClusterArgs,
 }
 
 /// A cluster of its own.
 #[derive(Clone, Debug, Args)]
-pub(crate) struct OwnArgs {
+pub(crate) struct LocalClusterArgs {
     /// The `kaiwa` binary of an own cluster; the one beside this program if not given
     #[arg(long)]
     pub binary: Option<PathBuf>,
@@ -128,7 +128,7 @@ pub(crate) fn time(text: &str) -> Result<u64, String> {
         .ok_or_else(|| "write 30s or 10m, at least 1s".to_owned())
 }
 
-impl OwnArgs {
+impl LocalClusterArgs {
     /// The binary.
     fn binary(&self) -> Result<PathBuf> {
         let binary = match &self.binary {
@@ -145,8 +145,8 @@ impl OwnArgs {
     }
 
     /// With its data in `temporary` unless a folder was given.
-    pub(crate) fn place(&self, temporary: &std::path::Path) -> Result<Place> {
-        Ok(Place::Own {
+    pub(crate) fn place(&self, temporary: &std::path::Path) -> Result<TargetCluster> {
+        Ok(TargetCluster::Own {
             binary: self.binary()?,
             dir: self.dir.clone().unwrap_or_else(|| temporary.to_owned()),
             nodes: self.nodes,
@@ -154,7 +154,7 @@ impl OwnArgs {
     }
 }
 
-impl PlaceArgs {
+impl TargetArgs {
     /// Without a target.
     pub(crate) fn is_own(&self) -> bool {
         self.target.is_empty()
@@ -170,11 +170,11 @@ impl PlaceArgs {
     }
 
     /// The target, or a cluster of its own with its data in `temporary` unless a folder was given.
-    pub(crate) fn place(&self, temporary: &std::path::Path) -> Result<Place> {
+    pub(crate) fn place(&self, temporary: &std::path::Path) -> Result<TargetCluster> {
         if self.is_own() {
             return self.own.place(temporary);
         }
-        Ok(Place::Target {
+        Ok(TargetCluster::Target {
             urls: self.target.clone(),
             admins: self.admin.clone(),
             key: self.key.clone().context("--key is needed with --target")?,
@@ -186,7 +186,7 @@ impl PlaceArgs {
 /// A run to make.
 pub(crate) struct Job {
     pub scenario: Arc<Scenario>,
-    pub place: PlaceArgs,
+    pub place: TargetArgs,
     pub seed: u64,
     pub scale: f64,
     pub metrics_addr: Option<SocketAddr>,
@@ -270,16 +270,16 @@ fn run_with(args: &RunArgs, listen: Option<SocketAddr>) -> Result<ExitCode> {
 }
 
 /// What surrounds a run, whoever plays it.
-struct Setting {
-    stage: Stage,
+struct RunContext {
+    stage: RunFixture,
     nonce: u32,
     live: Arc<Mutex<Live>>,
     control: Arc<Control>,
 }
 
 /// Who plays it.
-enum Cast {
-    Alone(Box<World>, mpsc::Receiver<News>),
+enum LoadSource {
+    Alone(Box<World>, mpsc::Receiver<WorldEvent>),
     Several(Box<Coordinator>),
 }
 
@@ -294,11 +294,11 @@ pub(crate) async fn sign_in(agents: Vec<Client>) -> Result<()> {
         .context("the agents were not signed in in time")?
 }
 
-impl Setting {
-    async fn new(job: &Job, place: &Place) -> Result<Self> {
+impl RunContext {
+    async fn new(job: &Job, place: &TargetCluster) -> Result<Self> {
         let nonce: u32 = rand::random();
         let scenario = &job.scenario;
-        let stage = Stage::set(place, scenario, nonce).await?;
+        let stage = RunFixture::set(place, scenario, nonce).await?;
         job.say(&stage.introduction())?;
         let live = Live {
             scenario: format!("{}: {}", scenario.name, scenario.about),
@@ -316,28 +316,28 @@ impl Setting {
         })
     }
 
-    fn sampler(&self, place: &Place, over: &Arc<AtomicBool>) -> Result<Sampler> {
+    fn sampler(&self, place: &TargetCluster, over: &Arc<AtomicBool>) -> Result<Sampler> {
         let prefix = match place {
-            Place::Own { .. } => "bench",
-            Place::Target { tenant_prefix, .. } => tenant_prefix,
+            TargetCluster::Own { .. } => "bench",
+            TargetCluster::Target { tenant_prefix, .. } => tenant_prefix,
         };
         Ok(Sampler {
             pids: self.stage.pids(),
             admins: self.stage.admins.clone(),
             prefix: format!("{prefix}-{:08x}-", self.nonce),
-            http: stage::client()?,
+            http: fixture::client()?,
             live: Arc::clone(&self.live),
             over: Arc::clone(over),
         })
     }
 
     /// Everybody is there and signed in.
-    async fn cast(&self, job: &Job, coordinator: Option<Coordinator>) -> Result<Cast> {
+    async fn cast(&self, job: &Job, coordinator: Option<Coordinator>) -> Result<LoadSource> {
         if let Some(mut coordinator) = coordinator {
             coordinator.gather(&self.welcome(job)).await?;
-            return Ok(Cast::Several(Box::new(coordinator)));
+            return Ok(LoadSource::Several(Box::new(coordinator)));
         }
-        let (wire, heard) = Wire::new(self.nonce, false);
+        let (wire, heard) = EventSender::new(self.nonce, false);
         let mut world = World::new(Parts {
             scenario: Arc::clone(&job.scenario),
             seed: job.seed,
@@ -350,7 +350,7 @@ impl Setting {
             company: None,
         });
         sign_in(world.agents_come()?).await?;
-        Ok(Cast::Alone(Box::new(world), heard))
+        Ok(LoadSource::Alone(Box::new(world), heard))
     }
 
     /// What generators are told.
@@ -371,9 +371,9 @@ impl Setting {
         }
     }
 
-    async fn play(&self, job: &Job, cast: Cast) -> Result<Findings> {
+    async fn play(&self, job: &Job, cast: LoadSource) -> Result<Findings> {
         match cast {
-            Cast::Alone(world, heard) => {
+            LoadSource::Alone(world, heard) => {
                 let played = tokio::task::spawn_blocking(move || world.play(&heard)).await??;
                 Ok(Findings {
                     record: played.record,
@@ -384,7 +384,7 @@ impl Setting {
                     cut_us: played.cut_us,
                 })
             }
-            Cast::Several(mut coordinator) => {
+            LoadSource::Several(mut coordinator) => {
                 let plans: Vec<usize> = self.stage.tenants.iter().map(|tenant| tenant.plan).collect();
                 let gathered = coordinator
                     .run(&job.scenario, &self.live, &self.control, &plans)
@@ -418,7 +418,7 @@ pub(crate) async fn make(job: &Job) -> Result<Report> {
         Some(fleet) => Some(Coordinator::new(fleet.clone()).await?),
         None => None,
     };
-    let mut setting = Setting::new(job, &place).await?;
+    let mut setting = RunContext::new(job, &place).await?;
     let cast = setting.cast(job, coordinator).await?;
     let over = Arc::new(AtomicBool::new(false));
     let sampling = tokio::spawn(setting.sampler(&place, &over)?.run());

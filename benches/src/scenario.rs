@@ -102,7 +102,7 @@ pub(crate) struct CustomerPlan {
     pub tenant: usize,
     pub queue: usize,
     pub skills: Vec<(String, u64)>,
-    pub comes: Comes,
+    pub comes: ArrivalPattern,
     pub patience: Option<Distribution>,
     pub messages: Distribution,
     pub think: Distribution,
@@ -114,7 +114,7 @@ pub(crate) struct CustomerPlan {
 
 /// How customers come.
 #[derive(Clone, Debug)]
-pub(crate) enum Comes {
+pub(crate) enum ArrivalPattern {
     /// One by one, each with a conversation that ends.
     Arriving(Arrivals),
     /// So many before the run, with conversations that do not end; messages both ways over all of them by one schedule.

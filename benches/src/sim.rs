@@ -25,14 +25,14 @@ use measure::Size;
 #[derive(Debug, Args)]
 pub(crate) struct SimArgs {
     #[command(subcommand)]
-    model: Chosen,
+    model: SimCommand,
     #[command(flatten)]
-    how: How,
+    how: SimOptions,
 }
 
 /// How long, and how to tell.
 #[derive(Debug, Args)]
-struct How {
+struct SimOptions {
     /// Arrivals that count in each case (`1e6` is a number too); a fiftieth more come before
     #[arg(long, global = true, value_parser = whole_number, default_value = "1e6")]
     arrivals: u64,
@@ -51,7 +51,7 @@ struct How {
 }
 
 #[derive(Debug, Subcommand)]
-enum Chosen {
+enum SimCommand {
     /// Erlang C: one class; with --theta Erlang A, whose customers lose patience
     Erlang {
         #[command(flatten)]
@@ -157,27 +157,27 @@ fn whole_number(text: &str) -> Result<u64, String> {
 /// Simulates and prints. `false`: a value disagrees with the exact one, or could not be told from others.
 pub(crate) fn run(args: &SimArgs) -> Result<bool> {
     let cases = match &args.model {
-        Chosen::Erlang { rates, lambda, target } => vec![case::erlang(*lambda, rates.rates(), *target)?],
-        Chosen::Priorities { rates, lambda } => vec![case::priorities(lambda, rates.rates())?],
-        Chosen::NModel {
+        SimCommand::Erlang { rates, lambda, target } => vec![case::erlang(*lambda, rates.rates(), *target)?],
+        SimCommand::Priorities { rates, lambda } => vec![case::priorities(lambda, rates.rates())?],
+        SimCommand::NModel {
             rates,
             lambda,
             dedicated,
         } => vec![case::n_model(two("lambda", lambda)?, rates.rates(), *dedicated)?],
-        Chosen::Ratio { rates, lambda, shares } => {
+        SimCommand::Ratio { rates, lambda, shares } => {
             vec![case::fixed_ratio(
                 two("lambda", lambda)?,
                 two("shares", shares)?,
                 rates.rates(),
             )?]
         }
-        Chosen::Load {
+        SimCommand::Load {
             mean,
             amplitude,
             period,
             mu,
         } => vec![case::load(*mean, *amplitude, *period, *mu)?],
-        Chosen::Table => table::cases()?,
+        SimCommand::Table => table::cases()?,
     };
     let size = Size {
         arrivals: args.how.arrivals,

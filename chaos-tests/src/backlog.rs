@@ -20,7 +20,7 @@ use tokio::task::JoinHandle;
 use crate::clients::turned;
 use crate::deliveries::{self, CLOSING_RULE_TEXT, Deliveries, Position, SharedDeliveries};
 use crate::provider::{self, AFTER_HOURS, Api, BLOCKED, RETIRED};
-use crate::testbed::PATIENCE;
+use crate::testbed::WAIT_TIMEOUT;
 use crate::world::SUPERVISOR;
 
 const AGENT: &str = "late";
@@ -243,8 +243,8 @@ impl Backlog {
             observed: Vec::new(),
         };
         for (number, arrival) in ARRIVALS.iter().enumerate() {
-            let arrived = tokio::time::timeout(PATIENCE, arrivals.arrive(number)).await;
-            arrived.with_context(|| format!("{arrival:?} was not accepted within {PATIENCE:?}"))??;
+            let arrived = tokio::time::timeout(WAIT_TIMEOUT, arrivals.arrive(number)).await;
+            arrived.with_context(|| format!("{arrival:?} was not accepted within {WAIT_TIMEOUT:?}"))??;
         }
         let stop = Arc::new(AtomicBool::new(false));
         let stopped = stop.clone();
@@ -273,7 +273,7 @@ impl Backlog {
     pub(crate) async fn serve(&mut self, staff: impl Future<Output = Result<()>>) -> Result<()> {
         self.stop.store(true, Ordering::Relaxed);
         let arrivals = self.arrivals.take().context("the backlog is served once")?;
-        let arrivals = tokio::time::timeout(PATIENCE, arrivals).await;
+        let arrivals = tokio::time::timeout(WAIT_TIMEOUT, arrivals).await;
         let arrivals = arrivals.context("the last arrival was not answered")??;
         staff.await?;
         let (urls, deliveries) = (&arrivals.api.urls, &arrivals.deliveries);
@@ -293,7 +293,7 @@ impl Backlog {
         }
         let (agent, events) = connect(Role::Agent, AGENT);
         tokio::spawn(work(agent.clone(), events, deliveries.clone()));
-        let signed_in = tokio::time::timeout(PATIENCE, agent.sign_in()).await;
+        let signed_in = tokio::time::timeout(WAIT_TIMEOUT, agent.sign_in()).await;
         signed_in.context("the agent's sign-in was not answered")??;
         // Visitors who came back earlier would hide a conversation that is only offered while its customer is connected.
         deliveries::wait_until(deliveries, |all| all.unshown().is_empty()).await;

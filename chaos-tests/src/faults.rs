@@ -11,11 +11,12 @@ use crate::testbed::Testbed;
 
 mod clients;
 mod clocks;
+mod corruption;
 mod disk_full;
 mod fsync;
 mod kill;
-mod lines;
 mod members;
+mod network;
 mod operations;
 mod panics;
 mod partition;
@@ -23,7 +24,6 @@ mod pause;
 mod power;
 mod reset;
 mod restart;
-mod rot;
 mod slow_disk;
 mod snapshot_cut;
 mod transfer;
@@ -31,18 +31,18 @@ mod transfer;
 pub use operations::BACKUP;
 
 /// Where the choices come from.
-pub type Dice = ChaCha8Rng;
+pub type FaultRng = ChaCha8Rng;
 
 /// What a fault met.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Met {
+pub struct FaultEffect {
     /// Processes, packets, calls; 0: nothing.
     pub count: u64,
     /// Of what, in words.
     pub what: String,
 }
 
-impl Met {
+impl FaultEffect {
     fn new(count: u64, what: impl Into<String>) -> Self {
         Self {
             count,
@@ -55,14 +55,14 @@ impl Met {
 #[async_trait(?Send)]
 pub trait Fault {
     /// Breaks something; says what, or `None` when there is nothing of the kind to break now.
-    async fn strike(&mut self, testbed: &mut Testbed, dice: &mut Dice) -> Result<Option<String>>;
+    async fn strike(&mut self, testbed: &mut Testbed, dice: &mut FaultRng) -> Result<Option<String>>;
     /// Mends it, and waits for nothing: the run looks for how long the cluster needs.
-    async fn heal(&mut self, testbed: &mut Testbed, dice: &mut Dice) -> Result<Met>;
+    async fn heal(&mut self, testbed: &mut Testbed, dice: &mut FaultRng) -> Result<FaultEffect>;
 }
 
 /// What a fault takes away while it lasts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Takes {
+pub enum Impact {
     /// Nothing: the cluster goes on serving.
     Nothing,
     /// A node, so that nothing else may be taken if service is to go on.
@@ -80,7 +80,7 @@ pub struct Kind {
     /// The invariants that the table of faults asks for.
     pub holds: &'static str,
     /// What it takes away.
-    pub takes: Takes,
+    pub takes: Impact,
     /// How long it lasts, in milliseconds: from, to.
     pub lasts_ms: (u64, u64),
     /// Nothing else is broken meanwhile: it ends with something being replaced.
@@ -93,12 +93,12 @@ pub struct Kind {
 pub const ALL: &[&[Kind]] = &[
     kill::KINDS,
     power::KINDS,
-    rot::KINDS,
+    corruption::KINDS,
     disk_full::KINDS,
     fsync::KINDS,
     slow_disk::KINDS,
     partition::KINDS,
-    lines::KINDS,
+    network::KINDS,
     reset::KINDS,
     pause::KINDS,
     clocks::KINDS,
@@ -122,7 +122,7 @@ pub fn named(name: &str) -> Option<&'static Kind> {
 }
 
 /// The leader more often than not, else any node that is awake.
-async fn victim(testbed: &mut Testbed, dice: &mut Dice) -> Option<u64> {
+async fn victim(testbed: &mut Testbed, dice: &mut FaultRng) -> Option<u64> {
     // Drawn even if there is no leader, so that timing does not change the faults that follow.
     let wants_leader = dice.random_bool(0.6);
     let leader = testbed.leader().await.filter(|_| wants_leader);
@@ -132,6 +132,6 @@ async fn victim(testbed: &mut Testbed, dice: &mut Dice) -> Option<u64> {
 }
 
 /// One of these.
-fn any(of: &[u64], dice: &mut Dice) -> Option<u64> {
+fn any(of: &[u64], dice: &mut FaultRng) -> Option<u64> {
     of.choose(dice).copied()
 }

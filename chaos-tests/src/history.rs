@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 
 mod request;
 
-pub use request::{By, Held, Input, Name, Output, Phase, Presence, Shown};
+pub use request::{AssignedConversation, By, Input, Name, ObservedEntry, Output, Phase, Presence};
 
 /// What became of an operation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

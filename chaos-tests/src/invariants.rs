@@ -18,7 +18,7 @@ mod b_linearizable;
 mod c_one_owner;
 mod d_capacity;
 mod e_order;
-mod f_nothing_else;
+mod f_no_phantoms;
 mod g_raft;
 mod h_digests;
 mod i_service;
@@ -39,12 +39,12 @@ pub struct Invariant {
     pub letter: char,
     /// In a few words.
     pub name: &'static str,
-    check: fn(&Evidence) -> Result<Looked>,
+    check: fn(&Evidence) -> Result<Coverage>,
 }
 
 /// How much there was to look at, of an invariant that holds.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Looked {
+pub enum Coverage {
     /// So many: messages, operations, samples.
     At(u64),
     /// The run lacks the invariant's subject by design, for this reason.
@@ -86,7 +86,7 @@ pub const ALL: &[Invariant] = &[
     Invariant {
         letter: 'F',
         name: "nothing appears that nobody sent",
-        check: f_nothing_else::check,
+        check: f_no_phantoms::check,
     },
     Invariant {
         letter: 'G',
@@ -156,12 +156,12 @@ fn messages(transcripts: &BTreeMap<ConversationId, Transcript>, include: fn(&Lin
 }
 
 /// Of what was found by reading it in the end.
-fn none_wrong(found: Option<&Found>, of: &str) -> Result<Looked> {
+fn none_wrong(found: Option<&Found>, of: &str) -> Result<Coverage> {
     match found {
-        None => Ok(Looked::NotApplicable(format!("the run uses no {of}"))),
+        None => Ok(Coverage::NotApplicable(format!("the run uses no {of}"))),
         Some(found) => match found.wrong.first() {
             Some(first) => bail!("{first}"),
-            None => Ok(Looked::At(found.read)),
+            None => Ok(Coverage::At(found.read)),
         },
     }
 }
@@ -170,7 +170,7 @@ fn none_wrong(found: Option<&Found>, of: &str) -> Result<Looked> {
 #[derive(Debug, Default)]
 pub struct Verdict {
     /// Those that hold.
-    pub held: BTreeMap<char, Looked>,
+    pub held: BTreeMap<char, Coverage>,
     /// Those that do not, and how.
     pub violated: BTreeMap<char, String>,
     /// Conversations of the run.

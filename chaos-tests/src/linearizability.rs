@@ -25,12 +25,12 @@ use crate::history::{Operation, Outcome};
 
 pub mod agent;
 pub mod conversation;
+mod diagram;
 mod explain;
-mod picture;
+mod full_history;
 mod search;
-mod whole;
 
-pub use whole::{Finding, Findings, Rules, check_history};
+pub use full_history::{Finding, Findings, Rules, check_history};
 
 /// What one object does, one operation at a time.
 pub trait Model {
@@ -174,7 +174,7 @@ impl Verdict {
 
     /// A page with a picture of the operations as bars over time, and the order as a line through them. It stands alone.
     pub fn html<M: Model>(&self, title: &str, model: &M, operations: &[OperationOf<M>]) -> String {
-        picture::page(self, title, model, operations)
+        diagram::page(self, title, model, operations)
     }
 }
 

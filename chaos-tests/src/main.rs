@@ -18,11 +18,11 @@ const SMOKE_SEED: u64 = 1;
 #[command(about = "Breaks clusters of real processes on purpose, and judges what they did")]
 struct Cli {
     #[command(subcommand)]
-    what: What,
+    what: ChaosCommand,
 }
 
 #[derive(Subcommand)]
-enum What {
+enum ChaosCommand {
     /// Lists scenarios and faults.
     List,
     /// Runs one scenario.
@@ -39,12 +39,12 @@ enum What {
         #[arg(long)]
         failpoints: Option<String>,
         #[command(flatten)]
-        common: Common,
+        common: CommonArgs,
     },
     /// Runs the CI gate's scenario with a fixed seed: kill -9 of the leader and of all nodes, a partition and a power cut.
     Smoke {
         #[command(flatten)]
-        common: Common,
+        common: CommonArgs,
     },
     /// Runs every scenario of the suite, one after the other.
     Suite {
@@ -52,7 +52,7 @@ enum What {
         #[arg(long, default_value_t = 1)]
         seed: u64,
         #[command(flatten)]
-        common: Common,
+        common: CommonArgs,
     },
     /// Runs the scenarios that have everything, with one seed after another, for hours.
     Soak {
@@ -62,7 +62,7 @@ enum What {
         #[arg(long, default_value_t = 1)]
         seed: u64,
         #[command(flatten)]
-        common: Common,
+        common: CommonArgs,
     },
     /// Puts known bugs in, one after the other; each must be found.
     Bugs {
@@ -70,12 +70,12 @@ enum What {
         #[arg(long, value_delimiter = ',')]
         only: Vec<String>,
         #[command(flatten)]
-        common: Common,
+        common: CommonArgs,
     },
 }
 
 #[derive(Args, Clone)]
-struct Common {
+struct CommonArgs {
     /// How long faults are injected, in seconds; longer until each has had an effect. Default: 0 for `smoke`, 12 for `suite`,
     /// 100 for `soak`, otherwise 20.
     #[arg(long = "for")]
@@ -85,7 +85,7 @@ struct Common {
     out: PathBuf,
 }
 
-impl Common {
+impl CommonArgs {
     fn seconds(&self) -> u64 {
         self.seconds.unwrap_or(20)
     }
@@ -108,29 +108,29 @@ fn main() -> ExitCode {
 
 fn act(cli: Cli) -> Result<ExitCode> {
     match cli.what {
-        What::List => {
+        ChaosCommand::List => {
             list();
             Ok(ExitCode::SUCCESS)
         }
-        What::Run {
+        ChaosCommand::Run {
             scenario,
             seed,
             only,
             failpoints,
             common,
         } => one(&scenario, seed, only, failpoints, &common),
-        What::Smoke { common } => suite(
+        ChaosCommand::Smoke { common } => suite(
             &[scenario(scenarios::SMOKE)?],
             SMOKE_SEED,
             &common.with_default_seconds(0),
         ),
-        What::Suite { seed, common } => suite(
+        ChaosCommand::Suite { seed, common } => suite(
             &Vec::from_iter(scenarios::suite()),
             seed,
             &common.with_default_seconds(12),
         ),
-        What::Soak { hours, seed, common } => soak(hours, seed, &common.with_default_seconds(100)),
-        What::Bugs { only, common } => bugs(&only, &common),
+        ChaosCommand::Soak { hours, seed, common } => soak(hours, seed, &common.with_default_seconds(100)),
+        ChaosCommand::Bugs { only, common } => bugs(&only, &common),
     }
 }
 
@@ -160,7 +160,13 @@ fn scenario(name: &str) -> Result<&'static Scenario> {
     scenarios::named(name).with_context(|| format!("there is no scenario `{name}`; `kaiwa-chaos list` names them"))
 }
 
-fn one(scenario: &str, seed: u64, only: Vec<String>, failpoints: Option<String>, common: &Common) -> Result<ExitCode> {
+fn one(
+    scenario: &str,
+    seed: u64,
+    only: Vec<String>,
+    failpoints: Option<String>,
+    common: &CommonArgs,
+) -> Result<ExitCode> {
     let found = self::scenario(scenario)?;
     for name in &only {
         ensure!(
@@ -218,7 +224,7 @@ fn one(scenario: &str, seed: u64, only: Vec<String>, failpoints: Option<String>,
 }
 
 /// A run in a process, and a lab, of its own.
-fn child(scenario: &str, seed: u64, common: &Common, more: &[&str]) -> Result<Option<Outcome>> {
+fn child(scenario: &str, seed: u64, common: &CommonArgs, more: &[&str]) -> Result<Option<Outcome>> {
     let mut command = Command::new(std::env::current_exe()?);
     command.args([
         "run",
@@ -245,7 +251,7 @@ fn child(scenario: &str, seed: u64, common: &Common, more: &[&str]) -> Result<Op
 }
 
 #[allow(clippy::print_stdout)]
-fn suite(all: &[&Scenario], seed: u64, common: &Common) -> Result<ExitCode> {
+fn suite(all: &[&Scenario], seed: u64, common: &CommonArgs) -> Result<ExitCode> {
     all.iter().try_for_each(|scenario| scenario.check_prerequisites())?;
     std::fs::create_dir_all(&common.out)?;
     let mut outcomes = Vec::new();
@@ -268,7 +274,7 @@ fn suite(all: &[&Scenario], seed: u64, common: &Common) -> Result<ExitCode> {
 }
 
 /// Of a run in which all was well only what it says is kept.
-fn keep_little(outcome: &Outcome, common: &Common) -> Result<()> {
+fn keep_little(outcome: &Outcome, common: &CommonArgs) -> Result<()> {
     if !outcome.is_good() {
         return Ok(());
     }
@@ -302,7 +308,7 @@ fn conclude(outcomes: &[Outcome], out: &Path) -> Result<()> {
     Ok(())
 }
 
-fn soak(hours: f64, seed: u64, common: &Common) -> Result<ExitCode> {
+fn soak(hours: f64, seed: u64, common: &CommonArgs) -> Result<ExitCode> {
     let end = Instant::now() + Duration::from_secs_f64(hours * 3_600.0);
     let mut outcomes = Vec::new();
     let all: Vec<_> = scenarios::ALL
@@ -326,7 +332,7 @@ fn soak(hours: f64, seed: u64, common: &Common) -> Result<ExitCode> {
 }
 
 #[allow(clippy::print_stdout)]
-fn bugs(only: &[String], common: &Common) -> Result<ExitCode> {
+fn bugs(only: &[String], common: &CommonArgs) -> Result<ExitCode> {
     for name in only {
         ensure!(
             known_bugs::ALL.iter().any(|bug| bug.name == name),
@@ -362,8 +368,8 @@ fn bugs(only: &[String], common: &Common) -> Result<ExitCode> {
 }
 
 /// Runs with the bug enabled until one of the bug's invariants is violated.
-fn find(bug: &known_bugs::Bug, common: &Common) -> Result<Option<(u64, char, String)>> {
-    let common = Common {
+fn find(bug: &known_bugs::Bug, common: &CommonArgs) -> Result<Option<(u64, char, String)>> {
+    let common = CommonArgs {
         out: common.out.join(format!("bug-{}", bug.name.replace("::", "-"))),
         ..common.clone()
     };

@@ -16,7 +16,7 @@ use crate::history::History;
 use crate::invariants::{self, Verdict};
 use crate::platform::Found;
 use crate::rest::{self, Rest};
-use crate::watch::Watched;
+use crate::watch::Observations;
 use crate::world::{TENANT, World};
 
 /// One entry of a transcript, as a supervisor is told.
@@ -200,18 +200,18 @@ pub struct Evidence {
     /// The longest that deadlines could not fire.
     pub outage: Duration,
     /// What was seen of the nodes meanwhile; `None` in runs that only look at the end.
-    pub watched: Option<Watched>,
+    pub watched: Option<Observations>,
     /// Capacity of an agent: how many conversations at a time.
     pub capacity: usize,
     /// What faults saw of disks that failed.
-    pub distrust: Distrust,
+    pub distrust: DiskFailureResponses,
     /// Where what is found is written in full, if anywhere.
     pub folder: Option<PathBuf>,
 }
 
 /// What nodes did with disks that failed (invariant K).
 #[derive(Clone, Debug, Default)]
-pub struct Distrust {
+pub struct DiskFailureResponses {
     /// Failures that were looked at.
     pub looked: u64,
     /// Disks that were trusted again.
@@ -251,7 +251,7 @@ impl Evidence {
             outage,
             watched: None,
             capacity: world.concurrent,
-            distrust: Distrust::default(),
+            distrust: DiskFailureResponses::default(),
             folder: None,
         })
     }

@@ -98,7 +98,7 @@ const AWAY: Duration = Duration::from_secs(2);
 
 /// What customers were told, as the service has it.
 #[derive(Default)]
-struct Taken {
+struct AcceptedReplies {
     calls: u64,
     /// In the end it is well.
     is_well: bool,
@@ -108,7 +108,7 @@ struct Taken {
 }
 
 async fn take(
-    State((taken, began)): State<(Arc<Mutex<Taken>>, Instant)>,
+    State((taken, began)): State<(Arc<Mutex<AcceptedReplies>>, Instant)>,
     Path(account): Path<String>,
     headers: HeaderMap,
     Json(said): Json<Value>,
@@ -148,7 +148,7 @@ async fn take(
 
 /// What one customer and the supervisor have said to each other, as far as both were told that it was taken.
 #[derive(Clone, Debug, Default)]
-struct Talk {
+struct MessageLog {
     conversation: String,
     said: usize,
     /// With their places.
@@ -157,8 +157,8 @@ struct Talk {
 
 /// The service and its customers, until this is dropped.
 pub struct Provider {
-    taken: Arc<Mutex<Taken>>,
-    talks: Arc<Vec<Mutex<Talk>>>,
+    taken: Arc<Mutex<AcceptedReplies>>,
+    talks: Arc<Vec<Mutex<MessageLog>>>,
     tasks: Vec<JoinHandle<()>>,
     api: Api,
     backlog: Backlog,
@@ -169,9 +169,9 @@ pub struct Provider {
 impl Provider {
     /// Inside a lab only.
     pub async fn start(world: &World, deliveries: SharedDeliveries) -> Result<Self> {
-        let taken = Arc::new(Mutex::new(Taken {
+        let taken = Arc::new(Mutex::new(AcceptedReplies {
             deliveries: deliveries.clone(),
-            ..Taken::default()
+            ..AcceptedReplies::default()
         }));
         let listener = TcpListener::bind((Host::Clients.address(), 0)).await?;
         let file = world.cluster.config_file(1).with_file_name("pigeons.toml");
@@ -193,10 +193,10 @@ impl Provider {
             urls: world.urls.clone(),
         };
         let backlog = Backlog::start(api.clone(), deliveries.clone()).await?;
-        let talks: Arc<Vec<Mutex<Talk>>> = Arc::new((0..CUSTOMERS).map(|_| Mutex::default()).collect());
+        let talks: Arc<Vec<Mutex<MessageLog>>> = Arc::new((0..CUSTOMERS).map(|_| Mutex::default()).collect());
         let mut tasks = vec![serving];
         for customer in 0..CUSTOMERS {
-            let line = Line {
+            let line = CustomerSession {
                 api: api.clone(),
                 deliveries: deliveries.clone(),
                 customer,
@@ -276,7 +276,7 @@ impl Provider {
         Ok(all)
     }
 
-    fn wrong(&self, customer: usize, talk: &Talk, entries: &[Value]) -> Option<String> {
+    fn wrong(&self, customer: usize, talk: &MessageLog, entries: &[Value]) -> Option<String> {
         let contents = entries.iter().map(|entry| &entry["content"]);
         let theirs = contents
             .clone()
@@ -400,14 +400,14 @@ impl Api {
 }
 
 /// A customer and who answers them.
-struct Line {
+struct CustomerSession {
     api: Api,
     deliveries: SharedDeliveries,
     customer: usize,
 }
 
-impl Line {
-    async fn talk(self, talks: Arc<Vec<Mutex<Talk>>>) {
+impl CustomerSession {
+    async fn talk(self, talks: Arc<Vec<Mutex<MessageLog>>>) {
         let talk = &talks[self.customer];
         let (account, from) = (ACCOUNTS[self.customer % 2], format!("P{}", self.customer));
         for number in 0.. {

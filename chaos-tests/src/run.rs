@@ -16,13 +16,13 @@ use rand::seq::{IndexedRandom, SliceRandom};
 use rand::{Rng, SeedableRng};
 
 use crate::deliveries;
-use crate::faults::{self, Dice, Fault, Kind, Takes};
+use crate::faults::{self, Fault, FaultRng, Impact, Kind};
 use crate::history;
-use crate::invariants::{self, Looked};
+use crate::invariants::{self, Coverage};
 use crate::oracle::{self, Evidence};
 use crate::report::{Fired, Outcome};
 use crate::scenarios::Scenario;
-use crate::testbed::{ArenaOptions, PATIENCE, Testbed};
+use crate::testbed::{Testbed, TestbedOptions, WAIT_TIMEOUT};
 use crate::world::World;
 
 /// After the faults: how long people go on before all must have gone well.
@@ -54,7 +54,7 @@ pub async fn run(scenario: &Scenario, options: &RunOptions) -> Result<Outcome> {
     let mut testbed = Testbed::start(arena_options(scenario, options))
         .await
         .context("the testbed was not made")?;
-    let mut play = Play::new(scenario, options)?;
+    let mut play = RunState::new(scenario, options)?;
     let recorder = testbed.clients.recorder.clone();
     testbed.clients.wait_until_owned(testbed.options.customers / 2).await?;
     let mut violations = BTreeMap::new();
@@ -83,9 +83,9 @@ pub async fn run(scenario: &Scenario, options: &RunOptions) -> Result<Outcome> {
         outcome.violations.extend(verdict.violated);
         for (letter, looked) in verdict.held {
             match looked {
-                Looked::At(0) => drop(outcome.violations.insert(letter, invariants::NOTHING_TO_CHECK.into())),
-                Looked::At(count) => drop(outcome.held.insert(letter, count)),
-                Looked::NotApplicable(why) => drop(outcome.not_looked_at.insert(letter, why)),
+                Coverage::At(0) => drop(outcome.violations.insert(letter, invariants::NOTHING_TO_CHECK.into())),
+                Coverage::At(count) => drop(outcome.held.insert(letter, count)),
+                Coverage::NotApplicable(why) => drop(outcome.not_looked_at.insert(letter, why)),
             }
         }
     }
@@ -96,8 +96,8 @@ pub async fn run(scenario: &Scenario, options: &RunOptions) -> Result<Outcome> {
     Ok(outcome)
 }
 
-fn arena_options(scenario: &Scenario, options: &RunOptions) -> ArenaOptions {
-    ArenaOptions {
+fn arena_options(scenario: &Scenario, options: &RunOptions) -> TestbedOptions {
+    TestbedOptions {
         folder: options.folder.clone(),
         disks: scenario.disks.to_vec(),
         clocks: scenario.clocks.iter().copied().collect(),
@@ -119,15 +119,15 @@ fn family(kind: &Kind) -> &'static str {
 }
 
 /// A fault that is on.
-struct On {
+struct ActiveFault {
     kind: &'static Kind,
     fault: Box<dyn Fault>,
     struck: Instant,
     what: String,
 }
 
-struct Play {
-    dice: Dice,
+struct RunState {
+    dice: FaultRng,
     end: Instant,
     began: Instant,
     weights: Vec<(&'static Kind, u32)>,
@@ -139,9 +139,9 @@ struct Play {
     log: File,
 }
 
-impl Play {
+impl RunState {
     fn new(scenario: &Scenario, options: &RunOptions) -> Result<Self> {
-        let mut dice = Dice::seed_from_u64(options.seed);
+        let mut dice = FaultRng::seed_from_u64(options.seed);
         let wanted = |name: &str| options.only.is_empty() || options.only.iter().any(|only| only == name);
         let weights: Vec<_> = scenario
             .faults
@@ -247,13 +247,13 @@ impl Play {
             .weights
             .iter()
             .map(|(other, _)| *other)
-            .filter(|other| other.takes == Takes::Nothing && !other.alone && other.name != kind.name)
+            .filter(|other| other.takes == Impact::Nothing && !other.alone && other.name != kind.name)
             .filter(|other| family(other) != family(kind))
             .collect();
         others.choose(&mut self.dice).copied()
     }
 
-    async fn strike(&mut self, testbed: &mut Testbed, kind: &'static Kind) -> Result<Option<On>> {
+    async fn strike(&mut self, testbed: &mut Testbed, kind: &'static Kind) -> Result<Option<ActiveFault>> {
         let mut fault = (kind.make)();
         let struck = Instant::now();
         let what = fault
@@ -265,7 +265,7 @@ impl Play {
             return Ok(None);
         };
         self.note(&format!("{}: {what}", kind.name))?;
-        Ok(Some(On {
+        Ok(Some(ActiveFault {
             kind,
             fault,
             struck,
@@ -274,7 +274,7 @@ impl Play {
     }
 
     /// Heals what is on, the latest first, and waits until there is service.
-    async fn heal(&mut self, testbed: &mut Testbed, on: Vec<On>) -> Result<()> {
+    async fn heal(&mut self, testbed: &mut Testbed, on: Vec<ActiveFault>) -> Result<()> {
         let mut healed = Vec::new();
         for mut on in on.into_iter().rev() {
             let met = on.fault.heal(testbed, &mut self.dice).await;
@@ -316,17 +316,17 @@ impl Play {
         self.note("clients fall silent")?;
         testbed.clients.sign_agents_in();
         ensure!(
-            testbed.clients.fall_silent(PATIENCE).await,
-            "commands were not settled within {PATIENCE:?}"
+            testbed.clients.fall_silent(WAIT_TIMEOUT).await,
+            "commands were not settled within {WAIT_TIMEOUT:?}"
         );
         testbed.clients.wait_until_offers_ended().await?;
         testbed.platform.fall_silent();
         testbed.provider.fall_silent();
         self.note("an agent serves the backlog")?;
         testbed.provider.serve_backlog(&mut testbed.world).await?;
-        testbed.world.wait_quiet(PATIENCE).await?;
+        testbed.world.wait_quiet(WAIT_TIMEOUT).await?;
         testbed.clients.wait_until_offers_ended().await?;
-        testbed.world.wait_equal(PATIENCE).await?;
+        testbed.world.wait_equal(WAIT_TIMEOUT).await?;
         let client_log = testbed.clients.client_log.clone();
         let (outage, deliveries) = {
             let client_log = client_log.lock().await;

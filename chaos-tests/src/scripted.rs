@@ -19,42 +19,42 @@ use crate::clients::{note, turned};
 use crate::world::World;
 
 /// How long anything that must come may take to come.
-pub const PATIENCE: Duration = Duration::from_secs(20);
+pub const WAIT_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Waits until this gives something.
 pub async fn until<T>(what: &str, mut found: impl FnMut() -> Option<T>) -> Result<T> {
-    let until = Instant::now() + PATIENCE;
+    let until = Instant::now() + WAIT_TIMEOUT;
     loop {
         if let Some(found) = found() {
             return Ok(found);
         }
         if Instant::now() > until {
-            bail!("not within {PATIENCE:?}: {what}");
+            bail!("not within {WAIT_TIMEOUT:?}: {what}");
         }
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }
 
 /// An agent or a supervisor.
-pub struct Desk {
+pub struct ScriptedAgent {
     /// Their name.
     pub name: String,
     /// Their connection.
     pub client: Client,
-    heard: Arc<Heard>,
+    heard: Arc<ReceivedEvents>,
     client_log: SharedClientLog,
     task: JoinHandle<()>,
 }
 
 #[derive(Default)]
-struct Heard {
+struct ReceivedEvents {
     id: OnceLock<AgentId>,
     subject: OnceLock<String>,
     accepts: AtomicBool,
     frames: Mutex<Vec<ServerFrame>>,
 }
 
-impl Desk {
+impl ScriptedAgent {
     /// Connects and signs in. `accepts`: whether they take whatever is offered.
     pub fn open(
         world: &World,
@@ -66,7 +66,7 @@ impl Desk {
     ) -> Self {
         let urls = turned(&world.cluster.api_urls(), number);
         let (client, events) = Client::connect(urls, world.token(role, name), 1);
-        let heard = Arc::new(Heard::default());
+        let heard = Arc::new(ReceivedEvents::default());
         heard.accepts.store(accepts, Ordering::Relaxed);
         let task = tokio::spawn(listen(
             name.to_owned(),
@@ -198,7 +198,7 @@ impl Desk {
     }
 }
 
-impl Drop for Desk {
+impl Drop for ScriptedAgent {
     fn drop(&mut self) {
         self.task.abort();
         self.client.close();
@@ -219,7 +219,7 @@ pub struct Offer {
 async fn listen(
     name: String,
     client: Client,
-    heard: Arc<Heard>,
+    heard: Arc<ReceivedEvents>,
     client_log: SharedClientLog,
     mut events: ClientEvents,
 ) {
@@ -259,7 +259,7 @@ pub struct Visitor {
 
 /// How a customer comes.
 #[derive(Default)]
-pub struct Coming {
+pub struct ArrivalOptions {
     /// What the rules look at.
     pub kind: &'static str,
     /// Begins to wait later.
@@ -270,7 +270,12 @@ pub struct Coming {
 
 impl Visitor {
     /// Starts a conversation, with a first message unless `coming.silent`.
-    pub async fn come(world: &World, client_log: &SharedClientLog, name: String, coming: Coming) -> Result<Self> {
+    pub async fn come(
+        world: &World,
+        client_log: &SharedClientLog,
+        name: String,
+        coming: ArrivalOptions,
+    ) -> Result<Self> {
         let number = name.bytes().map(usize::from).sum();
         let urls = turned(&world.cluster.api_urls(), number);
         let (client, mut events) = Client::connect(urls, world.token(Role::Customer, &name), 1);

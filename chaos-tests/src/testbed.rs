@@ -20,11 +20,11 @@ use serde_json::json;
 
 use crate::clients::{Clients, Pace};
 use crate::deliveries::SharedDeliveries;
-use crate::lab::clock::{Clock, Hands};
+use crate::lab::clock::{AffectedClocks, Clock};
 use crate::lab::disk::faulty_fs::{FaultyFs, Options as FaultyOptions};
 use crate::lab::disk::loop_disk::{FileSystem, LoopDisk};
 use crate::lab::net::{Host, Net, Router};
-use crate::oracle::Distrust;
+use crate::oracle::DiskFailureResponses;
 use crate::platform::Platform;
 use crate::provider::Provider;
 use crate::watch::{Target, Watch};
@@ -38,7 +38,7 @@ const DISK_BYTES: u64 = 384 << 20;
 /// all nodes; nobody listens there yet.
 const SPARES: u8 = 8;
 /// How long anything about a node may take that has nothing against it.
-pub const PATIENCE: Duration = Duration::from_secs(90);
+pub const WAIT_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// What a node's data folder is on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -75,7 +75,7 @@ impl Disk {
 
 /// How to make an testbed.
 #[derive(Clone, Debug)]
-pub struct ArenaOptions {
+pub struct TestbedOptions {
     /// Where everything is kept: logs, data, history.
     pub folder: PathBuf,
     /// What each of the first nodes has its data on.
@@ -111,12 +111,12 @@ pub struct Testbed {
     /// What is seen of the nodes.
     pub watch: Watch,
     /// What it was made with.
-    pub options: ArenaOptions,
+    pub options: TestbedOptions,
     disks: BTreeMap<u64, Disk>,
     clocks: BTreeMap<u64, Clock>,
     lives: BTreeMap<u64, u32>,
     /// What faults saw of disks that failed.
-    pub distrust: Distrust,
+    pub distrust: DiskFailureResponses,
     paused: BTreeSet<u64>,
     /// Nodes that left, or whose disk is lost: their numbers are never used again.
     gone: BTreeSet<u64>,
@@ -129,7 +129,7 @@ pub fn host(node: u64) -> Host {
 
 impl Testbed {
     /// Makes the network, the disks and the cluster, and lets the people come. Inside a lab only.
-    pub async fn start(options: ArenaOptions) -> Result<Self> {
+    pub async fn start(options: TestbedOptions) -> Result<Self> {
         let nodes = u8::try_from(options.disks.len())?;
         let net = Net::make(nodes + SPARES)?;
         let router = Router::start(&net, options.seed)?;
@@ -140,7 +140,7 @@ impl Testbed {
             if options.clocks.contains(&id) {
                 let folder = options.folder.join(format!("clock-{id}"));
                 std::fs::create_dir_all(&folder)?;
-                let mut clock = Clock::make(&folder, Hands::Wall)?;
+                let mut clock = Clock::make(&folder, AffectedClocks::Wall)?;
                 place.environment.extend(dressed(&mut clock)?);
                 clocks.insert(id, clock);
             }
@@ -175,7 +175,7 @@ impl Testbed {
             disks,
             clocks,
             lives,
-            distrust: Distrust::default(),
+            distrust: DiskFailureResponses::default(),
             paused: BTreeSet::new(),
             gone: BTreeSet::new(),
         };
@@ -345,7 +345,7 @@ impl Testbed {
         self.world.cluster.set_place(id, place);
         self.world.cluster.prepare(id)?;
         self.start_node(id)?;
-        self.until("the new node lives", PATIENCE, async |testbed| {
+        self.until("the new node lives", WAIT_TIMEOUT, async |testbed| {
             testbed.answers(id, "/livez").await
         })
         .await?;
@@ -371,7 +371,7 @@ impl Testbed {
 
     /// Does something of an operator's by a node that is awake and none of `but`, again until it is done, as one would.
     async fn by_anybody<T>(&mut self, but: &[u64], act: impl AsyncFn(&LocalCluster, u64) -> Result<T>) -> Result<T> {
-        let until = Instant::now() + PATIENCE;
+        let until = Instant::now() + WAIT_TIMEOUT;
         loop {
             let mut last = None;
             for id in self.awake().into_iter().filter(|id| !but.contains(id)) {
@@ -381,7 +381,7 @@ impl Testbed {
                 }
             }
             let last = last.unwrap_or_else(|| anyhow::anyhow!("no node is awake"));
-            ensure!(Instant::now() < until, "not within {PATIENCE:?}: {last:#}");
+            ensure!(Instant::now() < until, "not within {WAIT_TIMEOUT:?}: {last:#}");
             tokio::time::sleep(Duration::from_millis(200)).await;
         }
     }
@@ -465,7 +465,8 @@ impl Testbed {
             let ready = async |testbed: &mut Self| {
                 testbed.is_ready(node).await || !testbed.world.cluster.running().contains(&node)
             };
-            self.until(&format!("node {node} is ready"), PATIENCE, ready).await?;
+            self.until(&format!("node {node} is ready"), WAIT_TIMEOUT, ready)
+                .await?;
             ensure!(
                 self.world.cluster.running().contains(&node),
                 "node {node} ended by itself; its log ends:\n{}",
@@ -486,7 +487,7 @@ fn dressed(clock: &mut Clock) -> Result<BTreeMap<String, OsString>> {
     Ok(set.collect())
 }
 
-fn make_disk(options: &ArenaOptions, id: u64, kind: DiskKind) -> Result<Disk> {
+fn make_disk(options: &TestbedOptions, id: u64, kind: DiskKind) -> Result<Disk> {
     let point = options.folder.join(format!("disk-{id}"));
     Ok(match kind {
         DiskKind::Plain => Disk::Plain,
@@ -501,7 +502,7 @@ fn make_disk(options: &ArenaOptions, id: u64, kind: DiskKind) -> Result<Disk> {
     })
 }
 
-fn place(net: &Net, options: &ArenaOptions, id: u64, disk: &Disk) -> NodeSetup {
+fn place(net: &Net, options: &TestbedOptions, id: u64, disk: &Disk) -> NodeSetup {
     let mut launcher = net.command_in(host(id), "env");
     launcher.arg("--");
     let words = std::iter::once(launcher.get_program()).chain(launcher.get_args());

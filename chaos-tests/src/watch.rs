@@ -16,7 +16,7 @@ const EVERY: Duration = Duration::from_millis(200);
 /// Each so many looks the metrics are read as well.
 const SCRAPE_EVERY: u32 = 4;
 /// A node that does not answer within this is not waited for.
-const PATIENCE: Duration = Duration::from_millis(900);
+const REQUEST_TIMEOUT: Duration = Duration::from_millis(900);
 /// Digests that are remembered for each shard.
 const DIGESTS_KEPT: usize = 4_096;
 /// The promise is a second; a look comes only every so often, and the gauges are a little old.
@@ -35,7 +35,7 @@ pub struct Target {
 
 /// Everything that was seen, folded.
 #[derive(Clone, Debug, Default)]
-pub struct Watched {
+pub struct Observations {
     /// Views of nodes.
     pub samples: u64,
     /// Readings of metrics.
@@ -68,7 +68,7 @@ struct Progress {
     applied: u64,
 }
 
-impl Watched {
+impl Observations {
     /// An error if something of this letter was seen, by the watch or by a leader's own sampler.
     pub fn no_violation(&self, letter: char) -> Result<()> {
         let seen = self.violations.get(&letter).and_then(|all| all.first());
@@ -214,7 +214,7 @@ impl Watched {
 
 /// A watch that goes on until it is dropped.
 pub struct Watch {
-    watched: Arc<Mutex<Watched>>,
+    watched: Arc<Mutex<Observations>>,
     targets: Arc<Mutex<Vec<Target>>>,
     task: JoinHandle<()>,
 }
@@ -222,9 +222,12 @@ pub struct Watch {
 impl Watch {
     /// Begins, with nobody to look at. `key`: that of the admin APIs.
     pub fn start(key: &str) -> Self {
-        let (watched, targets) = (Arc::<Mutex<Watched>>::default(), Arc::<Mutex<Vec<Target>>>::default());
-        let http = reqwest::Client::builder().timeout(PATIENCE);
-        let eyes = Eyes {
+        let (watched, targets) = (
+            Arc::<Mutex<Observations>>::default(),
+            Arc::<Mutex<Vec<Target>>>::default(),
+        );
+        let http = reqwest::Client::builder().timeout(REQUEST_TIMEOUT);
+        let eyes = Observer {
             http: http.build().expect("a client can be made"),
             key: key.to_owned(),
             watched: watched.clone(),
@@ -252,7 +255,7 @@ impl Watch {
     }
 
     /// What was seen so far.
-    pub fn watched(&self) -> Watched {
+    pub fn watched(&self) -> Observations {
         self.watched.lock().clone()
     }
 }
@@ -263,14 +266,14 @@ impl Drop for Watch {
     }
 }
 
-struct Eyes {
+struct Observer {
     http: reqwest::Client,
     key: String,
-    watched: Arc<Mutex<Watched>>,
+    watched: Arc<Mutex<Observations>>,
     targets: Arc<Mutex<Vec<Target>>>,
 }
 
-impl Eyes {
+impl Observer {
     async fn look(self) {
         for round in 0u32.. {
             let targets = self.targets.lock().clone();
@@ -317,10 +320,10 @@ impl Eyes {
 mod tests {
     use std::collections::BTreeMap;
 
-    use super::{Scrape, Target, Watched};
+    use super::{Observations, Scrape, Target};
     use protocol::status::{ShardBody, StatusBody};
 
-    fn seen(watched: &mut Watched, node: u64, life: u32, change: impl FnOnce(&mut ShardBody)) {
+    fn seen(watched: &mut Observations, node: u64, life: u32, change: impl FnOnce(&mut ShardBody)) {
         let mut shard = ShardBody {
             shard: 1,
             role: "follower".into(),
@@ -365,7 +368,7 @@ mod tests {
 
     #[test]
     fn two_leaders_of_one_term_are_noticed() {
-        let mut watched = Watched::default();
+        let mut watched = Observations::default();
         seen(&mut watched, 1, 1, |shard| shard.role = "leader".into());
         seen(&mut watched, 1, 2, |shard| shard.role = "leader".into());
         assert!(watched.no_violation('G').is_ok());
@@ -375,7 +378,7 @@ mod tests {
 
     #[test]
     fn what_goes_back_is_noticed() {
-        let mut watched = Watched::default();
+        let mut watched = Observations::default();
         seen(&mut watched, 1, 1, |_| {});
         // After a restart the log is read again; the term is kept.
         seen(&mut watched, 1, 2, |shard| {
@@ -390,7 +393,7 @@ mod tests {
         assert!(watched.no_violation('G').is_ok());
         seen(&mut watched, 1, 2, |shard| shard.applied_index = 1);
         assert!(watched.no_violation('G').is_err());
-        let mut watched = Watched::default();
+        let mut watched = Observations::default();
         seen(&mut watched, 1, 1, |_| {});
         seen(&mut watched, 1, 2, |shard| shard.term = 4);
         assert!(watched.no_violation('G').is_err());
@@ -398,7 +401,7 @@ mod tests {
 
     #[test]
     fn digests_are_compared_at_equal_index() {
-        let mut watched = Watched::default();
+        let mut watched = Observations::default();
         seen(&mut watched, 1, 1, |_| {});
         seen(&mut watched, 2, 1, |shard| {
             (shard.digest_index, shard.digest) = (11, "bb".into())
@@ -411,7 +414,7 @@ mod tests {
 
     #[test]
     fn what_leaders_found_themselves_is_noticed() {
-        let mut watched = Watched::default();
+        let mut watched = Observations::default();
         let target = Target {
             node: 1,
             life: 1,

@@ -4,14 +4,14 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
+use chaos_tests::fixture::{Fixture, SECOND_STEP_MS, STEP_MS, now_ms};
 use chaos_tests::oracle;
-use chaos_tests::situations::Tally;
-use chaos_tests::situations::later::{Callbacks, Scheduled};
+use chaos_tests::situations::SituationCounts;
+use chaos_tests::situations::idle::{Idle, Returning, Silent};
+use chaos_tests::situations::multiparty::{Conference, Unanswered, Warm};
 use chaos_tests::situations::offered::{Expiring, Parallel};
-use chaos_tests::situations::silence::{Idle, Returning, Silent};
-use chaos_tests::situations::together::{Conference, Unanswered, Warm};
+use chaos_tests::situations::scheduled::{Callbacks, Scheduled};
 use chaos_tests::situations::waiting::{Escalating, Night, Placed, Relaxed, Ringed};
-use chaos_tests::stage::{SECOND_STEP_MS, STEP_MS, Stage, now_ms};
 
 /// Who is killed in a round.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -44,7 +44,7 @@ struct Running {
 }
 
 impl Standing {
-    async fn begin(stage: &Stage) -> Result<Self> {
+    async fn begin(stage: &Fixture) -> Result<Self> {
         let (warm, conference, parallel, returning) = tokio::try_join!(
             Warm::begin(stage),
             Conference::begin(stage),
@@ -59,7 +59,7 @@ impl Standing {
         })
     }
 
-    async fn check(self, stage: &Stage, tally: &mut Tally) -> Result<()> {
+    async fn check(self, stage: &Fixture, tally: &mut SituationCounts) -> Result<()> {
         self.warm.check(stage, tally).await.context("warm transfers")?;
         self.conference.check(stage, tally).await.context("conferences")?;
         self.parallel.check(stage, tally).await.context("parallel offers")?;
@@ -68,7 +68,7 @@ impl Standing {
 }
 
 impl Running {
-    async fn begin(stage: &Stage, returning: &mut Returning) -> Result<Self> {
+    async fn begin(stage: &Fixture, returning: &mut Returning) -> Result<Self> {
         // Two seconds until a customer counts as gone, and only then the hold begins: by then the others are under way.
         let others = async {
             tokio::time::sleep(Duration::from_millis(1_500)).await;
@@ -103,7 +103,7 @@ impl Running {
         })
     }
 
-    async fn check(&self, stage: &Stage, tally: &mut Tally) -> Result<()> {
+    async fn check(&self, stage: &Fixture, tally: &mut SituationCounts) -> Result<()> {
         self.relaxed.check(stage, tally).await.context("relaxations")?;
         self.ringed.check(stage, tally).await.context("rings")?;
         self.escalating.check(stage, tally).await.context("escalations")?;
@@ -119,7 +119,7 @@ impl Running {
 }
 
 /// Everything is set up, nodes die, all deadlines pass, the nodes come back, and everything is looked at.
-async fn round(stage: &mut Stage, killed: Killed, tally: &mut Tally) -> Result<()> {
+async fn round(stage: &mut Fixture, killed: Killed, tally: &mut SituationCounts) -> Result<()> {
     let begun = Instant::now();
     let mut standing = Standing::begin(stage).await.context("setting up what stands")?;
     let standing_after = begun.elapsed();
@@ -158,7 +158,7 @@ async fn round(stage: &mut Stage, killed: Killed, tally: &mut Tally) -> Result<(
         stage.round,
         begun.elapsed()
     );
-    let (mut of_running, mut of_standing) = (Tally::default(), Tally::default());
+    let (mut of_running, mut of_standing) = (SituationCounts::default(), SituationCounts::default());
     tokio::try_join!(
         running.check(stage, &mut of_running),
         standing.check(stage, &mut of_standing)
@@ -175,8 +175,8 @@ async fn round(stage: &mut Stage, killed: Killed, tally: &mut Tally) -> Result<(
 #[tokio::test(flavor = "multi_thread")]
 async fn what_is_in_flight_when_nodes_are_killed_is_done_once_and_in_time() -> Result<()> {
     let _alone = super::alone().await;
-    let mut stage = Stage::open().await?;
-    let mut tally = Tally::default();
+    let mut stage = Fixture::open().await?;
+    let mut tally = SituationCounts::default();
     for killed in [Killed::Leader, Killed::All] {
         round(&mut stage, killed, &mut tally)
             .await

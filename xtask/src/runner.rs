@@ -16,7 +16,7 @@ use std::time::Instant;
 use anyhow::{Context, Result, ensure};
 
 use crate::Workspace;
-use crate::tools::{self, Need};
+use crate::tools::{self, Prerequisite};
 
 /// A command line with its environment variables.
 #[derive(Clone, Debug, PartialEq)]
@@ -77,7 +77,7 @@ pub(crate) enum Load {
 #[derive(Clone, Debug)]
 pub(crate) struct Check {
     pub(crate) name: String,
-    pub(crate) needs: Vec<Need>,
+    pub(crate) needs: Vec<Prerequisite>,
     /// Runs before any check starts, so that the compiler does not compete with checks. Equal builds run once.
     pub(crate) builds: Vec<Step>,
     /// Run in order until one fails.
@@ -96,7 +96,7 @@ impl Check {
         }
     }
 
-    pub(crate) fn needs(mut self, needs: &[Need]) -> Self {
+    pub(crate) fn needs(mut self, needs: &[Prerequisite]) -> Self {
         self.needs.extend_from_slice(needs);
         self
     }
@@ -293,7 +293,7 @@ mod tests {
     use super::*;
 
     fn totals(title: &str, is_ci: bool) -> Totals {
-        let absent = Need::Program("a-program-that-no-machine-has", "a test fixture");
+        let absent = Prerequisite::Program("a-program-that-no-machine-has", "a test fixture");
         let checks = vec![
             Check::new("passes", [Step::new("echo test result: ok. 2 passed")]).load(Load::Background),
             Check::new("fails", [Step::new("false"), Step::new("true")]).load(Load::Exclusive),

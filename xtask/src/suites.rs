@@ -4,21 +4,21 @@ use clap::ValueEnum;
 
 use crate::Workspace;
 use crate::runner::{Check, Load, Step};
-use crate::tools::Need::{self, AdvisoryDatabase, Conda, Debian, Extracted, Npm, Program, PyPi, Root};
+use crate::tools::Prerequisite::{self, AdvisoryDatabase, Conda, Debian, Extracted, Npm, Program, PyPi, Root};
 
-const CHROMIUM: Need = Debian("chromium", "chromium fonts-noto-cjk");
-const CURL: Need = Debian("curl", "curl");
-const FAKETIME: Need = Debian("faketime", "faketime");
-const NODE: Need = Program("node", "Node.js 20 or later");
-const OPENSSL: Need = Debian("openssl", "openssl");
-const PYTHON: Need = Program("python3", "Python 3.11 or later");
-const PROMETHEUS: Need = Extracted("prometheus", "prometheus");
-const SEAWEEDFS: Need = Conda("weed", "seaweedfs=4.18");
-const CARGO_DENY: Need = Conda("cargo-deny", "cargo-deny=0.19");
-const STANDARD_WEBHOOKS: Need = PyPi("standardwebhooks==1.4.2");
-const AXE: Need = Npm("axe-core@4.14.1");
+const CHROMIUM: Prerequisite = Debian("chromium", "chromium fonts-noto-cjk");
+const CURL: Prerequisite = Debian("curl", "curl");
+const FAKETIME: Prerequisite = Debian("faketime", "faketime");
+const NODE: Prerequisite = Program("node", "Node.js 20 or later");
+const OPENSSL: Prerequisite = Debian("openssl", "openssl");
+const PYTHON: Prerequisite = Program("python3", "Python 3.11 or later");
+const PROMETHEUS: Prerequisite = Extracted("prometheus", "prometheus");
+const SEAWEEDFS: Prerequisite = Conda("weed", "seaweedfs=4.18");
+const CARGO_DENY: Prerequisite = Conda("cargo-deny", "cargo-deny=0.19");
+const STANDARD_WEBHOOKS: Prerequisite = PyPi("standardwebhooks==1.4.2");
+const AXE: Prerequisite = Npm("axe-core@4.14.1");
 /// Network namespaces, loop devices and fake clocks.
-const LAB: &[Need] = &[
+const LAB: &[Prerequisite] = &[
     Root,
     Debian("nft", "nftables iproute2"),
     Debian("mkfs.xfs", "xfsprogs e2fsprogs mount util-linux"),
@@ -358,7 +358,9 @@ impl Suites<'_> {
             let script = Step::new(&format!("python3 chaos-tests/dashboards/{script}.py"));
             self.with_binary(name, script).needs(&[PYTHON, PROMETHEUS])
         };
-        let tool = |name, line, needs: &[Need]| Check::new(name, [Step::new(line)]).needs(needs).load(Load::Background);
+        let tool = |name, line, needs: &[Prerequisite]| {
+            Check::new(name, [Step::new(line)]).needs(needs).load(Load::Background)
+        };
         vec![
             prometheus("runbooks", "runbooks").needs(&[Root, FAKETIME, OPENSSL]),
             prometheus("dashboards", "check"),

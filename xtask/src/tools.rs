@@ -16,7 +16,7 @@ use crate::runner::Step;
 
 /// A prerequisite of a check. The variants are installed in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Need {
+pub(crate) enum Prerequisite {
     /// Root privileges.
     Root,
     /// A program that is not installed automatically, and where to get it.
@@ -53,12 +53,15 @@ fn search_path(workspace: &Workspace) -> Vec<PathBuf> {
 }
 
 /// Installs whatever is missing. Returns the needs that are still unmet, each with a description of what to install.
-pub(crate) fn install<'a>(workspace: &Workspace, needs: impl Iterator<Item = &'a Need>) -> BTreeMap<Need, String> {
+pub(crate) fn install<'a>(
+    workspace: &Workspace,
+    needs: impl Iterator<Item = &'a Prerequisite>,
+) -> BTreeMap<Prerequisite, String> {
     let mut installer = Installer {
         workspace,
         has_package_lists: false,
     };
-    let needs: BTreeSet<Need> = needs.copied().collect();
+    let needs: BTreeSet<Prerequisite> = needs.copied().collect();
     let unmet = |need| Some((need, format!("{:#}", installer.provide(need).err()?)));
     needs.into_iter().filter_map(unmet).collect()
 }
@@ -69,23 +72,23 @@ struct Installer<'a> {
 }
 
 impl Installer<'_> {
-    fn provide(&mut self, need: Need) -> Result<()> {
+    fn provide(&mut self, need: Prerequisite) -> Result<()> {
         let tools = self.workspace.target("tools");
         fs::create_dir_all(&tools)?;
         // Suites may run at the same time, and neither apt nor pip tolerates a second instance.
         let lock = File::create(tools.join("lock"))?;
         lock.lock()?;
         match need {
-            Need::Root => ensure!(self.is_root(), "root"),
-            Need::Program(program, source) => ensure!(self.has(program), "`{program}` ({source})"),
-            Need::Debian(program, packages) => self
+            Prerequisite::Root => ensure!(self.is_root(), "root"),
+            Prerequisite::Program(program, source) => ensure!(self.has(program), "`{program}` ({source})"),
+            Prerequisite::Debian(program, packages) => self
                 .install_debian(program, packages)
                 .with_context(|| format!("`{program}` (apt-get install {packages})"))?,
-            Need::Extracted(program, _) | Need::Conda(program, _) if self.has(program) => {}
-            Need::Extracted(program, package) => self
+            Prerequisite::Extracted(program, _) | Prerequisite::Conda(program, _) if self.has(program) => {}
+            Prerequisite::Extracted(program, package) => self
                 .extract_debian(package)
                 .with_context(|| format!("`{program}` (Debian package {package})"))?,
-            Need::Conda(program, package) => {
+            Prerequisite::Conda(program, package) => {
                 let exists = tools.join("conda/conda-meta").exists();
                 let micromamba = Step::new(if exists {
                     "micromamba install"
@@ -96,18 +99,18 @@ impl Installer<'_> {
                 self.output(&micromamba.path(tools.join("conda")))
                     .with_context(|| format!("`{program}` (conda-forge package {package})"))?;
             }
-            Need::PyPi(packages) => self
+            Prerequisite::PyPi(packages) => self
                 .install_python(packages)
                 .with_context(|| format!("the PyPI packages {packages}"))?,
             // npm rearranges `node_modules` even when nothing is missing, which would break a suite that is already running.
-            Need::Npm(packages) if packages.split(' ').all(|package| self.has_npm_package(package)) => {}
-            Need::Npm(packages) => {
+            Prerequisite::Npm(packages) if packages.split(' ').all(|package| self.has_npm_package(package)) => {}
+            Prerequisite::Npm(packages) => {
                 // Install scripts would spend minutes compiling optional native modules.
                 let npm = Step::new("npm install --no-audit --no-fund --ignore-scripts --prefer-offline --prefix");
                 self.output(&npm.path(tools).args(packages.split(' ')))
                     .with_context(|| format!("the npm packages {packages}"))?;
             }
-            Need::AdvisoryDatabase => {
+            Prerequisite::AdvisoryDatabase => {
                 // An earlier copy is used when the machine is offline.
                 if let Err(error) = self.output(&Step::new("cargo-deny fetch db")) {
                     let mut copies = fs::read_dir(cargo_home().join("advisory-dbs"))

@@ -201,9 +201,9 @@ pub(crate) fn class(n: usize) -> (QueueId, Vec<Requirement>) {
 }
 
 /// Deterministic, and cheap.
-pub(crate) struct Dice(u64);
+pub(crate) struct SeededRng(u64);
 
-impl Dice {
+impl SeededRng {
     pub(crate) fn new() -> Self {
         Self(0x2545_f491_4f6c_dd1d)
     }
@@ -216,7 +216,7 @@ impl Dice {
     }
 }
 
-pub(crate) struct Shop {
+pub(crate) struct ContactCenter {
     manager: QueueManager,
     supplies: Vec<Supply>,
     agent_of: BTreeMap<AgentId, usize>,
@@ -225,14 +225,14 @@ pub(crate) struct Shop {
     wishes: Arc<[Requirement]>,
     anybody: Arc<[Selector]>,
     not_here: Arc<[Selector]>,
-    dice: Dice,
+    dice: SeededRng,
     arrivals: u64,
     index: u64,
     now_ms: u64,
     everything: bool,
 }
 
-impl Shop {
+impl ContactCenter {
     pub(crate) fn new(size: Size, policies: Policies) -> Self {
         let everything = policies == Policies::Everything;
         let profiles: Vec<Arc<AgentSettings>> = (0..size.profiles)
@@ -275,7 +275,7 @@ impl Shop {
                 attribute: "site".to_owned(),
                 test: SelectorTest::NotEquals(Value::Number(1)),
             }]),
-            dice: Dice::new(),
+            dice: SeededRng::new(),
             arrivals: 0,
             index: 1,
             now_ms: 1_000_000,

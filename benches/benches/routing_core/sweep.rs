@@ -4,7 +4,7 @@ use std::path::Path;
 
 use plotters::prelude::*;
 
-use super::shop::{Policies, Shop, Size};
+use super::shop::{ContactCenter, Policies, Size};
 use super::singly;
 
 const DECISIONS: usize = 10_000;
@@ -48,10 +48,10 @@ fn axes() -> Vec<Axis> {
 type Costs = Vec<(usize, f64, f64)>;
 
 fn measure(axis: &Axis, policies: Policies) -> Costs {
-    let mut shops: Vec<(usize, Shop)> = axis
+    let mut shops: Vec<(usize, ContactCenter)> = axis
         .sizes
         .iter()
-        .map(|(n, size)| (*n, Shop::new(*size, policies)))
+        .map(|(n, size)| (*n, ContactCenter::new(*size, policies)))
         .collect();
     let mut rounds: Vec<Vec<(f64, f64)>> = vec![Vec::new(); shops.len()];
     for _ in 0..ROUNDS {

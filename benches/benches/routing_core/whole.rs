@@ -13,31 +13,31 @@ use routing::view::Views;
 
 use crate::cpu_time;
 use crate::shop::{
-    AGENTS, Dice, PROFILES, Policies, QUEUES, SKILLS, agent_id, agent_settings, chat, class, conversation_id, queue_id,
-    queue_settings, skill,
+    AGENTS, PROFILES, Policies, QUEUES, SKILLS, SeededRng, agent_id, agent_settings, chat, class, conversation_id,
+    queue_id, queue_settings, skill,
 };
 
 const TENANT: TenantId = TenantId(1);
 
-pub(crate) struct Whole {
+pub(crate) struct FullStack {
     state: State,
     manager: QueueManager,
     assigned: Vec<ConversationId>,
-    dice: Dice,
+    dice: SeededRng,
     arrivals: u64,
     index: u64,
     now_ms: u64,
     events: Vec<TenantEvent>,
 }
 
-impl Whole {
+impl FullStack {
     /// Every slot taken, and so many waiting.
     pub(crate) fn new(waiting: usize) -> Self {
         let mut whole = Self {
             state: State::new(),
             manager: QueueManager::new(Views::default()),
             assigned: Vec::new(),
-            dice: Dice::new(),
+            dice: SeededRng::new(),
             arrivals: 0,
             index: 0,
             now_ms: 1_000_000,

@@ -9,10 +9,10 @@ use anyhow::{Context, Result};
 use local_cluster::Scrape;
 use local_cluster::ledger::Side;
 
+use super::connection::OutgoingMessage;
+use super::fixture::{Current, MessageFixture, Observations, Pair, SharedRecorders};
 use super::recorder::{MessageId, Outcome, Recorder, Window};
 use super::schedule::{Arrivals, Schedule};
-use super::stage::{Board, Current, Noted, Pair, Stage};
-use super::talker::Spoken;
 use crate::machine::{CpuTimes, Memory, load_average};
 use crate::modes::series::{Growth, HOUR_S};
 
@@ -55,7 +55,7 @@ pub(super) struct Run {
     /// Latencies, counts, faults.
     pub outcome: Outcome,
     /// Gaps and ended connections in this run.
-    pub noted: Noted,
+    pub noted: Observations,
     /// The schedule was broken off: too much was not settled.
     pub broken_off: bool,
     /// Of the measured time, in seconds.
@@ -91,7 +91,7 @@ impl Run {
     }
 }
 
-async fn scrape(stage: &Stage) -> Result<Vec<Scrape>> {
+async fn scrape(stage: &MessageFixture) -> Result<Vec<Scrape>> {
     let mut scrapes = Vec::new();
     for id in stage.cluster.ids() {
         scrapes.push(stage.cluster.metrics(id).await?);
@@ -99,13 +99,13 @@ async fn scrape(stage: &Stage) -> Result<Vec<Scrape>> {
     Ok(scrapes)
 }
 
-fn pids(stage: &Stage) -> Vec<u32> {
+fn pids(stage: &MessageFixture) -> Vec<u32> {
     let nodes = stage.cluster.ids().into_iter().filter_map(|id| stage.cluster.pid(id));
     [std::process::id()].into_iter().chain(nodes).collect()
 }
 
 /// The machine and the nodes at a time.
-async fn look(stage: &Stage, at: Instant) -> Result<(CpuTimes, Vec<Scrape>, Instant)> {
+async fn look(stage: &MessageFixture, at: Instant) -> Result<(CpuTimes, Vec<Scrape>, Instant)> {
     tokio::time::sleep_until(at.into()).await;
     Ok((CpuTimes::now(&pids(stage))?, scrape(stage).await?, Instant::now()))
 }
@@ -126,7 +126,7 @@ async fn watch_memory(pids: &[u32], from: Instant, length: Duration) -> Result<V
 }
 
 /// Makes a run.
-pub(super) async fn run(stage: &Stage, plan: Plan) -> Result<Run> {
+pub(super) async fn run(stage: &MessageFixture, plan: Plan) -> Result<Run> {
     let window = Window {
         from_us: plan.warm_up.as_micros() as u64,
         until_us: (plan.warm_up + plan.length).as_micros() as u64,
@@ -160,7 +160,7 @@ pub(super) async fn run(stage: &Stage, plan: Plan) -> Result<Run> {
     Ok(Run {
         plan,
         outcome: current.recorder.close(),
-        noted: Noted {
+        noted: Observations {
             gaps: noted_after.gaps - noted.gaps,
             disconnects: noted_after.disconnects - noted.disconnects,
         },
@@ -177,7 +177,7 @@ pub(super) async fn run(stage: &Stage, plan: Plan) -> Result<Run> {
 /// Has a thread of its own, so that nothing but the machine makes it late.
 struct Sender {
     pairs: Arc<Vec<Pair>>,
-    board: Board,
+    board: SharedRecorders,
     plan: Plan,
     started: Instant,
     /// The measured time is over.
@@ -229,7 +229,7 @@ pub(super) fn say(pairs: &[Pair], run: u64, id: MessageId, bytes: usize) {
         Side::Agent => (&pair.agent, Some(pair.epoch)),
     };
     let conversation = Arc::clone(&pair.conversation);
-    talker.say(Spoken {
+    talker.say(OutgoingMessage {
         run,
         id,
         conversation,
@@ -239,7 +239,7 @@ pub(super) fn say(pairs: &[Pair], run: u64, id: MessageId, bytes: usize) {
 }
 
 /// Waits until no message of the run is on its way, or for too long.
-pub(super) async fn settle(stage: &Stage, run: u64) {
+pub(super) async fn settle(stage: &MessageFixture, run: u64) {
     let until = Instant::now() + SETTLING;
     while Instant::now() < until {
         match stage.board.recorder(run, |recorder, _| recorder.open()) {

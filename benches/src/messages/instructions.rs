@@ -18,8 +18,8 @@ use clap::Args;
 use local_cluster::{LocalOptions, NodeSetup};
 
 use super::drive::{say, settle};
+use super::fixture::{Current, MessageFixture, Population};
 use super::recorder::{Recorder, Window};
-use super::stage::{Crowd, Current, Stage};
 
 /// Of one customer, and of one agent.
 const CONVERSATIONS_EACH: usize = 32;
@@ -118,12 +118,12 @@ async fn count(args: &InstructionsArgs) -> Result<BTreeMap<&'static str, u64>> {
         places: [(1, place)].into(),
         ..LocalOptions::new(super::binary(args.binary.as_deref())?, dir.path(), 1)
     };
-    let crowd = Crowd {
+    let crowd = Population {
         conversations: args.conversations.get(),
         per_customer: CONVERSATIONS_EACH,
         per_agent: CONVERSATIONS_EACH,
     };
-    let stage = Stage::set(options, crowd).await?;
+    let stage = MessageFixture::set(options, crowd).await?;
     let pid = stage.cluster.pid(1).context("the node has ended")?;
     tell(pid, "instrumentation on")?;
     waves(&stage, 1, WARM_UP_WAVES).await?;
@@ -141,7 +141,7 @@ async fn count(args: &InstructionsArgs) -> Result<BTreeMap<&'static str, u64>> {
 }
 
 /// In each wave everybody says one thing in each conversation. Gives the number of messages.
-async fn waves(stage: &Stage, run: u64, waves: usize) -> Result<u64> {
+async fn waves(stage: &MessageFixture, run: u64, waves: usize) -> Result<u64> {
     let window = Window {
         from_us: 0,
         until_us: u64::MAX,

@@ -4,13 +4,13 @@ use anyhow::Result;
 
 use super::MessagesArgs;
 use super::drive::{self, Run};
-use super::stage::Stage;
+use super::fixture::MessageFixture;
 use crate::search::Search;
 
 /// Searches. Gives whether all runs were correct, and the rate.
 pub(super) async fn find_max(
     args: &MessagesArgs,
-    stage: &Stage,
+    stage: &MessageFixture,
     show: &mut impl FnMut(&Run) -> Result<()>,
 ) -> Result<(bool, Option<f64>)> {
     let mut search = Search::from(args.rate);

@@ -17,11 +17,11 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 
 use super::fault::{leaders, shard_of};
-use super::{Against, Finding, Output, Setting, Watch, cpu, pairs, row};
+use super::{CpuMonitor, Failures, Finding, ModeEnvironment, Output, cpu, pairs, row};
 use crate::machine::load_average;
+use crate::run::fixture::{RunFixture, client};
 use crate::run::record::{Summary, histogram, took};
-use crate::run::stage::{Stage, client};
-use crate::run::{self, PlaceArgs};
+use crate::run::{self, TargetArgs};
 
 /// Of so many messages one is told of twice, at another node.
 const TWICE: usize = 10;
@@ -49,7 +49,7 @@ pub(crate) struct ChannelsArgs {
     #[arg(long)]
     calm: bool,
     #[command(flatten)]
-    place: PlaceArgs,
+    place: TargetArgs,
     #[command(flatten)]
     output: Output,
 }
@@ -187,7 +187,7 @@ impl Service {
 }
 
 /// What a customer has said, as the cluster has it.
-async fn said(http: &reqwest::Client, stage: &Stage, customer: &str) -> Result<Vec<String>> {
+async fn said(http: &reqwest::Client, stage: &RunFixture, customer: &str) -> Result<Vec<String>> {
     let token = stage.tenants[0].token(Role::Customer, &format!("web_chat:{customer}"))?;
     let url = stage.urls.last().context("a node")?;
     let get = async |path: String| -> Result<Value> {
@@ -230,7 +230,7 @@ async fn make(args: &ChannelsArgs) -> Result<Finding> {
         conversations: 1,
         supervisors: 0,
     })?;
-    let mut stage = Stage::set(&place, &scenario, rand::random()).await?;
+    let mut stage = RunFixture::set(&place, &scenario, rand::random()).await?;
     args.output.introduce(&stage)?;
     let tenant = stage.tenants[0].id;
     let resources = format!("/v1/admin/tenants/{tenant}/resources");
@@ -256,7 +256,7 @@ async fn make(args: &ChannelsArgs) -> Result<Finding> {
         refused: AtomicU64::new(0),
     };
 
-    let watch = Watch::begin(&stage.pids(), &[std::process::id()])?;
+    let watch = CpuMonitor::begin(&stage.pids(), &[std::process::id()])?;
     let began = Instant::now();
     let writing = join_all((0..args.customers).map(|customer| service.write(customer, args, began)));
     let killing = async {
@@ -301,7 +301,7 @@ async fn make(args: &ChannelsArgs) -> Result<Finding> {
         .try_fold(0, |sum, wrong| async move { Ok(sum + wrong) })
         .await?;
 
-    let mut against = Against::default();
+    let mut against = Failures::default();
     against.fault("customers whose messages are not there once and in order", wrong);
     let count: usize = late.iter().map(Vec::len).sum();
     let all = Summary::from(&took_us);
@@ -322,7 +322,7 @@ async fn make(args: &ChannelsArgs) -> Result<Finding> {
     let refused = service.refused.load(Ordering::Relaxed);
     out += &format!("  {refused} calls were refused or lost, and made again\n");
     let figures = json!({ "messages": count, "refused": refused, "took": all, "killed": killed });
-    let setting = Setting::of(&stage, &place, load_before);
+    let setting = ModeEnvironment::of(&stage, &place, load_before);
     let finding = Finding::new("channels", setting, against, figures, out);
     stage.end().await?;
     Ok(finding)

@@ -19,14 +19,14 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, Lines};
 use tokio::process::{Child, ChildStdin, ChildStdout, Command};
 
 use super::raw::Reasons;
-use super::{Against, Finding, Output, Setting, Watch, cores, cpu, histogram, row};
+use super::{CpuMonitor, Failures, Finding, ModeEnvironment, Output, cores, cpu, histogram, row};
 use crate::machine::{KernelMemory, Memory, load_average};
+use crate::run::fixture::RunFixture;
 use crate::run::record::Summary;
 use crate::run::sampler::Sample;
-use crate::run::stage::Stage;
-use crate::run::{self, PlaceArgs, verdict};
+use crate::run::{self, TargetArgs, verdict};
 use crate::scenario::Scenario;
-use share::{Held, Reached, Share};
+use share::{ConnectResult, HoldResult, Share};
 
 /// Files of a process that are not connections.
 const OTHER_FILES: u64 = 500;
@@ -38,7 +38,7 @@ const TOGETHER_AFTER: Duration = Duration::from_millis(300);
 /// As whom they connect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(super) enum Who {
+pub(super) enum ClientRole {
     /// Each a customer of their own, without a conversation
     Customer,
     /// Each an agent of their own, not signed in
@@ -58,8 +58,8 @@ pub(crate) struct ConnectStormArgs {
     #[arg(long, value_name = "TIME", default_value = "10s", value_parser = run::time)]
     hold: u64,
     /// Who connects
-    #[arg(long, value_enum, default_value_t = Who::Customer)]
-    role: Who,
+    #[arg(long, value_enum, default_value_t = ClientRole::Customer)]
+    role: ClientRole,
     /// They come from so many addresses, 127.0.0.2 and on: one address has some 28,000 ports for each node
     #[arg(long, value_name = "N", default_value_t = 0, value_parser = clap::value_parser!(u64).range(0..=60_000))]
     source_addresses: u64,
@@ -70,19 +70,19 @@ pub(crate) struct ConnectStormArgs {
     #[arg(long, value_name = "TIME", default_value = "30s", value_parser = run::time)]
     deadline: u64,
     #[command(flatten)]
-    place: PlaceArgs,
+    place: TargetArgs,
     #[command(flatten)]
     output: Output,
 }
 
 /// Memory at a time.
 #[derive(Clone, Debug, Serialize)]
-struct Look {
+struct MemorySample {
     nodes: Vec<Memory>,
     kernel: KernelMemory,
 }
 
-impl Look {
+impl MemorySample {
     fn now(pids: &[u32]) -> Result<Self> {
         Ok(Self {
             nodes: pids.iter().map(|pid| Memory::of(*pid)).collect::<Result<_>>()?,
@@ -170,7 +170,11 @@ pub(super) fn run(args: &ConnectStormArgs) -> Result<ExitCode> {
 }
 
 fn scenario(args: &ConnectStormArgs) -> Result<Scenario> {
-    let agents = if args.role == Who::Agent { args.connections } else { 1 };
+    let agents = if args.role == ClientRole::Agent {
+        args.connections
+    } else {
+        1
+    };
     let text = format!(
         "[scenario]\nname = \"connect-storm\"\n\n[[queue]]\nname = \"general\"\n\n\
          [[agents]]\nname = \"agents\"\nqueues = [\"general\"]\ncount = {agents}\nhandle = \"1h\"\n\n\
@@ -183,27 +187,27 @@ async fn make(args: &ConnectStormArgs) -> Result<Finding> {
     let temporary = tempfile::tempdir()?;
     let place = args.place.place(temporary.path())?;
     let (load_before, nonce) = (load_average(), rand::random());
-    let mut stage = Stage::set(&place, &scenario(args)?, nonce).await?;
+    let mut stage = RunFixture::set(&place, &scenario(args)?, nonce).await?;
     args.output.introduce(&stage)?;
     let storm = storm(args, &stage, nonce).await?;
-    let finding = tell(args, &storm, Setting::of(&stage, &place, load_before));
+    let finding = tell(args, &storm, ModeEnvironment::of(&stage, &place, load_before));
     stage.end().await?;
     Ok(finding)
 }
 
 /// What came of it.
 struct Storm {
-    reached: Reached,
-    held: Held,
-    before: Look,
-    during: Look,
-    after: Look,
+    reached: ConnectResult,
+    held: HoldResult,
+    before: MemorySample,
+    during: MemorySample,
+    after: MemorySample,
     took_s: f64,
     sample: Sample,
     generators: usize,
 }
 
-async fn storm(args: &ConnectStormArgs, stage: &Stage, nonce: u32) -> Result<Storm> {
+async fn storm(args: &ConnectStormArgs, stage: &RunFixture, nonce: u32) -> Result<Storm> {
     let tenant = stage.tenants.first().context("there is no tenant")?;
     let mut generators = Vec::new();
     for first in 0..args.processes {
@@ -226,15 +230,15 @@ async fn storm(args: &ConnectStormArgs, stage: &Stage, nonce: u32) -> Result<Sto
     }
     tokio::time::sleep(REST).await;
     let pids = stage.pids();
-    let before = Look::now(&pids)?;
+    let before = MemorySample::now(&pids)?;
     let own: Vec<u32> = generators.iter().filter_map(|generator| generator.child.id()).collect();
-    let (watch, since) = (Watch::begin(&pids, &own)?, Instant::now());
+    let (watch, since) = (CpuMonitor::begin(&pids, &own)?, Instant::now());
     let at = SystemTime::now() + TOGETHER_AFTER;
     let at_us = at.duration_since(UNIX_EPOCH)?.as_micros() as u64;
     for generator in &mut generators {
         generator.tell(&at_us).await?;
     }
-    let mut reached = Reached::default();
+    let mut reached = ConnectResult::default();
     for generator in &mut generators {
         reached.add(generator.hear().await?);
     }
@@ -247,8 +251,8 @@ async fn storm(args: &ConnectStormArgs, stage: &Stage, nonce: u32) -> Result<Sto
         args.hold as f64 / 1e3
     ))?;
     tokio::time::sleep(Duration::from_millis(args.hold)).await;
-    let during = Look::now(&pids)?;
-    let mut held = Held::default();
+    let during = MemorySample::now(&pids)?;
+    let mut held = HoldResult::default();
     let count = generators.len();
     for mut generator in generators {
         generator.tell(&"end").await?;
@@ -264,7 +268,7 @@ async fn storm(args: &ConnectStormArgs, stage: &Stage, nonce: u32) -> Result<Sto
         held,
         before,
         during,
-        after: Look::now(&pids)?,
+        after: MemorySample::now(&pids)?,
         took_s: took_s - TOGETHER_AFTER.as_secs_f64(),
         sample,
         generators: count,
@@ -273,7 +277,7 @@ async fn storm(args: &ConnectStormArgs, stage: &Stage, nonce: u32) -> Result<Sto
 
 /// The machine's growth by connection, KiB.
 #[derive(Debug, Default, Serialize)]
-struct Each {
+struct MemoryPerConnection {
     nodes: Memory,
     generators: Memory,
     /// Both ends of each connection, where the generator is on the nodes' machine.
@@ -281,7 +285,7 @@ struct Each {
     kernel_tcp_buffers_kib: f64,
 }
 
-fn each(storm: &Storm) -> Each {
+fn each(storm: &Storm) -> MemoryPerConnection {
     let connections = (storm.reached.connected as f64).max(1.0);
     let by = |after: f64, before: f64| (after - before) / connections;
     let memory = |after: Memory, before: Memory| Memory {
@@ -289,9 +293,9 @@ fn each(storm: &Storm) -> Each {
         pss_kib: by(after.pss_kib, before.pss_kib),
         anonymous_kib: by(after.anonymous_kib, before.anonymous_kib),
     };
-    let sum = |look: &Look| Memory::sum(look.nodes.iter().copied());
+    let sum = |look: &MemorySample| Memory::sum(look.nodes.iter().copied());
     let (before, during) = (&storm.before, &storm.during);
-    Each {
+    MemoryPerConnection {
         nodes: memory(sum(during), sum(before)),
         generators: memory(storm.held.memory, storm.reached.memory_before),
         kernel_unreclaimable_kib: by(during.kernel.unreclaimable_kib, before.kernel.unreclaimable_kib),
@@ -307,11 +311,11 @@ fn summary(counted: &[(u64, u64)]) -> Summary {
     (&all).into()
 }
 
-fn tell(args: &ConnectStormArgs, storm: &Storm, setting: Setting) -> Finding {
+fn tell(args: &ConnectStormArgs, storm: &Storm, setting: ModeEnvironment) -> Finding {
     let each = each(storm);
     let (reached, held) = (&storm.reached, &storm.held);
     let (greeted, lag) = (summary(&reached.greeted_us), summary(&reached.lag_us));
-    let mut against = Against::default();
+    let mut against = Failures::default();
     let count = |reasons: &Reasons| reasons.values().sum::<u64>();
     against.fault("failed to connect", count(&reached.failed));
     against.fault("ended while held", count(&held.lost));
@@ -339,7 +343,8 @@ fn tell(args: &ConnectStormArgs, storm: &Storm, setting: Setting) -> Finding {
     row(&mut out, "the generator: schedule lag", &lag);
     let _ = writeln!(out, "  failed {:?}; ended while held {:?}", reached.failed, held.lost);
     let mib = |kib: f64| kib / 1_024.0;
-    let nodes = |look: &Look| -> Vec<String> { look.nodes.iter().map(|m| format!("{:.0}", mib(m.rss_kib))).collect() };
+    let nodes =
+        |look: &MemorySample| -> Vec<String> { look.nodes.iter().map(|m| format!("{:.0}", mib(m.rss_kib))).collect() };
     if !storm.before.nodes.is_empty() {
         let _ = writeln!(
             out,

@@ -19,13 +19,13 @@ use routing::ids::ConversationId;
 use serde::Deserialize;
 use serde_json::json;
 
-use super::{Against, Finding, Output, Setting, Watch, cpu, histogram, row, took};
+use super::{CpuMonitor, Failures, Finding, ModeEnvironment, Output, cpu, histogram, row, took};
 use crate::machine::load_average;
-use crate::run::line::{News, Purpose, What, Who, Wire, customer_name};
+use crate::run::events::{ClientEventKind, ClientId, EventSender, Purpose, WorldEvent, customer_name};
+use crate::run::fixture::{RunFixture, client};
 use crate::run::record::Summary;
 use crate::run::sampler::Sample;
-use crate::run::stage::{Stage, client};
-use crate::run::{self, PlaceArgs};
+use crate::run::{self, TargetArgs};
 use crate::scenario::Scenario;
 use crate::scenario::tenants::{KIND, agent_name};
 
@@ -58,7 +58,7 @@ pub(crate) struct DrainArgs {
     #[arg(long, value_name = "TIME", default_value = "10m", value_parser = run::time)]
     within: u64,
     #[command(flatten)]
-    place: PlaceArgs,
+    place: TargetArgs,
     #[command(flatten)]
     output: Output,
 }
@@ -84,9 +84,9 @@ async fn make(args: &DrainArgs) -> Result<Finding> {
     let place = args.place.place(temporary.path())?;
     let (load_before, nonce) = (load_average(), rand::random());
     let scenario = scenario(args)?;
-    let mut stage = Stage::set(&place, &scenario, nonce).await?;
+    let mut stage = RunFixture::set(&place, &scenario, nonce).await?;
     args.output.introduce(&stage)?;
-    let (wire, news) = Wire::new(nonce, false);
+    let (wire, news) = EventSender::new(nonce, false);
     let since = Instant::now();
     let started = fill(args, &stage, nonce).await?;
     let filling_s = since.elapsed().as_secs_f64();
@@ -98,13 +98,13 @@ async fn make(args: &DrainArgs) -> Result<Finding> {
     let mut agents = Vec::new();
     for number in 0..args.agents as usize {
         let token = stage.tenants[0].token(Role::Agent, &agent_name(&scenario.agents[0], number))?;
-        agents.push(wire.connect(&stage.urls, token, Who::Agent(number)));
+        agents.push(wire.connect(&stage.urls, token, ClientId::Agent(number)));
     }
     for agent in &agents {
         ensure!(agent.ready().await, "an agent could not connect");
     }
-    let watch = Watch::begin(&stage.pids(), &[std::process::id()])?;
-    let shop = Shop::open(args, started, agents, wire);
+    let watch = CpuMonitor::begin(&stage.pids(), &[std::process::id()])?;
+    let shop = AgentPool::open(args, started, agents, wire);
     let drained = tokio::task::spawn_blocking(move || shop.play(&news)).await?;
     let sample = watch.end()?;
     let finding = tell(
@@ -112,7 +112,7 @@ async fn make(args: &DrainArgs) -> Result<Finding> {
         &drained,
         filling_s,
         &sample,
-        Setting::of(&stage, &place, load_before),
+        ModeEnvironment::of(&stage, &place, load_before),
     );
     stage.end().await?;
     Ok(finding)
@@ -129,7 +129,7 @@ struct Receipt {
 }
 
 /// Starts the backlog over REST, by customers who do not stay. Gives the stamp of each in the log.
-async fn fill(args: &DrainArgs, stage: &Stage, nonce: u32) -> Result<Vec<u64>> {
+async fn fill(args: &DrainArgs, stage: &RunFixture, nonce: u32) -> Result<Vec<u64>> {
     let http = client()?;
     let starting = futures::stream::iter(0..args.backlog as u32).map(|number| {
         let http = &http;
@@ -162,7 +162,7 @@ async fn fill(args: &DrainArgs, stage: &Stage, nonce: u32) -> Result<Vec<u64>> {
 }
 
 /// What came of it.
-struct Drained {
+struct DrainResult {
     /// By the number of the conversation: its start and its first assignment by the log, and when that was heard after the signing in.
     assigned: BTreeMap<u32, Assigned>,
     again: u64,
@@ -184,10 +184,10 @@ struct Assigned {
 }
 
 /// Agents at work.
-struct Shop {
+struct AgentPool {
     started: Vec<u64>,
     agents: Vec<Client>,
-    wire: Wire,
+    wire: EventSender,
     opened: Instant,
     until: Instant,
     handle: Duration,
@@ -195,11 +195,11 @@ struct Shop {
     has: Vec<usize>,
     closing: HashMap<u32, Instant>,
     closes: Vec<(Instant, usize, ConversationId, u32)>,
-    drained: Drained,
+    drained: DrainResult,
 }
 
-impl Shop {
-    fn open(args: &DrainArgs, started: Vec<u64>, agents: Vec<Client>, wire: Wire) -> Self {
+impl AgentPool {
+    fn open(args: &DrainArgs, started: Vec<u64>, agents: Vec<Client>, wire: EventSender) -> Self {
         let opened = Instant::now();
         Self {
             has: vec![0; agents.len()],
@@ -209,7 +209,7 @@ impl Shop {
             slots: args.slots as usize,
             closing: HashMap::new(),
             closes: Vec::new(),
-            drained: Drained {
+            drained: DrainResult {
                 assigned: BTreeMap::new(),
                 again: 0,
                 over_capacity: 0,
@@ -225,9 +225,10 @@ impl Shop {
         }
     }
 
-    fn play(mut self, news: &Receiver<News>) -> Drained {
+    fn play(mut self, news: &Receiver<WorldEvent>) -> DrainResult {
         for (number, agent) in self.agents.iter().enumerate() {
-            self.wire.expect(agent.sign_in(), Who::Agent(number), Purpose::Other);
+            self.wire
+                .expect(agent.sign_in(), ClientId::Agent(number), Purpose::Other);
             self.drained.unanswered += 1;
         }
         let mut done_at = None;
@@ -261,15 +262,16 @@ impl Shop {
         for (at, agent, conversation, number) in self.closes.drain(..due) {
             self.closing.insert(number, at);
             let pending = self.agents[agent].close_conversation(conversation);
-            self.wire.expect(pending, Who::Agent(agent), Purpose::Close(number));
+            self.wire
+                .expect(pending, ClientId::Agent(agent), Purpose::Close(number));
             self.drained.unanswered += 1;
         }
     }
 
-    fn hear(&mut self, news: News) {
+    fn hear(&mut self, news: WorldEvent) {
         let us = |from: Instant| news.at.saturating_duration_since(from).as_micros() as u64;
         match (news.who, news.what) {
-            (_, What::Answered { purpose, result }) => {
+            (_, ClientEventKind::Answered { purpose, result }) => {
                 self.drained.unanswered -= 1;
                 match (purpose, result) {
                     (_, Err(code)) => *self.drained.refused.entry(code).or_default() += 1,
@@ -282,8 +284,8 @@ impl Shop {
                 }
             }
             (
-                Who::Agent(agent),
-                What::Assigned {
+                ClientId::Agent(agent),
+                ClientEventKind::Assigned {
                     customer,
                     conversation,
                     at_ms,
@@ -305,14 +307,16 @@ impl Shop {
                 }
                 self.closes.push((news.at + self.handle, agent, conversation, customer));
             }
-            (Who::Agent(agent), What::Unassigned { .. }) => self.has[agent] = self.has[agent].saturating_sub(1),
+            (ClientId::Agent(agent), ClientEventKind::Unassigned { .. }) => {
+                self.has[agent] = self.has[agent].saturating_sub(1)
+            }
             _ => {}
         }
     }
 }
 
-fn tell(args: &DrainArgs, drained: &Drained, filling_s: f64, sample: &Sample, setting: Setting) -> Finding {
-    let mut against = Against::default();
+fn tell(args: &DrainArgs, drained: &DrainResult, filling_s: f64, sample: &Sample, setting: ModeEnvironment) -> Finding {
+    let mut against = Failures::default();
     let left = (drained.starts - drained.assigned.len()) as u64;
     let order: Vec<(u64, u64)> = drained
         .assigned

@@ -10,13 +10,13 @@ use clap::Args;
 use local_cluster::ledger::Side;
 use serde_json::json;
 
-use super::pairs::{self, Crowd, Script, Talk, Talked};
-use super::{Against, Finding, Output, Setting, Watch, cpu, row};
+use super::pairs::{self, Population, Script, Traffic, TrafficResult};
+use super::{CpuMonitor, Failures, Finding, ModeEnvironment, Output, cpu, row};
 use crate::machine::load_average;
+use crate::run::fixture::RunFixture;
 use crate::run::record::Summary;
 use crate::run::sampler::Sample;
-use crate::run::stage::Stage;
-use crate::run::{self, PlaceArgs};
+use crate::run::{self, TargetArgs};
 
 /// How many listen to what.
 #[derive(Debug, Args)]
@@ -37,7 +37,7 @@ pub(crate) struct FanOutArgs {
     #[arg(long, default_value_t = 1)]
     seed: u64,
     #[command(flatten)]
-    place: PlaceArgs,
+    place: TargetArgs,
     #[command(flatten)]
     output: Output,
 }
@@ -61,28 +61,34 @@ async fn make(args: &FanOutArgs) -> Result<Finding> {
         conversations: 1,
         supervisors: args.listeners as usize,
     })?;
-    let mut stage = Stage::set(&place, &scenario, nonce).await?;
+    let mut stage = RunFixture::set(&place, &scenario, nonce).await?;
     args.output.introduce(&stage)?;
-    let mut crowd = Crowd::come(&stage, &scenario, nonce).await?;
+    let mut crowd = Population::come(&stage, &scenario, nonce).await?;
     crowd.listen(&stage, &scenario).await?;
     let clients = Arc::clone(&crowd.clients);
     args.output.say(&format!("{} listen\n", clients.listeners.len()))?;
-    let watch = Watch::begin(&stage.pids(), &[std::process::id()])?;
-    let talk = Talk::begin(crowd, script);
+    let watch = CpuMonitor::begin(&stage.pids(), &[std::process::id()])?;
+    let talk = Traffic::begin(crowd, script);
     tokio::time::sleep(Duration::from_millis(args.length)).await;
     let sample = watch.end()?;
     let talked = talk.end().await?;
     let missing = pairs::compare(&stage, &clients, &talked.accounts).await?;
     clients.leave();
-    let mut against = Against::default();
+    let mut against = Failures::default();
     against.fault("not in the transcript", missing);
-    let setting = Setting::of(&stage, &place, load_before);
+    let setting = ModeEnvironment::of(&stage, &place, load_before);
     let finding = tell(args, &talked, &sample, against, setting);
     stage.end().await?;
     Ok(finding)
 }
 
-fn tell(args: &FanOutArgs, talked: &Talked, sample: &Sample, mut against: Against, setting: Setting) -> Finding {
+fn tell(
+    args: &FanOutArgs,
+    talked: &TrafficResult,
+    sample: &Sample,
+    mut against: Failures,
+    setting: ModeEnvironment,
+) -> Finding {
     talked.weigh(&mut against);
     against.machine(&[sample]);
     let (mut lost, mut heard) = (0, 0);

@@ -18,12 +18,12 @@ use serde::Serialize;
 use serde_json::json;
 
 use super::page::lines;
-use super::pairs::{self, Clients, Crowd, Script, Talk};
-use super::{Against, Finding, Output, Setting, Watch, row};
+use super::pairs::{self, Clients, Population, Script, Traffic};
+use super::{CpuMonitor, Failures, Finding, ModeEnvironment, Output, row};
 use crate::machine::load_average;
+use crate::run::fixture::{RunFixture, SHARDS};
 use crate::run::sampler::Sample;
-use crate::run::stage::{SHARDS, Stage};
-use crate::run::{self, OwnArgs, record::Summary};
+use crate::run::{self, LocalClusterArgs, record::Summary};
 use dip::Dip;
 
 /// To make one node the leader of all shards, or everybody go back to their nodes.
@@ -81,13 +81,13 @@ pub(crate) struct FaultArgs {
     #[arg(long, value_name = "MS")]
     normal_within_ms: Option<f64>,
     #[command(flatten)]
-    own: OwnArgs,
+    own: LocalClusterArgs,
     #[command(flatten)]
     output: Output,
 }
 
 /// One fault, as it was done; times from the start of the talk.
-struct Strike {
+struct InjectedFault {
     node: u64,
     calm_from_us: u64,
     /// Just before it.
@@ -133,14 +133,14 @@ async fn make(args: &FaultArgs) -> Result<Finding> {
         supervisors: 0,
     })?;
     let nonce: u32 = rand::random();
-    let mut stage = Stage::set(&place, &scenario, nonce).await?;
+    let mut stage = RunFixture::set(&place, &scenario, nonce).await?;
     args.output.introduce(&stage)?;
     let local = stage.local.as_mut().context("the cluster is not its own")?;
     let mut shards = Vec::new();
     for tenant in &stage.tenants {
         shards.push(shard_of(local, &tenant.id.to_string()).await?);
     }
-    let crowd = Crowd::come(&stage, &scenario, nonce).await?;
+    let crowd = Population::come(&stage, &scenario, nonce).await?;
     let clients = std::sync::Arc::clone(&crowd.clients);
     args.output.say(&format!(
         "{} conversations, {} agents, {} messages/s\n",
@@ -148,7 +148,7 @@ async fn make(args: &FaultArgs) -> Result<Finding> {
         clients.agents.len(),
         args.rate
     ))?;
-    let talk = Talk::begin(crowd, script);
+    let talk = Traffic::begin(crowd, script);
     let mut strikes = Vec::new();
     let local = stage.local.as_mut().context("the cluster is not its own")?;
     for number in 0..args.times {
@@ -165,7 +165,7 @@ async fn make(args: &FaultArgs) -> Result<Finding> {
         strikes.push(strike);
     }
     let talked = talk.end().await?;
-    let mut against = Against::default();
+    let mut against = Failures::default();
     talked.weigh(&mut against);
     let missing = pairs::compare(&stage, &clients, &talked.accounts).await?;
     against.fault("not in the transcript", missing);
@@ -201,7 +201,7 @@ async fn make(args: &FaultArgs) -> Result<Finding> {
         "faults": dips,
         "medians": medians,
     });
-    let setting = Setting::of(&stage, &place, load_before);
+    let setting = ModeEnvironment::of(&stage, &place, load_before);
     let mut finding = Finding::new("fault", setting, against, figures, text);
     let (rates, p99s): (Vec<_>, Vec<_>) = strikes.iter().map(|strike| dip::curves(strike, &talked.said)).unzip();
     finding.pictures = vec![
@@ -240,20 +240,20 @@ async fn strike(
     args: &FaultArgs,
     local: &mut LocalCluster,
     clients: &Clients,
-    talk: &Talk,
+    talk: &Traffic,
     node: u64,
-) -> Result<Strike> {
+) -> Result<InjectedFault> {
     lead_all(local, node).await?;
     clients.go_home(ARRANGED_WITHIN).await?;
     flows(talk, args.rate).await?;
     let calm_from_us = talk.now_us();
     let pids: Vec<u32> = local.ids().into_iter().filter_map(|id| local.pid(id)).collect();
-    let watch = Watch::begin(&pids, &[std::process::id()])?;
+    let watch = CpuMonitor::begin(&pids, &[std::process::id()])?;
     tokio::time::sleep(Duration::from_millis(args.calm)).await;
     let sample = watch.end()?;
     let hit = |client| clients.node_of(client) == Some(node as usize - 1);
     let led = leaders(local, node).await?;
-    let mut strike = Strike {
+    let mut strike = InjectedFault {
         node,
         calm_from_us,
         at_us: 0,
@@ -355,7 +355,7 @@ async fn caught_up(local: &LocalCluster, node: u64) -> Result<()> {
 }
 
 /// Waits until messages are answered as fast as they are sent.
-async fn flows(talk: &Talk, rate: f64) -> Result<()> {
+async fn flows(talk: &Traffic, rate: f64) -> Result<()> {
     let until = Instant::now() + ARRANGED_WITHIN;
     let most = (rate * FLOWING_S).max(16.0) as u64;
     let mut looks = 0;
@@ -375,7 +375,7 @@ fn text(
     args: &FaultArgs,
     dips: &[Dip],
     medians: &BTreeMap<&'static str, Option<f64>>,
-    talked: &pairs::Talked,
+    talked: &pairs::TrafficResult,
 ) -> String {
     let ms = |value: Option<f64>| value.map_or_else(|| "-".to_owned(), |ms| format!("{ms:.0}"));
     let what = match args.kind {

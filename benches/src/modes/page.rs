@@ -14,7 +14,7 @@ const MARK: RGBColor = RGBColor(180, 40, 60);
 
 /// A picture with its title.
 #[derive(Debug)]
-pub(super) struct Picture {
+pub(super) struct Chart {
     title: &'static str,
     svg: String,
 }
@@ -24,7 +24,7 @@ fn failed(error: impl std::fmt::Display) -> anyhow::Error {
 }
 
 /// Lines of one kind above each other; what happened at 0 is marked.
-pub(super) fn lines(title: &'static str, y_name: &str, lines: &[Vec<(f64, f64)>]) -> Result<Picture> {
+pub(super) fn lines(title: &'static str, y_name: &str, lines: &[Vec<(f64, f64)>]) -> Result<Chart> {
     let points = || lines.iter().flatten();
     let (from, until) = points().fold((0.0, 1.0), |(from, until), (x, _)| (x.min(from), x.max(until)));
     let most = points().map(|(_, y)| *y).fold(1e-9, f64::max) * 1.08;
@@ -58,7 +58,7 @@ pub(super) fn lines(title: &'static str, y_name: &str, lines: &[Vec<(f64, f64)>]
         }
         area.present().map_err(failed)?;
     }
-    Ok(Picture { title, svg })
+    Ok(Chart { title, svg })
 }
 
 /// The page.
@@ -69,7 +69,7 @@ pub(super) fn page(finding: &Finding) -> String {
         "<pre style=\"white-space: pre-wrap\">{}</pre>\n<div class=\"grid\">",
         escaped(finding.to_text().trim())
     );
-    for Picture { title, svg } in &finding.pictures {
+    for Chart { title, svg } in &finding.pictures {
         let _ = writeln!(
             page,
             "<figure><figcaption>{}</figcaption>{svg}</figure>",

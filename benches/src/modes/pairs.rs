@@ -3,7 +3,7 @@
 //!
 //! Each node has a queue of its own in each tenant. Its customers are on that node, its agents on the next.
 
-mod talk;
+mod traffic;
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -20,15 +20,15 @@ use protocol::frames::{Attribute, ClientFrame};
 use protocol::token::Role;
 use routing::ids::{ConversationId, Epoch};
 
-use super::Against;
-use crate::run::line::{News, What, Who, Wire, customer_name};
+use super::Failures;
+use crate::run::events::{ClientEventKind, ClientId, EventSender, WorldEvent, customer_name};
+use crate::run::fixture::{self, RunFixture};
 use crate::run::record::Summary;
-use crate::run::stage::{self, Stage};
 use crate::run::{transcripts, verdict};
 use crate::scenario::Scenario;
 use crate::scenario::tenants::{KIND, agent_name};
 
-pub(super) use talk::{Said, Script, Talk, Talked};
+pub(super) use traffic::{MessageTiming, Script, Traffic, TrafficResult};
 
 /// Chats of one agent.
 const PLACES: usize = 8;
@@ -48,7 +48,7 @@ pub(super) struct Member {
 
 /// One conversation.
 pub(super) struct Pair {
-    /// Position in [`Stage::tenants`].
+    /// Position in [`RunFixture::tenants`].
     pub tenant: usize,
     pub conversation: ConversationId,
     pub customer: Member,
@@ -65,8 +65,8 @@ pub(super) struct Clients {
 }
 
 /// Reads every transcript and returns the number of lost, misplaced and duplicated messages.
-pub(super) async fn compare(stage: &Stage, clients: &Clients, accounts: &[DeliveryLedger]) -> Result<u64> {
-    let http = stage::client()?;
+pub(super) async fn compare(stage: &RunFixture, clients: &Clients, accounts: &[DeliveryLedger]) -> Result<u64> {
+    let http = fixture::client()?;
     let read = futures::stream::iter((0..).zip(&clients.pairs).zip(accounts)).map(|((pair, at), account)| {
         let http = &http;
         async move {
@@ -90,11 +90,11 @@ pub(super) async fn compare(stage: &Stage, clients: &Clients, accounts: &[Delive
 }
 
 /// Everybody, and what they hear.
-pub(super) struct Crowd {
+pub(super) struct Population {
     pub clients: Arc<Clients>,
-    pub wire: Wire,
+    pub wire: EventSender,
     owners: Vec<Option<(usize, Epoch)>>,
-    news: Receiver<News>,
+    news: Receiver<WorldEvent>,
 }
 
 /// How many of what.
@@ -193,10 +193,10 @@ impl Clients {
     }
 }
 
-impl Crowd {
+impl Population {
     /// Everybody comes: agents sign in, conversations are started and assigned.
-    pub(super) async fn come(stage: &Stage, scenario: &Scenario, nonce: u32) -> Result<Self> {
-        let (wire, news) = Wire::new(nonce, false);
+    pub(super) async fn come(stage: &RunFixture, scenario: &Scenario, nonce: u32) -> Result<Self> {
+        let (wire, news) = EventSender::new(nonce, false);
         let agents = sign_in(stage, scenario, &wire).await?;
         let pairs = start(stage, scenario, &wire).await?;
         let mut crowd = Self {
@@ -217,13 +217,13 @@ impl Crowd {
     }
 
     /// All supervisors follow the first conversation, on all nodes by turns.
-    pub(super) async fn listen(&mut self, stage: &Stage, scenario: &Scenario) -> Result<()> {
+    pub(super) async fn listen(&mut self, stage: &RunFixture, scenario: &Scenario) -> Result<()> {
         let clients = Arc::get_mut(&mut self.clients).context("the talk has begun")?;
         let conversation = clients.pairs[0].conversation;
         for (number, token) in supervisors(stage, scenario)?.into_iter().enumerate() {
             let client = self
                 .wire
-                .connect(&stage.urls, token, Who::Agent(clients.agents.len() + number));
+                .connect(&stage.urls, token, ClientId::Agent(clients.agents.len() + number));
             client.say(ClientFrame::Follow {
                 conversation,
                 cursor: 0,
@@ -239,7 +239,8 @@ impl Crowd {
         while self.owners.iter().any(Option::is_none) {
             ensure!(Instant::now() < until, "not all conversations were assigned in time");
             while let Ok(piece) = self.news.try_recv() {
-                if let (Who::Agent(agent), What::Assigned { customer, epoch, .. }) = (piece.who, piece.what)
+                if let (ClientId::Agent(agent), ClientEventKind::Assigned { customer, epoch, .. }) =
+                    (piece.who, piece.what)
                     && let Some(owner) = self.owners.get_mut(customer as usize)
                 {
                     *owner = Some((agent, epoch));
@@ -251,14 +252,14 @@ impl Crowd {
     }
 }
 
-async fn sign_in(stage: &Stage, scenario: &Scenario, wire: &Wire) -> Result<Vec<Member>> {
+async fn sign_in(stage: &RunFixture, scenario: &Scenario, wire: &EventSender) -> Result<Vec<Member>> {
     let mut agents = Vec::new();
     for tenant in &stage.tenants {
         for (group, plan) in scenario.agents.iter().filter(|plan| !plan.supervisor).enumerate() {
             let home = (group + 1) % stage.urls.len();
             for number in 0..plan.count {
                 let token = tenant.token(Role::Agent, &agent_name(plan, number))?;
-                let client = wire.connect(&stage.urls, token, Who::Agent(agents.len()));
+                let client = wire.connect(&stage.urls, token, ClientId::Agent(agents.len()));
                 agents.push(Member { client, home });
             }
         }
@@ -274,7 +275,7 @@ async fn sign_in(stage: &Stage, scenario: &Scenario, wire: &Wire) -> Result<Vec<
 }
 
 /// The tokens of the first tenant's supervisors.
-pub(super) fn supervisors(stage: &Stage, scenario: &Scenario) -> Result<Vec<String>> {
+pub(super) fn supervisors(stage: &RunFixture, scenario: &Scenario) -> Result<Vec<String>> {
     let plans = scenario.agents.iter().filter(|plan| plan.supervisor);
     plans
         .flat_map(|plan| (0..plan.count).map(move |number| agent_name(plan, number)))
@@ -282,11 +283,11 @@ pub(super) fn supervisors(stage: &Stage, scenario: &Scenario) -> Result<Vec<Stri
         .collect()
 }
 
-async fn start(stage: &Stage, scenario: &Scenario, wire: &Wire) -> Result<Vec<Pair>> {
+async fn start(stage: &RunFixture, scenario: &Scenario, wire: &EventSender) -> Result<Vec<Pair>> {
     let mut coming = Vec::new();
     for tenant in 0..stage.tenants.len() {
         for (group, plan) in scenario.customers.iter().enumerate() {
-            let crate::scenario::Comes::Standing { count, .. } = plan.comes else {
+            let crate::scenario::ArrivalPattern::Standing { count, .. } = plan.comes else {
                 continue;
             };
             coming.extend((0..count).map(|_| (tenant, group % stage.urls.len(), plan.name.clone())));
@@ -296,7 +297,7 @@ async fn start(stage: &Stage, scenario: &Scenario, wire: &Wire) -> Result<Vec<Pa
         futures::stream::iter(coming.into_iter().enumerate()).map(|(number, (tenant, home, kind))| async move {
             let number = number as u32;
             let token = stage.tenants[tenant].token(Role::Customer, &customer_name(wire.nonce, number))?;
-            let client = wire.connect(&stage.urls, token, Who::Customer(number));
+            let client = wire.connect(&stage.urls, token, ClientId::Customer(number));
             let ack = client
                 .start(BTreeMap::from([(KIND.to_owned(), Attribute::Text(kind))]), None)
                 .await;
@@ -312,9 +313,9 @@ async fn start(stage: &Stage, scenario: &Scenario, wire: &Wire) -> Result<Vec<Pa
         .context("the conversations were not started in time")?
 }
 
-impl Talked {
+impl TrafficResult {
     /// Everything that speaks against this talk: the faults, what was refused, and a generator that was late.
-    pub(super) fn weigh(&self, against: &mut Against) {
+    pub(super) fn weigh(&self, against: &mut Failures) {
         for (name, count) in self.faults.all() {
             against.fault(name, count);
         }
@@ -352,7 +353,7 @@ mod tests {
         assert_eq!((scenario.agents.len(), scenario.agents[3].count), (4, 5));
         assert_eq!((scenario.tenant_count(), scenario.queues.len()), (4, 3));
         for (agents, customers) in scenario.agents.iter().zip(&scenario.customers) {
-            let crate::scenario::Comes::Standing { count, .. } = customers.comes else {
+            let crate::scenario::ArrivalPattern::Standing { count, .. } = customers.comes else {
                 panic!("{customers:?}")
             };
             assert_eq!((count, agents.queues[0]), (9, customers.queue));

@@ -18,7 +18,7 @@ pub(super) type Socket = WebSocketStream<TcpStream>;
 pub(super) type Reasons = BTreeMap<String, u64>;
 
 /// Where and as whom.
-pub(super) struct Greeting<'a> {
+pub(super) struct ConnectOptions<'a> {
     /// `http://host:port`
     pub url: &'a str,
     pub token: String,
@@ -44,7 +44,7 @@ pub(super) fn reason(error: &Error) -> String {
 }
 
 /// Connects, says hello, and waits for the welcome. The error is a reason.
-pub(super) async fn greet(greeting: &Greeting<'_>) -> Result<Socket, String> {
+pub(super) async fn greet(greeting: &ConnectOptions<'_>) -> Result<Socket, String> {
     let stream = connect(greeting).await.map_err(|error| format!("connect: {error:#}"))?;
     let config = WebSocketConfig::default()
         .read_buffer_size(1 << 10)
@@ -69,7 +69,7 @@ pub(super) async fn greet(greeting: &Greeting<'_>) -> Result<Socket, String> {
     }
 }
 
-async fn connect(greeting: &Greeting<'_>) -> Result<TcpStream> {
+async fn connect(greeting: &ConnectOptions<'_>) -> Result<TcpStream> {
     let authority = greeting.url.split_once("://").map_or(greeting.url, |(_, rest)| rest);
     let authority = authority.trim_end_matches('/');
     let address = match authority.parse::<SocketAddr>() {

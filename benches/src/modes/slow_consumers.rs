@@ -19,14 +19,14 @@ use serde_json::json;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use super::pairs::{self, Clients, Crowd, Script, Talk};
-use super::raw::{Greeting, Reasons, Socket, greet, idle, next, send};
-use super::{Against, Finding, Output, Setting, Watch, cpu, row};
+use super::pairs::{self, Clients, Population, Script, Traffic};
+use super::raw::{ConnectOptions, Reasons, Socket, greet, idle, next, send};
+use super::{CpuMonitor, Failures, Finding, ModeEnvironment, Output, cpu, row};
 use crate::machine::{Memory, load_average};
+use crate::run::fixture::{RunFixture, client};
 use crate::run::record::Summary;
 use crate::run::sampler::Sample;
-use crate::run::stage::{Stage, client};
-use crate::run::{self, PlaceArgs};
+use crate::run::{self, TargetArgs};
 
 /// What the kernel takes in for somebody who does not read: little, so that the node notices soon. On the node's side it is up to 4 MiB,
 /// by default.
@@ -72,7 +72,7 @@ pub(crate) struct SlowConsumersArgs {
     #[arg(long, default_value_t = 1)]
     seed: u64,
     #[command(flatten)]
-    place: PlaceArgs,
+    place: TargetArgs,
     #[command(flatten)]
     output: Output,
 }
@@ -94,27 +94,27 @@ pub(super) fn run(args: &SlowConsumersArgs) -> Result<ExitCode> {
 
 /// What the slow ones do.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Mood {
+enum SlowBehavior {
     Reads,
     Sleeps,
     ReadsWhatIsLeft,
 }
 
 /// One slow connection. Gives how it ended.
-async fn device(mut socket: Socket, mut mood: watch::Receiver<Mood>) -> String {
+async fn device(mut socket: Socket, mut mood: watch::Receiver<SlowBehavior>) -> String {
     loop {
         let wanted = *mood.borrow_and_update();
         match wanted {
-            Mood::Reads => tokio::select! {
+            SlowBehavior::Reads => tokio::select! {
                 changed = mood.changed() => if changed.is_err() { return "over".to_owned() },
                 frame = next(&mut socket) => if let Err(why) = frame { return format!("while it read: {why}") },
             },
-            Mood::Sleeps => {
+            SlowBehavior::Sleeps => {
                 if mood.changed().await.is_err() {
                     return "over".to_owned();
                 }
             }
-            Mood::ReadsWhatIsLeft => {
+            SlowBehavior::ReadsWhatIsLeft => {
                 let end = tokio::time::timeout(LEFT_WITHIN, idle(socket)).await;
                 return end.unwrap_or_else(|_| "not cut off".to_owned());
             }
@@ -125,15 +125,15 @@ async fn device(mut socket: Socket, mut mood: watch::Receiver<Mood>) -> String {
 /// The slow ones.
 async fn devices(
     args: &SlowConsumersArgs,
-    stage: &Stage,
+    stage: &RunFixture,
     tokens: Vec<String>,
     clients: &Clients,
-) -> Result<(JoinSet<String>, watch::Sender<Mood>)> {
-    let (mood, moods) = watch::channel(Mood::Reads);
+) -> Result<(JoinSet<String>, watch::Sender<SlowBehavior>)> {
+    let (mood, moods) = watch::channel(SlowBehavior::Reads);
     let mut devices = JoinSet::new();
     let follows = args.follows(clients.pairs.len());
     for (number, token) in tokens.into_iter().enumerate() {
-        let greeting = Greeting {
+        let greeting = ConnectOptions {
             url: &stage.urls[number % stage.urls.len()],
             token,
             instance: 1,
@@ -155,7 +155,7 @@ async fn devices(
 }
 
 /// How many clients the nodes have cut off for being slow.
-async fn cut(stage: &Stage) -> Result<f64> {
+async fn cut(stage: &RunFixture) -> Result<f64> {
     let http = client()?;
     let mut sum = 0.0;
     for admin in &stage.admins {
@@ -166,7 +166,7 @@ async fn cut(stage: &Stage) -> Result<f64> {
 }
 
 /// What came of it.
-struct Slowed {
+struct SlowConsumersResult {
     before: Summary,
     during: Summary,
     delivered: [Summary; 2],
@@ -195,24 +195,24 @@ async fn make(args: &SlowConsumersArgs) -> Result<Finding> {
         conversations: args.conversations,
         supervisors: args.slow as usize,
     })?;
-    let mut stage = Stage::set(&place, &scenario, nonce).await?;
+    let mut stage = RunFixture::set(&place, &scenario, nonce).await?;
     args.output.introduce(&stage)?;
-    let crowd = Crowd::come(&stage, &scenario, nonce).await?;
+    let crowd = Population::come(&stage, &scenario, nonce).await?;
     let clients = Arc::clone(&crowd.clients);
     let tokens = pairs::supervisors(&stage, &scenario)?;
     let (devices, mood) = devices(args, &stage, tokens, &clients).await?;
-    let talk = Talk::begin(crowd, script);
+    let talk = Traffic::begin(crowd, script);
     tokio::time::sleep(WARM_UP).await;
     let (length, pids) = (Duration::from_millis(args.length), stage.pids());
     let memory = || Memory::sum(pids.iter().filter_map(|pid| Memory::of(*pid).ok()));
     args.output.say("everybody reads\n")?;
     let memory_first = memory();
-    let (from_us, look) = (talk.now_us(), Watch::begin(&pids, &[std::process::id()])?);
+    let (from_us, look) = (talk.now_us(), CpuMonitor::begin(&pids, &[std::process::id()])?);
     tokio::time::sleep(length).await;
     let (reading, cut_before, memory_before) = (look.end()?, cut(&stage).await?, memory());
     args.output.say(&format!("{} connections stop reading\n", args.slow))?;
-    mood.send_replace(Mood::Sleeps);
-    let (slow_us, look) = (talk.now_us(), Watch::begin(&pids, &[std::process::id()])?);
+    mood.send_replace(SlowBehavior::Sleeps);
+    let (slow_us, look) = (talk.now_us(), CpuMonitor::begin(&pids, &[std::process::id()])?);
     let mut memory_most = memory_before;
     while talk.now_us() < slow_us + length.as_micros() as u64 {
         tokio::time::sleep(LOOK_EVERY).await;
@@ -226,20 +226,20 @@ async fn make(args: &SlowConsumersArgs) -> Result<Finding> {
     let (until_us, sleeping) = (talk.now_us(), look.end()?);
     let cut_off = cut(&stage).await? - cut_before;
     let talked = talk.end().await?;
-    mood.send_replace(Mood::ReadsWhatIsLeft);
+    mood.send_replace(SlowBehavior::ReadsWhatIsLeft);
     let mut ends = Reasons::new();
     for end in devices.join_all().await {
         *ends.entry(end).or_default() += 1;
     }
-    let mut against = Against::default();
+    let mut against = Failures::default();
     talked.weigh(&mut against);
     against.fault(
         "not in the transcript",
         pairs::compare(&stage, &clients, &talked.accounts).await?,
     );
     clients.leave();
-    let within = |from: u64, until: u64| move |said: &pairs::Said| (from..until).contains(&said.due_us);
-    let slowed = Slowed {
+    let within = |from: u64, until: u64| move |said: &pairs::MessageTiming| (from..until).contains(&said.due_us);
+    let slowed = SlowConsumersResult {
         before: talked.acknowledged(within(from_us, slow_us)),
         during: talked.acknowledged(within(slow_us, until_us)),
         delivered: [
@@ -254,12 +254,17 @@ async fn make(args: &SlowConsumersArgs) -> Result<Finding> {
         memory_most,
         samples: [reading, sleeping],
     };
-    let finding = tell(args, &slowed, against, Setting::of(&stage, &place, load_before));
+    let finding = tell(args, &slowed, against, ModeEnvironment::of(&stage, &place, load_before));
     stage.end().await?;
     Ok(finding)
 }
 
-fn tell(args: &SlowConsumersArgs, slowed: &Slowed, mut against: Against, setting: Setting) -> Finding {
+fn tell(
+    args: &SlowConsumersArgs,
+    slowed: &SlowConsumersResult,
+    mut against: Failures,
+    setting: ModeEnvironment,
+) -> Finding {
     against.machine(&[&slowed.samples[0], &slowed.samples[1]]);
     against.fault("slow ones not cut off", (args.slow as f64 - slowed.cut).max(0.0) as u64);
     against.fault("healthy connections lost", slowed.healthy_lost);

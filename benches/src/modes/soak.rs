@@ -13,10 +13,10 @@ use serde::Serialize;
 use serde_json::json;
 
 use super::series::{BLOCKS, Growth, HOUR_S, Slope, an_hour, median, slope};
-use super::{Against, Finding, Output, Setting};
+use super::{Failures, Finding, ModeEnvironment, Output};
 use crate::report::{self, Report, Verdict};
 use crate::run::record::Interval;
-use crate::run::{self, Job, PlaceArgs};
+use crate::run::{self, Job, TargetArgs};
 
 /// Shorter runs see a process warm up, not a leak.
 const SHORTEST_S: f64 = 600.0;
@@ -47,7 +47,7 @@ pub(crate) struct SoakArgs {
     #[arg(long, value_name = "TIMES", default_value_t = 1.5)]
     drift: f64,
     #[command(flatten)]
-    place: PlaceArgs,
+    place: TargetArgs,
     #[command(flatten)]
     output: Output,
 }
@@ -172,7 +172,7 @@ fn changes(report: &Report, disk: &[(Instant, f64)]) -> Changes {
 
 fn judge(args: &SoakArgs, report: &Report, disk: &[(Instant, f64)]) -> Finding {
     let changes = changes(report, disk);
-    let mut against = Against::default();
+    let mut against = Failures::default();
     for (name, count) in report.faults.all() {
         against.fault(name, count);
     }
@@ -214,7 +214,7 @@ fn judge(args: &SoakArgs, report: &Report, disk: &[(Instant, f64)]) -> Finding {
         )]);
     }
     let text = report::text(report).trim_end().to_owned() + "\n" + &text(&changes);
-    let setting = Setting {
+    let setting = ModeEnvironment {
         durability: report.durability.clone(),
         environment: report.environment.clone(),
     };

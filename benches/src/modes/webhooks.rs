@@ -15,11 +15,11 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 
-use super::{Against, Finding, Output, Setting, Watch, cpu, pairs, row};
+use super::{CpuMonitor, Failures, Finding, ModeEnvironment, Output, cpu, pairs, row};
 use crate::machine::load_average;
+use crate::run::fixture::{RunFixture, client};
 use crate::run::record::{Summary, histogram, took};
-use crate::run::stage::{Stage, client};
-use crate::run::{self, PlaceArgs};
+use crate::run::{self, TargetArgs};
 
 /// The receiver that becomes slow …
 const SLOW: usize = 0;
@@ -49,7 +49,7 @@ pub(crate) struct WebhooksArgs {
     #[arg(long, value_name = "TIMES", default_value_t = 2.0)]
     worse: f64,
     #[command(flatten)]
-    place: PlaceArgs,
+    place: TargetArgs,
     #[command(flatten)]
     output: Output,
 }
@@ -142,7 +142,7 @@ struct Writer {
 }
 
 impl Writer {
-    async fn begin(stage: &Stage) -> Result<Self> {
+    async fn begin(stage: &RunFixture) -> Result<Self> {
         let mut writer = Self {
             http: client()?,
             conversations: format!("{}/v1/conversations", stage.urls[0]),
@@ -185,7 +185,7 @@ impl Writer {
 }
 
 /// One webhook for each receiver.
-async fn set(args: &WebhooksArgs, stage: &Stage, address: &str) -> Result<()> {
+async fn set(args: &WebhooksArgs, stage: &RunFixture, address: &str) -> Result<()> {
     let resources = format!("/v1/admin/tenants/{}/resources", stage.tenants[0].id);
     let secret = json!({ "value": "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw" });
     stage.put(0, &format!("{resources}/secret/ours"), &secret).await?;
@@ -217,7 +217,7 @@ async fn make(args: &WebhooksArgs) -> Result<Finding> {
         conversations: 1,
         supervisors: 0,
     })?;
-    let mut stage = Stage::set(&place, &scenario, rand::random()).await?;
+    let mut stage = RunFixture::set(&place, &scenario, rand::random()).await?;
     args.output.introduce(&stage)?;
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     let address = listener.local_addr()?.to_string();
@@ -232,14 +232,17 @@ async fn make(args: &WebhooksArgs) -> Result<Finding> {
     for (are_two_bad, what) in [(false, "all answer\n"), (true, "one becomes slow, one hangs up\n")] {
         args.output.say(what)?;
         receivers.are_two_bad.store(are_two_bad, Ordering::Relaxed);
-        let (first, watch) = (writer.due.len(), Watch::begin(&stage.pids(), &[std::process::id()])?);
+        let (first, watch) = (
+            writer.due.len(),
+            CpuMonitor::begin(&stage.pids(), &[std::process::id()])?,
+        );
         writer.go_on(args).await?;
         phases.push((first..writer.due.len(), watch.end()?));
         until_all_have(args, &receivers, writer.due.len() - 1).await;
     }
     listening.abort();
 
-    let mut against = Against::default();
+    let mut against = Failures::default();
     against.machine(&[&phases[0].1, &phases[1].1]);
     let came = std::mem::take(&mut *receivers.came.lock().expect("no panic"));
     let mut seen = HashSet::new();
@@ -267,7 +270,7 @@ async fn make(args: &WebhooksArgs) -> Result<Finding> {
     let figures = json!({ "receivers": args.receivers, "rate": args.rate, "before": before, "during": during });
     let finding = Finding::new(
         "webhooks",
-        Setting::of(&stage, &place, load_before),
+        ModeEnvironment::of(&stage, &place, load_before),
         against,
         figures,
         out,

@@ -53,7 +53,7 @@ fn failed(error: impl std::fmt::Display) -> anyhow::Error {
 }
 
 /// A picture with what belongs around it.
-pub(super) struct Picture {
+pub(super) struct Chart {
     pub title: &'static str,
     pub svg: String,
     /// Name and colour of each line. Beside the picture, where it hides nothing.
@@ -65,7 +65,7 @@ fn colour(n: usize, theory: bool) -> RGBColor {
 }
 
 /// Every plot that there is something for.
-pub(super) fn all(report: &Report) -> Result<Vec<Picture>> {
+pub(super) fn all(report: &Report) -> Result<Vec<Chart>> {
     let mut pictures = Vec::new();
     for plot in plots(report) {
         if plot.lines.iter().any(|line| line.points.len() > 1) {
@@ -78,7 +78,7 @@ pub(super) fn all(report: &Report) -> Result<Vec<Picture>> {
                 let RGBColor(r, g, b) = colour(n, line.theory);
                 (line.name.clone(), format!("#{r:02x}{g:02x}{b:02x}"))
             });
-            pictures.push(Picture {
+            pictures.push(Chart {
                 title: plot.title,
                 svg: draw(&plot, report)?,
                 legend: legend.collect(),

@@ -6,7 +6,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::scenario::{Comes, Scenario};
+use crate::scenario::{ArrivalPattern, Scenario};
 use crate::sim::exact::Station;
 
 /// Moments of a varying rate that are looked at.
@@ -59,13 +59,13 @@ fn pools(scenario: &Scenario) -> Vec<Pool> {
     pools
 }
 
-struct Laws<'a> {
+struct ModelDistributions<'a> {
     scenario: &'a Scenario,
     pool: &'a Pool,
     scale: f64,
 }
 
-impl Laws<'_> {
+impl ModelDistributions<'_> {
     fn customers(&self) -> impl Iterator<Item = &crate::scenario::CustomerPlan> {
         self.scenario
             .customers
@@ -80,8 +80,8 @@ impl Laws<'_> {
 
     fn rate(&self, at_s: f64) -> f64 {
         let rate = |customers: &crate::scenario::CustomerPlan| match &customers.comes {
-            Comes::Arriving(arrivals) => arrivals.rate.at(at_s) * self.scale,
-            Comes::Standing { .. } => 0.0,
+            ArrivalPattern::Arriving(arrivals) => arrivals.rate.at(at_s) * self.scale,
+            ArrivalPattern::Standing { .. } => 0.0,
         };
         self.customers().map(rate).sum()
     }
@@ -89,8 +89,8 @@ impl Laws<'_> {
     /// Places that standing conversations hold.
     fn held(&self) -> f64 {
         let held = |customers: &crate::scenario::CustomerPlan| match customers.comes {
-            Comes::Standing { count, .. } => count,
-            Comes::Arriving(_) => 0,
+            ArrivalPattern::Standing { count, .. } => count,
+            ArrivalPattern::Arriving(_) => 0,
         };
         self.customers().map(held).sum::<usize>() as f64
     }
@@ -116,7 +116,7 @@ impl Laws<'_> {
     fn patience_s(&self) -> f64 {
         let mut rates = (0.0, 0.0);
         for customers in self.customers() {
-            let Comes::Arriving(arrivals) = &customers.comes else {
+            let ArrivalPattern::Arriving(arrivals) = &customers.comes else {
                 continue;
             };
             let weight = arrivals.rate.at(0.0).max(f64::MIN_POSITIVE);
@@ -160,8 +160,8 @@ impl Laws<'_> {
             "skills are left out",
         );
         let steady = |customers: &crate::scenario::CustomerPlan| match &customers.comes {
-            Comes::Arriving(arrivals) => arrivals.steady_poisson(),
-            Comes::Standing { .. } => true,
+            ArrivalPattern::Arriving(arrivals) => arrivals.steady_poisson(),
+            ArrivalPattern::Standing { .. } => true,
         };
         let varies = !self.customers().all(steady);
         note(
@@ -180,7 +180,7 @@ pub(crate) fn predict(scenario: &Scenario, scale: f64) -> Option<Prediction> {
     let mut whole = Prediction::default();
     let mut over_time = vec![(0.0, 0.0, 0.0, 0.0); MOMENTS as usize + 1];
     for pool in &pools {
-        let laws = Laws { scenario, pool, scale };
+        let laws = ModelDistributions { scenario, pool, scale };
         let (places, service_s, patience_s) = (laws.places(), laws.service_s(), laws.patience_s());
         let alike = scenario.tenants[pool.tenant].count as f64;
         let mut last: Option<(f64, crate::sim::exact::LongRun, f64)> = None;

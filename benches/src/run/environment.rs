@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use super::stage::{Place, Stage};
+use super::fixture::{RunFixture, TargetCluster};
 use crate::machine::{file_system, load_average};
 use crate::report::Environment;
 
@@ -68,7 +68,7 @@ fn moment(unix_s: u64) -> String {
 }
 
 /// Looks.
-pub(crate) fn look(stage: &Stage, place: &Place, load_before: String) -> Environment {
+pub(crate) fn look(stage: &RunFixture, place: &TargetCluster, load_before: String) -> Environment {
     let memory = line_of("/proc/meminfo", "MemTotal").unwrap_or_default();
     let memory_kib: f64 = memory
         .split_whitespace()
@@ -86,8 +86,8 @@ pub(crate) fn look(stage: &Stage, place: &Place, load_before: String) -> Environ
         commit: commit(),
         build: build(),
         binary: match place {
-            Place::Own { binary: path, .. } => binary(path),
-            Place::Target { .. } => "the target's".to_owned(),
+            TargetCluster::Own { binary: path, .. } => binary(path),
+            TargetCluster::Target { .. } => "the target's".to_owned(),
         },
         nodes: stage.urls.clone(),
         load_before,

@@ -9,8 +9,8 @@ use protocol::conversation::{EntryContent, EntryPage};
 use protocol::token::Role;
 use routing::ids::ConversationId;
 
-use super::line::{customer_name, id_of};
-use super::stage::{Stage, client};
+use super::events::{customer_name, id_of};
+use super::fixture::{RunFixture, client};
 use super::world::Lost;
 
 const PAGE: usize = 500;
@@ -19,10 +19,10 @@ const REPEATED_FOR: Duration = Duration::from_secs(30);
 const REPEATED_EVERY: Duration = Duration::from_millis(200);
 
 /// The messages that a conversation has on record: their places, by sender and number.
-pub(crate) type Places = HashMap<(Stream, u32), Vec<u64>>;
+pub(crate) type MessagePositions = HashMap<(Stream, u32), Vec<u64>>;
 
 /// Says of each lost message whether it is on record.
-pub(super) async fn look_up(stage: &Stage, nonce: u32, lost: &mut [Lost]) -> Result<()> {
+pub(super) async fn look_up(stage: &RunFixture, nonce: u32, lost: &mut [Lost]) -> Result<()> {
     let http = client()?;
     for lost in lost {
         let Some(conversation) = lost.conversation else {
@@ -40,12 +40,12 @@ pub(super) async fn look_up(stage: &Stage, nonce: u32, lost: &mut [Lost]) -> Res
 /// Reads a conversation as its customer does: tenant, number of the customer, and id.
 pub(crate) async fn read(
     http: &reqwest::Client,
-    stage: &Stage,
+    stage: &RunFixture,
     nonce: u32,
     (tenant, customer, conversation): (usize, u32, ConversationId),
-) -> Result<Places> {
+) -> Result<MessagePositions> {
     let token = stage.tenants[tenant].token(Role::Customer, &customer_name(nonce, customer))?;
-    let mut found = Places::new();
+    let mut found = MessagePositions::new();
     let mut after = 0;
     loop {
         let path = format!("/v1/conversations/{conversation}/entries?after={after}&limit={PAGE}");

@@ -3,7 +3,7 @@
 use super::Job;
 use super::record::{Count, Measure, Record, Summary};
 use super::sampler::Sample;
-use super::world::Tally;
+use super::world::RunCounters;
 use crate::report::{Accounted, Environment, GeneratorReport, Report, Verdict};
 
 /// Refused of all commands, at most.
@@ -102,7 +102,7 @@ fn fullness(samples: &[&Sample], cores: f64) -> Vec<String> {
 }
 
 /// What speaks against the cluster.
-fn failures(tally: &Tally, refused: u64) -> Vec<String> {
+fn failures(tally: &RunCounters, refused: u64) -> Vec<String> {
     let mut found: Vec<String> = tally
         .faults
         .all()
@@ -128,7 +128,7 @@ fn failures(tally: &Tally, refused: u64) -> Vec<String> {
 /// What a run gave.
 pub(crate) struct Findings {
     pub record: Record,
-    pub tally: Tally,
+    pub tally: RunCounters,
     pub samples: Vec<Sample>,
     /// Where there were several.
     pub generators: Vec<GeneratorReport>,
@@ -283,9 +283,9 @@ mod tests {
 
     #[test]
     fn faults_fail() {
-        let mut tally = Tally {
+        let mut tally = RunCounters {
             commands: 10_000,
-            ..Tally::default()
+            ..RunCounters::default()
         };
         assert!(failures(&tally, 10).is_empty());
         assert_eq!(failures(&tally, 11).len(), 1);

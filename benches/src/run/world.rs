@@ -5,9 +5,9 @@
 //! side: customers see in their transcript when somebody joins, leaves and closes.
 
 mod agents;
-mod company;
 mod customers;
 pub(super) mod event_log;
+mod peers;
 pub(super) mod schedule;
 
 use std::cmp::Reverse;
@@ -25,13 +25,13 @@ use rand_chacha::ChaCha8Rng;
 use routing::ids::{ConversationId, Epoch};
 use serde::{Deserialize, Serialize};
 
-use super::line::{News, Turn, What, Who, Wire};
+use super::events::{ClientEventKind, ClientId, EventSender, Turn, WorldEvent};
+use super::fixture::Tenant;
 use super::live::{Control, Live, SHOWN};
 use super::record::{Count, Measure, Record};
-use super::stage::Tenant;
-use crate::scenario::{Comes, Scenario};
-pub(super) use company::{Answer, Company, Order};
+use crate::scenario::{ArrivalPattern, Scenario};
 use event_log::EventLog;
+pub(super) use peers::{PeerLink, WorldCommand, WorldReply};
 use schedule::{Layout, Schedule, Share, Times};
 
 /// Open at the same time; who comes beyond it is turned away by the generator, and counted.
@@ -178,7 +178,7 @@ impl fmt::Display for Lost {
 
 /// What came of a run, beside the record.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Tally {
+pub(crate) struct RunCounters {
     pub faults: Faults,
     /// The first of them, where one generator plays everybody.
     pub lost: Vec<Lost>,
@@ -200,7 +200,7 @@ pub(crate) struct Tally {
     pub ended: BTreeMap<String, u64>,
 }
 
-impl Tally {
+impl RunCounters {
     /// Adds that of another generator.
     pub(crate) fn add(&mut self, other: Self) {
         let add = |sum: &mut BTreeMap<String, u64>, more: BTreeMap<String, u64>| {
@@ -228,7 +228,7 @@ pub(super) struct World {
     pub(super) seed: u64,
     pub(super) urls: Vec<String>,
     pub(super) tenants: Vec<Tenant>,
-    pub(super) wire: Wire,
+    pub(super) wire: EventSender,
     pub(super) agents: Vec<Agent>,
     /// Free places of each group.
     pub(super) free: Vec<i64>,
@@ -246,11 +246,11 @@ pub(super) struct World {
     until_us: u64,
     outstanding: i64,
     record: Record,
-    tally: Tally,
+    tally: RunCounters,
     live: Arc<Mutex<Live>>,
     control: Arc<Control>,
     pub(super) share: Share,
-    company: Option<Company>,
+    company: Option<PeerLink>,
     /// Where it is one of several.
     event_log: Option<EventLog>,
     begun: bool,
@@ -263,17 +263,17 @@ pub(super) struct Parts {
     pub scale: f64,
     pub urls: Vec<String>,
     pub tenants: Vec<Tenant>,
-    pub wire: Wire,
+    pub wire: EventSender,
     pub live: Arc<Mutex<Live>>,
     pub control: Arc<Control>,
     /// `None`: it plays everybody.
-    pub company: Option<Company>,
+    pub company: Option<PeerLink>,
 }
 
 /// What a world leaves behind.
-pub(super) struct Played {
+pub(super) struct WorldResult {
     pub record: Record,
-    pub tally: Tally,
+    pub tally: RunCounters,
     pub event_log: EventLog,
     /// When the schedule ended, if that was earlier than planned.
     pub cut_us: Option<u64>,
@@ -304,7 +304,7 @@ impl World {
         let times = schedule::schedules(&scenario, &layout, parts.seed, parts.scale, until_us);
         for (plan, times) in layout.classes.iter().zip(times) {
             let customers = &scenario.customers[plan.plan];
-            let arrives = matches!(customers.comes, Comes::Arriving(_));
+            let arrives = matches!(customers.comes, ArrivalPattern::Arriving(_));
             let nobody: Times = Box::new(std::iter::empty());
             let (coming, talk) = if arrives { (Some(times), nobody) } else { (None, times) };
             arriving.push(coming.map(|times| (times, customers.connect_ahead_ms * 1_000)));
@@ -343,7 +343,7 @@ impl World {
             started: Instant::now(),
             until_us,
             outstanding: 0,
-            tally: Tally::default(),
+            tally: RunCounters::default(),
             live: parts.live,
             control: parts.control,
             share: parts.company.as_ref().map_or(Share::WHOLE, |company| company.share),
@@ -367,14 +367,14 @@ impl World {
     }
 
     /// Plays until all is over.
-    pub(super) fn play(mut self, news: &Receiver<News>) -> Result<Played> {
+    pub(super) fn play(mut self, news: &Receiver<WorldEvent>) -> Result<WorldResult> {
         let planned_us = self.until_us;
         self.gather_standing(news)?;
         // A little later, so that the first are not late.
         self.started = match &self.company {
             None => Instant::now() + Duration::from_millis(20),
             Some(company) => {
-                let _ = company.answers.send(Answer::Ready);
+                let _ = company.answers.send(WorldReply::Ready);
                 self.wait_for_begin(news)?
             }
         };
@@ -409,7 +409,7 @@ impl World {
             self.hear_for(news, Duration::from_micros(next_us - now_us).min(LOOK_EVERY))?;
         }
         self.settle(news)?;
-        Ok(Played {
+        Ok(WorldResult {
             cut_us: (self.until_us < planned_us).then_some(self.until_us),
             record: self.record,
             tally: self.tally,
@@ -428,7 +428,7 @@ impl World {
         }
     }
 
-    fn hear_for(&mut self, news: &Receiver<News>, wait: Duration) -> Result<()> {
+    fn hear_for(&mut self, news: &Receiver<WorldEvent>, wait: Duration) -> Result<()> {
         match news.recv_timeout(wait) {
             Ok(first) => {
                 self.hear(first);
@@ -440,7 +440,7 @@ impl World {
         }
     }
 
-    fn hear_some(&mut self, news: &Receiver<News>) {
+    fn hear_some(&mut self, news: &Receiver<WorldEvent>) {
         const AT_ONCE: usize = 64;
         for _ in 0..AT_ONCE {
             match news.try_recv() {
@@ -451,7 +451,7 @@ impl World {
     }
 
     /// After the last arrival: until every message is settled and every command answered.
-    fn settle(&mut self, news: &Receiver<News>) -> Result<()> {
+    fn settle(&mut self, news: &Receiver<WorldEvent>) -> Result<()> {
         self.live.lock().expect("nobody panics with it").settling = Some(Instant::now());
         let until = Instant::now() + Duration::from_millis(self.scenario.settle_ms);
         loop {
@@ -509,7 +509,7 @@ impl World {
         unanswered
     }
 
-    fn gather_standing(&mut self, news: &Receiver<News>) -> Result<()> {
+    fn gather_standing(&mut self, news: &Receiver<WorldEvent>) -> Result<()> {
         let wanted = self.start_standing();
         let until = Instant::now() + STANDING_WAIT;
         let mut served = 0;
@@ -567,27 +567,27 @@ impl World {
         true
     }
 
-    fn hear(&mut self, news: News) {
+    fn hear(&mut self, news: WorldEvent) {
         let at_us = self.at_us(news.at);
         let known = match &news.what {
-            What::Message { of: number, .. }
-            | What::Offered { customer: number, .. }
-            | What::Assigned { customer: number, .. } => self.knows(*number),
-            What::Desk { has, .. } => has.iter().all(|(_, number, ..)| self.knows(*number)),
+            ClientEventKind::Message { of: number, .. }
+            | ClientEventKind::Offered { customer: number, .. }
+            | ClientEventKind::Assigned { customer: number, .. } => self.knows(*number),
+            ClientEventKind::Desk { has, .. } => has.iter().all(|(_, number, ..)| self.knows(*number)),
             _ => true,
         };
         if !known {
             return;
         }
         match (news.who, news.what) {
-            (_, What::Canary { intended }) => {
+            (_, ClientEventKind::Canary { intended }) => {
                 let intended_us = self.at_us(intended);
                 self.record.took(Measure::Runtime, intended_us, at_us);
             }
-            (who, What::Answered { purpose, result }) => self.answered(who, purpose, result, at_us),
+            (who, ClientEventKind::Answered { purpose, result }) => self.answered(who, purpose, result, at_us),
             (
                 who,
-                What::Message {
+                ClientEventKind::Message {
                     of,
                     stream,
                     number,
@@ -597,8 +597,8 @@ impl World {
                 },
             ) => {
                 let agent = match who {
-                    Who::Agent(agent) => Some(self.agents[agent].id),
-                    Who::Customer(_) => None,
+                    ClientId::Agent(agent) => Some(self.agents[agent].id),
+                    ClientId::Customer(_) => None,
                 };
                 let shared = self.shared();
                 let conversation = &mut self.conversations[of as usize];
@@ -612,37 +612,39 @@ impl World {
                     }
                 }
             }
-            (Who::Customer(number), What::Turned { turn, .. }) => self.customer_learns(number, turn, at_us),
-            (Who::Agent(_), What::Turned { conversation, turn }) => {
+            (ClientId::Customer(number), ClientEventKind::Turned { turn, .. }) => {
+                self.customer_learns(number, turn, at_us)
+            }
+            (ClientId::Agent(_), ClientEventKind::Turned { conversation, turn }) => {
                 if turn == Turn::Left(true)
                     && let Some(&number) = self.ids.get(&conversation)
                 {
                     self.conversations[number as usize].transferred = true;
                 }
             }
-            (_, What::Gap) => self.tally.faults.gaps += 1,
-            (_, What::Ended(why)) => *self.tally.ended.entry(why).or_default() += 1,
-            (who, What::Connected) => self.connected(who, at_us),
-            (who, What::Disconnected) => self.disconnected(who, at_us),
-            (Who::Agent(agent), what) => self.agent_hears(agent, what, at_us),
-            (Who::Customer(_), _) => {}
+            (_, ClientEventKind::Gap) => self.tally.faults.gaps += 1,
+            (_, ClientEventKind::Ended(why)) => *self.tally.ended.entry(why).or_default() += 1,
+            (who, ClientEventKind::Connected) => self.connected(who, at_us),
+            (who, ClientEventKind::Disconnected) => self.disconnected(who, at_us),
+            (ClientId::Agent(agent), what) => self.agent_hears(agent, what, at_us),
+            (ClientId::Customer(_), _) => {}
         }
     }
 
-    fn connected(&mut self, who: Who, at_us: u64) {
+    fn connected(&mut self, who: ClientId, at_us: u64) {
         let broke_us = match who {
-            Who::Agent(agent) => self.agents[agent].broke_us.take(),
-            Who::Customer(number) => self.conversations[number as usize].broke_us.take(),
+            ClientId::Agent(agent) => self.agents[agent].broke_us.take(),
+            ClientId::Customer(number) => self.conversations[number as usize].broke_us.take(),
         };
         if let Some(broke_us) = broke_us {
             self.record.took(Measure::Reconnect, broke_us, at_us);
         }
     }
 
-    fn disconnected(&mut self, who: Who, at_us: u64) {
+    fn disconnected(&mut self, who: ClientId, at_us: u64) {
         let broke_us = match who {
-            Who::Agent(agent) => &mut self.agents[agent].broke_us,
-            Who::Customer(number) => &mut self.conversations[number as usize].broke_us,
+            ClientId::Agent(agent) => &mut self.agents[agent].broke_us,
+            ClientId::Customer(number) => &mut self.conversations[number as usize].broke_us,
         };
         if broke_us.is_none() {
             *broke_us = Some(at_us);

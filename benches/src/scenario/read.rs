@@ -6,7 +6,7 @@ use policy::toml_input::{InputErrors, InputLocation, RawValue, Reader, suggestio
 
 use super::arrivals::{self, share};
 use super::distribution::{self, Distribution, Unit};
-use super::{AgentPlan, Comes, CustomerPlan, Disconnects, QueuePlan, Scenario, SkillPlan, TenantPlan};
+use super::{AgentPlan, ArrivalPattern, CustomerPlan, Disconnects, QueuePlan, Scenario, SkillPlan, TenantPlan};
 
 const DAY_MS: u64 = 24 * 3_600_000;
 const PEOPLE_MAX: u64 = 1_000_000;
@@ -352,7 +352,7 @@ fn read_customers(
     let arriving = arrivals::read(&mut reader, "arrivals", folder, mistakes);
     let talk = arrivals::read(&mut reader, "talk", folder, mistakes);
     let comes = match (standing, arriving) {
-        (Some(count), None) => Comes::Standing {
+        (Some(count), None) => ArrivalPattern::Standing {
             count: count as usize,
             talk,
         },
@@ -365,7 +365,7 @@ fn read_customers(
                     "here, `messages` and `think` say who talks",
                 );
             }
-            Comes::Arriving(arrivals)
+            ArrivalPattern::Arriving(arrivals)
         }
         (standing, _) => {
             if standing.is_some() || reader.line_of("arrivals") == reader.line() {
@@ -381,7 +381,7 @@ fn read_customers(
                     "say `arrivals = { kind = … }` or `standing = …`, one of them",
                 );
             }
-            Comes::Standing { count: 0, talk }
+            ArrivalPattern::Standing { count: 0, talk }
         }
     };
     let customers = CustomerPlan {

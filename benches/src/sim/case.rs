@@ -19,11 +19,11 @@ use super::statistics::{Batches, Estimate};
 pub(super) struct Case {
     pub title: String,
     pub model: Model,
-    pub wanted: Wanted,
+    pub wanted: Expectation,
 }
 
 /// What must come out.
-pub(super) enum Wanted {
+pub(super) enum Expectation {
     /// Long-run means.
     Means(Vec<(Quantity, f64)>),
     /// In service at these parts of a period.
@@ -146,7 +146,7 @@ pub(super) fn erlang(lambda: f64, rates: Rates, target: f64) -> Result<Case> {
             cross_queue: CrossQueue::default(),
             target,
         },
-        wanted: Wanted::Means(wanted),
+        wanted: Expectation::Means(wanted),
     })
 }
 
@@ -179,7 +179,7 @@ pub(super) fn priorities(lambdas: &[f64], rates: Rates) -> Result<Case> {
             cross_queue: CrossQueue::default(),
             target: 1.0,
         },
-        wanted: Wanted::Means(wanted),
+        wanted: Expectation::Means(wanted),
     })
 }
 
@@ -216,7 +216,7 @@ pub(super) fn n_model(lambdas: [f64; 2], rates: Rates, dedicated: u32) -> Result
             cross_queue: CrossQueue::StrictRank,
             target: 1.0,
         },
-        wanted: Wanted::Means(wanted),
+        wanted: Expectation::Means(wanted),
     })
 }
 
@@ -260,7 +260,7 @@ pub(super) fn fixed_ratio(lambdas: [f64; 2], shares: [f64; 2], rates: Rates) -> 
             cross_queue: CrossQueue::FixedQueueRatio,
             target: 1.0,
         },
-        wanted: Wanted::Means(wanted),
+        wanted: Expectation::Means(wanted),
     })
 }
 
@@ -307,7 +307,7 @@ pub(super) fn load(mean: f64, amplitude: f64, period: f64, mu: f64) -> Result<Ca
             cross_queue: CrossQueue::default(),
             target: 1.0,
         },
-        wanted: Wanted::Load {
+        wanted: Expectation::Load {
             period,
             at: at.collect(),
         },
@@ -321,7 +321,7 @@ impl Case {
         let mut world = self.model.world()?;
         let customers = self.model.customers(size.all(), size.seed);
         let (rows, orderly) = match &self.wanted {
-            Wanted::Means(wanted) => {
+            Expectation::Means(wanted) => {
                 let mut measure = Measure::new(&self.model, size);
                 let counts = world.run(customers, &mut measure)?;
                 let rows = wanted.iter().map(|&(quantity, exact)| Row {
@@ -331,7 +331,7 @@ impl Case {
                 });
                 (rows.collect(), measure.orderly(&counts))
             }
-            Wanted::Load { period, at } => {
+            Expectation::Load { period, at } => {
                 let mut samples = Samples::new(*period, at, size.all());
                 let counts = world.run(customers, &mut samples)?;
                 let rows = at.iter().zip(&samples.taken).map(|(&(part, exact), taken)| Row {

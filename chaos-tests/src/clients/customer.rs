@@ -15,7 +15,7 @@ use crate::client_log::SharedClientLog;
 use crate::history::{By, Input, Operation, Outcome, Output, Recorder};
 
 /// A post by REST is given up on after so long: whether it was done is then not known.
-const PATIENCE: Duration = Duration::from_millis(1_500);
+const POST_TIMEOUT: Duration = Duration::from_millis(1_500);
 const TURNS: u64 = 12;
 
 pub(super) fn subject(number: usize) -> String {
@@ -108,18 +108,18 @@ impl Customer {
         if one_in > 0 && (turn + self.number as u64).is_multiple_of(one_in) {
             let posted = self.rest.post(conversation, &text, turn as usize).await;
             match &posted {
-                Posted::At(seq) => pending.done(Output::Ack {
+                PostOutcome::At(seq) => pending.done(Output::Ack {
                     seq: Some(*seq),
                     epoch: None,
                 }),
-                Posted::Refused(code) => pending.refused(code.clone()),
-                Posted::Unknown => pending.unknown(),
+                PostOutcome::Refused(code) => pending.refused(code.clone()),
+                PostOutcome::Unknown => pending.unknown(),
             }
             let mut client_log = self.client_log.lock().await;
             match posted {
-                Posted::At(seq) => client_log.customer_message_acknowledged(text, (conversation, seq)),
-                Posted::Refused(_) => client_log.ledger.rejected(text),
-                Posted::Unknown => {}
+                PostOutcome::At(seq) => client_log.customer_message_acknowledged(text, (conversation, seq)),
+                PostOutcome::Refused(_) => client_log.ledger.rejected(text),
+                PostOutcome::Unknown => {}
             }
             return;
         }
@@ -142,7 +142,7 @@ impl Customer {
 }
 
 /// What came of a post.
-enum Posted {
+enum PostOutcome {
     At(u64),
     Refused(String),
     Unknown,
@@ -157,7 +157,7 @@ pub(super) struct Rest {
 
 impl Rest {
     pub(super) fn new(urls: Vec<String>, token: String) -> Self {
-        let http = reqwest::Client::builder().timeout(PATIENCE);
+        let http = reqwest::Client::builder().timeout(POST_TIMEOUT);
         Self {
             http: http.build().expect("a client can be made"),
             urls,
@@ -165,7 +165,7 @@ impl Rest {
         }
     }
 
-    async fn post(&self, conversation: ConversationId, text: &str, turn: usize) -> Posted {
+    async fn post(&self, conversation: ConversationId, text: &str, turn: usize) -> PostOutcome {
         let request = |url: &str| {
             self.http
                 .post(format!("{url}/v1/conversations/{conversation}/messages"))
@@ -174,20 +174,20 @@ impl Rest {
         };
         let urls = self.urls.iter().cycle().skip(turn).take(self.urls.len());
         let response = match ask(urls, request).await {
-            None => return Posted::Refused("not_connected".into()),
-            Some(Err(_)) => return Posted::Unknown,
+            None => return PostOutcome::Refused("not_connected".into()),
+            Some(Err(_)) => return PostOutcome::Unknown,
             Some(Ok(response)) => response,
         };
         let status = response.status();
         let Ok(body) = response.json::<Value>().await else {
-            return Posted::Unknown;
+            return PostOutcome::Unknown;
         };
         match (status.is_success(), body["seq"].as_u64()) {
-            (true, Some(seq)) => Posted::At(seq),
-            (true, None) => Posted::Unknown,
+            (true, Some(seq)) => PostOutcome::At(seq),
+            (true, None) => PostOutcome::Unknown,
             (false, _) => match body["code"].as_str() {
-                Some("outcome_unknown") | None => Posted::Unknown,
-                Some(code) => Posted::Refused(code.to_owned()),
+                Some("outcome_unknown") | None => PostOutcome::Unknown,
+                Some(code) => PostOutcome::Refused(code.to_owned()),
             },
         }
     }

@@ -13,14 +13,14 @@ use serde_json::Value;
 
 use super::{Subjects, ask};
 use crate::client_log::SharedClientLog;
-use crate::history::{Held, Input, Name, Output, Phase, Presence, Recorder, Shown};
+use crate::history::{AssignedConversation, Input, Name, ObservedEntry, Output, Phase, Presence, Recorder};
 use crate::oracle::Line;
 use crate::world::{SUPERVISOR, World};
 
 /// Between two readings.
 const EVERY: Duration = Duration::from_millis(60);
 /// A node that does not answer within this is given up on: nothing was read.
-const PATIENCE: Duration = Duration::from_secs(10);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// Readings are of one of the latest conversations.
 const LATEST: usize = 60;
 
@@ -44,7 +44,7 @@ impl Reader {
         recorder: &Recorder,
         subjects: &Subjects,
     ) -> Self {
-        let http = reqwest::Client::builder().timeout(PATIENCE);
+        let http = reqwest::Client::builder().timeout(REQUEST_TIMEOUT);
         let agents = world.agents.iter();
         Self {
             name: format!("reader {number}"),
@@ -109,7 +109,7 @@ impl Reader {
         };
         let shown = page["entries"].as_array().into_iter().flatten().filter_map(|entry| {
             let line = Line::read(entry).ok()?;
-            Some(Shown {
+            Some(ObservedEntry {
                 seq: line.seq,
                 text: line.text.as_deref().filter(|_| !line.of_the_system()).map(Name::from),
             })
@@ -199,7 +199,7 @@ fn read_record(me: &Value) -> Option<Output> {
 fn read_desk(me: &Value) -> Option<Output> {
     let agent = me["agent"]["id"].as_str()?;
     let held = me["conversations"].as_array()?.iter().filter_map(|row| {
-        Some(Held {
+        Some(AssignedConversation {
             conversation: row["conversation"].as_str()?.into(),
             phase: phase(&row["phase"])?,
             epoch: row["epoch"].as_u64()?,

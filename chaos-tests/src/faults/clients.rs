@@ -13,7 +13,7 @@ use tokio::task::JoinHandle;
 use tokio_tungstenite::tungstenite::Message;
 use tokio_tungstenite::{MaybeTlsStream, WebSocketStream};
 
-use super::{Dice, Fault, Kind, Met, Takes};
+use super::{Fault, FaultEffect, FaultRng, Impact, Kind};
 use crate::testbed::Testbed;
 use crate::world::SUPERVISOR;
 use protocol::token::Role;
@@ -23,7 +23,7 @@ pub(super) const KINDS: &[Kind] = &[
         name: "agents-flap",
         about: "agents sign out and in, and their connections break, all the time",
         holds: "CDEIL",
-        takes: Takes::Nothing,
+        takes: Impact::Nothing,
         lasts_ms: (3000, 8000),
         alone: false,
         make: || Box::new(Flap { stop: None, flaps: 0 }),
@@ -32,7 +32,7 @@ pub(super) const KINDS: &[Kind] = &[
         name: "shift-change",
         about: "all agents sign out until a queue has formed, then sign in one at a time",
         holds: "CDIJ",
-        takes: Takes::Nothing,
+        takes: Impact::Nothing,
         // Longer than a chat, so that the queue holds conversations that were never offered.
         lasts_ms: (13_000, 15_000),
         alone: false,
@@ -42,7 +42,7 @@ pub(super) const KINDS: &[Kind] = &[
         name: "reconnect-storm",
         about: "all connections of clients break at once, several times",
         holds: "CDEIL",
-        takes: Takes::Nothing,
+        takes: Impact::Nothing,
         lasts_ms: (200, 1500),
         alone: false,
         make: || Box::new(Storm(0)),
@@ -51,7 +51,7 @@ pub(super) const KINDS: &[Kind] = &[
         name: "clients-stall",
         about: "connections that follow everything and read nothing",
         holds: "LI",
-        takes: Takes::Nothing,
+        takes: Impact::Nothing,
         lasts_ms: (4000, 9000),
         alone: false,
         make: || Box::new(Stalled(Vec::new())),
@@ -60,10 +60,10 @@ pub(super) const KINDS: &[Kind] = &[
         name: "slow-loris",
         about: "connections that never finish their request",
         holds: "LI",
-        takes: Takes::Nothing,
+        takes: Impact::Nothing,
         lasts_ms: (3000, 9000),
         alone: false,
-        make: || Box::new(Loris(Vec::new())),
+        make: || Box::new(Slowloris(Vec::new())),
     },
 ];
 
@@ -74,18 +74,18 @@ struct Flap {
 
 #[async_trait(?Send)]
 impl Fault for Flap {
-    async fn strike(&mut self, testbed: &mut Testbed, dice: &mut Dice) -> Result<Option<String>> {
+    async fn strike(&mut self, testbed: &mut Testbed, dice: &mut FaultRng) -> Result<Option<String>> {
         let share = dice.random_range(20..60);
         self.stop = Some(testbed.clients.let_agents_flap(share, dice.random()));
         Ok(Some(format!("{share} % of the agents come and go")))
     }
 
-    async fn heal(&mut self, testbed: &mut Testbed, _: &mut Dice) -> Result<Met> {
+    async fn heal(&mut self, testbed: &mut Testbed, _: &mut FaultRng) -> Result<FaultEffect> {
         testbed.clients.stop_flapping();
         if let Some(task) = self.stop.take() {
             self.flaps = task.await?;
         }
-        Ok(Met::new(self.flaps, "comings and goings"))
+        Ok(FaultEffect::new(self.flaps, "comings and goings"))
     }
 }
 
@@ -94,17 +94,17 @@ struct ShiftChange;
 
 #[async_trait(?Send)]
 impl Fault for ShiftChange {
-    async fn strike(&mut self, testbed: &mut Testbed, _: &mut Dice) -> Result<Option<String>> {
+    async fn strike(&mut self, testbed: &mut Testbed, _: &mut FaultRng) -> Result<Option<String>> {
         testbed.clients.sign_agents_out();
         Ok(Some("all agents sign out".to_owned()))
     }
 
-    async fn heal(&mut self, testbed: &mut Testbed, _: &mut Dice) -> Result<Met> {
+    async fn heal(&mut self, testbed: &mut Testbed, _: &mut FaultRng) -> Result<FaultEffect> {
         let agents = testbed
             .clients
             .sign_agents_in_gradually(Duration::from_millis(600))
             .await;
-        Ok(Met::new(agents, "agents who signed in again"))
+        Ok(FaultEffect::new(agents, "agents who signed in again"))
     }
 }
 
@@ -112,7 +112,7 @@ struct Storm(u64);
 
 #[async_trait(?Send)]
 impl Fault for Storm {
-    async fn strike(&mut self, testbed: &mut Testbed, dice: &mut Dice) -> Result<Option<String>> {
+    async fn strike(&mut self, testbed: &mut Testbed, dice: &mut FaultRng) -> Result<Option<String>> {
         for _ in 0..dice.random_range(2..6) {
             self.0 += testbed.clients.break_all();
             tokio::time::sleep(Duration::from_millis(dice.random_range(50..800))).await;
@@ -120,8 +120,8 @@ impl Fault for Storm {
         Ok(Some(format!("{} connections broken", self.0)))
     }
 
-    async fn heal(&mut self, _: &mut Testbed, _: &mut Dice) -> Result<Met> {
-        Ok(Met::new(self.0, "connections"))
+    async fn heal(&mut self, _: &mut Testbed, _: &mut FaultRng) -> Result<FaultEffect> {
+        Ok(FaultEffect::new(self.0, "connections"))
     }
 }
 
@@ -132,7 +132,7 @@ struct Stalled(Vec<Socket>);
 
 #[async_trait(?Send)]
 impl Fault for Stalled {
-    async fn strike(&mut self, testbed: &mut Testbed, _: &mut Dice) -> Result<Option<String>> {
+    async fn strike(&mut self, testbed: &mut Testbed, _: &mut FaultRng) -> Result<Option<String>> {
         let conversations = testbed.clients.newest_conversations(200).await;
         let token = testbed.world.token(Role::Supervisor, SUPERVISOR);
         for node in testbed.awake() {
@@ -148,10 +148,10 @@ impl Fault for Stalled {
         Ok((!self.0.is_empty()).then(|| format!("{} sockets follow and do not read", self.0.len())))
     }
 
-    async fn heal(&mut self, _: &mut Testbed, _: &mut Dice) -> Result<Met> {
+    async fn heal(&mut self, _: &mut Testbed, _: &mut FaultRng) -> Result<FaultEffect> {
         let sockets = self.0.len() as u64;
         self.0.clear();
-        Ok(Met::new(sockets, "sockets that did not read"))
+        Ok(FaultEffect::new(sockets, "sockets that did not read"))
     }
 }
 
@@ -167,11 +167,11 @@ async fn stall(url: &str, token: &str, instance: u64, follow: &[String]) -> Resu
 }
 
 /// Requests that say a byte now and then.
-struct Loris(Vec<JoinHandle<bool>>);
+struct Slowloris(Vec<JoinHandle<bool>>);
 
 #[async_trait(?Send)]
-impl Fault for Loris {
-    async fn strike(&mut self, testbed: &mut Testbed, _: &mut Dice) -> Result<Option<String>> {
+impl Fault for Slowloris {
+    async fn strike(&mut self, testbed: &mut Testbed, _: &mut FaultRng) -> Result<Option<String>> {
         for node in testbed.awake() {
             let url = testbed.world.cluster.api_url(node)?;
             let address = url.strip_prefix("http://").context("an URL without TLS")?.to_owned();
@@ -182,13 +182,13 @@ impl Fault for Loris {
         Ok(Some(format!("{} requests that do not end", self.0.len())))
     }
 
-    async fn heal(&mut self, testbed: &mut Testbed, _: &mut Dice) -> Result<Met> {
+    async fn heal(&mut self, testbed: &mut Testbed, _: &mut FaultRng) -> Result<FaultEffect> {
         let all = self.0.len();
         for task in self.0.drain(..) {
             task.abort();
         }
         let connections = testbed.metric("kaiwa_connections").await;
-        Ok(Met::new(
+        Ok(FaultEffect::new(
             all as u64,
             format!("requests; {connections} real connections meanwhile"),
         ))

@@ -5,7 +5,7 @@ use async_trait::async_trait;
 
 use rand::Rng;
 
-use super::{Dice, Fault, Kind, Met, Takes, any};
+use super::{Fault, FaultEffect, FaultRng, Impact, Kind, any};
 use crate::testbed::Testbed;
 
 pub(super) const KINDS: &[Kind] = &[
@@ -13,36 +13,36 @@ pub(super) const KINDS: &[Kind] = &[
         name: "clock-jump",
         about: "the wall clock of one node jumps by up to two minutes, there and back",
         holds: "BCI",
-        takes: Takes::Nothing,
+        takes: Impact::Nothing,
         lasts_ms: (1500, 6000),
         alone: false,
-        make: || Box::new(Wrong::new(false)),
+        make: || Box::new(ClockFault::new(false)),
     },
     Kind {
         name: "clock-drift",
         about: "the wall clock of one node goes up to ten percent too fast or too slow",
         holds: "BCI",
-        takes: Takes::Nothing,
+        takes: Impact::Nothing,
         lasts_ms: (3000, 8000),
         alone: false,
-        make: || Box::new(Wrong::new(true)),
+        make: || Box::new(ClockFault::new(true)),
     },
 ];
 
-struct Wrong {
+struct ClockFault {
     drifts: bool,
     node: Option<u64>,
 }
 
-impl Wrong {
+impl ClockFault {
     const fn new(drifts: bool) -> Self {
         Self { drifts, node: None }
     }
 }
 
 #[async_trait(?Send)]
-impl Fault for Wrong {
-    async fn strike(&mut self, testbed: &mut Testbed, dice: &mut Dice) -> Result<Option<String>> {
+impl Fault for ClockFault {
+    async fn strike(&mut self, testbed: &mut Testbed, dice: &mut FaultRng) -> Result<Option<String>> {
         let with_clocks = testbed.with_clock();
         let can = testbed.awake_among(with_clocks);
         self.node = any(&can, dice);
@@ -64,12 +64,12 @@ impl Fault for Wrong {
         Ok(Some(format!("the clock of {:?} {what}", self.node)))
     }
 
-    async fn heal(&mut self, testbed: &mut Testbed, _: &mut Dice) -> Result<Met> {
+    async fn heal(&mut self, testbed: &mut Testbed, _: &mut FaultRng) -> Result<FaultEffect> {
         let Some(clock) = self.node.and_then(|node| testbed.clock(node)) else {
-            return Ok(Met::new(0, "nothing"));
+            return Ok(FaultEffect::new(0, "nothing"));
         };
         let off_ms = clock.error_ms();
         clock.heal()?;
-        Ok(Met::new(off_ms.unsigned_abs(), "ms off in the end"))
+        Ok(FaultEffect::new(off_ms.unsigned_abs(), "ms off in the end"))
     }
 }

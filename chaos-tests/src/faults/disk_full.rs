@@ -7,39 +7,39 @@ use async_trait::async_trait;
 
 use rand::Rng;
 
-use super::{Dice, Fault, Kind, Met, Takes, any};
+use super::{Fault, FaultEffect, FaultRng, Impact, Kind, any};
 use crate::lab::disk::faulty_fs::{self, ArmedFault, Times};
-use crate::testbed::{Disk, PATIENCE, Testbed};
+use crate::testbed::{Disk, Testbed, WAIT_TIMEOUT};
 
 pub(super) const KINDS: &[Kind] = &[Kind {
     name: "disk-full",
     about: "the disk of one node has no room; later it has",
     holds: "AKL",
-    takes: Takes::Node,
+    takes: Impact::Node,
     lasts_ms: (2000, 8000),
     alone: false,
-    make: || Box::new(Full::default()),
+    make: || Box::new(DiskFull::default()),
 }];
 
 /// A closed replica looks for room at growing intervals.
 const BACK_WITHIN: Duration = Duration::from_secs(60);
 
 #[derive(Default)]
-struct Full {
+struct DiskFull {
     node: Option<u64>,
     pid: Option<u32>,
     armed: Option<ArmedFault>,
 }
 
 #[async_trait(?Send)]
-impl Fault for Full {
-    async fn strike(&mut self, testbed: &mut Testbed, dice: &mut Dice) -> Result<Option<String>> {
+impl Fault for DiskFull {
+    async fn strike(&mut self, testbed: &mut Testbed, dice: &mut FaultRng) -> Result<Option<String>> {
         let bounded = testbed.with_disk(|disk| !matches!(disk, Disk::Plain));
         let can = testbed.awake_among(bounded);
         let Some(node) = any(&can, dice) else { return Ok(None) };
         // A node that is still starting may refuse to start on a full disk, which is not what this fault checks.
         let ready = async |testbed: &mut Testbed| testbed.is_ready(node).await;
-        testbed.until("the node is ready", PATIENCE, ready).await?;
+        testbed.until("the node is ready", WAIT_TIMEOUT, ready).await?;
         self.node = Some(node);
         self.pid = testbed.world.cluster.pid(node);
         let leave: u64 = dice.random_range(0..256 << 10);
@@ -59,24 +59,24 @@ impl Fault for Full {
         )))
     }
 
-    async fn heal(&mut self, testbed: &mut Testbed, _: &mut Dice) -> Result<Met> {
+    async fn heal(&mut self, testbed: &mut Testbed, _: &mut FaultRng) -> Result<FaultEffect> {
         let Some(node) = self.node else {
-            return Ok(Met::new(0, "nothing"));
+            return Ok(FaultEffect::new(0, "nothing"));
         };
         let armed = self.armed;
         let met = match testbed.disk(node) {
             Disk::Loop(disk) => {
                 let free = disk.free_bytes()?;
                 disk.make_room()?;
-                Met::new(u64::from(free < 1 << 20), format!("disk with {free} bytes left"))
+                FaultEffect::new(u64::from(free < 1 << 20), format!("disk with {free} bytes left"))
             }
             Disk::Faulty(layer) => {
                 let faults = layer.faults();
                 let fired = armed.map_or(0, |armed| faults.fired(armed));
                 faults.disarm_all();
-                Met::new(fired, "writes refused")
+                FaultEffect::new(fired, "writes refused")
             }
-            Disk::Plain => Met::new(0, "nothing"),
+            Disk::Plain => FaultEffect::new(0, "nothing"),
         };
         // Without help: the same process takes part again.
         let ready = async |testbed: &mut Testbed| testbed.is_ready(node).await;
@@ -87,7 +87,7 @@ impl Fault for Full {
             testbed.world.cluster.pid(node) == self.pid,
             "node {node} did not live through a full disk"
         );
-        Ok(Met::new(
+        Ok(FaultEffect::new(
             met.count,
             format!("{}; ready again {back:?} after there was room", met.what),
         ))

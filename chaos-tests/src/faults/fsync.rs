@@ -8,7 +8,7 @@ use anyhow::Result;
 use async_trait::async_trait;
 use rand::Rng;
 
-use super::{Dice, Fault, Kind, Met, Takes, any};
+use super::{Fault, FaultEffect, FaultRng, Impact, Kind, any};
 use crate::lab::disk::faulty_fs::{self, ArmedFault, PathMatch, Times};
 use crate::testbed::{Disk, SHARD, Testbed};
 
@@ -17,50 +17,50 @@ pub(super) const KINDS: &[Kind] = &[
         name: "fsync-fails-log",
         about: "a sync of the log fails with EIO, and its bytes are gone",
         holds: "AHK",
-        takes: Takes::Node,
+        takes: Impact::Node,
         lasts_ms: (1500, 5000),
         alone: false,
-        make: || Box::new(Broken::new(Place::Log)),
+        make: || Box::new(FsyncFailure::new(SyncTarget::Log)),
     },
     Kind {
         name: "fsync-fails-rows",
         about: "a sync of the rows fails with EIO, and its bytes are gone",
         holds: "AHK",
-        takes: Takes::Node,
+        takes: Impact::Node,
         lasts_ms: (8_000, 14_000),
         alone: false,
-        make: || Box::new(Broken::new(Place::Rows)),
+        make: || Box::new(FsyncFailure::new(SyncTarget::Rows)),
     },
 ];
 
 #[derive(Clone, Copy)]
-enum Place {
+enum SyncTarget {
     Log,
     Rows,
 }
 
-struct Broken {
-    place: Place,
+struct FsyncFailure {
+    place: SyncTarget,
     armed: Option<(u64, ArmedFault, Duration)>,
 }
 
-impl Broken {
-    const fn new(place: Place) -> Self {
+impl FsyncFailure {
+    const fn new(place: SyncTarget) -> Self {
         Self { place, armed: None }
     }
 
     fn paths(&self) -> (PathBuf, PathMatch) {
         let folder = PathBuf::from(match self.place {
-            Place::Log => format!("data/shards/{SHARD}/log"),
-            Place::Rows => "data/rows".to_owned(),
+            SyncTarget::Log => format!("data/shards/{SHARD}/log"),
+            SyncTarget::Rows => "data/rows".to_owned(),
         });
         (folder.clone(), faulty_fs::under(folder))
     }
 }
 
 #[async_trait(?Send)]
-impl Fault for Broken {
-    async fn strike(&mut self, testbed: &mut Testbed, dice: &mut Dice) -> Result<Option<String>> {
+impl Fault for FsyncFailure {
+    async fn strike(&mut self, testbed: &mut Testbed, dice: &mut FaultRng) -> Result<Option<String>> {
         let faulty = testbed.with_disk(|disk| matches!(disk, Disk::Faulty(_)));
         let can = testbed.awake_among(faulty);
         let Some(node) = any(&can, dice) else { return Ok(None) };
@@ -82,13 +82,13 @@ impl Fault for Broken {
         )))
     }
 
-    async fn heal(&mut self, testbed: &mut Testbed, _: &mut Dice) -> Result<Met> {
+    async fn heal(&mut self, testbed: &mut Testbed, _: &mut FaultRng) -> Result<FaultEffect> {
         let Some((node, armed, since)) = self.armed.take() else {
-            return Ok(Met::new(0, "nothing"));
+            return Ok(FaultEffect::new(0, "nothing"));
         };
         let (folder, _) = self.paths();
         let Disk::Faulty(layer) = testbed.disk(node) else {
-            return Ok(Met::new(0, "nothing"));
+            return Ok(FaultEffect::new(0, "nothing"));
         };
         let faults = layer.faults();
         let fired = faults.fired(armed);
@@ -109,7 +109,7 @@ impl Fault for Broken {
         // What a process started anew does with its disk is another matter.
         testbed.kill(node)?;
         let Disk::Faulty(layer) = testbed.disk(node) else {
-            return Ok(Met::new(0, "nothing"));
+            return Ok(FaultEffect::new(0, "nothing"));
         };
         layer.faults().disarm(armed);
         testbed.distrust.looked += u64::from(fired > 0);
@@ -121,6 +121,6 @@ impl Fault for Broken {
             ));
         }
         testbed.start_node(node)?;
-        Ok(Met::new(fired, "syncs failed"))
+        Ok(FaultEffect::new(fired, "syncs failed"))
     }
 }

@@ -7,60 +7,60 @@ use async_trait::async_trait;
 use rand::Rng;
 use rand::seq::SliceRandom;
 
-use super::{Dice, Fault, Kind, Met, Takes, victim};
+use super::{Fault, FaultEffect, FaultRng, Impact, Kind, victim};
 use crate::lab::disk::damage;
-use crate::testbed::{PATIENCE, SHARD, Testbed};
+use crate::testbed::{SHARD, Testbed, WAIT_TIMEOUT};
 
 pub(super) const KINDS: &[Kind] = &[
     Kind {
         name: "kill-one",
         about: "kill -9 of one node, the leader more often than not",
         holds: "ABCDEFGHIJMN",
-        takes: Takes::Node,
+        takes: Impact::Node,
         lasts_ms: (300, 5000),
         alone: false,
-        make: || Box::new(Kill::new(Which::One)),
+        make: || Box::new(Kill::new(KillTarget::One)),
     },
     Kind {
         name: "kill-leader",
         about: "kill -9 of the leader of the tenant's shard",
         holds: "ABCDEFGHIJMN",
-        takes: Takes::Node,
+        takes: Impact::Node,
         lasts_ms: (1000, 4000),
         alone: false,
-        make: || Box::new(Kill::new(Which::Leader)),
+        make: || Box::new(Kill::new(KillTarget::Leader)),
     },
     Kind {
         name: "kill-rolling",
         about: "kill -9 of every node, one soon after the other",
         holds: "ABCDEFGHIJMN",
-        takes: Takes::Service,
+        takes: Impact::Service,
         lasts_ms: (50, 400),
         alone: false,
-        make: || Box::new(Kill::new(Which::Rolling)),
+        make: || Box::new(Kill::new(KillTarget::Rolling)),
     },
     Kind {
         name: "kill-all",
         about: "kill -9 of all nodes at once",
         holds: "ABCDEFGHIJMN",
-        takes: Takes::Service,
+        takes: Impact::Service,
         lasts_ms: (300, 5_000),
         alone: false,
-        make: || Box::new(Kill::new(Which::All)),
+        make: || Box::new(Kill::new(KillTarget::All)),
     },
     Kind {
         name: "torn-write",
         about: "kill -9, and half a record at the end of the log",
         holds: "AGKN",
-        takes: Takes::Node,
+        takes: Impact::Node,
         lasts_ms: (300, 3000),
         alone: false,
-        make: || Box::new(Kill::new(Which::Torn)),
+        make: || Box::new(Kill::new(KillTarget::Torn)),
     },
 ];
 
 #[derive(Clone, Copy, PartialEq)]
-enum Which {
+enum KillTarget {
     One,
     Leader,
     /// One, and its log ends with half a record.
@@ -71,12 +71,12 @@ enum Which {
 }
 
 struct Kill {
-    which: Which,
+    which: KillTarget,
     killed: Vec<u64>,
 }
 
 impl Kill {
-    const fn new(which: Which) -> Self {
+    const fn new(which: KillTarget) -> Self {
         Self {
             which,
             killed: Vec::new(),
@@ -86,25 +86,25 @@ impl Kill {
 
 #[async_trait(?Send)]
 impl Fault for Kill {
-    async fn strike(&mut self, testbed: &mut Testbed, dice: &mut Dice) -> Result<Option<String>> {
+    async fn strike(&mut self, testbed: &mut Testbed, dice: &mut FaultRng) -> Result<Option<String>> {
         let node = match self.which {
-            Which::Leader => Some(testbed.world.leader().await?),
+            KillTarget::Leader => Some(testbed.world.leader().await?),
             _ => victim(testbed, dice).await,
         };
         let Some(node) = node else { return Ok(None) };
         self.killed = match self.which {
-            Which::One | Which::Leader | Which::Torn => vec![node],
-            Which::Rolling | Which::All => testbed.awake(),
+            KillTarget::One | KillTarget::Leader | KillTarget::Torn => vec![node],
+            KillTarget::Rolling | KillTarget::All => testbed.awake(),
         };
         self.killed.shuffle(dice);
         match self.which {
-            Which::One | Which::Leader | Which::Torn => testbed.kill(node)?,
-            Which::All => {
+            KillTarget::One | KillTarget::Leader | KillTarget::Torn => testbed.kill(node)?,
+            KillTarget::All => {
                 testbed.world.cluster.kill_all()?;
                 testbed.look_around();
             }
             // Each is back before the next goes, but nobody waits until it has caught up.
-            Which::Rolling => {
+            KillTarget::Rolling => {
                 for node in self.killed.clone() {
                     testbed.kill(node)?;
                     tokio::time::sleep(Duration::from_millis(dice.random_range(20..800))).await;
@@ -114,7 +114,7 @@ impl Fault for Kill {
             }
         }
         let mut what = format!("killed {:?}", self.killed);
-        if self.which == Which::Torn {
+        if self.which == KillTarget::Torn {
             let data = testbed.data(node);
             let torn = match dice.random_bool(0.7) {
                 true => damage::torn_write(&data, SHARD, dice.random())?,
@@ -129,17 +129,17 @@ impl Fault for Kill {
         Ok(Some(what))
     }
 
-    async fn heal(&mut self, testbed: &mut Testbed, _: &mut Dice) -> Result<Met> {
+    async fn heal(&mut self, testbed: &mut Testbed, _: &mut FaultRng) -> Result<FaultEffect> {
         self.killed.iter().try_for_each(|node| testbed.start_node(*node))?;
-        if self.which == Which::Torn {
+        if self.which == KillTarget::Torn {
             // It cuts the torn end off and takes part; what it must not have lost is A.
             let node = self.killed[0];
             let ready = async |testbed: &mut Testbed| testbed.is_ready(node).await;
             testbed
-                .until("a node with a torn log is ready", PATIENCE, ready)
+                .until("a node with a torn log is ready", WAIT_TIMEOUT, ready)
                 .await?;
             testbed.distrust.looked += 1;
         }
-        Ok(Met::new(self.killed.len() as u64, "processes"))
+        Ok(FaultEffect::new(self.killed.len() as u64, "processes"))
     }
 }

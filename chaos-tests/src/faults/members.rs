@@ -4,7 +4,7 @@ use anyhow::Result;
 use async_trait::async_trait;
 use serde_json::json;
 
-use super::{Dice, Fault, Kind, Met, Takes, any};
+use super::{Fault, FaultEffect, FaultRng, Impact, Kind, any};
 use crate::testbed::Testbed;
 
 pub(super) const KINDS: &[Kind] = &[
@@ -12,7 +12,7 @@ pub(super) const KINDS: &[Kind] = &[
         name: "membership",
         about: "a new node joins, catches up and votes; an old one, the leader perhaps, leaves for good",
         holds: "AEFGHIMN",
-        takes: Takes::Nothing,
+        takes: Impact::Nothing,
         lasts_ms: (500, 3000),
         alone: true,
         make: || Box::new(Change::default()),
@@ -21,7 +21,7 @@ pub(super) const KINDS: &[Kind] = &[
         name: "placement",
         about: "each shard is to be held by three nodes, and then by all again: replicas move meanwhile",
         holds: "AEFGHIMN",
-        takes: Takes::Nothing,
+        takes: Impact::Nothing,
         lasts_ms: (3000, 8000),
         alone: false,
         make: || Box::new(Placement),
@@ -39,14 +39,14 @@ impl Placement {
 
 #[async_trait(?Send)]
 impl Fault for Placement {
-    async fn strike(&mut self, testbed: &mut Testbed, _: &mut Dice) -> Result<Option<String>> {
+    async fn strike(&mut self, testbed: &mut Testbed, _: &mut FaultRng) -> Result<Option<String>> {
         Self::held_by(testbed, Some(3)).await?;
         Ok(Some("three nodes are to hold each shard".to_owned()))
     }
 
-    async fn heal(&mut self, testbed: &mut Testbed, _: &mut Dice) -> Result<Met> {
+    async fn heal(&mut self, testbed: &mut Testbed, _: &mut FaultRng) -> Result<FaultEffect> {
         Self::held_by(testbed, None).await?;
-        Ok(Met::new(1, "time: all are to hold them again"))
+        Ok(FaultEffect::new(1, "time: all are to hold them again"))
     }
 }
 
@@ -57,13 +57,13 @@ struct Change {
 
 #[async_trait(?Send)]
 impl Fault for Change {
-    async fn strike(&mut self, testbed: &mut Testbed, _: &mut Dice) -> Result<Option<String>> {
+    async fn strike(&mut self, testbed: &mut Testbed, _: &mut FaultRng) -> Result<Option<String>> {
         let added = testbed.add_node().await?;
         self.changed += 1;
         Ok(Some(format!("{added} joined")))
     }
 
-    async fn heal(&mut self, testbed: &mut Testbed, dice: &mut Dice) -> Result<Met> {
+    async fn heal(&mut self, testbed: &mut Testbed, dice: &mut FaultRng) -> Result<FaultEffect> {
         // Those that can be hurt otherwise stay, so that later faults find them.
         let plain = testbed.with_plain_disk();
         let leaving = any(&plain, dice);
@@ -71,6 +71,6 @@ impl Fault for Change {
             testbed.remove_node(node).await?;
             self.changed += 1;
         }
-        Ok(Met::new(self.changed, format!("changes; {leaving:?} left")))
+        Ok(FaultEffect::new(self.changed, format!("changes; {leaving:?} left")))
     }
 }

@@ -4,7 +4,7 @@ use anyhow::Result;
 use async_trait::async_trait;
 use reqwest::Method;
 
-use super::{Dice, Fault, Kind, Met, Takes, any, victim};
+use super::{Fault, FaultEffect, FaultRng, Impact, Kind, any, victim};
 use crate::testbed::{Testbed, host};
 
 /// Its name is known to `run.rs`: where it strikes, the run ends with the loss of all disks.
@@ -15,7 +15,7 @@ pub(super) const KINDS: &[Kind] = &[
         name: BACKUP,
         about: "a backup is taken, of what has come since the last; in the end all disks are lost, and everything comes back from it",
         holds: "ABCDEFGHIMN",
-        takes: Takes::Nothing,
+        takes: Impact::Nothing,
         lasts_ms: (50, 500),
         alone: false,
         make: || Box::new(Backup { taken: 0 }),
@@ -24,7 +24,7 @@ pub(super) const KINDS: &[Kind] = &[
         name: "new-certificates",
         about: "every node gets a new certificate while it runs, and the links between two are made anew with them",
         holds: "AEFGHIMN",
-        takes: Takes::Nothing,
+        takes: Impact::Nothing,
         lasts_ms: (50, 500),
         alone: true,
         make: || Box::new(Certificates { renewed: 0 }),
@@ -33,10 +33,10 @@ pub(super) const KINDS: &[Kind] = &[
         name: "other-address",
         about: "kill -9 of a node, which comes back under an address that nobody knows",
         holds: "AEFGHIMN",
-        takes: Takes::Node,
+        takes: Impact::Node,
         lasts_ms: (300, 3000),
         alone: false,
-        make: || Box::new(Moved { node: None }),
+        make: || Box::new(AddressChange { node: None }),
     },
 ];
 
@@ -46,14 +46,14 @@ struct Backup {
 
 #[async_trait(?Send)]
 impl Fault for Backup {
-    async fn strike(&mut self, testbed: &mut Testbed, _: &mut Dice) -> Result<Option<String>> {
+    async fn strike(&mut self, testbed: &mut Testbed, _: &mut FaultRng) -> Result<Option<String>> {
         let said = testbed.back_up().await?;
         self.taken += 1;
         Ok(Some(said.lines().collect::<Vec<_>>().join("; ")))
     }
 
-    async fn heal(&mut self, _: &mut Testbed, _: &mut Dice) -> Result<Met> {
-        Ok(Met::new(self.taken, "backups taken"))
+    async fn heal(&mut self, _: &mut Testbed, _: &mut FaultRng) -> Result<FaultEffect> {
+        Ok(FaultEffect::new(self.taken, "backups taken"))
     }
 }
 
@@ -63,7 +63,7 @@ struct Certificates {
 
 #[async_trait(?Send)]
 impl Fault for Certificates {
-    async fn strike(&mut self, testbed: &mut Testbed, dice: &mut Dice) -> Result<Option<String>> {
+    async fn strike(&mut self, testbed: &mut Testbed, dice: &mut FaultRng) -> Result<Option<String>> {
         let nodes = testbed.awake();
         for &node in &nodes {
             let cluster = &testbed.world.cluster;
@@ -88,18 +88,18 @@ impl Fault for Certificates {
         )))
     }
 
-    async fn heal(&mut self, _: &mut Testbed, _: &mut Dice) -> Result<Met> {
-        Ok(Met::new(self.renewed, "certificates renewed"))
+    async fn heal(&mut self, _: &mut Testbed, _: &mut FaultRng) -> Result<FaultEffect> {
+        Ok(FaultEffect::new(self.renewed, "certificates renewed"))
     }
 }
 
-struct Moved {
+struct AddressChange {
     node: Option<u64>,
 }
 
 #[async_trait(?Send)]
-impl Fault for Moved {
-    async fn strike(&mut self, testbed: &mut Testbed, dice: &mut Dice) -> Result<Option<String>> {
+impl Fault for AddressChange {
+    async fn strike(&mut self, testbed: &mut Testbed, dice: &mut FaultRng) -> Result<Option<String>> {
         let Some(node) = victim(testbed, dice).await else {
             return Ok(None);
         };
@@ -110,10 +110,10 @@ impl Fault for Moved {
         Ok(Some(format!("{node} was at {before}, and comes back at {now}")))
     }
 
-    async fn heal(&mut self, testbed: &mut Testbed, _: &mut Dice) -> Result<Met> {
+    async fn heal(&mut self, testbed: &mut Testbed, _: &mut FaultRng) -> Result<FaultEffect> {
         if let Some(node) = self.node {
             testbed.start_node(node)?;
         }
-        Ok(Met::new(self.node.is_some().into(), "nodes moved"))
+        Ok(FaultEffect::new(self.node.is_some().into(), "nodes moved"))
     }
 }

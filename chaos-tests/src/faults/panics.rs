@@ -9,14 +9,14 @@ use rand::Rng;
 use rand::seq::IndexedRandom;
 use serde_json::json;
 
-use super::{Dice, Fault, Kind, Met, Takes};
+use super::{Fault, FaultEffect, FaultRng, Impact, Kind};
 use crate::testbed::Testbed;
 
 pub(super) const KINDS: &[Kind] = &[Kind {
     name: "actor-panic",
     about: "actors of the leader panic while they handle a message",
     holds: "ACI",
-    takes: Takes::Nothing,
+    takes: Impact::Nothing,
     lasts_ms: (500, 4000),
     alone: false,
     make: || Box::new(Panics::default()),
@@ -26,7 +26,7 @@ pub(super) const KINDS: &[Kind] = &[Kind {
 const ACTORS: [&str; 4] = ["queue_manager", "conversation", "agent", "supervisor"];
 
 /// For a node to hear of it.
-const PATIENCE: Duration = Duration::from_secs(3);
+const WAIT_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Default)]
 struct Panics {
@@ -41,7 +41,7 @@ async fn restarts(testbed: &mut Testbed) -> u64 {
 
 #[async_trait(?Send)]
 impl Fault for Panics {
-    async fn strike(&mut self, testbed: &mut Testbed, dice: &mut Dice) -> Result<Option<String>> {
+    async fn strike(&mut self, testbed: &mut Testbed, dice: &mut FaultRng) -> Result<Option<String>> {
         self.restarts_before = restarts(testbed).await;
         let Some(actor) = ACTORS.choose(dice) else {
             return Ok(None);
@@ -55,7 +55,7 @@ impl Fault for Panics {
                 .cluster
                 .admin(node, reqwest::Method::PUT, &path, Some(&body));
             // Another fault may keep it from hearing.
-            if let Ok(Ok(_)) = tokio::time::timeout(PATIENCE, call).await {
+            if let Ok(Ok(_)) = tokio::time::timeout(WAIT_TIMEOUT, call).await {
                 self.armed.push((node, path));
             }
         }
@@ -63,7 +63,7 @@ impl Fault for Panics {
         Ok((!nodes.is_empty()).then(|| format!("the next {times} messages to a {actor} panic, on {nodes:?}")))
     }
 
-    async fn heal(&mut self, testbed: &mut Testbed, _: &mut Dice) -> Result<Met> {
+    async fn heal(&mut self, testbed: &mut Testbed, _: &mut FaultRng) -> Result<FaultEffect> {
         for (node, path) in &self.armed {
             let body = json!({ "actions": "off" });
             // A node that ended meanwhile has forgotten it.
@@ -71,9 +71,9 @@ impl Fault for Panics {
                 .world
                 .cluster
                 .admin(*node, reqwest::Method::PUT, path, Some(&body));
-            let _ = tokio::time::timeout(PATIENCE, call).await;
+            let _ = tokio::time::timeout(WAIT_TIMEOUT, call).await;
         }
         let restarts = restarts(testbed).await.saturating_sub(self.restarts_before);
-        Ok(Met::new(restarts, "actors restarted"))
+        Ok(FaultEffect::new(restarts, "actors restarted"))
     }
 }

@@ -5,8 +5,8 @@ use async_trait::async_trait;
 
 use rand::Rng;
 
-use super::{Dice, Fault, Kind, Met, Takes, victim};
-use crate::lab::net::{Host, Met as NetMet, Partition};
+use super::{Fault, FaultEffect, FaultRng, Impact, Kind, victim};
+use crate::lab::net::{Host, PacketCounts, Partition};
 use crate::testbed::{Testbed, host};
 
 pub(super) const KINDS: &[Kind] = &[
@@ -14,7 +14,7 @@ pub(super) const KINDS: &[Kind] = &[
         name: "partition-lonely",
         about: "one node is cut off from the others, and clients still see it",
         holds: "ABCDEFGHIJMN",
-        takes: Takes::Node,
+        takes: Impact::Node,
         lasts_ms: (800, 6000),
         alone: false,
         make: || Box::new(Cut::new(lonely)),
@@ -23,7 +23,7 @@ pub(super) const KINDS: &[Kind] = &[
         name: "partition-gone",
         about: "one node is cut off from everybody",
         holds: "ABCDEFGHIJMN",
-        takes: Takes::Node,
+        takes: Impact::Node,
         lasts_ms: (800, 6000),
         alone: false,
         make: || Box::new(Cut::new(gone)),
@@ -32,7 +32,7 @@ pub(super) const KINDS: &[Kind] = &[
         name: "partition-one-way",
         about: "one node hears the others and is not heard, or the other way round",
         holds: "ABCDEFGHIJMN",
-        takes: Takes::Node,
+        takes: Impact::Node,
         lasts_ms: (800, 6000),
         alone: false,
         make: || Box::new(Cut::new(one_way)),
@@ -41,7 +41,7 @@ pub(super) const KINDS: &[Kind] = &[
         name: "partition-bridge",
         about: "one node sees the others, who do not see each other",
         holds: "ABCDEFGHIJMN",
-        takes: Takes::Nothing,
+        takes: Impact::Nothing,
         lasts_ms: (800, 6000),
         alone: false,
         make: || Box::new(Cut::new(bridge)),
@@ -50,7 +50,7 @@ pub(super) const KINDS: &[Kind] = &[
         name: "partition-ring",
         about: "each node sees its two neighbours (from four nodes on)",
         holds: "ABCDEFGHIJMN",
-        takes: Takes::Nothing,
+        takes: Impact::Nothing,
         lasts_ms: (800, 6000),
         alone: false,
         make: || Box::new(Cut::new(ring)),
@@ -59,7 +59,7 @@ pub(super) const KINDS: &[Kind] = &[
         name: "partition-clients",
         about: "clients do not see one node",
         holds: "ABCDEFGHIJMN",
-        takes: Takes::Nothing,
+        takes: Impact::Nothing,
         lasts_ms: (800, 6000),
         alone: false,
         make: || Box::new(Cut::new(hidden)),
@@ -67,47 +67,47 @@ pub(super) const KINDS: &[Kind] = &[
 ];
 
 struct Cut {
-    how: fn(Host, &[Host], &mut Dice) -> Option<Partition>,
-    before: NetMet,
+    how: fn(Host, &[Host], &mut FaultRng) -> Option<Partition>,
+    before: PacketCounts,
 }
 
 impl Cut {
-    fn new(how: fn(Host, &[Host], &mut Dice) -> Option<Partition>) -> Self {
+    fn new(how: fn(Host, &[Host], &mut FaultRng) -> Option<Partition>) -> Self {
         Self {
             how,
-            before: NetMet::default(),
+            before: PacketCounts::default(),
         }
     }
 }
 
-fn lonely(node: Host, _: &[Host], _: &mut Dice) -> Option<Partition> {
+fn lonely(node: Host, _: &[Host], _: &mut FaultRng) -> Option<Partition> {
     Some(Partition::Lonely(node))
 }
 
-fn gone(node: Host, _: &[Host], _: &mut Dice) -> Option<Partition> {
+fn gone(node: Host, _: &[Host], _: &mut FaultRng) -> Option<Partition> {
     Some(Partition::Gone(node))
 }
 
-fn one_way(node: Host, _: &[Host], dice: &mut Dice) -> Option<Partition> {
+fn one_way(node: Host, _: &[Host], dice: &mut FaultRng) -> Option<Partition> {
     let hears_nobody = dice.random_bool(0.5);
     Some(Partition::Deaf { node, hears_nobody })
 }
 
-fn bridge(node: Host, nodes: &[Host], _: &mut Dice) -> Option<Partition> {
+fn bridge(node: Host, nodes: &[Host], _: &mut FaultRng) -> Option<Partition> {
     (nodes.len() > 2).then_some(Partition::Bridge(node))
 }
 
-fn ring(_: Host, nodes: &[Host], _: &mut Dice) -> Option<Partition> {
+fn ring(_: Host, nodes: &[Host], _: &mut FaultRng) -> Option<Partition> {
     (nodes.len() > 3).then_some(Partition::Ring)
 }
 
-fn hidden(node: Host, _: &[Host], _: &mut Dice) -> Option<Partition> {
+fn hidden(node: Host, _: &[Host], _: &mut FaultRng) -> Option<Partition> {
     Some(Partition::Hidden(node))
 }
 
 #[async_trait(?Send)]
 impl Fault for Cut {
-    async fn strike(&mut self, testbed: &mut Testbed, dice: &mut Dice) -> Result<Option<String>> {
+    async fn strike(&mut self, testbed: &mut Testbed, dice: &mut FaultRng) -> Result<Option<String>> {
         let Some(node) = victim(testbed, dice).await else {
             return Ok(None);
         };
@@ -120,9 +120,9 @@ impl Fault for Cut {
         Ok(Some(format!("{partition:?}")))
     }
 
-    async fn heal(&mut self, testbed: &mut Testbed, _: &mut Dice) -> Result<Met> {
+    async fn heal(&mut self, testbed: &mut Testbed, _: &mut FaultRng) -> Result<FaultEffect> {
         let met = testbed.net.met()?.since(&self.before);
         testbed.net.heal()?;
-        Ok(Met::new(met.total(), "packets thrown away"))
+        Ok(FaultEffect::new(met.total(), "packets thrown away"))
     }
 }

@@ -7,7 +7,7 @@ use anyhow::{Result, ensure};
 use async_trait::async_trait;
 use rand::Rng;
 
-use super::{Dice, Fault, Kind, Met, Takes, any};
+use super::{Fault, FaultEffect, FaultRng, Impact, Kind, any};
 use crate::lab::disk::faulty_fs::{self, Survivors, Times};
 use crate::testbed::{Disk, Testbed};
 
@@ -16,11 +16,11 @@ pub(super) const KINDS: &[Kind] = &[
         name: "power-one",
         about: "one node loses power: unsynced bytes are gone, or some of their pages",
         holds: "ACEGHMN",
-        takes: Takes::Node,
+        takes: Impact::Node,
         lasts_ms: (300, 4000),
         alone: false,
         make: || {
-            Box::new(Power {
+            Box::new(PowerLoss {
                 all: false,
                 off: Vec::new(),
                 lost: 0,
@@ -31,11 +31,11 @@ pub(super) const KINDS: &[Kind] = &[
         name: "power-all",
         about: "all nodes lose power at once",
         holds: "ACEGHMN",
-        takes: Takes::Service,
+        takes: Impact::Service,
         lasts_ms: (200, 2000),
         alone: false,
         make: || {
-            Box::new(Power {
+            Box::new(PowerLoss {
                 all: true,
                 off: Vec::new(),
                 lost: 0,
@@ -47,7 +47,7 @@ pub(super) const KINDS: &[Kind] = &[
 /// How slow syncs are, and for how long, before the power goes.
 const BEFORE_THE_CUT: Duration = Duration::from_millis(150);
 
-struct Power {
+struct PowerLoss {
     all: bool,
     off: Vec<u64>,
     /// Bytes, where they can be counted.
@@ -55,8 +55,8 @@ struct Power {
 }
 
 #[async_trait(?Send)]
-impl Fault for Power {
-    async fn strike(&mut self, testbed: &mut Testbed, dice: &mut Dice) -> Result<Option<String>> {
+impl Fault for PowerLoss {
+    async fn strike(&mut self, testbed: &mut Testbed, dice: &mut FaultRng) -> Result<Option<String>> {
         let powered = testbed.with_disk(|disk| !matches!(disk, Disk::Plain));
         let can = testbed.awake_among(powered);
         let mut hit = can.clone();
@@ -110,7 +110,7 @@ impl Fault for Power {
         Ok(Some(how.join(", ")))
     }
 
-    async fn heal(&mut self, testbed: &mut Testbed, _: &mut Dice) -> Result<Met> {
+    async fn heal(&mut self, testbed: &mut Testbed, _: &mut FaultRng) -> Result<FaultEffect> {
         for node in self.off.clone() {
             ensure!(
                 !testbed.world.cluster.running().contains(&node),
@@ -129,7 +129,7 @@ impl Fault for Power {
             }
             testbed.start_node(node)?;
         }
-        Ok(Met::new(
+        Ok(FaultEffect::new(
             self.off.len() as u64,
             format!("disks; {} bytes counted as lost", self.lost),
         ))

@@ -5,8 +5,8 @@ use async_trait::async_trait;
 
 use rand::Rng;
 
-use super::{Dice, Fault, Kind, Met, Takes, any, victim};
-use crate::lab::net::{Host, Met as NetMet, Resets};
+use super::{Fault, FaultEffect, FaultRng, Impact, Kind, any, victim};
+use crate::lab::net::{Host, PacketCounts, Resets};
 use crate::testbed::{Testbed, host};
 
 pub(super) const KINDS: &[Kind] = &[
@@ -14,7 +14,7 @@ pub(super) const KINDS: &[Kind] = &[
         name: "reset-links",
         about: "segments between two nodes are answered with resets now and then",
         holds: "BEFGHI",
-        takes: Takes::Nothing,
+        takes: Impact::Nothing,
         lasts_ms: (800, 5000),
         alone: false,
         make: || Box::new(Reset::of(false)),
@@ -23,7 +23,7 @@ pub(super) const KINDS: &[Kind] = &[
         name: "reset-clients",
         about: "segments between clients and a node are answered with resets now and then",
         holds: "BEFI",
-        takes: Takes::Nothing,
+        takes: Impact::Nothing,
         lasts_ms: (800, 5000),
         alone: false,
         make: || Box::new(Reset::of(true)),
@@ -33,7 +33,7 @@ pub(super) const KINDS: &[Kind] = &[
 struct Reset {
     clients: bool,
     severed: u64,
-    before: NetMet,
+    before: PacketCounts,
 }
 
 impl Reset {
@@ -41,14 +41,14 @@ impl Reset {
         Self {
             clients,
             severed: 0,
-            before: NetMet::default(),
+            before: PacketCounts::default(),
         }
     }
 }
 
 #[async_trait(?Send)]
 impl Fault for Reset {
-    async fn strike(&mut self, testbed: &mut Testbed, dice: &mut Dice) -> Result<Option<String>> {
+    async fn strike(&mut self, testbed: &mut Testbed, dice: &mut FaultRng) -> Result<Option<String>> {
         let Some(node) = victim(testbed, dice).await else {
             return Ok(None);
         };
@@ -71,9 +71,12 @@ impl Fault for Reset {
         )))
     }
 
-    async fn heal(&mut self, testbed: &mut Testbed, _: &mut Dice) -> Result<Met> {
+    async fn heal(&mut self, testbed: &mut Testbed, _: &mut FaultRng) -> Result<FaultEffect> {
         let met = testbed.net.met()?.since(&self.before);
         testbed.net.heal()?;
-        Ok(Met::new(met.total() + self.severed, "segments and connections reset"))
+        Ok(FaultEffect::new(
+            met.total() + self.severed,
+            "segments and connections reset",
+        ))
     }
 }

@@ -6,8 +6,8 @@ use reqwest::Method;
 use routing::command::VERSION;
 use serde_json::json;
 
-use super::{Dice, Fault, Kind, Met, Takes, any};
-use crate::testbed::{PATIENCE, Testbed};
+use super::{Fault, FaultEffect, FaultRng, Impact, Kind, any};
+use crate::testbed::{Testbed, WAIT_TIMEOUT};
 
 /// The fail point that makes a node run as the next build (`node/runtime/src/next_format.rs`).
 const NEXT_BUILD: &str = "format::next_build=return";
@@ -20,7 +20,7 @@ pub(super) const KINDS: &[Kind] = &[
         name: "restart-rolling",
         about: "every node is drained, stopped and started again, one after the other",
         holds: "ACDEFGHIMN",
-        takes: Takes::Nothing,
+        takes: Impact::Nothing,
         lasts_ms: (50, 200),
         alone: true,
         make: || Box::new(Rolling { restarted: 0 }),
@@ -30,7 +30,7 @@ pub(super) const KINDS: &[Kind] = &[
         about: "every node is upgraded to the next build, rolled back and upgraded again; the next version is switched on; \
                 then one node runs the previous build, stops, and resumes with the next build",
         holds: "ABCDEFGHMN",
-        takes: Takes::Nothing,
+        takes: Impact::Nothing,
         lasts_ms: (50, 200),
         alone: true,
         make: || Box::new(Upgrade { replaced: 0 }),
@@ -43,7 +43,7 @@ struct Rolling {
 
 #[async_trait(?Send)]
 impl Fault for Rolling {
-    async fn strike(&mut self, testbed: &mut Testbed, _: &mut Dice) -> Result<Option<String>> {
+    async fn strike(&mut self, testbed: &mut Testbed, _: &mut FaultRng) -> Result<Option<String>> {
         for node in testbed.members() {
             restart(testbed, node).await?;
             self.restarted += 1;
@@ -51,8 +51,8 @@ impl Fault for Rolling {
         Ok(Some(format!("{} nodes restarted, by the same build", self.restarted)))
     }
 
-    async fn heal(&mut self, _: &mut Testbed, _: &mut Dice) -> Result<Met> {
-        Ok(Met::new(self.restarted, "nodes restarted"))
+    async fn heal(&mut self, _: &mut Testbed, _: &mut FaultRng) -> Result<FaultEffect> {
+        Ok(FaultEffect::new(self.restarted, "nodes restarted"))
     }
 }
 
@@ -61,7 +61,7 @@ async fn restart(testbed: &mut Testbed, node: u64) -> Result<()> {
     testbed.start_node(node)?;
     let ready = async |testbed: &mut Testbed| testbed.is_ready(node).await;
     testbed
-        .until(&format!("node {node} is ready again"), PATIENCE, ready)
+        .until(&format!("node {node} is ready again"), WAIT_TIMEOUT, ready)
         .await?;
     Ok(())
 }
@@ -78,7 +78,7 @@ enum Build {
 
 #[async_trait(?Send)]
 impl Fault for Upgrade {
-    async fn strike(&mut self, testbed: &mut Testbed, dice: &mut Dice) -> Result<Option<String>> {
+    async fn strike(&mut self, testbed: &mut Testbed, dice: &mut FaultRng) -> Result<Option<String>> {
         let members = testbed.members();
         let mut report = String::new();
         // Finalization cannot be undone, so later strikes only repeat the last step.
@@ -94,7 +94,7 @@ impl Fault for Upgrade {
             let to = Some(json!({"to": NEXT_VERSION}));
             testbed.operate(Method::POST, VERSION_PATH, to, &[]).await?;
             let finalized = async |testbed: &mut Testbed| is_finalized(testbed).await;
-            testbed.until("the next version is on", PATIENCE, finalized).await?;
+            testbed.until("the next version is on", WAIT_TIMEOUT, finalized).await?;
             serves(testbed).await?;
             report = format!("upgraded, rolled back, upgraded again, and switched version {NEXT_VERSION} on; ");
         }
@@ -106,8 +106,8 @@ impl Fault for Upgrade {
         )))
     }
 
-    async fn heal(&mut self, _: &mut Testbed, _: &mut Dice) -> Result<Met> {
-        Ok(Met::new(self.replaced, "nodes replaced"))
+    async fn heal(&mut self, _: &mut Testbed, _: &mut FaultRng) -> Result<FaultEffect> {
+        Ok(FaultEffect::new(self.replaced, "nodes replaced"))
     }
 }
 
@@ -137,7 +137,10 @@ fn select_build(testbed: &mut Testbed, node: u64, build: Build) -> Result<()> {
 async fn serves(testbed: &mut Testbed) -> Result<()> {
     let before = testbed.clients.acknowledged().await;
     let served = async |testbed: &mut Testbed| testbed.clients.acknowledged().await > before;
-    testbed.until("clients are served", PATIENCE, served).await.map(drop)
+    testbed
+        .until("clients are served", WAIT_TIMEOUT, served)
+        .await
+        .map(drop)
 }
 
 /// Returns whether every replica on every node has applied the switch to the next version.
@@ -175,9 +178,9 @@ async fn outdated_node_stops(testbed: &mut Testbed, node: u64) -> Result<()> {
         !shards.is_empty() && reasons.all(|reason| reason.contains(&advice))
     };
     let what = format!("the replicas of node {node} stop and say `{advice}`");
-    testbed.until(&what, PATIENCE, stopped).await?;
+    testbed.until(&what, WAIT_TIMEOUT, stopped).await?;
     let unready = async |testbed: &mut Testbed| !testbed.is_ready(node).await;
     let what = format!("node {node} reports that it is not ready");
-    testbed.until(&what, PATIENCE, unready).await?;
+    testbed.until(&what, WAIT_TIMEOUT, unready).await?;
     serves(testbed).await
 }

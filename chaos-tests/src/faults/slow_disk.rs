@@ -7,7 +7,7 @@ use anyhow::Result;
 use async_trait::async_trait;
 use rand::Rng;
 
-use super::{Dice, Fault, Kind, Met, Takes, any};
+use super::{Fault, FaultEffect, FaultRng, Impact, Kind, any};
 use crate::lab::disk::faulty_fs::{self, ArmedFault, Times};
 use crate::lab::disk::throttle::{Limits, Throttle};
 use crate::testbed::{Disk, Testbed};
@@ -17,7 +17,7 @@ pub(super) const KINDS: &[Kind] = &[
         name: "slow-disk",
         about: "each sync of one node takes 20 to 400 ms longer",
         holds: "AIL",
-        takes: Takes::Nothing,
+        takes: Impact::Nothing,
         lasts_ms: (2000, 8000),
         alone: false,
         make: || Box::new(SlowSyncs(None)),
@@ -26,7 +26,7 @@ pub(super) const KINDS: &[Kind] = &[
         name: "slow-device",
         about: "the device of one node takes 8 to 40 writes in a second",
         holds: "AIL",
-        takes: Takes::Nothing,
+        takes: Impact::Nothing,
         lasts_ms: (3000, 8000),
         alone: false,
         make: || Box::new(SlowDevice(None)),
@@ -37,7 +37,7 @@ struct SlowSyncs(Option<(u64, ArmedFault)>);
 
 #[async_trait(?Send)]
 impl Fault for SlowSyncs {
-    async fn strike(&mut self, testbed: &mut Testbed, dice: &mut Dice) -> Result<Option<String>> {
+    async fn strike(&mut self, testbed: &mut Testbed, dice: &mut FaultRng) -> Result<Option<String>> {
         let can = testbed.with_disk(|disk| matches!(disk, Disk::Faulty(_)));
         let Some(node) = any(&can, dice) else { return Ok(None) };
         let Disk::Faulty(layer) = testbed.disk(node) else {
@@ -51,16 +51,16 @@ impl Fault for SlowSyncs {
         Ok(Some(format!("syncs of {node} take {by:?} longer")))
     }
 
-    async fn heal(&mut self, testbed: &mut Testbed, _: &mut Dice) -> Result<Met> {
+    async fn heal(&mut self, testbed: &mut Testbed, _: &mut FaultRng) -> Result<FaultEffect> {
         let Some((node, armed)) = self.0 else {
-            return Ok(Met::new(0, "nothing"));
+            return Ok(FaultEffect::new(0, "nothing"));
         };
         let Disk::Faulty(layer) = testbed.disk(node) else {
-            return Ok(Met::new(0, "nothing"));
+            return Ok(FaultEffect::new(0, "nothing"));
         };
         let faults = layer.faults();
         faults.disarm(armed);
-        Ok(Met::new(faults.fired(armed), "syncs"))
+        Ok(FaultEffect::new(faults.fired(armed), "syncs"))
     }
 }
 
@@ -69,7 +69,7 @@ struct SlowDevice(Option<(Throttle, u64)>);
 
 #[async_trait(?Send)]
 impl Fault for SlowDevice {
-    async fn strike(&mut self, testbed: &mut Testbed, dice: &mut Dice) -> Result<Option<String>> {
+    async fn strike(&mut self, testbed: &mut Testbed, dice: &mut FaultRng) -> Result<Option<String>> {
         let on_devices = testbed.with_disk(|disk| matches!(disk, Disk::Loop(_)));
         let can = testbed.awake_among(on_devices);
         let Some(node) = any(&can, dice) else { return Ok(None) };
@@ -92,11 +92,11 @@ impl Fault for SlowDevice {
         Ok(Some(format!("the device of {node} takes {writes} writes in a second")))
     }
 
-    async fn heal(&mut self, _: &mut Testbed, _: &mut Dice) -> Result<Met> {
+    async fn heal(&mut self, _: &mut Testbed, _: &mut FaultRng) -> Result<FaultEffect> {
         let Some((throttle, before)) = self.0.take() else {
-            return Ok(Met::new(0, "nothing"));
+            return Ok(FaultEffect::new(0, "nothing"));
         };
-        Ok(Met::new(
+        Ok(FaultEffect::new(
             taken(&throttle)?.saturating_sub(before),
             "writes that had to wait their turn",
         ))

@@ -7,15 +7,15 @@ use async_trait::async_trait;
 
 use rand::Rng;
 
-use super::{Dice, Fault, Kind, Met, Takes, any};
+use super::{Fault, FaultEffect, FaultRng, Impact, Kind, any};
 use crate::lab::net::{Host, Partition};
-use crate::testbed::{PATIENCE, SHARD, Testbed, host};
+use crate::testbed::{SHARD, Testbed, WAIT_TIMEOUT, host};
 
 pub(super) const KINDS: &[Kind] = &[Kind {
     name: "snapshot-cut",
     about: "a node that needs a snapshot is killed, or cut off, while it receives it",
     holds: "AGHI",
-    takes: Takes::Node,
+    takes: Impact::Node,
     lasts_ms: (500, 3000),
     alone: true,
     make: || Box::new(SnapshotCut::default()),
@@ -43,7 +43,7 @@ impl SnapshotCut {
 
 #[async_trait(?Send)]
 impl Fault for SnapshotCut {
-    async fn strike(&mut self, testbed: &mut Testbed, dice: &mut Dice) -> Result<Option<String>> {
+    async fn strike(&mut self, testbed: &mut Testbed, dice: &mut FaultRng) -> Result<Option<String>> {
         let awake = testbed.awake();
         let Some(node) = any(&awake, dice) else { return Ok(None) };
         self.node = Some(node);
@@ -52,14 +52,14 @@ impl Fault for SnapshotCut {
         testbed.kill(node)?;
         // The others go on until their logs no longer reach back to it.
         testbed
-            .until("the logs are purged", PATIENCE, async |testbed: &mut Testbed| {
+            .until("the logs are purged", WAIT_TIMEOUT, async |testbed: &mut Testbed| {
                 Self::purged(testbed).await > has
             })
             .await?;
         for _ in 0..dice.random_range(1..4) {
             testbed.start_node(node)?;
             let lives = async |testbed: &mut Testbed| testbed.answers(node, "/livez").await;
-            testbed.until("the node lives", PATIENCE, lives).await?;
+            testbed.until("the node lives", WAIT_TIMEOUT, lives).await?;
             tokio::time::sleep(Duration::from_millis(dice.random_range(0..250))).await;
             if dice.random_bool(0.5) {
                 testbed.kill(node)?;
@@ -77,11 +77,11 @@ impl Fault for SnapshotCut {
         )))
     }
 
-    async fn heal(&mut self, testbed: &mut Testbed, _: &mut Dice) -> Result<Met> {
+    async fn heal(&mut self, testbed: &mut Testbed, _: &mut FaultRng) -> Result<FaultEffect> {
         let Some(node) = self.node else {
-            return Ok(Met::new(0, "nothing"));
+            return Ok(FaultEffect::new(0, "nothing"));
         };
         testbed.start_node(node)?;
-        Ok(Met::new(self.cut, "transfers disturbed"))
+        Ok(FaultEffect::new(self.cut, "transfers disturbed"))
     }
 }

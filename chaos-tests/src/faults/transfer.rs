@@ -7,14 +7,14 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use super::{Dice, Fault, Kind, Met, Takes, any};
+use super::{Fault, FaultEffect, FaultRng, Impact, Kind, any};
 use crate::testbed::{SHARD, Testbed};
 
 pub(super) const KINDS: &[Kind] = &[Kind {
     name: "leader-transfer",
     about: "leadership of the shards is handed to another node, again and again",
     holds: "ACDEFGHI",
-    takes: Takes::Nothing,
+    takes: Impact::Nothing,
     lasts_ms: (50, 500),
     alone: false,
     make: || Box::new(Transfer::default()),
@@ -27,7 +27,7 @@ struct Transfer {
 
 #[async_trait(?Send)]
 impl Fault for Transfer {
-    async fn strike(&mut self, testbed: &mut Testbed, dice: &mut Dice) -> Result<Option<String>> {
+    async fn strike(&mut self, testbed: &mut Testbed, dice: &mut FaultRng) -> Result<Option<String>> {
         let awake = testbed.awake();
         let (Some(asked), Some(to)) = (any(&awake, dice), any(&awake, dice)) else {
             return Ok(None);
@@ -49,7 +49,7 @@ impl Fault for Transfer {
         )))
     }
 
-    async fn heal(&mut self, _: &mut Testbed, _: &mut Dice) -> Result<Met> {
-        Ok(Met::new(self.done, "transfers"))
+    async fn heal(&mut self, _: &mut Testbed, _: &mut FaultRng) -> Result<FaultEffect> {
+        Ok(FaultEffect::new(self.done, "transfers"))
     }
 }

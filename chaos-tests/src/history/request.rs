@@ -94,7 +94,7 @@ pub enum Output {
     /// The acknowledgement of a command.
     Ack { seq: Option<u64>, epoch: Option<u64> },
     /// A page of the transcript; `more`: there was a `next_after`.
-    Entries { entries: Vec<Shown>, more: bool },
+    Entries { entries: Vec<ObservedEntry>, more: bool },
     /// A conversation's header.
     Look {
         phase: Phase,
@@ -109,12 +109,12 @@ pub enum Output {
         agent_seq: u64,
     },
     /// An agent's desk.
-    Desk { conversations: Vec<Held> },
+    Desk { conversations: Vec<AssignedConversation> },
 }
 
 /// An entry of a transcript.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Shown {
+pub struct ObservedEntry {
     /// From 1.
     pub seq: u64,
     /// What a message of a person says; `None`: it is no such thing.
@@ -123,7 +123,7 @@ pub struct Shown {
 
 /// A conversation on a desk.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
-pub struct Held {
+pub struct AssignedConversation {
     /// Which.
     pub conversation: Name,
     /// Where in its life.

@@ -2,10 +2,10 @@
 
 use anyhow::{Result, bail};
 
-use super::{Looked, messages};
+use super::{Coverage, messages};
 use crate::oracle::Evidence;
 
-pub(super) fn check(evidence: &Evidence) -> Result<Looked> {
+pub(super) fn check(evidence: &Evidence) -> Result<Coverage> {
     let ledger = &evidence.client_log.ledger;
     for (node, transcripts) in &evidence.transcripts {
         let violations = ledger.audit(messages(transcripts, |_| true));
@@ -13,5 +13,5 @@ pub(super) fn check(evidence: &Evidence) -> Result<Looked> {
             bail!("node {node}: {violation}");
         }
     }
-    Ok(Looked::At(ledger.acknowledgements() as u64))
+    Ok(Coverage::At(ledger.acknowledgements() as u64))
 }

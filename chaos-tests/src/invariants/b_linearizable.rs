@@ -3,16 +3,16 @@
 
 use anyhow::{Result, bail};
 
-use super::Looked;
+use super::Coverage;
 use crate::linearizability::{Budget, Rules, agent, check_history, conversation};
 use crate::oracle::Evidence;
 
-pub(super) fn check(evidence: &Evidence) -> Result<Looked> {
+pub(super) fn check(evidence: &Evidence) -> Result<Coverage> {
     check_within(evidence, Budget::default())
 }
 
 /// Fails if an object is not linearizable, or if the search runs out of `budget` before it decides.
-pub(super) fn check_within(evidence: &Evidence, budget: Budget) -> Result<Looked> {
+pub(super) fn check_within(evidence: &Evidence, budget: Budget) -> Result<Coverage> {
     let rules = Rules {
         conversation: conversation::Rules {
             words_reopen: true,
@@ -46,5 +46,5 @@ pub(super) fn check_within(evidence: &Evidence, budget: Budget) -> Result<Looked
             first.object
         );
     }
-    Ok(Looked::At(findings.operations as u64))
+    Ok(Coverage::At(findings.operations as u64))
 }

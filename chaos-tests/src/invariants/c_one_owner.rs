@@ -7,13 +7,13 @@ use anyhow::{Result, bail, ensure};
 use routing::event::OfferOutcome;
 use routing::ids::{ConversationId, Epoch};
 
-use super::Looked;
+use super::Coverage;
 use crate::oracle::Evidence;
 
-pub(super) fn check(evidence: &Evidence) -> Result<Looked> {
+pub(super) fn check(evidence: &Evidence) -> Result<Coverage> {
     one_taker(evidence)?;
     owners_know(evidence)?;
-    Ok(Looked::At(evidence.client_log.offers.len() as u64))
+    Ok(Coverage::At(evidence.client_log.offers.len() as u64))
 }
 
 /// One agent takes an offer, and who is told that another took it is told the truth.

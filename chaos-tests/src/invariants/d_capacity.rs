@@ -3,10 +3,10 @@
 
 use anyhow::{Result, ensure};
 
-use super::Looked;
+use super::Coverage;
 use crate::oracle::Evidence;
 
-pub(super) fn check(evidence: &Evidence) -> Result<Looked> {
+pub(super) fn check(evidence: &Evidence) -> Result<Coverage> {
     for (agent, load) in &evidence.client_log.highest_loads {
         ensure!(
             *load <= evidence.capacity,
@@ -14,5 +14,5 @@ pub(super) fn check(evidence: &Evidence) -> Result<Looked> {
             evidence.capacity
         );
     }
-    Ok(Looked::At(evidence.client_log.highest_loads.len() as u64))
+    Ok(Coverage::At(evidence.client_log.highest_loads.len() as u64))
 }

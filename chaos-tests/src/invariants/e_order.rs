@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use anyhow::{Context, Result, ensure};
 use routing::ids::{ConversationId, Seq};
 
-use super::Looked;
+use super::Coverage;
 use crate::client_log::{ClientLog, Seen};
 use crate::oracle::{Evidence, Transcript};
 
-pub(super) fn check(evidence: &Evidence) -> Result<Looked> {
+pub(super) fn check(evidence: &Evidence) -> Result<Coverage> {
     let first = evidence.first();
     for (node, transcripts) in &evidence.transcripts {
         for (id, transcript) in first {
@@ -32,7 +32,7 @@ pub(super) fn check(evidence: &Evidence) -> Result<Looked> {
     );
     readers(client_log, first)?;
     feeds(evidence)?;
-    Ok(Looked::At(
+    Ok(Coverage::At(
         first.values().map(|transcript| transcript.len() as u64).sum(),
     ))
 }

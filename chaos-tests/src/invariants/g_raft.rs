@@ -3,12 +3,12 @@
 
 use anyhow::Result;
 
-use super::Looked;
+use super::Coverage;
 use crate::oracle::Evidence;
 
-pub(super) fn check(evidence: &Evidence) -> Result<Looked> {
+pub(super) fn check(evidence: &Evidence) -> Result<Coverage> {
     let Some(watched) = &evidence.watched else {
-        return Ok(Looked::NotApplicable("nobody watched the nodes".into()));
+        return Ok(Coverage::NotApplicable("nobody watched the nodes".into()));
     };
-    Ok(Looked::At(watched.samples))
+    Ok(Coverage::At(watched.samples))
 }

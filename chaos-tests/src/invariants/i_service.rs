@@ -4,7 +4,7 @@
 use anyhow::{Result, bail, ensure};
 use routing::event::OfferOutcome;
 
-use super::Looked;
+use super::Coverage;
 use crate::client_log::ClientLog;
 use crate::oracle::Evidence;
 
@@ -17,7 +17,7 @@ pub(super) fn expired(client_log: &ClientLog) -> usize {
     ended.filter(|(_, outcome)| *outcome == OfferOutcome::Expired).count()
 }
 
-pub(super) fn check(evidence: &Evidence) -> Result<Looked> {
+pub(super) fn check(evidence: &Evidence) -> Result<Coverage> {
     let grace_ms = evidence.outage.as_millis() as u64 + GRACE_MS;
     for ((agent, id, epoch), offer) in &evidence.client_log.offers {
         let Some((at_ms, outcome)) = &offer.ended else {
@@ -37,5 +37,5 @@ pub(super) fn check(evidence: &Evidence) -> Result<Looked> {
             ensure!(left.is_empty(), "{agent}'s wrap-up of {left:?} never ended");
         }
     }
-    Ok(Looked::At(evidence.client_log.offers.len() as u64))
+    Ok(Coverage::At(evidence.client_log.offers.len() as u64))
 }

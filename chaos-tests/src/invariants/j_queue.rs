@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::{Result, ensure};
 use routing::ids::{ConversationId, Epoch, Millis};
 
-use super::Looked;
+use super::Coverage;
 use crate::oracle::Evidence;
 
 /// An offer may be refused by the state (its agent has just gone, or another leader was quicker) and is then made again at once, after
@@ -28,9 +28,9 @@ fn longest_stall_ms(stamps: &BTreeSet<Millis>, from_ms: Millis, to_ms: Millis) -
     longest_ms
 }
 
-pub(super) fn check(evidence: &Evidence) -> Result<Looked> {
+pub(super) fn check(evidence: &Evidence) -> Result<Coverage> {
     if evidence.watched.is_none() {
-        return Ok(Looked::NotApplicable(
+        return Ok(Coverage::NotApplicable(
             "there is more than one queue, or nobody watched".into(),
         ));
     }
@@ -63,5 +63,5 @@ pub(super) fn check(evidence: &Evidence) -> Result<Looked> {
             latest = Some((*came_ms, *offered_ms, *id));
         }
     }
-    Ok(Looked::At(in_order.len() as u64))
+    Ok(Coverage::At(in_order.len() as u64))
 }

@@ -4,15 +4,15 @@
 
 use anyhow::{Result, bail};
 
-use super::Looked;
+use super::Coverage;
 use crate::oracle::Evidence;
 
-pub(super) fn check(evidence: &Evidence) -> Result<Looked> {
+pub(super) fn check(evidence: &Evidence) -> Result<Coverage> {
     if let Some(first) = evidence.distrust.violations.first() {
         bail!("{first}");
     }
     match evidence.distrust.looked {
-        0 => Ok(Looked::NotApplicable("no disk failed".into())),
-        looked => Ok(Looked::At(looked)),
+        0 => Ok(Coverage::NotApplicable("no disk failed".into())),
+        looked => Ok(Coverage::At(looked)),
     }
 }

@@ -2,16 +2,16 @@
 
 use anyhow::{Result, ensure};
 
-use super::Looked;
+use super::Coverage;
 use crate::oracle::Evidence;
 
 /// Resident memory of one node under the load of these runs, in MiB: some hundred sockets and some thousand conversations take a
 /// tenth of it.
 const RESIDENT_MAX_MIB: u64 = 1_024;
 
-pub(super) fn check(evidence: &Evidence) -> Result<Looked> {
+pub(super) fn check(evidence: &Evidence) -> Result<Coverage> {
     let Some(watched) = &evidence.watched else {
-        return Ok(Looked::NotApplicable("nobody watched the nodes".into()));
+        return Ok(Coverage::NotApplicable("nobody watched the nodes".into()));
     };
     for (node, mib) in &watched.resident_max_mib {
         ensure!(
@@ -19,5 +19,5 @@ pub(super) fn check(evidence: &Evidence) -> Result<Looked> {
             "node {node} took {mib} MiB, more than {RESIDENT_MAX_MIB}"
         );
     }
-    Ok(Looked::At(watched.scrapes))
+    Ok(Coverage::At(watched.scrapes))
 }

@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Result, ensure};
 
-use super::Looked;
+use super::Coverage;
 use crate::oracle::Evidence;
 
-pub(super) fn check(evidence: &Evidence) -> Result<Looked> {
+pub(super) fn check(evidence: &Evidence) -> Result<Coverage> {
     let (Some(received), Some(feed)) = (&evidence.received, evidence.feeds.values().next()) else {
-        return Ok(Looked::NotApplicable("the run uses no webhooks".into()));
+        return Ok(Coverage::NotApplicable("the run uses no webhooks".into()));
     };
     let entries = feed.iter().filter_map(|line| Some((line.number, line.entry?.0)));
     let whose: BTreeMap<u64, _> = entries.collect();
@@ -30,5 +30,5 @@ pub(super) fn check(evidence: &Evidence) -> Result<Looked> {
         "events {missing:?} have never come, of {}",
         whose.len()
     );
-    Ok(Looked::At(seen.len() as u64))
+    Ok(Coverage::At(seen.len() as u64))
 }

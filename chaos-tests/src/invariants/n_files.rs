@@ -2,9 +2,9 @@
 
 use anyhow::Result;
 
-use super::Looked;
+use super::Coverage;
 use crate::oracle::Evidence;
 
-pub(super) fn check(evidence: &Evidence) -> Result<Looked> {
+pub(super) fn check(evidence: &Evidence) -> Result<Coverage> {
     super::none_wrong(evidence.files.as_ref(), "files")
 }

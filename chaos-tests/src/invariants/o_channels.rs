@@ -3,9 +3,9 @@
 
 use anyhow::Result;
 
-use super::Looked;
+use super::Coverage;
 use crate::oracle::Evidence;
 
-pub(super) fn check(evidence: &Evidence) -> Result<Looked> {
+pub(super) fn check(evidence: &Evidence) -> Result<Coverage> {
     super::none_wrong(evidence.channels.as_ref(), "channels")
 }

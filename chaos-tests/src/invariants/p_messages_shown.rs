@@ -3,12 +3,12 @@
 
 use anyhow::{Result, bail};
 
-use super::Looked;
+use super::Coverage;
 use crate::oracle::Evidence;
 
-pub(super) fn check(evidence: &Evidence) -> Result<Looked> {
+pub(super) fn check(evidence: &Evidence) -> Result<Coverage> {
     let Some(deliveries) = &evidence.deliveries else {
-        return Ok(Looked::NotApplicable("the run does not empty its queues".into()));
+        return Ok(Coverage::NotApplicable("the run does not empty its queues".into()));
     };
     let (unshown, all) = (deliveries.unshown(), deliveries.messages.len());
     if !unshown.is_empty() {
@@ -18,5 +18,5 @@ pub(super) fn check(evidence: &Evidence) -> Result<Looked> {
             unshown.len()
         );
     }
-    Ok(Looked::At(all as u64))
+    Ok(Coverage::At(all as u64))
 }

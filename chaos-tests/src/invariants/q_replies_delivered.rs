@@ -2,12 +2,12 @@
 
 use anyhow::{Result, bail};
 
-use super::Looked;
+use super::Coverage;
 use crate::oracle::Evidence;
 
-pub(super) fn check(evidence: &Evidence) -> Result<Looked> {
+pub(super) fn check(evidence: &Evidence) -> Result<Coverage> {
     let Some(deliveries) = &evidence.deliveries else {
-        return Ok(Looked::NotApplicable("the run does not wait for replies".into()));
+        return Ok(Coverage::NotApplicable("the run does not wait for replies".into()));
     };
     let (lost, all) = (deliveries.lost_replies(), deliveries.replies.len());
     if !lost.is_empty() {
@@ -17,5 +17,5 @@ pub(super) fn check(evidence: &Evidence) -> Result<Looked> {
             lost.len()
         );
     }
-    Ok(Looked::At(all as u64))
+    Ok(Coverage::At(all as u64))
 }

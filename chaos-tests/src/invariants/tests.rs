@@ -9,14 +9,14 @@ use routing::event::OfferOutcome;
 use routing::ids::{ConversationId, Epoch};
 use serde_json::{Value, json};
 
-use super::{ALL, Looked, b_linearizable};
+use super::{ALL, Coverage, b_linearizable};
 use crate::client_log::{ClientLog, OfferNote};
 use crate::deliveries::{CLOSING_RULE_TEXT, Deliveries};
 use crate::history::{Input, Output, Recorder};
 use crate::linearizability::Budget;
-use crate::oracle::{Distrust, Evidence, FeedLine, Line, Transcript};
+use crate::oracle::{DiskFailureResponses, Evidence, FeedLine, Line, Transcript};
 use crate::platform::Found;
-use crate::watch::Watched;
+use crate::watch::Observations;
 
 const ONE: ConversationId = ConversationId(1);
 const TWO: ConversationId = ConversationId(2);
@@ -96,9 +96,9 @@ fn well() -> Evidence {
         transcripts: BTreeMap::from([(1, transcripts.clone()), (2, transcripts)]),
         owners: BTreeMap::from([(ONE, agent)]),
         outage: Duration::ZERO,
-        watched: Some(Watched::default()),
+        watched: Some(Observations::default()),
         capacity: 2,
-        distrust: Distrust::default(),
+        distrust: DiskFailureResponses::default(),
         folder: None,
     }
 }
@@ -114,9 +114,12 @@ fn violated(change: impl FnOnce(&mut Evidence)) -> String {
 fn all_hold_of_a_run_that_went_well() {
     let verdict = super::judge(&well());
     assert_eq!(verdict.violated, BTreeMap::new());
-    assert_eq!(verdict.held[&'A'], Looked::At(3));
-    assert!(matches!(verdict.held[&'K'], Looked::NotApplicable(_)), "no disk failed");
-    assert_eq!(verdict.held[&'B'], Looked::At(0), "the history is empty");
+    assert_eq!(verdict.held[&'A'], Coverage::At(3));
+    assert!(
+        matches!(verdict.held[&'K'], Coverage::NotApplicable(_)),
+        "no disk failed"
+    );
+    assert_eq!(verdict.held[&'B'], Coverage::At(0), "the history is empty");
     let letters: BTreeSet<char> = ALL.iter().map(|invariant| invariant.letter).collect();
     assert_eq!(letters, ('A'..='Q').collect());
 }
@@ -133,7 +136,7 @@ fn a_linearizability_search_that_runs_out_of_budget_fails() {
         ..well()
     };
     let within = |steps| b_linearizable::check_within(&evidence, Budget { steps });
-    assert_eq!(within(2).unwrap(), Looked::At(2));
+    assert_eq!(within(2).unwrap(), Coverage::At(2));
     assert!(within(1).unwrap_err().to_string().contains("ran out of its budget"));
 }
 

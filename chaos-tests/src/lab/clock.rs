@@ -23,7 +23,7 @@ const MILLION: i128 = 1_000_000;
 
 /// Which clocks of the process are wrong.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Hands {
+pub enum AffectedClocks {
     /// The wall clock.
     Wall,
     /// The monotonic clock too. It jumps as well, which no real one does: meant for drift, of programs that wait with tokio
@@ -35,7 +35,7 @@ pub enum Hands {
 pub struct Clock {
     library: PathBuf,
     file: PathBuf,
-    hands: Hands,
+    hands: AffectedClocks,
     offset_us: i64,
     drift_ppm: i32,
     /// The library counts drift from when its process began.
@@ -65,7 +65,7 @@ fn library() -> Option<PathBuf> {
 
 impl Clock {
     /// A clock that is right so far; what it says is kept in this folder, which no other clock may use.
-    pub fn make(folder: &Path, hands: Hands) -> Result<Self> {
+    pub fn make(folder: &Path, hands: AffectedClocks) -> Result<Self> {
         let clock = Self {
             library: library().context("libfaketime is not installed")?,
             file: folder.join("faketime"),
@@ -135,7 +135,7 @@ impl Clock {
             ("FAKETIME_NO_CACHE", "1".into()),
             ("NO_FAKE_STAT", "1".into()),
         ];
-        if self.hands == Hands::Wall {
+        if self.hands == AffectedClocks::Wall {
             all.push(("FAKETIME_DONT_FAKE_MONOTONIC", "1".into()));
             all.push(("DONT_FAKE_MONOTONIC", "1".into())); // its older name
         }

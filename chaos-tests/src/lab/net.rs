@@ -22,10 +22,10 @@ mod partition;
 mod router;
 mod rules;
 
-pub use line::{Disturbance, Tally};
+pub use line::{Disturbance, LineCounters};
 pub use partition::{Line, Partition};
 pub use router::Router;
-pub use rules::{Fault, Met, Resets};
+pub use rules::{Fault, PacketCounts, Resets};
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -234,8 +234,8 @@ impl Net {
     }
 
     /// How many packets cuts and resets have met since the network was made. A fault that met none has tested nothing.
-    pub fn met(&self) -> Result<Met> {
-        let mut met = Met::default();
+    pub fn met(&self) -> Result<PacketCounts> {
+        let mut met = PacketCounts::default();
         for host in self.everybody() {
             let mut nft = self.command_in(host, "nft");
             nft.args(["--json", "list", "counters", "table", "inet", rules::TABLE]);

@@ -17,9 +17,9 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::conversation::words;
+use super::conversation::describe;
 use super::{Model, OperationOf};
-use crate::history::{By, Held, Input, Name, Operation, Outcome, Output, Phase, Presence};
+use crate::history::{AssignedConversation, By, Input, Name, Operation, Outcome, Output, Phase, Presence};
 
 /// Why the system itself sends somebody away.
 const OFFER_TIMEOUTS: &str = "offer_timeouts";
@@ -100,7 +100,7 @@ impl State {
     fn available(&self) -> Result<(), String> {
         match &self.presence {
             None | Some(Presence::Available) => Ok(()),
-            Some(other) => Err(format!("the agent was {} before", words::presence(other))),
+            Some(other) => Err(format!("the agent was {} before", describe::presence(other))),
         }
     }
 
@@ -163,7 +163,7 @@ impl Agent {
             _ => false,
         };
         if !may_be {
-            let (is, was) = (words::presence(presence), words::presence(before));
+            let (is, was) = (describe::presence(presence), describe::presence(before));
             return Err(format!("it gives {is}, and the agent was {was} before"));
         }
         if *presence != Presence::Disconnected {
@@ -179,8 +179,8 @@ impl Agent {
         }
     }
 
-    fn desk(&self, state: &mut State, conversations: &[Held]) -> Result<(), String> {
-        let occupy = |held: &&Held| held.own && !matches!(held.phase, Phase::Paused);
+    fn desk(&self, state: &mut State, conversations: &[AssignedConversation]) -> Result<(), String> {
+        let occupy = |held: &&AssignedConversation| held.own && !matches!(held.phase, Phase::Paused);
         self.within(conversations.iter().filter(occupy).count(), "conversations")?;
         for held in conversations.iter().filter(|held| held.own) {
             let stage = match held.phase {
@@ -188,7 +188,7 @@ impl Agent {
                 Phase::Assigned | Phase::Paused => Stage::Owned,
                 Phase::WrapUp => Stage::WrapUp,
                 Phase::Waiting | Phase::Closed | Phase::Scheduled => {
-                    return Err(format!("{} is {}", held.conversation, words::phase(held.phase)));
+                    return Err(format!("{} is {}", held.conversation, describe::phase(held.phase)));
                 }
             };
             let offended = match held.phase {
@@ -196,7 +196,7 @@ impl Agent {
                 Phase::Paused => Ok(()),
                 _ => state.signed_in(),
             };
-            offended.map_err(|why| format!("{} is {}, and {why}", held.conversation, words::phase(held.phase)))?;
+            offended.map_err(|why| format!("{} is {}, and {why}", held.conversation, describe::phase(held.phase)))?;
             state.come(&held.conversation, held.epoch, stage)?;
         }
         let absent: Vec<(Name, u64, Stage)> = state
@@ -388,7 +388,7 @@ impl Model for Agent {
     }
 
     fn words(&self, input: &Input, outcome: &Outcome<Output>) -> String {
-        let operation = words::operation(input, outcome);
+        let operation = describe::operation(input, outcome);
         match input.conversation() {
             Some(conversation) => format!("{conversation}: {operation}"),
             None => operation,
@@ -406,7 +406,7 @@ impl Model for Agent {
         let presence = state.presence.as_ref();
         format!(
             "{}, agent seq at least {}, last known: [{}]",
-            presence.map_or_else(|| "presence not known".to_owned(), words::presence),
+            presence.map_or_else(|| "presence not known".to_owned(), describe::presence),
             state.agent_seq,
             here.join(", ")
         )

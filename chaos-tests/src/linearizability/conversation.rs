@@ -22,10 +22,10 @@
 use std::collections::{BTreeMap, HashMap};
 
 use super::{Model, OperationOf};
-use crate::history::{By, Input, Name, Operation, Outcome, Output, Phase, Shown};
+use crate::history::{By, Input, Name, ObservedEntry, Operation, Outcome, Output, Phase};
 
+pub(super) mod describe;
 mod owner;
-pub(super) mod words;
 
 /// What the system may do of itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -106,7 +106,7 @@ impl Conversation {
         let mut seen = HashMap::new();
         for operation in operations {
             if let Outcome::Done(Output::Entries { entries, .. }) = &operation.outcome {
-                for Shown { seq, text } in entries {
+                for ObservedEntry { seq, text } in entries {
                     if let Some(text) = text {
                         seen.entry(Name::clone(text)).or_insert(*seq);
                     }
@@ -191,7 +191,7 @@ impl Conversation {
         &self,
         state: &mut State,
         (after, staff): (u64, bool),
-        entries: &[Shown],
+        entries: &[ObservedEntry],
         more: bool,
     ) -> Result<(), String> {
         let up_to = entries.last().map_or(after, |entry| entry.seq);
@@ -439,11 +439,11 @@ impl Model for Conversation {
     }
 
     fn words(&self, input: &Input, outcome: &Outcome<Output>) -> String {
-        words::operation(input, outcome)
+        describe::operation(input, outcome)
     }
 
     fn state_words(&self, state: &State) -> String {
-        words::state(state)
+        describe::state(state)
     }
 }
 

@@ -23,14 +23,14 @@ enum Cursor {
 
 /// An operation of the search.
 #[derive(Clone, Copy)]
-enum Place {
+enum SearchOperation {
     Known(u32),
     Unknown(u32),
 }
 
 /// A step that was taken.
 struct Frame<S> {
-    place: Place,
+    place: SearchOperation,
     before: S,
     /// Other states that it could have led to.
     rest: Vec<S>,
@@ -156,11 +156,13 @@ impl<'a, M: Model> Search<'a, M> {
     }
 
     /// The next operation that may come now: called before anything that is not placed returned.
-    fn candidate(&self, mut cursor: Cursor) -> Option<(Place, Cursor)> {
+    fn candidate(&self, mut cursor: Cursor) -> Option<(SearchOperation, Cursor)> {
         loop {
             match cursor {
                 Cursor::Known(event) => match self.known.call_of(event) {
-                    Some(number) => return Some((Place::Known(number), Cursor::Known(self.known.after(event)))),
+                    Some(number) => {
+                        return Some((SearchOperation::Known(number), Cursor::Known(self.known.after(event))));
+                    }
                     None => cursor = Cursor::Unknown(self.unknown.list.first(), self.known.time(event)),
                 },
                 Cursor::Unknown(node, until) => {
@@ -171,7 +173,7 @@ impl<'a, M: Model> Search<'a, M> {
                     let after = Cursor::Unknown(self.unknown.list.after(node), until);
                     let equal_before = self.unknown.equal_before[number as usize];
                     if equal_before.is_none_or(|other| self.used.has(other)) {
-                        return Some((Place::Unknown(number), after));
+                        return Some((SearchOperation::Unknown(number), after));
                     }
                     cursor = after;
                 }
@@ -181,8 +183,10 @@ impl<'a, M: Model> Search<'a, M> {
     }
 
     /// Returns whether an operation with the same input and outcome may come now and returns earlier. That one is tried instead.
-    fn has_earlier_equal(&self, place: Place) -> bool {
-        let Place::Known(number) = place else { return false };
+    fn has_earlier_equal(&self, place: SearchOperation) -> bool {
+        let SearchOperation::Known(number) = place else {
+            return false;
+        };
         let this = &self.operations[self.known.operation(number)];
         self.known.returning_before(number).any(|other| {
             let other = &self.operations[self.known.operation(other)];
@@ -191,11 +195,11 @@ impl<'a, M: Model> Search<'a, M> {
     }
 
     /// Places an operation, if that leads to anything new; then the search begins from there.
-    fn forward(&mut self, place: Place, after: Cursor, state: &mut M::State) -> Option<Cursor> {
+    fn forward(&mut self, place: SearchOperation, after: Cursor, state: &mut M::State) -> Option<Cursor> {
         self.steps += 1;
         let operation = &self.operations[self.index(place)];
         let mut rest = self.model.step(state, &operation.input, &operation.outcome).ok()?;
-        let forced = matches!(place, Place::Known(_))
+        let forced = matches!(place, SearchOperation::Known(_))
             && rest.len() == 1
             && rest[0] == *state
             && self.model.observes(&operation.input, &operation.outcome);
@@ -247,33 +251,33 @@ impl<'a, M: Model> Search<'a, M> {
         None
     }
 
-    fn index(&self, place: Place) -> usize {
+    fn index(&self, place: SearchOperation) -> usize {
         match place {
-            Place::Known(number) => self.known.operation(number),
-            Place::Unknown(number) => self.unknown.operations[number as usize],
+            SearchOperation::Known(number) => self.known.operation(number),
+            SearchOperation::Unknown(number) => self.unknown.operations[number as usize],
         }
     }
 
-    fn lift(&mut self, place: Place) {
+    fn lift(&mut self, place: SearchOperation) {
         match place {
-            Place::Known(number) => {
+            SearchOperation::Known(number) => {
                 self.known.lift(number);
                 self.placed.set(number);
             }
-            Place::Unknown(number) => {
+            SearchOperation::Unknown(number) => {
                 self.unknown.list.lift(number);
                 self.used.set(number);
             }
         }
     }
 
-    fn put_back(&mut self, place: Place) {
+    fn put_back(&mut self, place: SearchOperation) {
         match place {
-            Place::Known(number) => {
+            SearchOperation::Known(number) => {
                 self.known.put_back(number);
                 self.placed.clear(number);
             }
-            Place::Unknown(number) => {
+            SearchOperation::Unknown(number) => {
                 self.unknown.list.put_back(number);
                 self.used.clear(number);
             }
@@ -297,19 +301,19 @@ impl<'a, M: Model> Search<'a, M> {
         let placed: std::collections::HashSet<usize> = self.best.iter().copied().collect();
         for number in 0..self.known.len() as u32 {
             if placed.contains(&self.known.operation(number)) {
-                self.lift(Place::Known(number));
+                self.lift(SearchOperation::Known(number));
             }
         }
         for number in 0..self.unknown.operations.len() as u32 {
             if placed.contains(&self.unknown.operations[number as usize]) {
-                self.lift(Place::Unknown(number));
+                self.lift(SearchOperation::Unknown(number));
             }
         }
         let (mut stuck, mut known, mut cursor) = (Vec::new(), 0, self.beginning());
         while let Some((place, after)) = self.candidate(cursor) {
             let operation = self.index(place);
             let one = &self.operations[operation];
-            known += usize::from(matches!(place, Place::Known(_)));
+            known += usize::from(matches!(place, SearchOperation::Known(_)));
             let why = match self.model.step(&self.best_state, &one.input, &one.outcome) {
                 Err(why) => why,
                 Ok(_) => "it would fit, but then less of the others than without it".to_owned(),

@@ -5,25 +5,25 @@ use client::{ClientError, PendingAck};
 use routing::event::OfferOutcome;
 use routing::ids::{ConversationId, Epoch, Millis};
 
-use super::Tally;
-use crate::scripted::{Desk, Visitor, until};
-use crate::stage::Stage;
+use super::SituationCounts;
+use crate::fixture::Fixture;
+use crate::scripted::{ScriptedAgent, Visitor, until};
 
 /// Whoever was asked, under which epoch, until when.
-struct Asked<'a> {
-    desks: Vec<&'a Desk>,
+struct OfferRecipients<'a> {
+    desks: Vec<&'a ScriptedAgent>,
     epoch: Epoch,
     deadline_ms: Millis,
 }
 
-async fn asked<'a>(desks: &[&'a Desk], of: ConversationId, many: usize) -> Result<Asked<'a>> {
+async fn asked<'a>(desks: &[&'a ScriptedAgent], of: ConversationId, many: usize) -> Result<OfferRecipients<'a>> {
     until(&format!("{of} is offered to {many}"), || {
         let asked: Vec<_> = desks
             .iter()
             .filter_map(|desk| Some((*desk, *desk.offers(of).first()?)))
             .collect();
         let first = asked.first()?.1;
-        (asked.len() == many).then(|| Asked {
+        (asked.len() == many).then(|| OfferRecipients {
             desks: asked.iter().map(|(desk, _)| *desk).collect(),
             epoch: first.epoch,
             deadline_ms: first.deadline_ms,
@@ -33,7 +33,7 @@ async fn asked<'a>(desks: &[&'a Desk], of: ConversationId, many: usize) -> Resul
 }
 
 /// One took it, and every other was told so, once.
-async fn one_has_it(desks: &[&Desk], of: ConversationId, epoch: Epoch) -> Result<()> {
+async fn one_has_it(desks: &[&ScriptedAgent], of: ConversationId, epoch: Epoch) -> Result<()> {
     let mut accepted = 0;
     for desk in desks {
         let what = format!("{} is told how the offer of {of} ended", desk.name);
@@ -66,7 +66,7 @@ const SEVERAL: [&str; 4] = ["parallel-1", "parallel-2", "parallel-3", "parallel-
 
 impl Parallel {
     /// Eight, each with three offers open.
-    pub async fn begin(stage: &Stage) -> Result<Self> {
+    pub async fn begin(stage: &Fixture) -> Result<Self> {
         let taken_before = stage.figures().await?.of("parallel", "offers_taken");
         let visitors = stage.visitors("parallel", 8).await?;
         for visitor in &visitors {
@@ -80,7 +80,7 @@ impl Parallel {
     }
 
     /// All who are asked take half of them, at this very moment.
-    pub async fn reach_for_half(&mut self, stage: &Stage) -> Result<()> {
+    pub async fn reach_for_half(&mut self, stage: &Fixture) -> Result<()> {
         for visitor in &self.visitors[..4] {
             let asked = asked(&SEVERAL.map(|name| stage.desk(name)), visitor.conversation, 3).await?;
             for desk in asked.desks {
@@ -92,7 +92,7 @@ impl Parallel {
     }
 
     /// The other half is still open and is reached for now; each is one agent's.
-    pub async fn check(mut self, stage: &Stage, tally: &mut Tally) -> Result<()> {
+    pub async fn check(mut self, stage: &Fixture, tally: &mut SituationCounts) -> Result<()> {
         let desks = SEVERAL.map(|name| stage.desk(name));
         for visitor in &self.visitors[4..] {
             let (id, asked) = (visitor.conversation, asked(&desks, visitor.conversation, 3).await?);
@@ -136,7 +136,7 @@ const SLOW: [&str; 2] = ["expiring-1", "expiring-2"];
 
 impl Expiring {
     /// Eight.
-    pub async fn begin(stage: &Stage) -> Result<Self> {
+    pub async fn begin(stage: &Fixture) -> Result<Self> {
         SLOW.iter().for_each(|name| stage.desk(name).accepts(false));
         let visitors = stage.visitors("expiring", 8).await?;
         for visitor in &visitors {
@@ -146,7 +146,7 @@ impl Expiring {
     }
 
     /// Both offers expired, once and in time; both were asked again, and one has it.
-    pub async fn check(&self, stage: &Stage, tally: &mut Tally) -> Result<()> {
+    pub async fn check(&self, stage: &Fixture, tally: &mut SituationCounts) -> Result<()> {
         let desks = SLOW.map(|name| stage.desk(name));
         for visitor in &self.visitors {
             let first = asked(&desks, visitor.conversation, 2).await?;

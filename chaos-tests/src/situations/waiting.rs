@@ -4,13 +4,16 @@ use anyhow::{Context, Result, ensure};
 use routing::event::OfferOutcome;
 use routing::ids::ConversationId;
 
-use super::Tally;
-use crate::scripted::{Desk, Visitor, until};
-use crate::stage::{SECOND_STEP_MS, STEP_MS, Stage};
+use super::SituationCounts;
+use crate::fixture::{Fixture, SECOND_STEP_MS, STEP_MS};
+use crate::scripted::{ScriptedAgent, Visitor, until};
 
 /// The one offer that a conversation had, by the desks that it may have been made to. Offers that were taken back are set aside,
 /// each told to have ended once: that is due to a customer or an agent whose way back to the cluster took longer than their grace.
-fn only_offer<'a>(desks: &[&'a Desk], of: ConversationId) -> Result<(&'a Desk, crate::scripted::Offer)> {
+fn only_offer<'a>(
+    desks: &[&'a ScriptedAgent],
+    of: ConversationId,
+) -> Result<(&'a ScriptedAgent, crate::scripted::Offer)> {
     let offers: Vec<_> = desks
         .iter()
         .flat_map(|desk| desk.offers(of).into_iter().map(|offer| (*desk, offer)))
@@ -31,7 +34,7 @@ fn only_offer<'a>(desks: &[&'a Desk], of: ConversationId) -> Result<(&'a Desk, c
     }
 }
 
-async fn still_waiting(stage: &Stage, visitors: &[Visitor]) -> Result<()> {
+async fn still_waiting(stage: &Fixture, visitors: &[Visitor]) -> Result<()> {
     for visitor in visitors {
         let view = stage.view(visitor.conversation).await?;
         ensure!(
@@ -51,7 +54,7 @@ pub struct Relaxed {
 
 impl Relaxed {
     /// Eight.
-    pub async fn begin(stage: &Stage) -> Result<Self> {
+    pub async fn begin(stage: &Fixture) -> Result<Self> {
         let steps_before = stage.figures().await?.of("relaxed", "relaxed");
         let visitors = stage.visitors("relaxed", 8).await?;
         still_waiting(stage, &visitors).await?;
@@ -59,7 +62,7 @@ impl Relaxed {
     }
 
     /// Offered once, after the step that the agent needed; the reports count as many steps as were taken.
-    pub async fn check(&self, stage: &Stage, tally: &mut Tally) -> Result<()> {
+    pub async fn check(&self, stage: &Fixture, tally: &mut SituationCounts) -> Result<()> {
         let (silver, bronze) = (stage.desk("silver"), stage.desk("bronze"));
         let mut steps = 0;
         for visitor in &self.visitors {
@@ -113,7 +116,7 @@ pub struct Placed {
 
 impl Placed {
     /// One after the other, so that the order is known.
-    pub async fn begin(stage: &Stage) -> Result<Self> {
+    pub async fn begin(stage: &Fixture) -> Result<Self> {
         let blocker = stage.visitor("placed_plain", 100).await?;
         stage.desk("single").until_assigned(blocker.conversation).await?;
         let mut visitors = Vec::new();
@@ -126,7 +129,7 @@ impl Placed {
     }
 
     /// The steps are taken, the places stay, and all are served in the order in which they came.
-    pub async fn check(&self, stage: &Stage, tally: &mut Tally) -> Result<()> {
+    pub async fn check(&self, stage: &Fixture, tally: &mut SituationCounts) -> Result<()> {
         let single = stage.desk("single");
         for visitor in &self.visitors[..4] {
             let id = visitor.conversation;
@@ -163,7 +166,7 @@ pub struct Ringed {
 
 impl Ringed {
     /// Eight.
-    pub async fn begin(stage: &Stage) -> Result<Self> {
+    pub async fn begin(stage: &Fixture) -> Result<Self> {
         let opened_before = stage.figures().await?.of("ringed", "rings_opened");
         let visitors = stage.visitors("ringed", 8).await?;
         still_waiting(stage, &visitors).await?;
@@ -174,7 +177,7 @@ impl Ringed {
     }
 
     /// Offered once, after the ring opened; each opened once.
-    pub async fn check(&self, stage: &Stage, tally: &mut Tally) -> Result<()> {
+    pub async fn check(&self, stage: &Fixture, tally: &mut SituationCounts) -> Result<()> {
         let desk = stage.desk("second-ring");
         for visitor in &self.visitors {
             desk.until_assigned(visitor.conversation).await?;
@@ -201,14 +204,14 @@ pub struct Escalating {
 
 impl Escalating {
     /// Eight.
-    pub async fn begin(stage: &Stage) -> Result<Self> {
+    pub async fn begin(stage: &Fixture) -> Result<Self> {
         let visitors = stage.visitors("escalating", 8).await?;
         still_waiting(stage, &visitors).await?;
         Ok(Self { visitors })
     }
 
     /// Moved once, in its age, and offered after that.
-    pub async fn check(&self, stage: &Stage, tally: &mut Tally) -> Result<()> {
+    pub async fn check(&self, stage: &Fixture, tally: &mut SituationCounts) -> Result<()> {
         let desk = stage.desk("escalated");
         for visitor in &self.visitors {
             let id = visitor.conversation;
@@ -243,14 +246,14 @@ pub struct Night {
 
 impl Night {
     /// Eight.
-    pub async fn begin(stage: &Stage) -> Result<Self> {
+    pub async fn begin(stage: &Fixture) -> Result<Self> {
         let visitors = stage.visitors("night", 8).await?;
         still_waiting(stage, &visitors).await?;
         Ok(Self { visitors })
     }
 
     /// Said once and closed once; and the queue is still closed.
-    pub async fn check(&self, stage: &Stage, tally: &mut Tally) -> Result<()> {
+    pub async fn check(&self, stage: &Fixture, tally: &mut SituationCounts) -> Result<()> {
         for visitor in &self.visitors {
             let id = visitor.conversation;
             stage.until_view(id, "closed", |view| view["phase"] == "closed").await?;

@@ -5,7 +5,7 @@ use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use anyhow::{Context, Result, ensure};
-use chaos_tests::lab::clock::{Clock, Hands};
+use chaos_tests::lab::clock::{AffectedClocks, Clock};
 
 /// Says both clocks whenever it is asked.
 const TELL: &str = "
@@ -13,13 +13,13 @@ import sys, time
 for _ in sys.stdin: print(time.time(), time.monotonic(), flush=True)
 ";
 
-struct Teller {
+struct ClockReporter {
     child: Child,
     ask: ChildStdin,
     answer: BufReader<ChildStdout>,
 }
 
-impl Teller {
+impl ClockReporter {
     fn start(clock: &mut Clock) -> Result<Self> {
         let mut python = Command::new("python3");
         python.args(["-c", TELL]).stdin(Stdio::piped()).stdout(Stdio::piped());
@@ -43,7 +43,7 @@ impl Teller {
     }
 }
 
-impl Drop for Teller {
+impl Drop for ClockReporter {
     fn drop(&mut self) {
         self.child.kill().expect("it still runs");
         self.child.wait().expect("a child of ours");
@@ -61,9 +61,9 @@ fn near(told: f64, expected: f64) -> bool {
 
 pub(crate) fn the_wall_clock_jumps_and_drifts_alone() -> Result<()> {
     let folder = tempfile::tempdir()?;
-    let mut clock = Clock::make(folder.path(), Hands::Wall)?;
-    let mut teller = Teller::start(&mut clock)?;
-    let expect = |clock: &Clock, teller: &mut Teller, off: f64| {
+    let mut clock = Clock::make(folder.path(), AffectedClocks::Wall)?;
+    let mut teller = ClockReporter::start(&mut clock)?;
+    let expect = |clock: &Clock, teller: &mut ClockReporter, off: f64| {
         let (wall, monotonic) = teller.tells()?;
         println!("  wall {wall:+.4} s, monotonic {monotonic:+.4} s");
         ensure!(
@@ -95,7 +95,7 @@ pub(crate) fn the_wall_clock_jumps_and_drifts_alone() -> Result<()> {
     std::thread::sleep(Duration::from_secs(1));
     let slow = stays - begin.elapsed().as_secs_f64() * 0.5;
     expect(&clock, &mut teller, slow)?;
-    let mut next = Teller::start(&mut clock)?; // a process that is started again goes on where the last one was
+    let mut next = ClockReporter::start(&mut clock)?; // a process that is started again goes on where the last one was
     let slow = stays - begin.elapsed().as_secs_f64() * 0.5;
     expect(&clock, &mut next, slow)?;
     Ok(())
@@ -103,8 +103,8 @@ pub(crate) fn the_wall_clock_jumps_and_drifts_alone() -> Result<()> {
 
 pub(crate) fn all_clocks_drift() -> Result<()> {
     let folder = tempfile::tempdir()?;
-    let mut clock = Clock::make(folder.path(), Hands::All)?;
-    let mut teller = Teller::start(&mut clock)?;
+    let mut clock = Clock::make(folder.path(), AffectedClocks::All)?;
+    let mut teller = ClockReporter::start(&mut clock)?;
     let (begin, before) = (Instant::now(), teller.tells()?);
     clock.drift(500_000)?;
     std::thread::sleep(Duration::from_secs(1));

@@ -5,7 +5,7 @@ use std::io::{BufRead, BufReader, Write};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use chaos_tests::lab::net::{Disturbance, Host, Net, Router, Tally};
+use chaos_tests::lab::net::{Disturbance, Host, LineCounters, Net, Router};
 use rustix::process::getpid;
 
 use crate::talk::{CLIENTS, N1, N2, N3, Server, Talk, socket};
@@ -119,7 +119,7 @@ pub(crate) fn datagrams_come_twice_and_out_of_order() -> Result<()> {
     ensure!(different.len() == 2000, "none is lost: {}", different.len());
     ensure!((140..260).contains(&twice) && twice as u64 == tally.duplicated);
     ensure!((60..160).contains(&late) && late as u64 == tally.reordered);
-    ensure!(router.tally(N2, N1) == Tally::default(), "one way");
+    ensure!(router.tally(N2, N1) == LineCounters::default(), "one way");
     let around = datagrams(&net, N1, N3, 100)?;
     ensure!(around == (0..100).collect::<Vec<_>>(), "others are left alone");
     net.cut(N1, N2)?;

@@ -13,12 +13,12 @@ use tokio::io::{AsyncBufReadExt, BufReader, Lines, Stdin};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
-use super::Who;
+use super::ClientRole;
 use crate::machine::Memory;
-use crate::modes::raw::{Greeting, Reasons, greet, idle, source};
+use crate::modes::raw::{ConnectOptions, Reasons, greet, idle, source};
 use crate::modes::{histogram, took};
-use crate::run::line::customer_name;
-use crate::run::stage::Tenant;
+use crate::run::events::customer_name;
+use crate::run::fixture::Tenant;
 use crate::run::{runtime, say};
 
 /// The hidden sub-command.
@@ -28,7 +28,7 @@ pub(crate) const COMMAND: &str = "connect-storm-share";
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Share {
     pub tenant: Tenant,
-    pub role: Who,
+    pub role: ClientRole,
     pub nonce: u32,
     pub urls: Vec<String>,
     pub first: u64,
@@ -48,7 +48,7 @@ pub(crate) struct Ready {
 
 /// All were tried. Histograms are lists of values and how often each was seen.
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Reached {
+pub(crate) struct ConnectResult {
     pub connected: u64,
     pub failed: Reasons,
     /// Intended → welcome.
@@ -59,7 +59,7 @@ pub(crate) struct Reached {
     pub memory_before: Memory,
 }
 
-impl Reached {
+impl ConnectResult {
     /// Adds another generator's.
     pub(crate) fn add(&mut self, other: Self) {
         self.connected += other.connected;
@@ -72,13 +72,13 @@ impl Reached {
 
 /// It was told to end.
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Held {
+pub(crate) struct HoldResult {
     /// Connections that had ended by then.
     pub lost: Reasons,
     pub memory: Memory,
 }
 
-impl Held {
+impl HoldResult {
     /// Adds another generator's.
     pub(crate) fn add(&mut self, other: Self) {
         add(&mut self.lost, other.lost);
@@ -115,7 +115,7 @@ async fn line(input: &mut Lines<BufReader<Stdin>>) -> Result<String> {
 }
 
 /// One connection to make.
-struct Coming {
+struct PlannedConnection {
     number: u64,
     token: String,
 }
@@ -126,12 +126,12 @@ async fn play() -> Result<()> {
     let mut coming = Vec::new();
     for number in (share.first..share.until).step_by(share.step as usize) {
         let token = match share.role {
-            Who::Customer => share
+            ClientRole::Customer => share
                 .tenant
                 .token(Role::Customer, &customer_name(share.nonce, number as u32))?,
-            Who::Agent => share.tenant.token(Role::Agent, &format!("agents-{number:05}"))?,
+            ClientRole::Agent => share.tenant.token(Role::Agent, &format!("agents-{number:05}"))?,
         };
-        coming.push(Coming { number, token });
+        coming.push(PlannedConnection { number, token });
     }
     answer(&Ready {
         connections: coming.len(),
@@ -144,9 +144,9 @@ async fn play() -> Result<()> {
     reached.memory_before = memory_before;
     answer(&reached)?;
     line(&mut input).await?;
-    let mut held = Held {
+    let mut held = HoldResult {
         memory: Memory::of(std::process::id())?,
-        ..Held::default()
+        ..HoldResult::default()
     };
     while let Ok(reason) = ends.try_recv() {
         add(&mut held.lost, Reasons::from([(reason, 1)]));
@@ -155,10 +155,14 @@ async fn play() -> Result<()> {
 }
 
 /// Connects all by the schedule. Gives what became of them, and where those tell it that end later.
-async fn storm(share: Share, coming: Vec<Coming>, at: Instant) -> (Reached, mpsc::UnboundedReceiver<String>) {
+async fn storm(
+    share: Share,
+    coming: Vec<PlannedConnection>,
+    at: Instant,
+) -> (ConnectResult, mpsc::UnboundedReceiver<String>) {
     let (ended, ends) = mpsc::unbounded_channel();
     let share = Arc::new(share);
-    let (mut reached, mut greeted_us, mut lag_us) = (Reached::default(), histogram(), histogram());
+    let (mut reached, mut greeted_us, mut lag_us) = (ConnectResult::default(), histogram(), histogram());
     let mut trying = JoinSet::new();
     for coming in coming {
         let after_s = share.rate.map_or(0.0, |rate| coming.number as f64 / rate);
@@ -184,13 +188,13 @@ async fn storm(share: Share, coming: Vec<Coming>, at: Instant) -> (Reached, mpsc
 
 async fn connect(
     share: &Share,
-    coming: Coming,
+    coming: PlannedConnection,
     intended: Instant,
     ended: mpsc::UnboundedSender<String>,
 ) -> (Duration, Result<Duration, String>) {
     let lag = intended.elapsed();
     let nodes = share.urls.len() as u64;
-    let greeting = Greeting {
+    let greeting = ConnectOptions {
         url: &share.urls[(coming.number % nodes) as usize],
         token: coming.token,
         instance: 1 + coming.number,

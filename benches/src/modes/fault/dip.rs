@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use local_cluster::ledger::Side;
 use serde::Serialize;
 
-use super::Strike;
-use crate::modes::pairs::Said;
+use super::InjectedFault;
+use crate::modes::pairs::MessageTiming;
 use crate::modes::series::{Span, longest_gap_us, median, normal_after_us, owed, quantile};
 
 /// p99 is looked at in intervals of so long.
@@ -63,8 +63,8 @@ fn worst(values: impl Iterator<Item = Option<f64>>) -> Option<f64> {
 }
 
 /// What `strike` did. `shards`: of each conversation.
-pub(super) fn of(strike: &Strike, said: &[Said], shards: &[u32]) -> Dip {
-    let led: Vec<&Said> = said
+pub(super) fn of(strike: &InjectedFault, said: &[MessageTiming], shards: &[u32]) -> Dip {
+    let led: Vec<&MessageTiming> = said
         .iter()
         .filter(|said| strike.led.contains(&shards[said.pair as usize]))
         .collect();
@@ -111,7 +111,7 @@ pub(super) fn of(strike: &Strike, said: &[Said], shards: &[u32]) -> Dip {
 }
 
 /// Its sender was connected to the node that failed.
-fn hit(strike: &Strike, said: &Said) -> bool {
+fn hit(strike: &InjectedFault, said: &MessageTiming) -> bool {
     match (said.side, said.agent) {
         (Side::Agent, Some(agent)) => strike.agents_hit[agent as usize],
         _ => strike.customers_hit[said.pair as usize],
@@ -122,13 +122,13 @@ fn hit(strike: &Strike, said: &Said) -> bool {
 pub(super) type Curve = Vec<(f64, f64)>;
 
 /// Around a fault, by intervals of 100 ms: acknowledgements per second, and the p99 of messages that were due.
-pub(super) fn curves(strike: &Strike, said: &[Said]) -> (Curve, Curve) {
+pub(super) fn curves(strike: &InjectedFault, said: &[MessageTiming]) -> (Curve, Curve) {
     let from_us = strike.at_us.saturating_sub(BEFORE_US);
     let until_us = strike.until_us.min(strike.at_us + AFTER_US);
     let intervals = ((until_us - from_us) / INTERVAL_US) as usize;
     let (mut acknowledged, mut took_us) = (vec![0.0; intervals], vec![Vec::new(); intervals]);
     let at = |us: u64| Some((us.checked_sub(from_us)? / INTERVAL_US) as usize);
-    for span in said.iter().map(Said::span) {
+    for span in said.iter().map(MessageTiming::span) {
         if let Some(count) = at(span.done_us).and_then(|at| acknowledged.get_mut(at)) {
             *count += 1e6 / INTERVAL_US as f64;
         }
@@ -145,12 +145,12 @@ pub(super) fn curves(strike: &Strike, said: &[Said]) -> (Curve, Curve) {
     (rates.collect(), p99s.collect())
 }
 
-fn on_shard<'a>(strike: &Strike, said: impl Iterator<Item = &'a Said> + Clone) -> ShardDip {
+fn on_shard<'a>(strike: &InjectedFault, said: impl Iterator<Item = &'a MessageTiming> + Clone) -> ShardDip {
     let until_us = strike.until_us;
     let after = said
         .clone()
         .filter(|said| said.sent_us >= strike.done_us && said.done_us < until_us);
-    let next = |which: &dyn Fn(&Said) -> bool| {
+    let next = |which: &dyn Fn(&MessageTiming) -> bool| {
         let first = after.clone().filter(|said| which(said)).map(|said| said.done_us).min();
         first.map(|done_us| ms(done_us - strike.at_us))
     };
@@ -189,7 +189,7 @@ mod tests {
     #[test]
     fn a_fault_is_read_out_of_the_messages_around_it() {
         // Two conversations on shards 1 and 2, a message every 10 ms on each; the fault at 2 s; shard 1 goes on at 2.2 s, shard 2 at 2.3 s.
-        let strike = Strike {
+        let strike = InjectedFault {
             node: 3,
             calm_from_us: 1_000_000,
             at_us: 2_000_000,
@@ -201,7 +201,7 @@ mod tests {
             agents_hit: Vec::new(),
             sample: Sample::default(),
         };
-        let said: Vec<Said> = (0..600)
+        let said: Vec<MessageTiming> = (0..600)
             .flat_map(|n| [(n, 0), (n, 1)])
             .map(|(n, pair)| {
                 let due_us = n * 10_000;
@@ -211,7 +211,7 @@ mod tests {
                 } else {
                     (due_us + 2_000).max(again_us)
                 };
-                Said {
+                MessageTiming {
                     pair,
                     side: Side::Customer,
                     agent: None,

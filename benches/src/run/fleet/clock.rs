@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail};
 use tokio::io::{AsyncRead, AsyncWrite};
 
-use super::wire::{self, ClockFound, Frames, FromGenerator, GREETING_WITHIN, ToGenerator};
+use super::wire::{self, ClockOffset, Frames, FromGenerator, GREETING_WITHIN, ToGenerator};
 
 const EXCHANGES: usize = 24;
 const PAUSE: Duration = Duration::from_millis(4);
@@ -29,7 +29,7 @@ impl Clock {
     }
 
     /// The moment that the other clock calls `at_us`.
-    pub(super) fn moment(&self, at_us: u64, found: ClockFound) -> Instant {
+    pub(super) fn moment(&self, at_us: u64, found: ClockOffset) -> Instant {
         let own_us = at_us as i64 - found.offset_us;
         match u64::try_from(own_us) {
             Ok(us) => self.0 + Duration::from_micros(us),
@@ -51,13 +51,13 @@ pub(super) struct Exchange {
 }
 
 /// What the quickest of them says.
-pub(super) fn found(exchanges: &[Exchange]) -> Option<ClockFound> {
+pub(super) fn found(exchanges: &[Exchange]) -> Option<ClockOffset> {
     let of = |e: &Exchange| {
         let (there, back) = (
             e.there_us as i64 - e.sent_us as i64,
             e.back_us as i64 - e.received_us as i64,
         );
-        ClockFound {
+        ClockOffset {
             offset_us: (there + back) / 2,
             round_trip_us: (e.received_us - e.sent_us).saturating_sub(e.back_us.saturating_sub(e.there_us)),
         }
@@ -70,7 +70,7 @@ pub(super) async fn compare(
     clock: &Clock,
     from: &mut Frames<impl AsyncRead + Unpin>,
     to: &mut (impl AsyncWrite + Unpin),
-) -> Result<ClockFound> {
+) -> Result<ClockOffset> {
     let mut exchanges = Vec::new();
     for _ in 0..EXCHANGES {
         let sent_us = clock.now_us();

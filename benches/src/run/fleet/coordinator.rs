@@ -18,7 +18,7 @@ use tokio::task::AbortHandle;
 use super::clock::Clock;
 use super::merge::{Merged, Part, merge};
 use super::wire::{
-    self, ClockFound, Frames, FromGenerator, GREETING_WITHIN, Hello, Outcome, SILENCE_MAX, Tick, ToGenerator, Welcome,
+    self, ClockOffset, Frames, FromGenerator, GREETING_WITHIN, Hello, Outcome, SILENCE_MAX, Tick, ToGenerator, Welcome,
 };
 use super::{Fleet, GENERATORS_MAX};
 use crate::report::{Accounted, GeneratorReport};
@@ -46,7 +46,7 @@ struct Member {
     hello: Hello,
     here: bool,
     to: channel::UnboundedSender<ToGenerator>,
-    clock: Option<ClockFound>,
+    clock: Option<ClockOffset>,
     ready: bool,
     drift_us: i64,
     heard: Instant,
@@ -60,12 +60,12 @@ type Connection = (Frames<OwnedReadHalf>, OwnedWriteHalf);
 
 /// A conversation, and how many generators know of it.
 #[derive(Default)]
-struct Known {
+struct TrackedConversation {
     account: DeliveryLedger,
     by: u32,
 }
 
-enum Heard {
+enum GeneratorEvent {
     Frame(FromGenerator),
     Gone(String),
 }
@@ -81,12 +81,12 @@ pub(crate) struct Coordinator {
     clock: Clock,
     members: Vec<Member>,
     tasks: Vec<AbortHandle>,
-    heard: channel::UnboundedReceiver<(usize, Heard)>,
-    tell: channel::UnboundedSender<(usize, Heard)>,
+    heard: channel::UnboundedReceiver<(usize, GeneratorEvent)>,
+    tell: channel::UnboundedSender<(usize, GeneratorEvent)>,
 }
 
 /// What came of all of them.
-pub(crate) struct Gathered {
+pub(crate) struct FleetResult {
     pub merged: Merged,
     pub generators: Vec<GeneratorReport>,
     pub accounted: Accounted,
@@ -262,11 +262,11 @@ impl Coordinator {
                         let _ = back.send(pong);
                         continue;
                     }
-                    Ok(Some(frame)) => Heard::Frame(frame),
-                    Ok(None) => Heard::Gone("it closed the connection".to_owned()),
-                    Err(error) => Heard::Gone(format!("{error:#}")),
+                    Ok(Some(frame)) => GeneratorEvent::Frame(frame),
+                    Ok(None) => GeneratorEvent::Gone("it closed the connection".to_owned()),
+                    Err(error) => GeneratorEvent::Gone(format!("{error:#}")),
                 };
-                let gone = matches!(heard, Heard::Gone(_));
+                let gone = matches!(heard, GeneratorEvent::Gone(_));
                 if tell.send((number, heard)).is_err() || gone {
                     return;
                 }
@@ -316,8 +316,8 @@ impl Coordinator {
     }
 
     /// Takes what is of general use; gives back the rest.
-    fn take(&mut self, number: usize, heard: Heard) -> Result<Option<FromGenerator>> {
-        if let (Heard::Gone(why), None) = (&heard, &self.members[number].outcome) {
+    fn take(&mut self, number: usize, heard: GeneratorEvent) -> Result<Option<FromGenerator>> {
+        if let (GeneratorEvent::Gone(why), None) = (&heard, &self.members[number].outcome) {
             let name = &self.members[number].hello.name;
             bail!("generator {name} is gone: {why}{}", self.last_words(name));
         }
@@ -326,11 +326,11 @@ impl Coordinator {
         member.heard = Instant::now();
         match heard {
             // It has done.
-            Heard::Gone(_) => Ok(None),
-            Heard::Frame(FromGenerator::Failed { why }) => bail!("generator {name} failed: {why}"),
-            Heard::Frame(FromGenerator::Clock(found)) => {
+            GeneratorEvent::Gone(_) => Ok(None),
+            GeneratorEvent::Frame(FromGenerator::Failed { why }) => bail!("generator {name} failed: {why}"),
+            GeneratorEvent::Frame(FromGenerator::Clock(found)) => {
                 member.drift_us = member.clock.map_or(0, |first| found.offset_us - first.offset_us);
-                let better = |first: ClockFound| {
+                let better = |first: ClockOffset| {
                     if first.round_trip_us < found.round_trip_us {
                         first
                     } else {
@@ -340,15 +340,15 @@ impl Coordinator {
                 member.clock = Some(member.clock.map_or(found, better));
                 Ok(None)
             }
-            Heard::Frame(FromGenerator::Ready) => {
+            GeneratorEvent::Frame(FromGenerator::Ready) => {
                 member.ready = true;
                 Ok(None)
             }
-            Heard::Frame(FromGenerator::Outcome(outcome)) => {
+            GeneratorEvent::Frame(FromGenerator::Outcome(outcome)) => {
                 member.outcome = Some(*outcome);
                 Ok(None)
             }
-            Heard::Frame(frame) => Ok(Some(frame)),
+            GeneratorEvent::Frame(frame) => Ok(Some(frame)),
         }
     }
 
@@ -411,12 +411,12 @@ impl Coordinator {
         live: &Arc<Mutex<Live>>,
         control: &Control,
         plans: &[usize],
-    ) -> Result<Gathered> {
+    ) -> Result<FleetResult> {
         let begin = Instant::now() + AHEAD;
         let at_us = self.clock.at_us(begin);
         self.tell_all(|| ToGenerator::Begin { at_us })?;
         live.lock().expect("nobody panics with it").started = Some(begin);
-        let mut together = Together::new(self.members.len());
+        let mut together = MergedIntervals::new(self.members.len());
         let measured_us = (scenario.warm_up_ms + scenario.length_ms) * 1_000;
         let mut until = begin + Duration::from_micros(measured_us);
         let mut stops_us = None;
@@ -459,7 +459,14 @@ impl Coordinator {
         self.gathered(scenario, plans, accounts)
     }
 
-    fn ticked(&mut self, number: usize, tick: Tick, together: &mut Together, scenario: &Scenario, live: &Mutex<Live>) {
+    fn ticked(
+        &mut self,
+        number: usize,
+        tick: Tick,
+        together: &mut MergedIntervals,
+        scenario: &Scenario,
+        live: &Mutex<Live>,
+    ) {
         let member = &mut self.members[number];
         if tick.at_s * 1e3 > scenario.warm_up_ms as f64 && tick.at_s > 0.0 {
             let (cpu, machine, looks) = member.cpu;
@@ -484,11 +491,11 @@ impl Coordinator {
     }
 
     /// What everybody knows of every conversation: asked again while something is missing that may be under way.
-    async fn accounts(&mut self, patience: Instant, control: &Control) -> Result<HashMap<u32, Known>> {
+    async fn accounts(&mut self, patience: Instant, control: &Control) -> Result<HashMap<u32, TrackedConversation>> {
         loop {
             self.tell_all(|| ToGenerator::Account)?;
             let late = Instant::now() + HANDED_OVER_WITHIN;
-            let mut whole: HashMap<u32, Known> = HashMap::new();
+            let mut whole: HashMap<u32, TrackedConversation> = HashMap::new();
             let mut complete = vec![false; self.members.len()];
             while complete.contains(&false) {
                 ensure!(!control.aborted(), "ended by hand");
@@ -514,7 +521,12 @@ impl Coordinator {
         }
     }
 
-    fn gathered(&mut self, scenario: &Scenario, plans: &[usize], accounts: HashMap<u32, Known>) -> Result<Gathered> {
+    fn gathered(
+        &mut self,
+        scenario: &Scenario,
+        plans: &[usize],
+        accounts: HashMap<u32, TrackedConversation>,
+    ) -> Result<FleetResult> {
         let accounted = Accounted {
             conversations: accounts.len() as u64,
             across: accounts.values().filter(|known| known.by > 1).count() as u64,
@@ -553,7 +565,7 @@ impl Coordinator {
                 event_log: outcome.event_log,
             });
         }
-        Ok(Gathered {
+        Ok(FleetResult {
             merged: merge(scenario, plans, parts, accounts, cut_us)?,
             generators,
             accounted,
@@ -585,13 +597,13 @@ async fn refuse(mut to: OwnedWriteHalf, why: String) {
 }
 
 /// The intervals of all generators as one, for the display.
-struct Together {
+struct MergedIntervals {
     pending: Vec<VecDeque<Tick>>,
     ticks: Vec<u64>,
     so_far: [Option<Histogram<u64>>; MEASURES.len()],
 }
 
-impl Together {
+impl MergedIntervals {
     fn new(count: usize) -> Self {
         Self {
             pending: vec![VecDeque::new(); count],

@@ -14,16 +14,16 @@ use tokio::sync::mpsc as channel;
 
 use super::clock::{self, Clock};
 use super::wire::{
-    self, ACCOUNTS_AT_ONCE, ClockFound, Frames, FromGenerator, GREETING_WITHIN, Hello, Outcome, PROTOCOL, SILENCE_MAX,
+    self, ACCOUNTS_AT_ONCE, ClockOffset, Frames, FromGenerator, GREETING_WITHIN, Hello, Outcome, PROTOCOL, SILENCE_MAX,
     Tick, ToGenerator, Welcome,
 };
 use crate::machine::CpuTimes;
 use crate::run::environment::build;
-use crate::run::line::Wire;
+use crate::run::events::EventSender;
 use crate::run::live::{Control, Live};
 use crate::run::sampler::memory_mib;
 use crate::run::world::schedule::Share;
-use crate::run::world::{Answer, Company, Order, Parts, Played, World};
+use crate::run::world::{Parts, PeerLink, World, WorldCommand, WorldReply, WorldResult};
 use crate::run::{say, sign_in};
 use crate::scenario::Scenario;
 
@@ -145,7 +145,7 @@ async fn take_part(args: &GenerateArgs) -> Result<()> {
 async fn play<R, W>(
     scenario: Scenario,
     welcome: Welcome,
-    (clock, found): (Clock, ClockFound),
+    (clock, found): (Clock, ClockOffset),
     from: &mut Frames<R>,
     to: &mut W,
 ) -> Result<()>
@@ -153,7 +153,7 @@ where
     R: AsyncRead + Unpin,
     W: AsyncWrite + Unpin,
 {
-    let (wire, heard) = Wire::new(welcome.nonce, true);
+    let (wire, heard) = EventSender::new(welcome.nonce, true);
     let (orders, given) = mpsc::channel();
     let (answers, mut told) = channel::unbounded_channel();
     let live = Arc::new(Mutex::new(Live::default()));
@@ -167,7 +167,7 @@ where
         wire,
         live: Arc::clone(&live),
         control: Arc::clone(&control),
-        company: Some(Company {
+        company: Some(PeerLink {
             share: Share {
                 generator: welcome.generator,
                 of: welcome.of,
@@ -176,10 +176,10 @@ where
             answers,
         }),
     });
-    let _ends_with_this = EndsWorld(control.clone());
+    let _ends_with_this = WorldGuard(control.clone());
     let agents = world.agents_come()?;
     let count = agents.len();
-    let mut lookout = Lookout::default();
+    let mut lookout = ResourceMonitor::default();
     let mut playing = None;
     let mut signing_in = Box::pin(sign_in(agents));
     let mut world = Some((world, heard));
@@ -213,14 +213,14 @@ where
                 match frame? {
                     None => bail!("the coordinator has closed the connection"),
                     Some(ToGenerator::Begin { at_us }) => {
-                        let _ = orders.send(Order::Begin(clock.moment(at_us, found)));
+                        let _ = orders.send(WorldCommand::Begin(clock.moment(at_us, found)));
                     }
                     Some(ToGenerator::Stop { at_us }) => control.stop_at(at_us),
                     Some(ToGenerator::Account) => {
-                        let _ = orders.send(Order::Account);
+                        let _ = orders.send(WorldCommand::Account);
                     }
                     Some(ToGenerator::End) => {
-                        let _ = orders.send(Order::End);
+                        let _ = orders.send(WorldCommand::End);
                     }
                     Some(_) => {}
                 }
@@ -231,15 +231,21 @@ where
 }
 
 /// A world that nobody speaks for any more ends.
-struct EndsWorld(Arc<Control>);
+struct WorldGuard(Arc<Control>);
 
-impl Drop for EndsWorld {
+impl Drop for WorldGuard {
     fn drop(&mut self) {
         self.0.abort();
     }
 }
 
-async fn hand_over<R, W>(played: Played, agents: usize, clock: Clock, from: &mut Frames<R>, to: &mut W) -> Result<()>
+async fn hand_over<R, W>(
+    played: WorldResult,
+    agents: usize,
+    clock: Clock,
+    from: &mut Frames<R>,
+    to: &mut W,
+) -> Result<()>
 where
     R: AsyncRead + Unpin,
     W: AsyncWrite + Unpin,
@@ -259,11 +265,11 @@ where
     Ok(())
 }
 
-fn of_answer(answer: Answer) -> Vec<FromGenerator> {
+fn of_answer(answer: WorldReply) -> Vec<FromGenerator> {
     match answer {
-        Answer::Ready => vec![FromGenerator::Ready],
-        Answer::Settled => vec![FromGenerator::Settled],
-        Answer::Accounts(mut rows) => {
+        WorldReply::Ready => vec![FromGenerator::Ready],
+        WorldReply::Settled => vec![FromGenerator::Settled],
+        WorldReply::Accounts(mut rows) => {
             let mut frames = Vec::new();
             loop {
                 let rest = rows.split_off(rows.len().min(ACCOUNTS_AT_ONCE));
@@ -280,14 +286,14 @@ fn of_answer(answer: Answer) -> Vec<FromGenerator> {
 
 /// Looks at this process and its machine.
 #[derive(Default)]
-struct Lookout {
+struct ResourceMonitor {
     last: Option<(Instant, CpuTimes)>,
     /// Cores in use by this process, and of the machine.
     cpu: (f64, f64),
     told: Option<(Instant, u64)>,
 }
 
-impl Lookout {
+impl ResourceMonitor {
     fn look(&mut self) {
         let now = Instant::now();
         if self.last.as_ref().is_some_and(|(at, _)| now - *at < TELL_EVERY) {

@@ -4,7 +4,7 @@ use anyhow::Result;
 use local_cluster::ledger::DeliveryLedger;
 
 use crate::run::record::{Measure, PackedRecord, Record};
-use crate::run::world::Tally;
+use crate::run::world::RunCounters;
 use crate::run::world::event_log::{self, EventLog};
 use crate::run::world::schedule::Layout;
 use crate::scenario::Scenario;
@@ -12,14 +12,14 @@ use crate::scenario::Scenario;
 /// Of one generator.
 pub(super) struct Part {
     pub record: PackedRecord,
-    pub tally: Tally,
+    pub tally: RunCounters,
     pub event_log: EventLog,
 }
 
 /// Of all.
 pub(crate) struct Merged {
     pub record: Record,
-    pub tally: Tally,
+    pub tally: RunCounters,
 }
 
 /// Makes them one. `accounts`: of each conversation, that of all generators; `plans`: the plan of each tenant.
@@ -30,7 +30,7 @@ pub(super) fn merge(
     accounts: impl IntoIterator<Item = DeliveryLedger>,
     cut_us: Option<u64>,
 ) -> Result<Merged> {
-    let mut tally = Tally::default();
+    let mut tally = RunCounters::default();
     let (mut records, mut all_books) = (Vec::new(), Vec::new());
     for part in parts {
         tally.add(part.tally);

@@ -9,11 +9,11 @@ use super::clock::{Clock, Exchange, compare, found};
 use super::coordinator::Coordinator;
 use super::generator::greeted;
 use super::merge::{Part, merge};
-use super::wire::{self, ClockFound, Frames, FromGenerator, Hello, PROTOCOL, ToGenerator, Welcome, refusal};
+use super::wire::{self, ClockOffset, Frames, FromGenerator, Hello, PROTOCOL, ToGenerator, Welcome, refusal};
 use super::{Fleet, hash};
 use crate::run::environment::build;
 use crate::run::record::{Count, Measure, Record};
-use crate::run::world::Tally;
+use crate::run::world::RunCounters;
 use crate::run::world::event_log::{EventLog, Step};
 use crate::scenario::Scenario;
 
@@ -155,7 +155,7 @@ fn the_quickest_exchange_tells_the_time() {
     };
     // The other clock is 1,000 ahead. The first exchange was held up on its way back.
     let exchanges = [exchange(0, 1_010, 1_015, 525), exchange(600, 1_610, 1_612, 622)];
-    let wanted = ClockFound {
+    let wanted = ClockOffset {
         offset_us: 1_000,
         round_trip_us: 20,
     };
@@ -278,10 +278,10 @@ fn the_parts_of_two_generators_make_one_run() {
         let mut record = Record::in_part(1_000_000, 61_000_000);
         record.took(Measure::MessageAck, 2_000_000, 2_004_000);
         record.count(Count::Messages, 2_000_000);
-        let tally = Tally {
+        let tally = RunCounters {
             faults,
             commands: 10,
-            ..Tally::default()
+            ..RunCounters::default()
         };
         Part {
             record: record.pack(),

@@ -10,9 +10,9 @@ use serde::{Deserialize, Serialize};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
 use crate::run::environment::build;
+use crate::run::fixture::Tenant;
 use crate::run::record::{Packed, PackedRecord};
-use crate::run::stage::Tenant;
-use crate::run::world::Tally;
+use crate::run::world::RunCounters;
 use crate::run::world::event_log::EventLog;
 
 /// Changes with every change of the frames.
@@ -85,14 +85,14 @@ pub(super) struct Tick {
 pub(super) struct Outcome {
     pub agents: usize,
     pub record: PackedRecord,
-    pub tally: Tally,
+    pub tally: RunCounters,
     pub event_log: EventLog,
     pub cut_us: Option<u64>,
 }
 
 /// How a generator's clock stands to the coordinator's.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct ClockFound {
+pub(super) struct ClockOffset {
     /// To be added to the generator's.
     pub offset_us: i64,
     /// Of the best exchange; the offset is not known better than half of it.
@@ -104,7 +104,7 @@ pub(super) struct ClockFound {
 pub(super) enum FromGenerator {
     Hello(Hello),
     Ping,
-    Clock(ClockFound),
+    Clock(ClockOffset),
     Ready,
     Tick(Box<Tick>),
     Settled,

@@ -9,7 +9,7 @@ use routing::ids::{ConversationId, Epoch};
 
 use super::customers::kind;
 use super::{Agent, Phase, Task, World, lot};
-use crate::run::line::{Purpose, What, Who};
+use crate::run::events::{ClientEventKind, ClientId, Purpose};
 use crate::run::record::{Count, Measure};
 use crate::scenario::tenants::agent_name;
 
@@ -32,7 +32,7 @@ impl World {
                         continue;
                     }
                     let token = self.tenants[tenant].token(Role::Agent, &agent_name(agents, number))?;
-                    let client = self.wire.connect(&self.urls, token, Who::Agent(self.agents.len()));
+                    let client = self.wire.connect(&self.urls, token, ClientId::Agent(self.agents.len()));
                     let (available, broke_us, has) = (true, None, Vec::new());
                     self.agents.push(Agent {
                         id: id - 1,
@@ -77,16 +77,16 @@ impl World {
         }
     }
 
-    pub(super) fn agent_hears(&mut self, agent: usize, what: What, at_us: u64) {
+    pub(super) fn agent_hears(&mut self, agent: usize, what: ClientEventKind, at_us: u64) {
         match what {
-            What::Offered {
+            ClientEventKind::Offered {
                 customer,
                 conversation,
                 epoch,
             } => {
                 self.offered(agent, (customer, conversation, epoch), at_us);
             }
-            What::Assigned {
+            ClientEventKind::Assigned {
                 customer,
                 conversation,
                 epoch,
@@ -94,12 +94,12 @@ impl World {
             } => {
                 self.assigned(agent, (customer, conversation, epoch), at_ms, at_us);
             }
-            What::OfferGone { conversation } => {
+            ClientEventKind::OfferGone { conversation } => {
                 if let Some(&number) = self.ids.get(&conversation) {
                     self.has_not(agent, number);
                 }
             }
-            What::Unassigned {
+            ClientEventKind::Unassigned {
                 conversation,
                 at_ms,
                 wanted,
@@ -108,17 +108,17 @@ impl World {
                     self.unassigned(agent, number, at_ms, wanted);
                 }
             }
-            What::WrapUp { conversation, epoch } => {
+            ClientEventKind::WrapUp { conversation, epoch } => {
                 if let Some(&number) = self.ids.get(&conversation) {
                     self.wraps_up(agent, number, epoch, at_us);
                 }
             }
-            What::WrapUpEnded { conversation } => {
+            ClientEventKind::WrapUpEnded { conversation } => {
                 if let Some(&number) = self.ids.get(&conversation) {
                     self.has_not(agent, number);
                 }
             }
-            What::Desk { at_ms, has } => self.desk(agent, at_ms, has, at_us),
+            ClientEventKind::Desk { at_ms, has } => self.desk(agent, at_ms, has, at_us),
             _ => {}
         }
     }
@@ -167,7 +167,7 @@ impl World {
         conversation.accept_us = Some(at_us);
         self.done(at_us);
         let pending = self.agents[agent].client.accept(id, at);
-        self.command(pending, Who::Agent(agent), Purpose::Other);
+        self.command(pending, ClientId::Agent(agent), Purpose::Other);
     }
 
     fn assigned(&mut self, agent: usize, who: (u32, ConversationId, Epoch), at_ms: u64, at_us: u64) {
@@ -256,13 +256,13 @@ impl World {
                 self.moves(number, at_us);
                 self.tally.transfers += 1;
                 let pending = client.transfer_to_queue(id, queue);
-                self.command(pending, Who::Agent(agent), Purpose::Other);
+                self.command(pending, ClientId::Agent(agent), Purpose::Other);
             }
             None => {
                 self.desk_phase(number, Phase::Closing);
                 self.moves(number, at_us);
                 let pending = client.close_conversation(id);
-                self.command(pending, Who::Agent(agent), Purpose::Close(number));
+                self.command(pending, ClientId::Agent(agent), Purpose::Close(number));
             }
         }
     }
@@ -314,7 +314,7 @@ impl World {
         };
         self.done(at_us);
         let pending = self.agents[agent].client.finish_wrap_up(id, Epoch(epoch));
-        self.command(pending, Who::Agent(agent), Purpose::Other);
+        self.command(pending, ClientId::Agent(agent), Purpose::Other);
     }
 
     /// All that an agent has, after a connection on which too much was missed.
@@ -373,7 +373,7 @@ impl World {
         self.done(at_us);
         let frame = ClientFrame::Presence { number: 0, presence };
         let pending = self.agents[agent].client.command(frame);
-        self.command(pending, Who::Agent(agent), Purpose::Other);
+        self.command(pending, ClientId::Agent(agent), Purpose::Other);
     }
 
     fn free_places(&self, agent: usize) -> i64 {

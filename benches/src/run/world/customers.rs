@@ -8,9 +8,9 @@ use protocol::token::Role;
 use rand::Rng;
 
 use super::{CUSTOMERS_MAX, Conversation, Phase, Task, World, lot};
-use crate::run::line::{Purpose, Turn, Who, customer_name, text_of};
+use crate::run::events::{ClientId, Purpose, Turn, customer_name, text_of};
 use crate::run::record::{Count, Measure};
-use crate::scenario::{Comes, tenants::KIND};
+use crate::scenario::{ArrivalPattern, tenants::KIND};
 
 /// Standing conversations are started so far apart.
 const STANDING_EVERY_US: u64 = 3_000;
@@ -66,7 +66,8 @@ impl World {
         let scenario = std::sync::Arc::clone(&self.scenario);
         let (mut count, mut mine) = (0, 0);
         for class in 0..self.classes.len() {
-            let Comes::Standing { count: wanted, .. } = scenario.customers[self.classes[class].plan].comes else {
+            let ArrivalPattern::Standing { count: wanted, .. } = scenario.customers[self.classes[class].plan].comes
+            else {
                 continue;
             };
             for _ in 0..wanted {
@@ -157,7 +158,7 @@ impl World {
         let tenant = &self.tenants[self.classes[self.conversations[number as usize].class].tenant];
         match tenant.token(Role::Customer, &customer_name(self.wire.nonce, number)) {
             Ok(token) => {
-                let client = self.wire.connect(&self.urls, token, Who::Customer(number));
+                let client = self.wire.connect(&self.urls, token, ClientId::Customer(number));
                 self.conversations[number as usize].client = Some(client);
             }
             Err(error) => *self.tally.ended.entry(format!("no token: {error}")).or_default() += 1,
@@ -166,7 +167,10 @@ impl World {
 
     pub(super) fn standing(&self, number: u32) -> bool {
         let class = &self.classes[self.conversations[number as usize].class];
-        matches!(self.scenario.customers[class.plan].comes, Comes::Standing { .. })
+        matches!(
+            self.scenario.customers[class.plan].comes,
+            ArrivalPattern::Standing { .. }
+        )
     }
 
     pub(super) fn start(&mut self, number: u32, at_us: u64) {
@@ -194,7 +198,7 @@ impl World {
         conversation.had_room = room;
         let Some(client) = &conversation.client else { return };
         let pending = client.start(BTreeMap::from([(KIND.to_owned(), Attribute::Text(name))]), None);
-        self.command(pending, Who::Customer(number), Purpose::Start(number));
+        self.command(pending, ClientId::Customer(number), Purpose::Start(number));
         if let Some(every) = self.scenario.customers[plan].reconnect_every {
             let mut rng = lot(self.seed, kind::RECONNECT, u64::from(number), 1);
             let after_us = (every.draw(&mut rng) * 1e3) as u64;
@@ -202,7 +206,7 @@ impl World {
         }
     }
 
-    pub(super) fn command(&mut self, pending: client::PendingAck, who: Who, purpose: Purpose) {
+    pub(super) fn command(&mut self, pending: client::PendingAck, who: ClientId, purpose: Purpose) {
         self.outstanding += 1;
         self.tally.commands += 1;
         self.wire.expect(pending, who, purpose);
@@ -225,7 +229,7 @@ impl World {
         self.record.count(Count::Abandoned, intended_us);
         self.done(at_us);
         let pending = client.close_conversation(id);
-        self.command(pending, Who::Customer(number), Purpose::Close(number));
+        self.command(pending, ClientId::Customer(number), Purpose::Close(number));
     }
 
     /// Somebody serves it. Gives whether that is the first time.
@@ -367,8 +371,8 @@ impl World {
         let message = conversation.account.sent(stream, at_us);
         let text = text_of(nonce, (number, stream, message), intended_us, bytes);
         let (pending, who) = match (side, conversation.owner) {
-            (Side::Agent, Some((agent, epoch))) => (client.message_under(id, epoch, text), Who::Agent(agent)),
-            _ => (client.message(id, text), Who::Customer(number)),
+            (Side::Agent, Some((agent, epoch))) => (client.message_under(id, epoch, text), ClientId::Agent(agent)),
+            _ => (client.message(id, text), ClientId::Customer(number)),
         };
         self.record.count(Count::Messages, at_us);
         self.command(pending, who, Purpose::Message(number, side, message));
@@ -376,7 +380,7 @@ impl World {
 
     pub(super) fn answered(
         &mut self,
-        who: Who,
+        who: ClientId,
         purpose: Purpose,
         result: Result<(Option<routing::ids::ConversationId>, u64), String>,
         at_us: u64,
@@ -434,7 +438,7 @@ impl World {
                     Ok(_) => self.record.count(Count::Closed, at_us),
                     Err(_) => self.tally.overtaken += 1,
                 }
-                if self.shared() && matches!(who, Who::Agent(_)) {
+                if self.shared() && matches!(who, ClientId::Agent(_)) {
                     // Its customer reads of it.
                     self.desk_phase(number, Phase::Gone);
                 } else {

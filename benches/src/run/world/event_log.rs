@@ -31,10 +31,10 @@ pub(crate) struct EventLog {
 }
 
 /// A customer who found somebody free and nobody before them: conversation, start.
-pub(crate) type HadRoom = (u32, u64);
+pub(crate) type ImmediateMatch = (u32, u64);
 
 /// Goes through what all generators wrote down, in order of time.
-pub(crate) fn had_room(layout: &Layout, event_log: &[EventLog]) -> Vec<HadRoom> {
+pub(crate) fn had_room(layout: &Layout, event_log: &[EventLog]) -> Vec<ImmediateMatch> {
     let mut steps: Vec<(u64, Step)> = event_log
         .iter()
         .flat_map(|event_log| &event_log.steps)

@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 
 use super::{customers::kind, lot};
-use crate::scenario::{Comes, Scenario};
+use crate::scenario::{ArrivalPattern, Scenario};
 use rand::Rng;
 
 /// The part of the people that one generator plays.
@@ -87,14 +87,14 @@ pub(crate) type Times = Box<dyn Iterator<Item = f64> + Send>;
 pub(crate) fn schedules(scenario: &Scenario, layout: &Layout, seed: u64, scale: f64, until_us: u64) -> Vec<Times> {
     let times = |(class, plan): (usize, &ClassPlan)| -> Times {
         match &scenario.customers[plan.plan].comes {
-            Comes::Arriving(arrivals)
-            | Comes::Standing {
+            ArrivalPattern::Arriving(arrivals)
+            | ArrivalPattern::Standing {
                 talk: Some(arrivals), ..
             } => {
                 let seed = lot(seed, kind::ARRIVALS, (class as u64) << 8, 0).random();
                 Box::new(arrivals.schedule(scale, until_us as f64 / 1e6, seed))
             }
-            Comes::Standing { talk: None, .. } => Box::new(std::iter::empty()),
+            ArrivalPattern::Standing { talk: None, .. } => Box::new(std::iter::empty()),
         }
     };
     layout.classes.iter().enumerate().map(times).collect()

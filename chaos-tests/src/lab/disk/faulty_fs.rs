@@ -16,7 +16,7 @@
 //!   the same file wait for it: the kernel locks the inode during a sync.
 //! - Hard links, symbolic links, extended attributes and `fallocate` are refused.
 //!
-//! What a power cut leaves, with [`Keeping::UntilSynced`]: the content of files as at their last sync, and names as a
+//! What a power cut leaves, with [`WriteBuffering::UntilSynced`]: the content of files as at their last sync, and names as a
 //! journal would have them: changes of names are lost from the newest back to the last one that a sync of a file or
 //! folder concerned made durable. A sync that fails drops what it should have written, as Linux does: the file keeps its
 //! length, reads find what was there before or zeros, and the next sync succeeds without it.
@@ -49,7 +49,7 @@ const THREADS: usize = 8;
 
 /// Where written bytes are until they are synced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Keeping {
+pub enum WriteBuffering {
     /// In the folder underneath, at once. A power cut or a failed sync loses nothing.
     Underneath,
     /// In this process's memory, so that a power cut or a failed sync loses it.
@@ -60,7 +60,7 @@ pub enum Keeping {
 #[derive(Clone, Copy, Debug)]
 pub struct Options {
     /// Where written bytes are until they are synced.
-    pub keeping: Keeping,
+    pub keeping: WriteBuffering,
     /// Whether a sync also syncs the file underneath: it then takes as long as the machine's disk takes.
     pub syncs_underneath: bool,
 }
@@ -69,7 +69,7 @@ impl Default for Options {
     /// Unsynced bytes can be lost, and syncs take their time.
     fn default() -> Self {
         Self {
-            keeping: Keeping::UntilSynced,
+            keeping: WriteBuffering::UntilSynced,
             syncs_underneath: true,
         }
     }

@@ -45,7 +45,7 @@ impl Default for Disturbance {
 
 /// What has befallen the packets of a line.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Tally {
+pub struct LineCounters {
     /// Came in.
     pub came: u64,
     /// Went out at the other end, copies included.
@@ -68,7 +68,7 @@ pub struct Tally {
 
 /// What becomes of a packet: when it is due, once or twice, or never.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Fate {
+pub(super) struct PacketOutcome {
     /// Its number in its line.
     pub number: u64,
     /// When it goes out.
@@ -86,7 +86,7 @@ pub(super) struct LineState {
     /// Until when the rate keeps the line busy.
     busy_until: Option<Instant>,
     passed_max: u64,
-    tally: Tally,
+    tally: LineCounters,
 }
 
 impl LineState {
@@ -100,7 +100,7 @@ impl LineState {
             last_due: None,
             busy_until: None,
             passed_max: 0,
-            tally: Tally::default(),
+            tally: LineCounters::default(),
         }
     }
 
@@ -109,13 +109,13 @@ impl LineState {
         self.disturbance = disturbance;
     }
 
-    pub(super) fn tally(&self) -> Tally {
+    pub(super) fn tally(&self) -> LineCounters {
         self.tally
     }
 
     /// Decides about the next packet. Each packet takes the same number of draws whatever the disturbance: the fate of the
     /// thousandth depends on the seed and the disturbance alone, not on what was wrong before.
-    pub(super) fn decide(&mut self, now: Instant, bytes: usize) -> Fate {
+    pub(super) fn decide(&mut self, now: Instant, bytes: usize) -> PacketOutcome {
         let [loss, duplicate, reorder, jitter] = std::array::from_fn(|_| self.random.next_u32());
         self.tally.came += 1;
         let number = self.tally.came;
@@ -130,7 +130,7 @@ impl LineState {
                 &mut self.tally.overflowed
             }) += 1;
             let (due, twice) = (None, false);
-            return Fate { number, due, twice };
+            return PacketOutcome { number, due, twice };
         }
         let sent = self.sent_at(now, bytes);
         let how = &self.disturbance;
@@ -143,7 +143,7 @@ impl LineState {
         self.waiting += 1 + u32::from(twice);
         self.tally.delayed += u64::from(due > now);
         self.tally.duplicated += u64::from(twice);
-        Fate {
+        PacketOutcome {
             number,
             due: Some(due),
             twice,

@@ -18,7 +18,7 @@ use rustix::event::{EventfdFlags, PollFd, PollFlags, Timespec, eventfd, poll};
 use serde_json::Value;
 use tun_rs::{DeviceBuilder, SyncDevice};
 
-use super::line::{Disturbance, LineState, Tally};
+use super::line::{Disturbance, LineCounters, LineState};
 use super::{Host, Line, Net, command};
 use crate::lab::run;
 
@@ -134,13 +134,13 @@ impl Router {
     }
 
     /// What has befallen one line since the router was started.
-    pub fn tally(&self, from: Host, to: Host) -> Tally {
+    pub fn tally(&self, from: Host, to: Host) -> LineCounters {
         let state = self.shared.state();
         state.lines.get(&(from, to)).map(LineState::tally).unwrap_or_default()
     }
 
     /// Of all lines that were ever disturbed.
-    pub fn tallies(&self) -> BTreeMap<Line, Tally> {
+    pub fn tallies(&self) -> BTreeMap<Line, LineCounters> {
         let state = self.shared.state();
         state.lines.iter().map(|(line, state)| (*line, state.tally())).collect()
     }

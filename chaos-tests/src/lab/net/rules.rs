@@ -33,14 +33,14 @@ pub enum Resets {
 
 /// How many packets faults have met, by line.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Met {
+pub struct PacketCounts {
     /// Packets that a cut threw away.
     pub cut: BTreeMap<Line, u64>,
     /// Segments that were answered with a reset.
     pub reset: BTreeMap<Line, u64>,
 }
 
-impl Met {
+impl PacketCounts {
     /// Of all lines together.
     pub fn total(&self) -> u64 {
         self.cut.values().chain(self.reset.values()).sum()

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::{Agent, Rules};
-use crate::history::{By, Held, Input, Name, Operation, Outcome, Output, Phase, Presence};
+use crate::history::{AssignedConversation, By, Input, Name, Operation, Outcome, Output, Phase, Presence};
 use crate::linearizability::{Budget, check};
 
 fn name(text: &str) -> Name {
@@ -52,7 +52,7 @@ fn record(at: u64, presence: Presence, load: u32, agent_seq: u64) -> Operation {
 }
 
 fn desk(at: u64, held: &[(&str, Phase, u64)]) -> Operation {
-    let conversations = held.iter().map(|(conversation, phase, epoch)| Held {
+    let conversations = held.iter().map(|(conversation, phase, epoch)| AssignedConversation {
         conversation: name(conversation),
         phase: *phase,
         epoch: *epoch,

@@ -1,12 +1,12 @@
 //! Histories by hand, each with one thing wrong or just not wrong; then by chance, against a conversation that is played through.
 
 use super::{Conversation, Rules};
-use crate::history::{By, Input, Name, Operation, Outcome, Output, Phase, Shown};
+use crate::history::{By, Input, Name, ObservedEntry, Operation, Outcome, Output, Phase};
 use crate::linearizability::{Budget, Verdict, check};
 use std::time::Duration;
 
-mod played;
 mod random;
+mod reference;
 
 pub(super) fn name(text: &str) -> Name {
     Name::from(text)
@@ -66,7 +66,7 @@ fn said(from: u64, to: u64, text: &str, seq: u64) -> Operation {
 
 /// A read of the whole by staff: texts in order, empty ones for entries of the system.
 fn read(from: u64, to: u64, texts: &[&str]) -> Operation {
-    let entries = (1..).zip(texts).map(|(seq, text)| Shown {
+    let entries = (1..).zip(texts).map(|(seq, text)| ObservedEntry {
         seq,
         text: (!text.is_empty()).then(|| name(text)),
     });

@@ -19,7 +19,7 @@ use super::faults::{Call, Faults, SyncRecord, Verdict};
 use super::held::{HeldFile, Survivors};
 use super::names::{Change, Names};
 use super::tree::{ROOT, Tree, below};
-use super::{Keeping, Options};
+use super::{Options, WriteBuffering};
 
 /// What fuser drives; clones are the same layer.
 #[derive(Clone)]
@@ -58,8 +58,8 @@ struct Found {
 impl Shared {
     pub(super) fn new(underneath: &Path, options: Options) -> Result<Arc<Self>> {
         let names = match options.keeping {
-            Keeping::UntilSynced => Some(Names::new(underneath)?),
-            Keeping::Underneath => None,
+            WriteBuffering::UntilSynced => Some(Names::new(underneath)?),
+            WriteBuffering::Underneath => None,
         };
         Ok(Arc::new(Self {
             underneath: underneath.to_owned(),
@@ -124,7 +124,7 @@ impl Shared {
     }
 
     fn holds(&self) -> bool {
-        self.options.keeping == Keeping::UntilSynced
+        self.options.keeping == WriteBuffering::UntilSynced
     }
 
     fn below(&self, path: &Path) -> PathBuf {

@@ -28,11 +28,11 @@ pub enum Survivors {
 /// A file, open underneath.
 pub(super) struct HeldFile {
     file: File,
-    held: Mutex<Option<Held>>,
+    held: Mutex<Option<UnsyncedWrites>>,
 }
 
 /// What a sync would write.
-struct Held {
+struct UnsyncedWrites {
     bytes: u64,
     /// Up to here the bytes underneath still count; beyond, they were cut off.
     counts: u64,
@@ -96,7 +96,7 @@ impl HeldFile {
         if !holds {
             return self.file.write_all_at(bytes, offset);
         }
-        let held = Held::begin(&mut held, &self.file)?;
+        let held = UnsyncedWrites::begin(&mut held, &self.file)?;
         let end = offset + bytes.len() as u64;
         let mut at = offset;
         while at < end {
@@ -120,7 +120,7 @@ impl HeldFile {
         if !holds {
             return self.file.set_len(bytes);
         }
-        let held = Held::begin(&mut held, &self.file)?;
+        let held = UnsyncedWrites::begin(&mut held, &self.file)?;
         held.bytes = bytes;
         held.counts = held.counts.min(bytes);
         held.pages.split_off(&bytes.div_ceil(PAGE as u64));
@@ -171,12 +171,12 @@ impl HeldFile {
         held.write_underneath(&self.file).map(drop)
     }
 
-    fn lock(&self) -> MutexGuard<'_, Option<Held>> {
+    fn lock(&self) -> MutexGuard<'_, Option<UnsyncedWrites>> {
         self.held.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-impl Held {
+impl UnsyncedWrites {
     fn begin<'a>(held: &'a mut Option<Self>, file: &File) -> io::Result<&'a mut Self> {
         if held.is_none() {
             let bytes = file.metadata()?.len();

@@ -11,14 +11,14 @@ use tempfile::TempDir;
 use super::super::require;
 use super::*;
 
-struct Place {
+struct TestMount {
     // In this order: unmount, then remove.
     fs: FaultyFs,
     folder: TempDir,
 }
 
-impl Place {
-    fn new(keeping: Keeping) -> Self {
+impl TestMount {
+    fn new(keeping: WriteBuffering) -> Self {
         require(why_not_possible());
         let folder = tempfile::tempdir().unwrap();
         let options = Options {
@@ -49,8 +49,8 @@ fn synced(path: &Path, content: &[u8]) -> File {
     file
 }
 
-fn serves_a_node(keeping: Keeping) {
-    let place = Place::new(keeping);
+fn serves_a_node(keeping: WriteBuffering) {
+    let place = TestMount::new(keeping);
     fs::create_dir_all(place.path("shards/1/log")).unwrap();
     let path = place.path("shards/1/log/chunk");
     let mut file = OpenOptions::new()
@@ -126,19 +126,19 @@ fn serves_a_node(keeping: Keeping) {
 #[test]
 #[ignore = "needs root and /dev/fuse: cargo xtask suite chaos"]
 fn it_serves_a_node() {
-    serves_a_node(Keeping::Underneath);
+    serves_a_node(WriteBuffering::Underneath);
 }
 
 #[test]
 #[ignore = "needs root and /dev/fuse: cargo xtask suite chaos"]
 fn it_serves_a_node_that_could_lose_power() {
-    serves_a_node(Keeping::UntilSynced);
+    serves_a_node(WriteBuffering::UntilSynced);
 }
 
 #[test]
 #[ignore = "needs root and /dev/fuse: cargo xtask suite chaos"]
 fn a_power_cut_takes_what_was_not_synced() {
-    let place = Place::new(Keeping::UntilSynced);
+    let place = TestMount::new(WriteBuffering::UntilSynced);
     let mut kept = synced(&place.path("kept"), b"kept");
     kept.write_all(b" not this").unwrap();
     fs::write(place.path("nobody-synced-it"), "lost").unwrap();
@@ -155,7 +155,7 @@ fn a_power_cut_takes_what_was_not_synced() {
 #[test]
 #[ignore = "needs root and /dev/fuse: cargo xtask suite chaos"]
 fn a_power_cut_takes_names_back_from_the_newest() {
-    let place = Place::new(Keeping::UntilSynced);
+    let place = TestMount::new(WriteBuffering::UntilSynced);
     fs::create_dir(place.path("folder")).unwrap();
     drop(synced(&place.path("folder/a"), b"a"));
     drop(synced(&place.path("b"), b"b"));
@@ -183,7 +183,7 @@ fn a_power_cut_takes_names_back_from_the_newest() {
 #[test]
 #[ignore = "needs root and /dev/fuse: cargo xtask suite chaos"]
 fn a_sync_that_fails_drops_what_it_should_have_written() {
-    let place = Place::new(Keeping::UntilSynced);
+    let place = TestMount::new(WriteBuffering::UntilSynced);
     fs::create_dir_all(place.path("shards/1/log")).unwrap();
     let mut log = synced(&place.path("shards/1/log/chunk"), b"durable");
     let mut other = synced(&place.path("other"), b"");
@@ -213,7 +213,7 @@ fn a_sync_that_fails_drops_what_it_should_have_written() {
 #[test]
 #[ignore = "needs root and /dev/fuse: cargo xtask suite chaos"]
 fn writes_and_reads_fail_as_told() {
-    let place = Place::new(Keeping::Underneath);
+    let place = TestMount::new(WriteBuffering::Underneath);
     let mut file = synced(&place.path("file"), b"content");
     let faults = place.fs.faults();
     let full = faults.arm(Fault::NoSpace, Times::Always, any_path());
@@ -238,7 +238,7 @@ fn writes_and_reads_fail_as_told() {
 #[test]
 #[ignore = "needs root and /dev/fuse: cargo xtask suite chaos"]
 fn a_slow_sync_keeps_nobody_else_waiting() {
-    let place = Place::new(Keeping::UntilSynced);
+    let place = TestMount::new(WriteBuffering::UntilSynced);
     let slow_time = Duration::from_millis(1_500);
     let faults = place.fs.faults();
     let armed = faults.arm(Fault::SlowSync(slow_time), Times::Always, under("slow"));
@@ -280,7 +280,7 @@ fn a_slow_sync_keeps_nobody_else_waiting() {
 #[test]
 #[ignore = "needs root and /dev/fuse: cargo xtask suite chaos"]
 fn a_panic_leaves_no_mount() {
-    let place = Place::new(Keeping::UntilSynced);
+    let place = TestMount::new(WriteBuffering::UntilSynced);
     let point = place.fs.folder().to_owned();
     let ended = thread::spawn(move || {
         fs::write(place.path("file"), "content").unwrap();
@@ -296,7 +296,7 @@ fn a_panic_leaves_no_mount() {
 #[test]
 #[ignore = "needs root and /dev/fuse: cargo xtask suite chaos"]
 fn it_goes_although_somebody_has_files_open() {
-    let place = Place::new(Keeping::UntilSynced);
+    let place = TestMount::new(WriteBuffering::UntilSynced);
     let point = place.fs.folder().to_owned();
     let mut file = synced(&place.path("file"), b"content");
     place.fs.faults().arm(Fault::SyncFails, Times::Always, any_path());

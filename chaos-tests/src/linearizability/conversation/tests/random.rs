@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use proptest::prelude::*;
 
-use super::played::{BruteForce, Played, Stage};
+use super::reference::{BruteForce, ReferenceConversation, Stage};
 use super::{by, judged, name, post};
 use crate::history::{By, Input, Name, Operation, Outcome, Output};
 use crate::linearizability::conversation::Rules;
@@ -30,7 +30,7 @@ impl Draw {
 
 /// What kind of history.
 #[derive(Clone, Copy)]
-pub(super) struct Wish {
+pub(super) struct HistoryOptions {
     pub(super) operations: usize,
     pub(super) clients: u64,
     /// Of a hundred.
@@ -48,7 +48,7 @@ enum Moment {
     Effect(usize),
 }
 
-fn input(draw: &mut Draw, wish: Wish, number: usize, played: &Played) -> Input {
+fn input(draw: &mut Draw, wish: HistoryOptions, number: usize, played: &ReferenceConversation) -> Input {
     let (conversation, agent) = (name("c"), name(["ann", "bob"][draw.below(2) as usize]));
     let text = format!("m{number}");
     if draw.percent(wish.reads) {
@@ -97,7 +97,7 @@ fn input(draw: &mut Draw, wish: Wish, number: usize, played: &Played) -> Input {
 }
 
 /// The system goes on by itself.
-fn wander(draw: &mut Draw, wish: Wish, played: &mut Played) {
+fn wander(draw: &mut Draw, wish: HistoryOptions, played: &mut ReferenceConversation) {
     if !draw.percent(50) {
         return;
     }
@@ -108,8 +108,8 @@ fn wander(draw: &mut Draw, wish: Wish, played: &mut Played) {
     }
 }
 
-pub(super) fn history(draw: &mut Draw, wish: Wish) -> Vec<Operation> {
-    let mut played = Played::new();
+pub(super) fn history(draw: &mut Draw, wish: HistoryOptions) -> Vec<Operation> {
+    let mut played = ReferenceConversation::new();
     let mut operations: Vec<Operation> = Vec::new();
     let mut agenda: BTreeMap<(u64, u64), Moment> = (0..wish.clients)
         .map(|client| ((client, client), Moment::Call))
@@ -217,7 +217,7 @@ fn falsified(draw: &mut Draw, history: &[Operation]) -> Vec<Operation> {
     history
 }
 
-const SMALL: Wish = Wish {
+const SMALL: HistoryOptions = HistoryOptions {
     operations: 6,
     clients: 3,
     unknown: 20,
@@ -242,7 +242,7 @@ proptest! {
 
     #[test]
     fn what_was_played_is_accepted(seed in any::<u64>(), clients in 1u64..9, unknown in 0u64..30, agents: bool, ends: bool) {
-        let wish = Wish { operations: 400, clients, unknown, agents, ends, reads: 30 };
+        let wish = HistoryOptions { operations: 400, clients, unknown, agents, ends, reads: 30 };
         let (verdict, text) = judged(&history(&mut Draw(seed), wish), Rules::default());
         prop_assert!(verdict.is_linearizable(), "{text}");
     }
@@ -258,14 +258,14 @@ proptest! {
     #[test]
     fn with_agents_there_is_no_false_alarm(seed in any::<u64>(), ends: bool) {
         let draw = &mut Draw(seed);
-        let history = history(draw, Wish { operations: 5, agents: true, ends, ..SMALL });
+        let history = history(draw, HistoryOptions { operations: 5, agents: true, ends, ..SMALL });
         prop_assert!(agrees(&history, false)?);
         agrees(&falsified(draw, &history), false)?;
     }
 }
 
 /// Of a few hundred falsified histories, how many brute force finds impossible, and how many of these the search does.
-fn caught(wish: Wish) -> (usize, usize) {
+fn caught(wish: HistoryOptions) -> (usize, usize) {
     let (mut impossible, mut found) = (0, 0);
     for seed in 0..200 {
         let draw = &mut Draw(seed);
@@ -284,7 +284,7 @@ fn most_of_what_is_falsified_is_impossible_and_found() {
     let (impossible, found) = caught(SMALL);
     eprintln!("of 200 falsified, {impossible} impossible, {found} found");
     assert!(impossible > 100 && found == impossible, "{impossible}, {found}");
-    let (impossible, found) = caught(Wish {
+    let (impossible, found) = caught(HistoryOptions {
         operations: 5,
         agents: true,
         ends: true,
@@ -308,7 +308,7 @@ fn ten_thousand_operations() {
         (5, true, true),
         (20, true, true),
     ] {
-        let wish = Wish {
+        let wish = HistoryOptions {
             operations: 10_000,
             clients: 8,
             unknown,

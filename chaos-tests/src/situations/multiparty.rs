@@ -14,20 +14,20 @@ use routing::ids::{ConversationId, Epoch, Millis};
 use serde_json::{Value, json};
 use tokio::task::JoinHandle;
 
-use super::Tally;
+use super::SituationCounts;
+use crate::fixture::Fixture;
 use crate::oracle;
 use crate::rest::Rest;
-use crate::scripted::{Desk, Visitor, until};
-use crate::stage::Stage;
+use crate::scripted::{ScriptedAgent, Visitor, until};
 
 /// Customers who write on, whatever happens, until they are told to stop.
-struct Chatter {
+struct BackgroundTraffic {
     visitors: Vec<Arc<Visitor>>,
     writing: Arc<AtomicBool>,
     tasks: Vec<JoinHandle<Result<u32>>>,
 }
 
-impl Chatter {
+impl BackgroundTraffic {
     fn begin(visitors: Vec<Visitor>) -> Self {
         let visitors: Vec<_> = visitors.into_iter().map(Arc::new).collect();
         let writing = Arc::new(AtomicBool::new(true));
@@ -73,13 +73,13 @@ fn refused(what: &str, ack: Result<Ack, ClientError>, codes: &[&str]) -> Result<
 /// What a role forbids.
 const NOT_WITH_THIS_ROLE: [&str; 2] = ["not_permitted", "forbidden"];
 
-async fn whispered(desk: &Desk, of: ConversationId, text: String) -> Result<()> {
+async fn whispered(desk: &ScriptedAgent, of: ConversationId, text: String) -> Result<()> {
     let ack = desk.client.whisper(of, text).await;
     ack.with_context(|| format!("{} whispers in {of}", desk.name))?;
     Ok(())
 }
 
-async fn until_invited(desk: &Desk, of: ConversationId) -> Result<Millis> {
+async fn until_invited(desk: &ScriptedAgent, of: ConversationId) -> Result<Millis> {
     let what = format!("{} is asked into {of}", desk.name);
     let invitation = |frame: &ServerFrame| match frame {
         ServerFrame::Invited {
@@ -92,7 +92,7 @@ async fn until_invited(desk: &Desk, of: ConversationId) -> Result<Millis> {
     until(&what, || desk.heard(invitation).first().copied()).await
 }
 
-fn roles(view: &Value, desks: &[(&Desk, &str)]) -> Result<()> {
+fn roles(view: &Value, desks: &[(&ScriptedAgent, &str)]) -> Result<()> {
     let expected: Vec<Value> = desks
         .iter()
         .map(|(desk, role)| json!({"agent": desk.id().to_string(), "role": role}))
@@ -105,7 +105,7 @@ fn roles(view: &Value, desks: &[(&Desk, &str)]) -> Result<()> {
 
 /// Conversations on their way to a consulted agent: asked in, joined, and handed over at the very moment when nodes die.
 pub struct Warm {
-    chatter: Chatter,
+    chatter: BackgroundTraffic,
     epochs: Vec<Epoch>,
     warm_before: u64,
     flying: Vec<PendingAck>,
@@ -116,7 +116,7 @@ const STAGES: usize = 4;
 
 impl Warm {
     /// Four of each stage; their customers write all the time.
-    pub async fn begin(stage: &Stage) -> Result<Self> {
+    pub async fn begin(stage: &Fixture) -> Result<Self> {
         let (owner, consultant) = (stage.desk("owner"), stage.desk("consultant"));
         let warm_before = stage.figures().await?.of("warm", "transferred_warm");
         let visitors = stage.visitors("warm", 16).await?;
@@ -132,7 +132,7 @@ impl Warm {
             }
         }
         Ok(Self {
-            chatter: Chatter::begin(visitors),
+            chatter: BackgroundTraffic::begin(visitors),
             epochs,
             warm_before,
             flying: Vec::new(),
@@ -140,7 +140,7 @@ impl Warm {
     }
 
     /// Sent now; what comes of it is waited for later.
-    pub fn reach_for_some(&mut self, stage: &Stage) {
+    pub fn reach_for_some(&mut self, stage: &Fixture) {
         let (owner, consultant) = (stage.desk("owner"), stage.desk("consultant"));
         for (number, visitor) in self.chatter.visitors.iter().enumerate() {
             match number % STAGES {
@@ -156,7 +156,7 @@ impl Warm {
     }
 
     /// Each completes, has one owner, and until then the consultant has had a consultant's rights.
-    pub async fn check(mut self, stage: &Stage, tally: &mut Tally) -> Result<()> {
+    pub async fn check(mut self, stage: &Fixture, tally: &mut SituationCounts) -> Result<()> {
         let (owner, consultant) = (stage.desk("owner"), stage.desk("consultant"));
         for ack in self.flying.drain(..) {
             ack.await.context("sent when the node died")?;
@@ -190,7 +190,7 @@ impl Warm {
         Ok(())
     }
 
-    async fn handed_over(stage: &Stage, visitor: &Visitor, before: Epoch) -> Result<()> {
+    async fn handed_over(stage: &Fixture, visitor: &Visitor, before: Epoch) -> Result<()> {
         let (owner, consultant, id) = (stage.desk("owner"), stage.desk("consultant"), visitor.conversation);
         let (_, epoch) = consultant.until_assigned(id).await?;
         ensure!(
@@ -232,12 +232,12 @@ impl Warm {
 
 /// Owner, a conferring agent, and three supervisors: one listens, one whispers, one barges in.
 pub struct Conference {
-    chatter: Chatter,
+    chatter: BackgroundTraffic,
 }
 
 impl Conference {
     /// Four.
-    pub async fn begin(stage: &Stage) -> Result<Self> {
+    pub async fn begin(stage: &Fixture) -> Result<Self> {
         let (owner, conferrer) = (stage.desk("owner"), stage.desk("conferrer"));
         let visitors = futures::future::try_join_all((100..104).map(|n| stage.visitor("warm", n))).await?;
         for visitor in &visitors {
@@ -256,12 +256,12 @@ impl Conference {
             rights(stage, visitor, "before").await?;
         }
         Ok(Self {
-            chatter: Chatter::begin(visitors),
+            chatter: BackgroundTraffic::begin(visitors),
         })
     }
 
     /// Everybody is still what they were.
-    pub async fn check(mut self, stage: &Stage, tally: &mut Tally) -> Result<()> {
+    pub async fn check(mut self, stage: &Fixture, tally: &mut SituationCounts) -> Result<()> {
         for visitor in &self.chatter.visitors {
             rights(stage, visitor, "after").await?;
         }
@@ -273,7 +273,7 @@ impl Conference {
 }
 
 /// What each may do, tried; and what the customer learns of it.
-async fn rights(stage: &Stage, visitor: &Visitor, when: &str) -> Result<()> {
+async fn rights(stage: &Fixture, visitor: &Visitor, when: &str) -> Result<()> {
     let (id, name) = (visitor.conversation, &visitor.name);
     let (monitor, whisperer) = (stage.desk("monitor"), stage.desk("whisperer"));
     let (conferrer, barger) = (stage.desk("conferrer"), stage.desk("barger"));
@@ -316,7 +316,7 @@ pub struct Unanswered {
 
 impl Unanswered {
     /// Eight.
-    pub async fn begin(stage: &Stage) -> Result<Self> {
+    pub async fn begin(stage: &Fixture) -> Result<Self> {
         let (host, guest) = (stage.desk("host"), stage.desk("absent-minded"));
         let mut visitors = Vec::new();
         for visitor in stage.visitors("brief", 8).await? {
@@ -330,7 +330,7 @@ impl Unanswered {
     }
 
     /// Told once that it has expired, in time; and then it has.
-    pub async fn check(&self, stage: &Stage, tally: &mut Tally) -> Result<()> {
+    pub async fn check(&self, stage: &Fixture, tally: &mut SituationCounts) -> Result<()> {
         let guest = stage.desk("absent-minded");
         for (visitor, deadline_ms) in &self.visitors {
             let id = visitor.conversation;

@@ -17,9 +17,9 @@ use routing::event::Phase;
 use routing::ids::{ConversationId, Epoch};
 use tokio::task::JoinHandle;
 
-use super::{Clients, Crowd};
+use super::{Clients, Population};
 use crate::modes::series::Span;
-use crate::run::line::{News, Purpose, What, Who, text_of};
+use crate::run::events::{ClientEventKind, ClientId, Purpose, WorldEvent, text_of};
 use crate::run::record::{Summary, histogram, took};
 
 /// After the last message, until all are settled.
@@ -53,7 +53,7 @@ impl Script {
 
 /// One message, with its times in microseconds from the start; `u64::MAX`: never.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Said {
+pub(crate) struct MessageTiming {
     pub pair: u32,
     pub side: Side,
     /// Who spoke, unless the customer.
@@ -67,7 +67,7 @@ pub(crate) struct Said {
     pub seen_us: u64,
 }
 
-impl Said {
+impl MessageTiming {
     /// From due to acknowledged.
     pub(crate) fn span(&self) -> Span {
         Span {
@@ -85,8 +85,8 @@ pub(crate) struct Listener {
 }
 
 /// What came of it.
-pub(crate) struct Talked {
-    pub said: Vec<Said>,
+pub(crate) struct TrafficResult {
+    pub said: Vec<MessageTiming>,
     pub accounts: Vec<DeliveryLedger>,
     pub faults: Faults,
     /// By code.
@@ -106,18 +106,18 @@ pub(crate) struct Talked {
     pub listened: Histogram<u64>,
 }
 
-impl Talked {
+impl TrafficResult {
     /// Due → acknowledged, of those that are meant.
-    pub(crate) fn acknowledged(&self, which: impl Fn(&Said) -> bool) -> Summary {
+    pub(crate) fn acknowledged(&self, which: impl Fn(&MessageTiming) -> bool) -> Summary {
         self.summary(which, |said| said.done_us)
     }
 
     /// Due → seen by the other side, of those that are meant.
-    pub(crate) fn delivered(&self, which: impl Fn(&Said) -> bool) -> Summary {
+    pub(crate) fn delivered(&self, which: impl Fn(&MessageTiming) -> bool) -> Summary {
         self.summary(which, |said| said.seen_us)
     }
 
-    fn summary(&self, which: impl Fn(&Said) -> bool, end: fn(&Said) -> u64) -> Summary {
+    fn summary(&self, which: impl Fn(&MessageTiming) -> bool, end: fn(&MessageTiming) -> u64) -> Summary {
         let mut all = histogram();
         let ended = self.said.iter().filter(|said| which(said) && end(said) != u64::MAX);
         ended.for_each(|said| took(&mut all, end(said).saturating_sub(said.due_us)));
@@ -126,20 +126,20 @@ impl Talked {
 }
 
 /// A talk that goes on.
-pub(crate) struct Talk {
+pub(crate) struct Traffic {
     pub started: Instant,
     over: Arc<AtomicBool>,
     open: Arc<AtomicU64>,
-    playing: JoinHandle<Result<Talked>>,
+    playing: JoinHandle<Result<TrafficResult>>,
 }
 
-impl Talk {
+impl Traffic {
     /// Begins.
-    pub(crate) fn begin(crowd: Crowd, script: Script) -> Self {
+    pub(crate) fn begin(crowd: Population, script: Script) -> Self {
         // A little later, so that the first are not late.
         let started = Instant::now() + Duration::from_millis(20);
         let (over, open) = (Arc::<AtomicBool>::default(), Arc::<AtomicU64>::default());
-        let talker = Talker::new(crowd, script, started, Arc::clone(&over), Arc::clone(&open));
+        let talker = TrafficGenerator::new(crowd, script, started, Arc::clone(&over), Arc::clone(&open));
         Self {
             started,
             over,
@@ -159,41 +159,41 @@ impl Talk {
     }
 
     /// No further message; waits until all are settled.
-    pub(crate) async fn end(mut self) -> Result<Talked> {
+    pub(crate) async fn end(mut self) -> Result<TrafficResult> {
         self.over.store(true, Ordering::Relaxed);
         (&mut self.playing).await?
     }
 }
 
-impl Drop for Talk {
+impl Drop for Traffic {
     /// A run that fails ends here. The runtime waits for the talker's thread before the failure can be told.
     fn drop(&mut self) {
         self.over.store(true, Ordering::Relaxed);
     }
 }
 
-struct Talker {
+struct TrafficGenerator {
     clients: Arc<Clients>,
     script: Script,
     started: Instant,
     over: Arc<AtomicBool>,
     open: Arc<AtomicU64>,
-    crowd: Crowd,
+    crowd: Population,
     rng: ChaCha8Rng,
     next_us: u64,
     /// Positions in `said`, by conversation and side.
     numbers: Vec<[Vec<u32>; 2]>,
-    talked: Talked,
+    talked: TrafficResult,
     unanswered: u64,
     unsettled: u64,
 }
 
-impl Talker {
-    fn new(crowd: Crowd, script: Script, started: Instant, over: Arc<AtomicBool>, open: Arc<AtomicU64>) -> Self {
+impl TrafficGenerator {
+    fn new(crowd: Population, script: Script, started: Instant, over: Arc<AtomicBool>, open: Arc<AtomicU64>) -> Self {
         let pairs = crowd.clients.pairs.len();
         Self {
             rng: ChaCha8Rng::seed_from_u64(script.seed),
-            talked: Talked {
+            talked: TrafficResult {
                 said: Vec::new(),
                 accounts: vec![DeliveryLedger::default(); pairs],
                 faults: Faults::default(),
@@ -223,7 +223,7 @@ impl Talker {
         at.saturating_duration_since(self.started).as_micros() as u64
     }
 
-    fn play(mut self) -> Result<Talked> {
+    fn play(mut self) -> Result<TrafficResult> {
         self.crowd.wire.canary();
         for (pair, owner) in self.crowd.owners.iter().enumerate() {
             if let Some((agent, epoch)) = owner {
@@ -292,9 +292,11 @@ impl Talker {
             None => client.message(conversation, text),
         };
         let purpose = Purpose::Message(pair as u32, side, number);
-        self.crowd.wire.expect(pending, Who::Customer(pair as u32), purpose);
+        self.crowd
+            .wire
+            .expect(pending, ClientId::Customer(pair as u32), purpose);
         self.numbers[pair][side as usize].push(self.talked.said.len() as u32);
-        self.talked.said.push(Said {
+        self.talked.said.push(MessageTiming {
             pair: pair as u32,
             side,
             agent: owner.filter(|_| side == Side::Agent).map(|(agent, _)| agent as u32),
@@ -332,17 +334,17 @@ impl Talker {
         }
     }
 
-    fn hear(&mut self, news: News) {
+    fn hear(&mut self, news: WorldEvent) {
         let at_us = self.at_us(news.at);
         match (news.who, news.what) {
-            (_, What::Canary { intended }) => {
+            (_, ClientEventKind::Canary { intended }) => {
                 let late = news.at.saturating_duration_since(intended);
                 took(&mut self.talked.late, late.as_micros() as u64);
             }
-            (_, What::Answered { purpose, result }) => self.answered(purpose, result, at_us),
+            (_, ClientEventKind::Answered { purpose, result }) => self.answered(purpose, result, at_us),
             (
                 who,
-                What::Message {
+                ClientEventKind::Message {
                     of,
                     stream,
                     number,
@@ -350,12 +352,12 @@ impl Talker {
                     ..
                 },
             ) => self.seen(who, (of as usize, stream.side(), number, seq), at_us),
-            (_, What::Gap) => self.talked.faults.gaps += 1,
+            (_, ClientEventKind::Gap) => self.talked.faults.gaps += 1,
             // Before it began, everybody went to their nodes.
-            (_, What::Disconnected) => self.talked.connections_lost += u64::from(news.at >= self.started),
-            (_, What::Ended(why)) => *self.talked.ended.entry(why).or_default() += 1,
-            (Who::Agent(agent), what) => self.agent_hears(agent, what),
-            (Who::Customer(_), _) => {}
+            (_, ClientEventKind::Disconnected) => self.talked.connections_lost += u64::from(news.at >= self.started),
+            (_, ClientEventKind::Ended(why)) => *self.talked.ended.entry(why).or_default() += 1,
+            (ClientId::Agent(agent), what) => self.agent_hears(agent, what),
+            (ClientId::Customer(_), _) => {}
         }
     }
 
@@ -381,10 +383,10 @@ impl Talker {
         self.open.store(self.unanswered, Ordering::Relaxed);
     }
 
-    fn seen(&mut self, who: Who, (pair, side, number, seq): (usize, Side, u32, u64), at_us: u64) {
+    fn seen(&mut self, who: ClientId, (pair, side, number, seq): (usize, Side, u32, u64), at_us: u64) {
         let agent = match who {
-            Who::Agent(agent) => Some(agent),
-            Who::Customer(_) => None,
+            ClientId::Agent(agent) => Some(agent),
+            ClientId::Customer(_) => None,
         };
         let Some(position) = self
             .numbers
@@ -418,12 +420,12 @@ impl Talker {
             .position(|pair| pair.conversation == conversation)
     }
 
-    fn agent_hears(&mut self, agent: usize, what: What) {
+    fn agent_hears(&mut self, agent: usize, what: ClientEventKind) {
         match what {
-            What::Assigned {
+            ClientEventKind::Assigned {
                 customer, epoch, at_ms, ..
             } => self.owns(customer as usize, agent, epoch, at_ms),
-            What::Unassigned {
+            ClientEventKind::Unassigned {
                 conversation,
                 at_ms,
                 wanted,
@@ -434,7 +436,7 @@ impl Talker {
                 let owner = &mut self.crowd.owners[pair];
                 *owner = owner.filter(|(owner, _)| *owner != agent);
             }
-            What::Desk { at_ms, has } => {
+            ClientEventKind::Desk { at_ms, has } => {
                 let held = has
                     .iter()
                     .filter(|(.., phase, _)| matches!(phase, Phase::Assigned | Phase::Paused));

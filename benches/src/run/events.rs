@@ -13,7 +13,7 @@ use tokio::runtime::Handle;
 
 /// Somebody in the world.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Who {
+pub(crate) enum ClientId {
     Agent(usize),
     /// By the number of the conversation.
     Customer(u32),
@@ -41,7 +41,7 @@ pub(crate) enum Turn {
 
 /// What happened.
 #[derive(Debug)]
-pub(crate) enum What {
+pub(crate) enum ClientEventKind {
     /// A message with the mark of this run: conversation, stream, number; the intended time, if it is in the text; the log's stamp.
     Message {
         of: u32,
@@ -104,10 +104,10 @@ pub(crate) enum What {
 
 /// A piece of news.
 #[derive(Debug)]
-pub(crate) struct News {
+pub(crate) struct WorldEvent {
     pub at: Instant,
-    pub who: Who,
-    pub what: What,
+    pub who: ClientId,
+    pub what: ClientEventKind,
 }
 
 /// A message's text: which it is, padded to `bytes`. Another generator can only know from it when it was meant to be sent.
@@ -146,11 +146,11 @@ fn customer_of(name: &str, nonce: u32) -> Option<u32> {
     (u32::from_str_radix(run, 16).ok()? == nonce).then(|| number.parse().ok())?
 }
 
-fn of_entry(entry: &TranscriptEntry, nonce: u32, turns: bool) -> Option<What> {
+fn of_entry(entry: &TranscriptEntry, nonce: u32, turns: bool) -> Option<ClientEventKind> {
     let turn = match &entry.content {
         EntryContent::Message { body, .. } => {
             let ((of, stream, number), intended_us) = id_of(&body.text, nonce)?;
-            return Some(What::Message {
+            return Some(ClientEventKind::Message {
                 of,
                 stream,
                 number,
@@ -165,10 +165,10 @@ fn of_entry(entry: &TranscriptEntry, nonce: u32, turns: bool) -> Option<What> {
         _ => return None,
     };
     let conversation = entry.conversation;
-    turns.then_some(What::Turned { conversation, turn })
+    turns.then_some(ClientEventKind::Turned { conversation, turn })
 }
 
-fn of_frame(frame: ServerFrame, nonce: u32, turns: bool) -> Option<What> {
+fn of_frame(frame: ServerFrame, nonce: u32, turns: bool) -> Option<ClientEventKind> {
     Some(match frame {
         ServerFrame::Entry(entry) => of_entry(&entry, nonce, turns)?,
         ServerFrame::Offered {
@@ -176,7 +176,7 @@ fn of_frame(frame: ServerFrame, nonce: u32, turns: bool) -> Option<What> {
             epoch,
             customer,
             ..
-        } => What::Offered {
+        } => ClientEventKind::Offered {
             customer: customer_of(&customer, nonce)?,
             conversation,
             epoch,
@@ -185,14 +185,14 @@ fn of_frame(frame: ServerFrame, nonce: u32, turns: bool) -> Option<What> {
             outcome: OfferOutcome::Accepted,
             ..
         } => return None,
-        ServerFrame::OfferEnded { conversation, .. } => What::OfferGone { conversation },
+        ServerFrame::OfferEnded { conversation, .. } => ClientEventKind::OfferGone { conversation },
         ServerFrame::Assigned {
             conversation,
             epoch,
             at_ms,
             customer,
             ..
-        } => What::Assigned {
+        } => ClientEventKind::Assigned {
             customer: customer_of(&customer, nonce)?,
             conversation,
             epoch,
@@ -205,7 +205,7 @@ fn of_frame(frame: ServerFrame, nonce: u32, turns: bool) -> Option<What> {
             ..
         } => {
             let wanted = matches!(reason, UnassignReason::Closed | UnassignReason::Transferred);
-            What::Unassigned {
+            ClientEventKind::Unassigned {
                 conversation,
                 at_ms,
                 wanted,
@@ -213,8 +213,8 @@ fn of_frame(frame: ServerFrame, nonce: u32, turns: bool) -> Option<What> {
         }
         ServerFrame::WrapUp {
             conversation, epoch, ..
-        } => What::WrapUp { conversation, epoch },
-        ServerFrame::WrapUpEnded { conversation, .. } => What::WrapUpEnded { conversation },
+        } => ClientEventKind::WrapUp { conversation, epoch },
+        ServerFrame::WrapUpEnded { conversation, .. } => ClientEventKind::WrapUpEnded { conversation },
         ServerFrame::Snapshot {
             conversations, at_ms, ..
         } => {
@@ -222,7 +222,7 @@ fn of_frame(frame: ServerFrame, nonce: u32, turns: bool) -> Option<What> {
                 let customer = customer_of(&frame.customer, nonce)?;
                 Some((frame.conversation, customer, frame.phase, frame.epoch?))
             });
-            What::Desk {
+            ClientEventKind::Desk {
                 at_ms,
                 has: has.collect(),
             }
@@ -233,17 +233,17 @@ fn of_frame(frame: ServerFrame, nonce: u32, turns: bool) -> Option<What> {
 
 /// The way back to the world.
 #[derive(Clone)]
-pub(crate) struct Wire {
-    news: Sender<News>,
+pub(crate) struct EventSender {
+    news: Sender<WorldEvent>,
     runtime: Handle,
     pub nonce: u32,
     /// Whether the turns of transcripts are told.
     pub turns: bool,
 }
 
-impl Wire {
+impl EventSender {
     /// One, and where its news come out.
-    pub(crate) fn new(nonce: u32, turns: bool) -> (Self, Receiver<News>) {
+    pub(crate) fn new(nonce: u32, turns: bool) -> (Self, Receiver<WorldEvent>) {
         let (news, heard) = mpsc::channel();
         let runtime = Handle::current();
         (
@@ -257,9 +257,9 @@ impl Wire {
         )
     }
 
-    fn tell(&self, who: Who, what: What) {
+    fn tell(&self, who: ClientId, what: ClientEventKind) {
         // Nobody listens when the run is over.
-        let _ = self.news.send(News {
+        let _ = self.news.send(WorldEvent {
             at: Instant::now(),
             who,
             what,
@@ -267,7 +267,7 @@ impl Wire {
     }
 
     /// A client whose news come here.
-    pub(crate) fn connect(&self, urls: &[String], token: String, who: Who) -> Client {
+    pub(crate) fn connect(&self, urls: &[String], token: String, who: ClientId) -> Client {
         let _inside = self.runtime.enter();
         let (client, events) = Client::connect(urls.to_vec(), token, 1);
         self.runtime.spawn(read(events, self.clone(), who));
@@ -275,7 +275,7 @@ impl Wire {
     }
 
     /// Waits for an answer in the background.
-    pub(crate) fn expect(&self, pending: PendingAck, who: Who, purpose: Purpose) {
+    pub(crate) fn expect(&self, pending: PendingAck, who: ClientId, purpose: Purpose) {
         let wire = self.clone();
         self.runtime.spawn(async move {
             let result = match pending.await {
@@ -284,7 +284,7 @@ impl Wire {
                 Err(ClientError::TooMany) => Err("client_full".to_owned()),
                 Err(ClientError::Ended) => Err("client_ended".to_owned()),
             };
-            wire.tell(who, What::Answered { purpose, result });
+            wire.tell(who, ClientEventKind::Answered { purpose, result });
         });
     }
 
@@ -296,12 +296,12 @@ impl Wire {
             loop {
                 let intended = Instant::now() + EVERY;
                 tokio::time::sleep_until(intended.into()).await;
-                let what = What::Canary { intended };
+                let what = ClientEventKind::Canary { intended };
                 if wire
                     .news
-                    .send(News {
+                    .send(WorldEvent {
                         at: Instant::now(),
-                        who: Who::Agent(0),
+                        who: ClientId::Agent(0),
                         what,
                     })
                     .is_err()
@@ -314,17 +314,17 @@ impl Wire {
 }
 
 /// Takes what one client is given, for as long as it lives.
-async fn read(mut events: ClientEvents, wire: Wire, who: Who) {
+async fn read(mut events: ClientEvents, wire: EventSender, who: ClientId) {
     while let Some(event) = events.recv().await {
         let what = match event {
             ClientEvent::Frame(frame) => match of_frame(frame, wire.nonce, wire.turns) {
                 Some(what) => what,
                 None => continue,
             },
-            ClientEvent::Connected { .. } => What::Connected,
-            ClientEvent::Disconnected { .. } => What::Disconnected,
-            ClientEvent::Gap { .. } => What::Gap,
-            ClientEvent::Refused { code, detail } => What::Ended(format!("{code}: {detail}")),
+            ClientEvent::Connected { .. } => ClientEventKind::Connected,
+            ClientEvent::Disconnected { .. } => ClientEventKind::Disconnected,
+            ClientEvent::Gap { .. } => ClientEventKind::Gap,
+            ClientEvent::Refused { code, detail } => ClientEventKind::Ended(format!("{code}: {detail}")),
         };
         wire.tell(who, what);
     }

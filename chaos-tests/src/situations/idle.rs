@@ -4,9 +4,9 @@ use anyhow::{Context, Result, ensure};
 use protocol::frames::ClientFrame;
 use routing::ids::{Epoch, Millis};
 
-use super::Tally;
+use super::SituationCounts;
+use crate::fixture::{Fixture, STEP_MS};
 use crate::scripted::Visitor;
-use crate::stage::{STEP_MS, Stage};
 
 /// With an agent, and nobody says anything.
 pub struct Idle {
@@ -15,7 +15,7 @@ pub struct Idle {
 
 impl Idle {
     /// Eight.
-    pub async fn begin(stage: &Stage) -> Result<Self> {
+    pub async fn begin(stage: &Fixture) -> Result<Self> {
         let mut visitors = Vec::new();
         for visitor in stage.visitors("idle", 8).await? {
             let (at_ms, epoch) = stage.desk("idle").until_assigned(visitor.conversation).await?;
@@ -25,7 +25,7 @@ impl Idle {
     }
 
     /// Paused once; a word of the customer, and it is with its owner again, under the same epoch.
-    pub async fn check(&self, stage: &Stage, tally: &mut Tally) -> Result<()> {
+    pub async fn check(&self, stage: &Fixture, tally: &mut SituationCounts) -> Result<()> {
         let desk = stage.desk("idle");
         for (visitor, assigned_ms, epoch) in &self.visitors {
             let id = visitor.conversation;
@@ -58,7 +58,7 @@ pub struct Silent {
 
 impl Silent {
     /// Eight.
-    pub async fn begin(stage: &Stage) -> Result<Self> {
+    pub async fn begin(stage: &Fixture) -> Result<Self> {
         let asker = stage.desk("asker");
         let visitors = stage.visitors("silent", 8).await?;
         for visitor in &visitors {
@@ -71,7 +71,7 @@ impl Silent {
     }
 
     /// Closed once, as what it was.
-    pub async fn check(&self, stage: &Stage, tally: &mut Tally) -> Result<()> {
+    pub async fn check(&self, stage: &Fixture, tally: &mut SituationCounts) -> Result<()> {
         for visitor in &self.visitors {
             let id = visitor.conversation;
             stage.until_view(id, "closed", |view| view["phase"] == "closed").await?;
@@ -101,7 +101,7 @@ pub struct Returning {
 
 impl Returning {
     /// Eight paused ones, and their owner full.
-    pub async fn begin(stage: &Stage) -> Result<Self> {
+    pub async fn begin(stage: &Fixture) -> Result<Self> {
         let (full, anybody) = (stage.desk("full"), stage.desk("anybody"));
         anybody.is(false).await?;
         let visitors = stage.visitors("returning", 8).await?;
@@ -137,7 +137,7 @@ impl Returning {
     }
 
     /// Offered to the other agent once, after the owner's time, in its old age.
-    pub async fn check(&self, stage: &Stage, tally: &mut Tally) -> Result<()> {
+    pub async fn check(&self, stage: &Fixture, tally: &mut SituationCounts) -> Result<()> {
         let (full, anybody) = (stage.desk("full"), stage.desk("anybody"));
         for (visitor, spoke_ms) in self.visitors.iter().zip(&self.spoke_ms) {
             let id = visitor.conversation;

@@ -6,9 +6,9 @@ use anyhow::{Result, ensure};
 use protocol::frames::ScheduledFor;
 use routing::ids::Millis;
 
-use super::Tally;
-use crate::scripted::{Coming, Visitor};
-use crate::stage::{STEP_MS, Stage, now_ms};
+use super::SituationCounts;
+use crate::fixture::{Fixture, STEP_MS, now_ms};
+use crate::scripted::{ArrivalOptions, Visitor};
 
 /// Put off to a time that comes while nodes are away.
 pub struct Scheduled {
@@ -18,19 +18,19 @@ pub struct Scheduled {
 
 impl Scheduled {
     /// Eight, an instant apart.
-    pub async fn begin(stage: &Stage) -> Result<Self> {
+    pub async fn begin(stage: &Fixture) -> Result<Self> {
         let arrived_before = stage.figures().await?.of("later", "arrived");
         let mut visitors = Vec::new();
         for number in 0..8 {
             let due_ms = now_ms() + STEP_MS;
-            let coming = Coming {
+            let coming = ArrivalOptions {
                 kind: "later",
                 schedule: Some(ScheduledFor {
                     at_ms: due_ms,
                     agent: None,
                     keep_age: false,
                 }),
-                ..Coming::default()
+                ..ArrivalOptions::default()
             };
             let visitor = stage
                 .visitor_who(format!("later-{}-{number}", stage.round), coming)
@@ -49,7 +49,7 @@ impl Scheduled {
     }
 
     /// Came into the queue at its time, once, and was offered once.
-    pub async fn check(&self, stage: &Stage, tally: &mut Tally) -> Result<()> {
+    pub async fn check(&self, stage: &Fixture, tally: &mut SituationCounts) -> Result<()> {
         let desk = stage.desk("later");
         for (visitor, due_ms) in &self.visitors {
             let id = visitor.conversation;
@@ -85,7 +85,7 @@ pub struct Callbacks {
 
 impl Callbacks {
     /// Eight ask, four write, eight only go. Their agent is away. The last to be seen gone was seen just now.
-    pub async fn begin(stage: &Stage) -> Result<Self> {
+    pub async fn begin(stage: &Fixture) -> Result<Self> {
         stage.desk("caller").is(false).await?;
         let (asked, wrote) = tokio::try_join!(stage.silent_visitors("callback", 8), stage.visitors("left", 4))?;
         for visitor in &wrote {
@@ -118,7 +118,7 @@ impl Callbacks {
     }
 
     /// Who asked or wrote is still there, and is offered once an agent comes; who only left has left, once, and is offered to nobody.
-    pub async fn check(&self, stage: &Stage, tally: &mut Tally) -> Result<()> {
+    pub async fn check(&self, stage: &Fixture, tally: &mut SituationCounts) -> Result<()> {
         let caller = stage.desk("caller");
         for (visitor, went_ms, seen_ms) in &self.left {
             let id = visitor.conversation;

@@ -1,7 +1,7 @@
 //! Operations and states for people.
 
 use super::{Holder, State};
-use crate::history::{By, Held, Input, Name, Outcome, Output, Phase, Presence, Shown};
+use crate::history::{AssignedConversation, By, Input, Name, ObservedEntry, Outcome, Output, Phase, Presence};
 
 fn by(by: &By) -> String {
     match by {
@@ -61,7 +61,7 @@ fn input(input: &Input) -> String {
     }
 }
 
-fn shown(Shown { seq, text }: &Shown) -> String {
+fn shown(ObservedEntry { seq, text }: &ObservedEntry) -> String {
     text.as_ref()
         .map_or_else(|| format!("{seq}"), |text| format!("{seq} `{text}`"))
 }
@@ -98,7 +98,9 @@ fn output(output: &Output) -> String {
             agent_seq,
         } => format!("{}, load {load}, agent seq {agent_seq}", presence(is)),
         Output::Desk { conversations } => {
-            let held = |held: &Held| format!("{} {} under {}", held.conversation, phase(held.phase), held.epoch);
+            let held = |held: &AssignedConversation| {
+                format!("{} {} under {}", held.conversation, phase(held.phase), held.epoch)
+            };
             last_of(conversations, held)
         }
     }

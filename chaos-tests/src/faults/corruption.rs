@@ -7,57 +7,57 @@ use anyhow::{Result, ensure};
 use async_trait::async_trait;
 use rand::Rng;
 
-use super::{Dice, Fault, Kind, Met, Takes, any};
+use super::{Fault, FaultEffect, FaultRng, Impact, Kind, any};
 use crate::lab::disk::damage::{self, Target};
-use crate::testbed::{Disk, PATIENCE, SHARD, Testbed};
+use crate::testbed::{Disk, SHARD, Testbed, WAIT_TIMEOUT};
 
 pub(super) const KINDS: &[Kind] = &[
     Kind {
         name: "rot-log",
         about: "a bit flips inside the log of a stopped node, which is then replaced",
         holds: "AHK",
-        takes: Takes::Node,
+        takes: Impact::Node,
         lasts_ms: (200, 1500),
         alone: true,
-        make: || Box::new(Rot::of(Target::LogRecords { shard: SHARD })),
+        make: || Box::new(Corruption::of(Target::LogRecords { shard: SHARD })),
     },
     Kind {
         name: "rot-snapshot",
         about: "a bit flips in the newest snapshot of a stopped node",
         holds: "AHK",
-        takes: Takes::Node,
+        takes: Impact::Node,
         lasts_ms: (200, 1500),
         alone: true,
-        make: || Box::new(Rot::of(Target::Snapshot { shard: SHARD })),
+        make: || Box::new(Corruption::of(Target::Snapshot { shard: SHARD })),
     },
     Kind {
         name: "rot-rows",
         about: "a bit flips in the rows of a stopped node",
         holds: "AHK",
-        takes: Takes::Node,
+        takes: Impact::Node,
         lasts_ms: (200, 1500),
         alone: true,
-        make: || Box::new(Rot::of(Target::Rows)),
+        make: || Box::new(Corruption::of(Target::Rows)),
     },
 ];
 
 /// A node that must notice is given so long to stop, or to be ready.
 const NOTICES_WITHIN: Duration = Duration::from_secs(60);
 
-struct Rot {
+struct Corruption {
     target: Target,
     node: Option<u64>,
 }
 
-impl Rot {
+impl Corruption {
     const fn of(target: Target) -> Self {
         Self { target, node: None }
     }
 }
 
 #[async_trait(?Send)]
-impl Fault for Rot {
-    async fn strike(&mut self, testbed: &mut Testbed, dice: &mut Dice) -> Result<Option<String>> {
+impl Fault for Corruption {
+    async fn strike(&mut self, testbed: &mut Testbed, dice: &mut FaultRng) -> Result<Option<String>> {
         let awake = testbed.awake();
         if awake.len() < testbed.members().len() {
             return Ok(None);
@@ -68,7 +68,9 @@ impl Fault for Rot {
                 let status = testbed.world.cluster.status(node).await;
                 status.is_ok_and(|status| status.replica(SHARD).is_some_and(|shard| shard.snapshot_index > 0))
             };
-            testbed.until("the node has a snapshot", PATIENCE, has_snapshot).await?;
+            testbed
+                .until("the node has a snapshot", WAIT_TIMEOUT, has_snapshot)
+                .await?;
         }
         testbed.kill(node)?;
         self.node = Some(node);
@@ -89,9 +91,9 @@ impl Fault for Rot {
         }
     }
 
-    async fn heal(&mut self, testbed: &mut Testbed, _: &mut Dice) -> Result<Met> {
+    async fn heal(&mut self, testbed: &mut Testbed, _: &mut FaultRng) -> Result<FaultEffect> {
         let Some(node) = self.node else {
-            return Ok(Met::new(0, "nothing"));
+            return Ok(FaultEffect::new(0, "nothing"));
         };
         testbed.start_node(node)?;
         // It says so and ends, or it is ready: nothing between.
@@ -108,7 +110,7 @@ impl Fault for Rot {
                     .violations
                     .push(format!("node {node} runs with a log of which a bit was flipped"));
             }
-            return Ok(Met::new(1, "file; the node set it aside, or read around it"));
+            return Ok(FaultEffect::new(1, "file; the node set it aside, or read around it"));
         }
         let said = testbed.world.cluster.log_tail(node);
         ensure!(
@@ -120,7 +122,10 @@ impl Fault for Rot {
         testbed.remove_node(node).await?;
         *testbed.disk(node) = Disk::Plain;
         let ready = async |testbed: &mut Testbed| testbed.is_ready(added).await;
-        testbed.until("the new node is ready", PATIENCE, ready).await?;
-        Ok(Met::new(1, format!("file; {node} stopped and was replaced by {added}")))
+        testbed.until("the new node is ready", WAIT_TIMEOUT, ready).await?;
+        Ok(FaultEffect::new(
+            1,
+            format!("file; {node} stopped and was replaced by {added}"),
+        ))
     }
 }

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::history::{By, Input, Name, Operation, Outcome, Output, Phase, Shown};
+use crate::history::{By, Input, Name, ObservedEntry, Operation, Outcome, Output, Phase};
 
 /// Where it is.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -17,13 +17,13 @@ pub(super) enum Stage {
 
 /// All of it: entry n of the list has seq n + 1.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Played {
+pub(super) struct ReferenceConversation {
     pub(super) entries: Vec<Option<Name>>,
     pub(super) epoch: u64,
     pub(super) stage: Stage,
 }
 
-impl Played {
+impl ReferenceConversation {
     pub(super) fn new() -> Self {
         Self {
             entries: Vec::new(),
@@ -97,7 +97,7 @@ impl Played {
             Input::Entries { .. } => {
                 let entries = (1..).zip(self.entries.iter().cloned());
                 return Ok(Output::Entries {
-                    entries: entries.map(|(seq, text)| Shown { seq, text }).collect(),
+                    entries: entries.map(|(seq, text)| ObservedEntry { seq, text }).collect(),
                     more: false,
                 });
             }
@@ -190,10 +190,10 @@ impl<'a> BruteForce<'a> {
     }
 
     pub(super) fn linearizable(&self) -> bool {
-        self.from(0, &self.all_after(BTreeSet::from([Played::new()])))
+        self.from(0, &self.all_after(BTreeSet::from([ReferenceConversation::new()])))
     }
 
-    fn from(&self, placed: u32, states: &BTreeSet<Played>) -> bool {
+    fn from(&self, placed: u32, states: &BTreeSet<ReferenceConversation>) -> bool {
         let left = |at: &usize| placed & (1 << at) == 0;
         let rest = || (0..self.operations.len()).filter(left);
         let first_return = rest().filter_map(|at| self.operations[at].ends()).min();
@@ -220,8 +220,8 @@ impl<'a> BruteForce<'a> {
     }
 
     /// All that the system can make of these.
-    fn all_after(&self, mut states: BTreeSet<Played>) -> BTreeSet<Played> {
-        let mut new: Vec<Played> = states.iter().cloned().collect();
+    fn all_after(&self, mut states: BTreeSet<ReferenceConversation>) -> BTreeSet<ReferenceConversation> {
+        let mut new: Vec<ReferenceConversation> = states.iter().cloned().collect();
         while let Some(state) = new.pop() {
             for next in state.moves() {
                 // An unknown message may come after everything that is seen.

@@ -15,8 +15,8 @@ use protocol::frames::{ClientFrame, WantedPresence, web_chat};
 use protocol::token::{Grant, Role, SigningKey, issue_token, unix_now_s};
 use routing::ids::TenantId;
 
+use super::connection::LoadConnection;
 use super::recorder::Recorder;
-use super::talker::Talker;
 
 const TENANT: TenantId = TenantId(0x0193_0000_0000_7000_8000_0000_0000_00be);
 const SECRET: &str = "a secret for measurements only, of more than 32 bytes";
@@ -47,7 +47,7 @@ pub(super) struct Current {
 
 /// What readers note beside messages.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Noted {
+pub(super) struct Observations {
     /// Entries that did not follow on the one before: a fault of the node's, mended by the client.
     pub gaps: u64,
     /// Connections that ended.
@@ -55,19 +55,19 @@ pub(super) struct Noted {
 }
 
 #[derive(Default)]
-struct Notebook {
+struct ObservationLog {
     current: Option<Current>,
-    noted: Noted,
+    noted: Observations,
     /// Conversation → number of its agent, and the epoch.
     owners: HashMap<String, (usize, u64)>,
 }
 
 /// Where readers write.
 #[derive(Clone, Default)]
-pub(super) struct Board(Arc<Mutex<Notebook>>);
+pub(super) struct SharedRecorders(Arc<Mutex<ObservationLog>>);
 
-impl Board {
-    fn with<T>(&self, act: impl FnOnce(&mut Notebook) -> T) -> T {
+impl SharedRecorders {
+    fn with<T>(&self, act: impl FnOnce(&mut ObservationLog) -> T) -> T {
         act(&mut self.0.lock().expect("nobody panics with the board"))
     }
 
@@ -121,7 +121,7 @@ impl Board {
     }
 
     /// Beside messages, since the start.
-    pub(super) fn noted(&self) -> Noted {
+    pub(super) fn noted(&self) -> Observations {
         self.with(|notes| notes.noted)
     }
 }
@@ -133,14 +133,14 @@ pub(super) struct Pair {
     /// Of its assignment.
     pub epoch: u64,
     /// Who started it.
-    pub customer: Talker,
+    pub customer: LoadConnection,
     /// Who owns it.
-    pub agent: Talker,
+    pub agent: LoadConnection,
 }
 
 /// How many there are of everything.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Crowd {
+pub(super) struct Population {
     /// Conversations in all.
     pub conversations: usize,
     /// Of one customer.
@@ -150,22 +150,22 @@ pub(super) struct Crowd {
 }
 
 /// The cluster and everybody in it.
-pub(super) struct Stage {
+pub(super) struct MessageFixture {
     /// The processes.
     pub cluster: LocalCluster,
     /// The conversations.
     pub pairs: Arc<Vec<Pair>>,
     /// Where readers write.
-    pub board: Board,
+    pub board: SharedRecorders,
     /// How many agents there are.
     pub agents: usize,
     /// How many customers.
     pub customers: usize,
 }
 
-impl Stage {
+impl MessageFixture {
     /// Starts the nodes, and opens the conversations.
-    pub(super) async fn set(options: LocalOptions, crowd: Crowd) -> Result<Self> {
+    pub(super) async fn set(options: LocalOptions, crowd: Population) -> Result<Self> {
         let dir = options.dir.clone();
         let cluster = LocalCluster::start(LocalOptions {
             log: "warn".to_owned(),
@@ -178,7 +178,7 @@ impl Stage {
         let mut stage = Self {
             cluster,
             pairs: Arc::default(),
-            board: Board::default(),
+            board: SharedRecorders::default(),
             agents: places.iter().map(Vec::len).sum(),
             customers: 0,
         };
@@ -189,7 +189,7 @@ impl Stage {
 
     async fn people_come(&mut self, places: &[Vec<usize>], per_customer: usize) -> Result<Vec<Pair>> {
         let urls = self.cluster.api_urls();
-        let mut agents: Vec<Talker> = Vec::new();
+        let mut agents: Vec<LoadConnection> = Vec::new();
         let mut pairs = Vec::new();
         for (group, places) in places.iter().enumerate() {
             for _ in places {
@@ -198,7 +198,7 @@ impl Stage {
                     &urls[(group + 1) % urls.len()],
                     token(Role::Agent, &agent_name(number))?,
                 );
-                let agent = Talker::connect(url, token, self.board.clone(), Side::Agent, number).await?;
+                let agent = LoadConnection::connect(url, token, self.board.clone(), Side::Agent, number).await?;
                 let sign_in = ClientFrame::SignIn {
                     number: 0,
                     presence: WantedPresence::Available,
@@ -211,7 +211,7 @@ impl Stage {
                 let now = coming.min(per_customer);
                 let number = self.customers;
                 let token = token(Role::Customer, &format!("customer-{number}"))?;
-                let customer = Talker::connect(
+                let customer = LoadConnection::connect(
                     &urls[group % urls.len()],
                     token,
                     self.board.clone(),

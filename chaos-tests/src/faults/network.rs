@@ -5,8 +5,8 @@ use async_trait::async_trait;
 
 use rand::Rng;
 
-use super::{Dice, Fault, Kind, Met, Takes, victim};
-use crate::lab::net::{Disturbance, Host, Line, Tally};
+use super::{Fault, FaultEffect, FaultRng, Impact, Kind, victim};
+use crate::lab::net::{Disturbance, Host, Line, LineCounters};
 use crate::testbed::{Testbed, host};
 
 pub(super) const KINDS: &[Kind] = &[
@@ -14,50 +14,50 @@ pub(super) const KINDS: &[Kind] = &[
         name: "line-loss",
         about: "a share of the packets of a node is lost",
         holds: "BEFG",
-        takes: Takes::Nothing,
+        takes: Impact::Nothing,
         lasts_ms: (1500, 7000),
         alone: false,
-        make: || Box::new(Bad::new(LOSS)),
+        make: || Box::new(NetworkFault::new(LOSS)),
     },
     Kind {
         name: "line-delay",
         about: "packets of a node take long, some longer",
         holds: "BEFG",
-        takes: Takes::Nothing,
+        takes: Impact::Nothing,
         lasts_ms: (1500, 7000),
         alone: false,
-        make: || Box::new(Bad::new(DELAY)),
+        make: || Box::new(NetworkFault::new(DELAY)),
     },
     Kind {
         name: "line-reorder",
         about: "packets of a node overtake each other",
         holds: "BEFG",
-        takes: Takes::Nothing,
+        takes: Impact::Nothing,
         lasts_ms: (1500, 7000),
         alone: false,
-        make: || Box::new(Bad::new(REORDER)),
+        make: || Box::new(NetworkFault::new(REORDER)),
     },
     Kind {
         name: "line-duplicate",
         about: "packets of a node arrive twice",
         holds: "BEFG",
-        takes: Takes::Nothing,
+        takes: Impact::Nothing,
         lasts_ms: (1500, 7000),
         alone: false,
-        make: || Box::new(Bad::new(DUPLICATE)),
+        make: || Box::new(NetworkFault::new(DUPLICATE)),
     },
 ];
 
-struct Bad {
-    how: fn(&mut Dice) -> Disturbance,
-    count: fn(&Tally) -> u64,
+struct NetworkFault {
+    how: fn(&mut FaultRng) -> Disturbance,
+    count: fn(&LineCounters) -> u64,
     lines: Vec<Line>,
     /// What the lines had met before.
     before: u64,
 }
 
-impl Bad {
-    fn new((how, count): Way) -> Self {
+impl NetworkFault {
+    fn new((how, count): DisturbanceKind) -> Self {
         Self {
             how,
             count,
@@ -75,16 +75,16 @@ impl Bad {
 }
 
 /// How a line is disturbed, and what of its tally that shows.
-type Way = (fn(&mut Dice) -> Disturbance, fn(&Tally) -> u64);
+type DisturbanceKind = (fn(&mut FaultRng) -> Disturbance, fn(&LineCounters) -> u64);
 
-const LOSS: Way = (
+const LOSS: DisturbanceKind = (
     |dice| Disturbance {
         loss_permille: dice.random_range(10..150),
         ..Disturbance::default()
     },
     |tally| tally.lost,
 );
-const DELAY: Way = (
+const DELAY: DisturbanceKind = (
     |dice| Disturbance {
         delay_ms: dice.random_range(5..80),
         jitter_ms: dice.random_range(0..40),
@@ -92,7 +92,7 @@ const DELAY: Way = (
     },
     |tally| tally.delayed,
 );
-const REORDER: Way = (
+const REORDER: DisturbanceKind = (
     |dice| Disturbance {
         reorder_permille: dice.random_range(50..300),
         reorder_ms: dice.random_range(2..30),
@@ -101,7 +101,7 @@ const REORDER: Way = (
     },
     |tally| tally.reordered,
 );
-const DUPLICATE: Way = (
+const DUPLICATE: DisturbanceKind = (
     |dice| Disturbance {
         duplicate_permille: dice.random_range(50..500),
         ..Disturbance::default()
@@ -110,8 +110,8 @@ const DUPLICATE: Way = (
 );
 
 #[async_trait(?Send)]
-impl Fault for Bad {
-    async fn strike(&mut self, testbed: &mut Testbed, dice: &mut Dice) -> Result<Option<String>> {
+impl Fault for NetworkFault {
+    async fn strike(&mut self, testbed: &mut Testbed, dice: &mut FaultRng) -> Result<Option<String>> {
         let Some(node) = victim(testbed, dice).await else {
             return Ok(None);
         };
@@ -133,9 +133,9 @@ impl Fault for Bad {
         Ok(Some(format!("all lines of {node}: {how:?}")))
     }
 
-    async fn heal(&mut self, testbed: &mut Testbed, _: &mut Dice) -> Result<Met> {
+    async fn heal(&mut self, testbed: &mut Testbed, _: &mut FaultRng) -> Result<FaultEffect> {
         let met = self.met(testbed) - self.before;
         testbed.router.heal_all()?;
-        Ok(Met::new(met, "packets"))
+        Ok(FaultEffect::new(met, "packets"))
     }
 }

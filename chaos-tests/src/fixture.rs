@@ -15,7 +15,7 @@ use tokio::task::JoinHandle;
 use crate::client_log::SharedClientLog;
 use crate::oracle::{self, Transcript};
 use crate::rest::Rest;
-use crate::scripted::{Coming, Desk, PATIENCE, Visitor, until};
+use crate::scripted::{ArrivalOptions, ScriptedAgent, Visitor, WAIT_TIMEOUT, until};
 use crate::world::World;
 
 /// The first deadline of every situation comes so long after it began.
@@ -239,7 +239,7 @@ pub fn tenant_file() -> String {
 }
 
 /// The tenant, the people in it, and what a situation needs beside them.
-pub struct Stage {
+pub struct Fixture {
     /// The cluster.
     pub world: World,
     /// What everybody was told.
@@ -247,25 +247,25 @@ pub struct Stage {
     /// The supervisor's REST API.
     pub rest: Rest,
     /// When commands were taken.
-    pub pulse: Pulse,
+    pub pulse: Heartbeat,
     /// Which round this is.
     pub round: u32,
-    desks: BTreeMap<&'static str, Desk>,
+    desks: BTreeMap<&'static str, ScriptedAgent>,
 }
 
-impl Stage {
+impl Fixture {
     /// Three nodes, the tenant, everybody signed in.
     pub async fn open() -> Result<Self> {
         let world = World::with_tenant(3, Vec::new(), &tenant_file()).await?;
         let client_log = SharedClientLog::default();
         let rest = Rest::supervisor(&world, world.cluster.api_urls());
-        let pulse = Pulse::begin(&world).await?;
+        let pulse = Heartbeat::begin(&world).await?;
         let mut desks = BTreeMap::new();
         for (number, part) in CAST.iter().enumerate() {
-            let desk = Desk::open(&world, &client_log, number, part.name, part.role, part.accepts);
+            let desk = ScriptedAgent::open(&world, &client_log, number, part.name, part.role, part.accepts);
             desks.insert(part.name, desk);
         }
-        futures::future::try_join_all(desks.values().map(Desk::sign_in)).await?;
+        futures::future::try_join_all(desks.values().map(ScriptedAgent::sign_in)).await?;
         Ok(Self {
             world,
             client_log,
@@ -277,7 +277,7 @@ impl Stage {
     }
 
     /// Somebody of the cast.
-    pub fn desk(&self, name: &str) -> &Desk {
+    pub fn desk(&self, name: &str) -> &ScriptedAgent {
         &self.desks[name]
     }
 
@@ -289,10 +289,10 @@ impl Stage {
     /// Starts `many` conversations at once, each without a message.
     pub async fn silent_visitors(&self, kind: &'static str, many: usize) -> Result<Vec<Visitor>> {
         let visitor = |number| {
-            let coming = Coming {
+            let coming = ArrivalOptions {
                 kind,
                 silent: true,
-                ..Coming::default()
+                ..ArrivalOptions::default()
             };
             self.visitor_who(format!("silent-{kind}-{}-{number}", self.round), coming)
         };
@@ -301,16 +301,16 @@ impl Stage {
 
     /// One customer.
     pub async fn visitor(&self, kind: &'static str, number: usize) -> Result<Visitor> {
-        let coming = Coming {
+        let coming = ArrivalOptions {
             kind,
-            ..Coming::default()
+            ..ArrivalOptions::default()
         };
         self.visitor_who(format!("{kind}-{}-{number}", self.round), coming)
             .await
     }
 
     /// One customer, as told.
-    pub async fn visitor_who(&self, name: String, coming: Coming) -> Result<Visitor> {
+    pub async fn visitor_who(&self, name: String, coming: ArrivalOptions) -> Result<Visitor> {
         Visitor::come(&self.world, &self.client_log, name, coming).await
     }
 
@@ -321,7 +321,7 @@ impl Stage {
 
     /// Waits until a conversation is so.
     pub async fn until_view(&self, of: ConversationId, what: &str, is: impl Fn(&Value) -> bool) -> Result<Value> {
-        let until = std::time::Instant::now() + PATIENCE;
+        let until = std::time::Instant::now() + WAIT_TIMEOUT;
         loop {
             let view = self.view(of).await?;
             if is(&view) {
@@ -329,7 +329,7 @@ impl Stage {
             }
             ensure!(
                 std::time::Instant::now() < until,
-                "{of}: not within {PATIENCE:?}: {what}; it is {view}"
+                "{of}: not within {WAIT_TIMEOUT:?}: {what}; it is {view}"
             );
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
@@ -377,7 +377,7 @@ impl Stage {
     }
 
     /// Sums of the reports, all that has been, by the queue's name and the figure's.
-    pub async fn figures(&self) -> Result<Figures> {
+    pub async fn figures(&self) -> Result<QueueMetrics> {
         let now_ms = now_ms();
         let path = format!(
             "/v1/reports?from_ms={}&until_ms={}&by=queue",
@@ -387,7 +387,7 @@ impl Stage {
         let report = self.rest.get(&path).await?;
         let rows = report["rows"].as_array().context("a report has rows")?;
         let named = rows.iter().filter_map(|row| Some((row["name"].as_str()?, row)));
-        Ok(Figures(
+        Ok(QueueMetrics(
             named.map(|(name, row)| (name.to_owned(), row.clone())).collect(),
         ))
     }
@@ -410,9 +410,9 @@ impl Stage {
 }
 
 /// Reports, by queue.
-pub struct Figures(BTreeMap<String, Value>);
+pub struct QueueMetrics(BTreeMap<String, Value>);
 
-impl Figures {
+impl QueueMetrics {
     /// A figure of a queue; 0 where there is nothing to tell of.
     pub fn of(&self, queue: &str, figure: &str) -> u64 {
         self.0.get(queue).and_then(|row| row[figure].as_u64()).unwrap_or(0)
@@ -426,12 +426,12 @@ pub fn now_ms() -> Millis {
 }
 
 /// Writes all the time: the stamps of what was acknowledged tell when the cluster took commands.
-pub struct Pulse {
+pub struct Heartbeat {
     stamps: Arc<Mutex<Vec<Millis>>>,
     task: JoinHandle<()>,
 }
 
-impl Pulse {
+impl Heartbeat {
     async fn begin(world: &World) -> Result<Self> {
         let rest = Rest::new(world, world.cluster.api_urls(), Role::Customer, "pulse");
         let started = rest.post("/v1/conversations", &json!({"channel": "web_chat"})).await?;
@@ -471,7 +471,7 @@ impl Pulse {
     }
 }
 
-impl Drop for Pulse {
+impl Drop for Heartbeat {
     fn drop(&mut self) {
         self.task.abort();
     }

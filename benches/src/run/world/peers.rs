@@ -10,11 +10,11 @@ use local_cluster::ledger::DeliveryLedger;
 use super::event_log::Step;
 use super::schedule::Share;
 use super::{Phase, World};
-use crate::run::line::News;
+use crate::run::events::WorldEvent;
 
 /// What a world among several is told.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Order {
+pub(crate) enum WorldCommand {
     /// Everybody begins at this time.
     Begin(Instant),
     /// Tell what is known of all conversations.
@@ -25,7 +25,7 @@ pub(crate) enum Order {
 
 /// What it answers.
 #[derive(Debug)]
-pub(crate) enum Answer {
+pub(crate) enum WorldReply {
     /// The standing conversations are there.
     Ready,
     /// Nothing is open here, or it has been waited for long enough.
@@ -35,10 +35,10 @@ pub(crate) enum Answer {
 }
 
 /// The way between a world among several and who speaks for it.
-pub(crate) struct Company {
+pub(crate) struct PeerLink {
     pub share: Share,
-    pub orders: Receiver<Order>,
-    pub answers: tokio::sync::mpsc::UnboundedSender<Answer>,
+    pub orders: Receiver<WorldCommand>,
+    pub answers: tokio::sync::mpsc::UnboundedSender<WorldReply>,
 }
 
 impl World {
@@ -112,7 +112,7 @@ impl World {
     }
 
     /// Until everybody else is ready as well.
-    pub(super) fn wait_for_begin(&mut self, news: &Receiver<News>) -> Result<Instant> {
+    pub(super) fn wait_for_begin(&mut self, news: &Receiver<WorldEvent>) -> Result<Instant> {
         const NEAR: Duration = Duration::from_millis(20);
         let mut begins: Option<Instant> = None;
         loop {
@@ -121,7 +121,7 @@ impl World {
             self.hear_for(news, Duration::from_millis(2))?;
             ensure!(!self.control.aborted(), "ended by hand");
             match self.company.as_ref().map(|company| company.orders.try_recv()) {
-                Some(Ok(Order::Begin(at))) => begins = Some(at),
+                Some(Ok(WorldCommand::Begin(at))) => begins = Some(at),
                 Some(Err(TryRecvError::Disconnected)) => anyhow::bail!("the coordinator has gone"),
                 _ => {}
             }
@@ -132,23 +132,23 @@ impl World {
     }
 
     /// Listens on, for what others have sent, and tells what is known when asked.
-    pub(super) fn stay(&mut self, news: &Receiver<News>) -> Result<()> {
+    pub(super) fn stay(&mut self, news: &Receiver<WorldEvent>) -> Result<()> {
         let Some(company) = self.company.take() else {
             return Ok(());
         };
-        let _ = company.answers.send(Answer::Settled);
+        let _ = company.answers.send(WorldReply::Settled);
         loop {
             self.hear_for(news, Duration::from_millis(5))?;
             ensure!(!self.control.aborted(), "ended by hand");
             match company.orders.try_recv() {
-                Ok(Order::Account) => {
+                Ok(WorldCommand::Account) => {
                     let known = self.conversations.iter().enumerate();
                     let known = known.filter(|(_, conversation)| !conversation.account.is_empty());
                     let known = known.map(|(number, conversation)| (number as u32, conversation.account.clone()));
-                    let _ = company.answers.send(Answer::Accounts(known.collect()));
+                    let _ = company.answers.send(WorldReply::Accounts(known.collect()));
                 }
-                Ok(Order::End) => return Ok(()),
-                Ok(Order::Begin(_)) | Err(TryRecvError::Empty) => {}
+                Ok(WorldCommand::End) => return Ok(()),
+                Ok(WorldCommand::Begin(_)) | Err(TryRecvError::Empty) => {}
                 Err(TryRecvError::Disconnected) => anyhow::bail!("the coordinator has gone"),
             }
         }

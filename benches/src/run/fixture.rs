@@ -51,7 +51,7 @@ burst_per_principal = 1000000
 ";
 
 /// Where to run.
-pub(crate) enum Place {
+pub(crate) enum TargetCluster {
     /// Nodes on loopback, made for the run.
     Own { binary: PathBuf, dir: PathBuf, nodes: u64 },
     /// Nodes that are there.
@@ -94,7 +94,7 @@ impl Tenant {
 }
 
 /// The cluster, ready.
-pub(crate) struct Stage {
+pub(crate) struct RunFixture {
     /// Its own, if it is.
     pub local: Option<LocalCluster>,
     pub urls: Vec<String>,
@@ -111,12 +111,12 @@ pub(crate) struct Stage {
     pub(crate) mail: Vec<SocketAddr>,
 }
 
-impl Stage {
+impl RunFixture {
     /// Starts or finds the cluster, and makes the scenario's tenants. `nonce` keeps their names apart from those of other runs.
-    pub(crate) async fn set(place: &Place, scenario: &Scenario, nonce: u32) -> Result<Self> {
+    pub(crate) async fn set(place: &TargetCluster, scenario: &Scenario, nonce: u32) -> Result<Self> {
         let mut stage = match place {
-            Place::Own { binary, dir, nodes } => Self::own(binary, dir, *nodes).await?,
-            Place::Target { urls, admins, key, .. } => Self {
+            TargetCluster::Own { binary, dir, nodes } => Self::own(binary, dir, *nodes).await?,
+            TargetCluster::Target { urls, admins, key, .. } => Self {
                 local: None,
                 urls: urls.clone(),
                 admins: admins.iter().map(|url| url.trim_end_matches('/').to_owned()).collect(),
@@ -129,8 +129,8 @@ impl Stage {
             },
         };
         let prefix = match place {
-            Place::Own { .. } => "bench",
-            Place::Target { tenant_prefix, .. } => tenant_prefix.as_str(),
+            TargetCluster::Own { .. } => "bench",
+            TargetCluster::Target { tenant_prefix, .. } => tenant_prefix.as_str(),
         };
         let wanted: Vec<(usize, String)> = scenario
             .tenants

@@ -18,8 +18,8 @@ use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
 use tokio_tungstenite::tungstenite::{Message, Utf8Bytes};
 use tokio_tungstenite::{WebSocketStream, client_async_with_config};
 
+use super::fixture::SharedRecorders;
 use super::recorder::MessageId;
-use super::stage::Board;
 
 /// The cluster remembers 64 answers of a connection: between its oldest number without an answer and its newest there may be
 /// at most so many (`docs/protocol.md`).
@@ -31,7 +31,7 @@ type Socket = WebSocketStream<TcpStream>;
 
 /// A message to send.
 #[derive(Clone, Debug)]
-pub(super) struct Spoken {
+pub(super) struct OutgoingMessage {
     /// Of which run.
     pub run: u64,
     /// Which message of it.
@@ -45,23 +45,29 @@ pub(super) struct Spoken {
 }
 
 /// What came of a command that is no message: the conversation it made.
-type Answer = std::result::Result<Option<String>, String>;
+type CommandReply = std::result::Result<Option<String>, String>;
 
-enum Order {
-    Command(ClientFrame, oneshot::Sender<Answer>),
-    Message(Spoken),
+enum Instruction {
+    Command(ClientFrame, oneshot::Sender<CommandReply>),
+    Message(OutgoingMessage),
 }
 
 /// A connection. A cheap clone; it ends with the last one.
 #[derive(Clone, Debug)]
-pub(super) struct Talker(mpsc::UnboundedSender<Order>);
+pub(super) struct LoadConnection(mpsc::UnboundedSender<Instruction>);
 
-impl Talker {
+impl LoadConnection {
     /// Connects, and goes on in a task of its own.
-    pub(super) async fn connect(url: &str, token: String, board: Board, side: Side, number: usize) -> Result<Self> {
+    pub(super) async fn connect(
+        url: &str,
+        token: String,
+        board: SharedRecorders,
+        side: Side,
+        number: usize,
+    ) -> Result<Self> {
         let socket = greeted(url, token).await.with_context(|| url.to_owned())?;
         let (orders, taken) = mpsc::unbounded_channel();
-        let talking = Talking {
+        let talking = ConnectionTask {
             socket,
             board,
             side,
@@ -78,7 +84,7 @@ impl Talker {
     /// A command that is no message; gives the conversation that it made.
     pub(super) async fn command(&self, frame: ClientFrame) -> Result<Option<String>> {
         let (to, answer) = oneshot::channel();
-        let _ = self.0.send(Order::Command(frame, to));
+        let _ = self.0.send(Instruction::Command(frame, to));
         match answer.await.context("the connection has ended")? {
             Ok(conversation) => Ok(conversation),
             Err(code) => bail!("refused: {code}"),
@@ -86,9 +92,9 @@ impl Talker {
     }
 
     /// Sends a message, as soon as the numbers before it allow; its fate is told to the board.
-    pub(super) fn say(&self, message: Spoken) {
+    pub(super) fn say(&self, message: OutgoingMessage) {
         // Of a connection that has ended: the message stays unanswered, which fails the run.
-        let _ = self.0.send(Order::Message(message));
+        let _ = self.0.send(Instruction::Message(message));
     }
 }
 
@@ -109,7 +115,7 @@ async fn greeted(url: &str, token: String) -> Result<Socket> {
     socket.send(Message::text(hello.to_text())).await?;
     while let Some(message) = socket.next().await {
         if let Message::Text(text) = message? {
-            let frame: Heard<'_> = serde_json::from_str(&text)?;
+            let frame: IncomingFrame<'_> = serde_json::from_str(&text)?;
             match frame.kind {
                 "welcome" => return Ok(socket),
                 "error" => bail!("{text}"),
@@ -122,7 +128,7 @@ async fn greeted(url: &str, token: String) -> Result<Socket> {
 
 /// What is of interest in a node's frame.
 #[derive(Deserialize)]
-struct Heard<'a> {
+struct IncomingFrame<'a> {
     #[serde(rename = "type")]
     kind: &'a str,
     id: Option<u64>,
@@ -149,34 +155,34 @@ struct Body<'a> {
 }
 
 /// Whose answer a number waits for.
-enum Open {
-    Command(oneshot::Sender<Answer>),
+enum PendingCommand {
+    Command(oneshot::Sender<CommandReply>),
     Message(u64, MessageId),
 }
 
 /// What the account is told, all of one wake together.
-enum News {
+enum EventBatch {
     Acknowledged(u64, MessageId, u64),
     Refused(u64, MessageId, String),
     Seen(u64, MessageId, u64),
 }
 
-struct Talking {
+struct ConnectionTask {
     socket: Socket,
-    board: Board,
+    board: SharedRecorders,
     side: Side,
     number: usize,
     /// Number of the next command; the same as its id.
     next: u64,
     /// Of the numbers from `next - open.len()` on; `None`: answered.
-    open: VecDeque<Option<Open>>,
-    waiting: VecDeque<Order>,
+    open: VecDeque<Option<PendingCommand>>,
+    waiting: VecDeque<Instruction>,
     /// Conversation → last entry.
     heard: HashMap<String, u64>,
 }
 
-impl Talking {
-    async fn run(mut self, mut orders: mpsc::UnboundedReceiver<Order>) {
+impl ConnectionTask {
+    async fn run(mut self, mut orders: mpsc::UnboundedReceiver<Instruction>) {
         let mut taken = Vec::new();
         let ended = loop {
             if let Err(error) = self.write().await {
@@ -208,13 +214,16 @@ impl Talking {
         {
             let number = self.next;
             let (text, open) = match order {
-                Order::Command(mut frame, to) => {
+                Instruction::Command(mut frame, to) => {
                     if let Some(place) = frame.number_mut() {
                         *place = number;
                     }
-                    (FromClient { id: number, frame }.to_text(), Open::Command(to))
+                    (FromClient { id: number, frame }.to_text(), PendingCommand::Command(to))
                 }
-                Order::Message(message) => (message.to_text(number), Open::Message(message.run, message.id)),
+                Instruction::Message(message) => (
+                    message.to_text(number),
+                    PendingCommand::Message(message.run, message.id),
+                ),
             };
             self.next += 1;
             self.open.push_back(Some(open));
@@ -245,9 +254,9 @@ impl Talking {
         self.board.tell(|recorder, run, now_us| {
             for item in &news {
                 match item {
-                    News::Acknowledged(of, id, seq) if *of == run => recorder.acknowledged(*id, *seq, now_us),
-                    News::Refused(of, id, code) if *of == run => recorder.refused(*id, code.clone()),
-                    News::Seen(of, id, seq) if *of == run => recorder.seen(*id, side, *seq, now_us),
+                    EventBatch::Acknowledged(of, id, seq) if *of == run => recorder.acknowledged(*id, *seq, now_us),
+                    EventBatch::Refused(of, id, code) if *of == run => recorder.refused(*id, code.clone()),
+                    EventBatch::Seen(of, id, seq) if *of == run => recorder.seen(*id, side, *seq, now_us),
                     // Of an earlier run: it was counted as lost or unanswered there.
                     _ => {}
                 }
@@ -256,15 +265,15 @@ impl Talking {
         Ok(())
     }
 
-    fn frame(&mut self, text: &str, news: &mut Vec<News>) -> Result<()> {
-        let frame: Heard<'_> = serde_json::from_str(text).with_context(|| text.to_owned())?;
+    fn frame(&mut self, text: &str, news: &mut Vec<EventBatch>) -> Result<()> {
+        let frame: IncomingFrame<'_> = serde_json::from_str(text).with_context(|| text.to_owned())?;
         match frame.kind {
             "ack" | "error" => match frame.id.and_then(|id| self.take(id)) {
-                Some(Open::Message(run, id)) => news.push(match frame.code {
-                    None => News::Acknowledged(run, id, frame.seq.unwrap_or(0)),
-                    Some(code) => News::Refused(run, id, code.to_owned()),
+                Some(PendingCommand::Message(run, id)) => news.push(match frame.code {
+                    None => EventBatch::Acknowledged(run, id, frame.seq.unwrap_or(0)),
+                    Some(code) => EventBatch::Refused(run, id, code.to_owned()),
                 }),
-                Some(Open::Command(to)) => {
+                Some(PendingCommand::Command(to)) => {
                     let answer = match frame.code {
                         None => Ok(frame.conversation.map(str::to_owned)),
                         Some(code) => Err(code.to_owned()),
@@ -278,7 +287,7 @@ impl Talking {
                 self.follows_on(conversation, seq, frame.prev.unwrap_or(0));
                 let body = frame.content.and_then(|content| content.body);
                 if let Some((run, id)) = body.and_then(|body| id_of(&body.text)) {
-                    news.push(News::Seen(run, id, seq));
+                    news.push(EventBatch::Seen(run, id, seq));
                 }
             }
             "assigned" => {
@@ -290,7 +299,7 @@ impl Talking {
         Ok(())
     }
 
-    fn take(&mut self, number: u64) -> Option<Open> {
+    fn take(&mut self, number: u64) -> Option<PendingCommand> {
         let oldest = self.next - self.open.len() as u64;
         let open = self
             .open
@@ -314,7 +323,7 @@ impl Talking {
     }
 }
 
-impl Spoken {
+impl OutgoingMessage {
     /// The frame, with its number. Nothing in it needs escaping.
     fn to_text(&self, number: u64) -> String {
         let mut out = String::with_capacity(self.bytes + 160);
@@ -373,7 +382,7 @@ mod tests {
     fn frames_are_what_the_protocol_wants() {
         let conversation = routing::ids::ConversationId(7).to_string();
         for epoch in [None, Some(4)] {
-            let message = Spoken {
+            let message = OutgoingMessage {
                 run: 1,
                 id: ID,
                 conversation: conversation.as_str().into(),

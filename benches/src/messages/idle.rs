@@ -12,7 +12,7 @@ use futures::{StreamExt, TryStreamExt};
 use protocol::token::Role;
 use serde_json::json;
 
-use super::stage::{STANDING, Stage, token};
+use super::fixture::{MessageFixture, STANDING, token};
 use crate::machine::Memory;
 
 /// Calls under way at a time.
@@ -46,8 +46,8 @@ impl Cost {
 }
 
 /// Opens so many.
-pub(super) async fn open(stage: &Stage, count: u64) -> Result<Cost> {
-    let http = crate::run::stage::client()?;
+pub(super) async fn open(stage: &MessageFixture, count: u64) -> Result<Cost> {
+    let http = crate::run::fixture::client()?;
     let urls: Vec<String> = stage
         .cluster
         .api_urls()
@@ -105,7 +105,7 @@ async fn start(http: &reqwest::Client, url: &str, number: u64) -> Result<()> {
 }
 
 /// Resident memory of the nodes, bytes.
-fn resident(stage: &Stage) -> Result<Vec<u64>> {
+fn resident(stage: &MessageFixture) -> Result<Vec<u64>> {
     let pids = stage.cluster.ids().into_iter().filter_map(|id| stage.cluster.pid(id));
     pids.map(|pid| {
         let memory = Memory::of(pid).context("a node has ended")?;

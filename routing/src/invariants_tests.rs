@@ -114,11 +114,11 @@ fn broken(letter: char, breaks: impl FnOnce(&mut Tenant)) {
 #[test]
 fn c_an_offer_to_who_is_not_available() {
     broken('C', |tenant| {
-        tenant.kept.agents.get_mut(&MIA).expect("mia").presence = Presence::Draining
+        tenant.stored.agents.get_mut(&MIA).expect("mia").presence = Presence::Draining
     });
-    broken('C', |tenant| _ = tenant.kept.agents.remove(&MIA));
+    broken('C', |tenant| _ = tenant.stored.agents.remove(&MIA));
     broken('C', |tenant| {
-        tenant.kept.conversations.get_mut(&C).expect("c").epoch = Epoch(0)
+        tenant.stored.conversations.get_mut(&C).expect("c").epoch = Epoch(0)
     });
 }
 
@@ -126,7 +126,7 @@ fn c_an_offer_to_who_is_not_available() {
 fn c_an_offer_beside_the_first_to_who_is_not_or_twice() {
     for beside in [vec![AgentId(7)], vec![MIA]] {
         broken('C', |tenant| {
-            tenant.kept.conversations.get_mut(&C).expect("c").offers.also_offered = beside.into();
+            tenant.stored.conversations.get_mut(&C).expect("c").offers.also_offered = beside.into();
         });
     }
 }
@@ -165,21 +165,26 @@ fn c_an_offer_that_ends_twice_or_outlasts_the_assignment() {
 #[test]
 fn d_a_load_that_the_conversations_do_not_make_or_that_does_not_fit() {
     broken('D', |tenant| {
-        tenant.kept.agents.get_mut(&MIA).expect("mia").load.clear()
+        tenant.stored.agents.get_mut(&MIA).expect("mia").load.clear()
     });
     broken('D', |tenant| {
-        tenant.kept.agents.get_mut(&MIA).expect("mia").settings = Arc::new(agent_settings(0))
+        tenant.stored.agents.get_mut(&MIA).expect("mia").settings = Arc::new(agent_settings(0))
     });
 }
 
 #[test]
 fn e_a_stream_with_a_gap_and_a_cursor_past_the_end() {
     broken('E', |tenant| {
-        tenant.kept.agents.get_mut(&MIA).expect("mia").agent_seq += 1
+        tenant.stored.agents.get_mut(&MIA).expect("mia").agent_seq += 1
     });
-    broken('E', |tenant| _ = tenant.kept.streams.remove(&MIA));
+    broken('E', |tenant| _ = tenant.stored.streams.remove(&MIA));
     broken('E', |tenant| {
-        tenant.kept.conversations.get_mut(&C).expect("c").last_seq_for_customer = 9
+        tenant
+            .stored
+            .conversations
+            .get_mut(&C)
+            .expect("c")
+            .last_seq_for_customer = 9
     });
 }
 
@@ -187,17 +192,17 @@ fn e_a_stream_with_a_gap_and_a_cursor_past_the_end() {
 fn h_an_index_that_differs_from_its_rows() {
     broken('H', |tenant| tenant.index.owners.clear());
     broken('H', |tenant| {
-        tenant.kept.conversations.get_mut(&C).expect("c").arrival = 9
+        tenant.stored.conversations.get_mut(&C).expect("c").arrival = 9
     });
 }
 
 #[test]
 fn i_a_stage_that_would_never_end() {
     broken('I', |tenant| {
-        tenant.kept.conversations.get_mut(&C).expect("c").alarms.clear()
+        tenant.stored.conversations.get_mut(&C).expect("c").alarms.clear()
     });
     broken('I', |tenant| {
-        tenant.kept.conversations.get_mut(&C).expect("c").offers.only = Some(MIA)
+        tenant.stored.conversations.get_mut(&C).expect("c").offers.only = Some(MIA)
     });
 }
 
@@ -205,7 +210,7 @@ fn i_a_stage_that_would_never_end() {
 fn a_sample_sees_the_rows_it_looks_at() {
     let (mut state, _) = offered();
     let tenant = state.tenant_mut(TENANT).expect("the tenant");
-    tenant.kept.conversations.get_mut(&C).expect("c").alarms.clear();
+    tenant.stored.conversations.get_mut(&C).expect("c").alarms.clear();
     let (first, next) = check_some(&state, ConversationId(0), 1);
     assert!(first.is_err());
     assert_eq!(next, C, "it goes on behind what it has seen");
@@ -297,8 +302,8 @@ fn j_an_age_that_changes() {
         held: false,
         rings: 0,
         selectors: Arc::from([]),
-        for_opening: false,
-        not_awaited: None,
+        awaits_opening: false,
+        skipped_agent: None,
         offers: 0,
     };
     refused('J', &mut history, Event::Demand(demand));

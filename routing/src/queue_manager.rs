@@ -337,13 +337,13 @@ impl QueueManager {
             // These two say that an offer landed.
             Event::Assigned {
                 conversation, agent, ..
-            } => self.pending.land(*conversation, *agent),
+            } => self.pending.mark_applied(*conversation, *agent),
             Event::Agent(item) => {
                 self.index.observed_at_ms = item.at_ms;
                 match &item.kind {
-                    AgentItemKind::Offered { conversation, .. } => self.pending.land(*conversation, item.agent),
+                    AgentItemKind::Offered { conversation, .. } => self.pending.mark_applied(*conversation, item.agent),
                     AgentItemKind::Assigned { conversation, .. } => {
-                        self.pending.land(*conversation, item.agent);
+                        self.pending.mark_applied(*conversation, item.agent);
                         self.index.answered.push((*conversation, None));
                     }
                     AgentItemKind::OfferEnded {
@@ -378,7 +378,7 @@ impl QueueManager {
         self.now_ms = self.now_ms.max(now_ms);
         self.index.advance(self.now_ms);
         self.index.put_today(self.index.routing.day_start_ms(self.now_ms));
-        for id in self.pending.take_landed() {
+        for id in self.pending.take_applied() {
             self.give_back(id);
         }
         while let Some(who) = self.pending.take_backoff_ended(self.now_ms) {
@@ -391,7 +391,7 @@ impl QueueManager {
             };
             decisions.push(command);
         }
-        self.index.firsts.invalidate();
+        self.index.queue_heads.invalidate();
         self.index.unions.invalidate();
         self.index.remember_estimates(self.now_ms, explained, &self.timers);
         decisions
@@ -484,7 +484,7 @@ impl QueueManager {
                     .filter(|agent| !self.index.agent_of.get(agent).is_none_or(heard))
                     .collect();
                 for who in backs_off_after(offer, &unheard, &result) {
-                    self.pending.rest(who, self.now_ms);
+                    self.pending.back_off(who, self.now_ms);
                     self.set_backoff(who, true);
                 }
                 self.give_back(id);
@@ -505,7 +505,7 @@ impl QueueManager {
                 let later_ms = due_ms.saturating_sub(*at_ms).max(1);
                 self.timers.again(timer, id, self.now_ms.saturating_add(later_ms));
             }
-            DecisionOutcome::Rejected(_) | DecisionOutcome::NotProposed => self.timers.rest(timer, id, self.now_ms),
+            DecisionOutcome::Rejected(_) | DecisionOutcome::NotProposed => self.timers.back_off(timer, id, self.now_ms),
         }
         self.pending.remove(id);
     }
@@ -514,7 +514,7 @@ impl QueueManager {
     pub fn barrier_passed(&mut self) {
         // A known bug, for the tests of the tests.
         let forgotten = known_bugs::put_in("queue_manager::unknown_forgotten");
-        for id in self.pending.take_unsure().into_iter().filter(|_| !forgotten) {
+        for id in self.pending.take_awaiting_barrier().into_iter().filter(|_| !forgotten) {
             if let Some(&PendingDecision::Fire(timer)) = self.pending.get(id) {
                 self.timers.again(timer, id, self.now_ms);
             }
@@ -537,12 +537,13 @@ impl QueueManager {
         }
     }
 
-    fn set_backoff(&mut self, who: BackoffTarget, resting: bool) {
+    fn set_backoff(&mut self, who: BackoffTarget, in_backoff: bool) {
         match who {
             BackoffTarget::Conversation(conversation) => {
-                self.index.withhold(conversation, |waiting| waiting.resting = resting);
+                self.index
+                    .withhold(conversation, |waiting| waiting.in_backoff = in_backoff);
             }
-            BackoffTarget::Agent(agent) => self.index.set_agent_backoff(agent, resting),
+            BackoffTarget::Agent(agent) => self.index.set_agent_backoff(agent, in_backoff),
         }
     }
 
@@ -592,12 +593,12 @@ impl QueueManager {
 
     /// Why a conversation still waits, and why `agent` does not get it; `None` when it does not wait.
     pub fn explain(&self, conversation: ConversationId, agent: Option<AgentId>) -> Option<WaitDiagnosis> {
-        self.index.why_not(conversation, agent, self.now_ms, &self.timers)
+        self.index.diagnose(conversation, agent, self.now_ms, &self.timers)
     }
 
     /// For the metrics: a pass over agents and waiting conversations, for every few seconds, not for every event.
-    pub fn queue_figures(&self) -> Vec<QueueMetrics> {
-        self.index.figures()
+    pub fn queue_metrics(&self) -> Vec<QueueMetrics> {
+        self.index.metrics()
     }
 
     /// Everything that future decisions depend on (turns and rests aside), in a canonical form, for comparisons in tests.

@@ -258,7 +258,7 @@ impl World {
     /// Somebody does something; it may be too late for it.
     fn act<S: Sink>(&mut self, command: Command, sink: &mut S) {
         if let Err(rejection) = self.apply(command, sink) {
-            *self.counts.refused_deeds.entry(rejection.code()).or_default() += 1;
+            *self.counts.rejected_actions.entry(rejection.code()).or_default() += 1;
         }
     }
 
@@ -280,7 +280,7 @@ impl World {
         self.visits.insert(id, Visit::new(arrival, self.now_ms, self.happened));
         if let Err(rejection) = self.apply(command, sink) {
             let code = rejection.code();
-            *self.counts.refused_deeds.entry(code).or_default() += 1;
+            *self.counts.rejected_actions.entry(code).or_default() += 1;
             if let Some(visit) = self.visits.remove(&id) {
                 sink.ended(&visit.outcome(self.now_ms, End::Refused(code)));
             }

@@ -116,7 +116,7 @@ pub struct State {
     digest: u64,
     /// In force; 0 stands for 1, the first.
     version: u16,
-    spare: ScratchBuffers,
+    scratch: ScratchBuffers,
 }
 
 /// Room for one command, kept for the next one: nothing in it outlives a command.
@@ -148,14 +148,14 @@ impl State {
         if known_bugs::put_in("routing::clock_unclamped") {
             self.at_ms = at_ms; // a known bug, for the tests of the tests
         }
-        if known_bugs::put_in("routing::diverges") && self.spare.events.capacity() == 0 {
+        if known_bugs::put_in("routing::diverges") && self.scratch.events.capacity() == 0 {
             self.digest = 0; // a known bug, for the tests of the tests: what no snapshot holds decides
         }
         self.index = self.index.max(index);
         let told = events.len();
         let result = self.apply_stamped(envelope, events);
         let new = (index, self.at_ms, &result, &events[told..]);
-        self.digest = digest::chain_in(&mut self.spare.encoded, self.digest, &new);
+        self.digest = digest::chain_in(&mut self.scratch.encoded, self.digest, &new);
         result
     }
 
@@ -179,7 +179,7 @@ impl State {
         {
             return Ok(first);
         }
-        let mut told = std::mem::take(&mut self.spare.events);
+        let mut told = std::mem::take(&mut self.scratch.events);
         let receipt = match tenant.apply_fast_path(&envelope.command, moment.at_ms, &mut told) {
             Some(receipt) => receipt,
             None => {
@@ -188,7 +188,7 @@ impl State {
                 receipt
             }
         };
-        self.spare.events = finish(envelope, tenant, (&receipt, told), events);
+        self.scratch.events = finish(envelope, tenant, (&receipt, told), events);
         Ok(receipt)
     }
 
@@ -261,7 +261,7 @@ impl State {
         let tenants = self
             .tenants
             .iter()
-            .map(|(id, tenant)| (*id, tenant.kept.as_captured()))
+            .map(|(id, tenant)| (*id, tenant.stored.as_captured()))
             .collect();
         CapturedState {
             tenants,
@@ -284,14 +284,17 @@ impl State {
             digest,
             version,
         } = snapshot::read(from)?;
-        let tenants = tenants.into_iter().map(|(id, kept)| (id, Tenant::of(kept))).collect();
+        let tenants = tenants
+            .into_iter()
+            .map(|(id, stored)| (id, Tenant::of(stored)))
+            .collect();
         Ok(Self {
             tenants,
             index,
             at_ms,
             digest,
             version,
-            spare: ScratchBuffers::default(),
+            scratch: ScratchBuffers::default(),
         })
     }
 
@@ -331,11 +334,11 @@ fn finish(
     }
     let fed = told.iter().filter_map(FeedItem::of).count() as u64;
     if fed > 0 {
-        Arc::make_mut(&mut tenant.kept.feed).grow(fed, receipt.at_ms);
+        Arc::make_mut(&mut tenant.stored.feed).grow(fed, receipt.at_ms);
     }
     let actions = audit::actions(&envelope.command, &told);
     if !actions.is_empty() {
-        let chain = Arc::make_mut(&mut tenant.kept.audit);
+        let chain = Arc::make_mut(&mut tenant.stored.audit);
         told.extend(chain.note(actions, envelope, receipt.at_ms));
     }
     events.extend(told.drain(..).map(|event| TenantEvent {
@@ -589,8 +592,8 @@ fn decide(
             conversations,
             customers,
             by,
-        } => erasure::these(d, conversations, customers, by),
-        Command::PurgeBefore { rule, before_ms } => erasure::before(d, *rule, *before_ms),
+        } => erasure::erase_listed(d, conversations, customers, by),
+        Command::PurgeBefore { rule, before_ms } => erasure::purge_older_than(d, *rule, *before_ms),
         Command::RecordView { conversation, by } => participants::record_view(d, *conversation, by),
         Command::RecordChange { did, to, by } => put::note_change(d, did, to, by),
         Command::Mention {
@@ -696,7 +699,7 @@ fn decide(
 impl Tenant {
     /// The first answer to a command that was applied before.
     fn answer(&self, key: &IdempotencyKey, command: &Command) -> Result<Option<Receipt>, Rejection> {
-        match self.kept.windows.get(&(key.principal.clone(), key.instance)) {
+        match self.stored.windows.get(&(key.principal.clone(), key.instance)) {
             Some(window) => window.answer(key.number, || CommandFingerprint::of(command)),
             None => Ok(None),
         }
@@ -710,33 +713,33 @@ impl Tenant {
     ) {
         let window = (key.principal.clone(), key.instance);
         let remember = |row: &mut idempotency::Window| row.remember(key.number, receipt, planned);
-        if self.kept.windows.get_mut(&window).map(remember).is_none() {
+        if self.stored.windows.get_mut(&window).map(remember).is_none() {
             self.evict_windows_of(&key.principal);
-            self.kept.windows.change(window, remember);
+            self.stored.windows.change(window, remember);
         }
-        if self.kept.expire_at_ms.is_none() {
-            self.kept.expire_at_ms = Some(idempotency::expire_at_ms(receipt.at_ms));
-            told.extend(idempotency::expiry_timer(self.kept.expire_at_ms).map(Event::TimerSet));
+        if self.stored.expire_at_ms.is_none() {
+            self.stored.expire_at_ms = Some(idempotency::expire_at_ms(receipt.at_ms));
+            told.extend(idempotency::expiry_timer(self.stored.expire_at_ms).map(Event::TimerSet));
         }
     }
 
     /// L: who makes ever new instances pushes out their own oldest windows, nobody else's.
     fn evict_windows_of(&mut self, principal: &Principal) {
-        let theirs = self.kept.windows_of(principal);
+        let theirs = self.stored.windows_of(principal);
         let theirs: Vec<_> = theirs.map(|(key, window)| (window.last_used_ms, key.1)).collect();
         if theirs.len() >= limits::WINDOWS_PER_PRINCIPAL_MAX
             && let Some((_, instance)) = theirs.iter().min()
         {
-            self.kept.windows.remove(&(principal.clone(), *instance));
+            self.stored.windows.remove(&(principal.clone(), *instance));
         }
     }
 
     /// From its rows alone.
-    fn of(mut kept: tenant::TenantRows) -> Self {
+    fn of(mut stored: tenant::TenantRows) -> Self {
         let mut index = index::Index::default();
-        let ids: Vec<_> = kept.conversations.iter().map(|(id, _)| *id).collect();
+        let ids: Vec<_> = stored.conversations.iter().map(|(id, _)| *id).collect();
         for id in ids {
-            let Some(row) = kept.conversations.get(&id) else {
+            let Some(row) = stored.conversations.get(&id) else {
                 continue;
             };
             let mut row = Conversation::clone(row);
@@ -748,15 +751,15 @@ impl Tenant {
             if row.stage != Stage::Waiting || !known_bugs::put_in("routing::index_not_rebuilt") {
                 index.conversation(None, Some(&row));
             }
-            kept.conversations.put(id, Arc::new(row));
+            stored.conversations.put(id, Arc::new(row));
         }
-        for (id, row) in kept.agents.iter() {
+        for (id, row) in stored.agents.iter() {
             index.agent(*id, None, Some(row));
         }
-        for (id, row) in &kept.queues {
+        for (id, row) in &stored.queues {
             index.queue(*id, None, Some(row));
         }
-        Self { kept, index }
+        Self { stored, index }
     }
 }
 

@@ -48,9 +48,9 @@ pub struct Demand {
     /// Offers of it so far: with its id the seed of a weighted random choice.
     pub offers: u64,
     /// Offered to nobody before its queue opens.
-    pub for_opening: bool,
+    pub awaits_opening: bool,
     /// Who was asked for and not waited for, because they could not come in time.
-    pub not_awaited: Option<AgentId>,
+    pub skipped_agent: Option<AgentId>,
 }
 
 /// What an agent's slot looks like now.

@@ -43,19 +43,29 @@ struct Able {
 
 fn wish() -> impl Strategy<Value = Wish> {
     let skill = || prop::option::weighted(0.4, (0..2u8, 1..4u8));
-    let rare = |p| prop::option::weighted(p, 0..5u8);
-    (0..2u8, 0..2u8, 0..3u8, 0..9u8, skill(), skill(), rare(0.2), rare(0.1)).prop_map(
-        |(queue, channel, priority, since, required, preferred, excluded, only)| Wish {
-            queue,
-            channel,
-            priority,
-            since,
-            required,
-            preferred,
-            excluded,
-            only,
-        },
+    let extras = |p| prop::option::weighted(p, 0..5u8);
+    (
+        0..2u8,
+        0..2u8,
+        0..3u8,
+        0..9u8,
+        skill(),
+        skill(),
+        extras(0.2),
+        extras(0.1),
     )
+        .prop_map(
+            |(queue, channel, priority, since, required, preferred, excluded, only)| Wish {
+                queue,
+                channel,
+                priority,
+                since,
+                required,
+                preferred,
+                excluded,
+                only,
+            },
+        )
 }
 
 fn able() -> impl Strategy<Value = Able> {
@@ -108,8 +118,8 @@ fn demand(n: usize, wish: &Wish, one_channel: bool) -> Demand {
         held: false,
         rings: 0,
         offers: 0,
-        for_opening: false,
-        not_awaited: None,
+        awaits_opening: false,
+        skipped_agent: None,
     }
 }
 

@@ -91,12 +91,12 @@ fn requirements() -> impl Strategy<Value = Vec<(u8, u8)>> {
 }
 
 fn demand() -> impl Strategy<Value = DemandShape> {
-    let rare = || prop::bool::weighted(0.1);
+    let extras = || prop::bool::weighted(0.1);
     let only = prop_oneof![6 => Just(None), 1 => (0..6u8).prop_map(Some)];
     let excluded = prop_oneof![4 => Just(BTreeSet::new()), 1 => prop::collection::btree_set(0..6u8, 1..3)];
     let rings = prop_oneof![2 => Just(0), 1 => (0..4u8).prop_map(|bits| bits << 1)];
     let constraints = (requirements(), requirements(), only, excluded, rings);
-    (0..3u8, 0..3u8, 0..10u8, rare(), 0..50u8, rare(), constraints).prop_map(
+    (0..3u8, 0..3u8, 0..10u8, extras(), 0..50u8, extras(), constraints).prop_map(
         |(queue, channel, priority, expedited, since, held, (required, preferred, only, excluded, rings))| {
             DemandShape {
                 queue,
@@ -343,8 +343,8 @@ impl World {
                     rings: shape.rings,
                     selectors: selectors(shape.since),
                     offers: self.arrivals % 3,
-                    for_opening: false,
-                    not_awaited: None,
+                    awaits_opening: false,
+                    skipped_agent: None,
                 };
                 self.commit(vec![Event::Demand(demand)]);
             }

@@ -88,8 +88,8 @@ fn demand(n: u64, priority: u8, since_ms: u64) -> Demand {
         held: false,
         rings: 0,
         offers: 0,
-        for_opening: false,
-        not_awaited: None,
+        awaits_opening: false,
+        skipped_agent: None,
     }
 }
 

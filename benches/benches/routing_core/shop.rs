@@ -348,8 +348,8 @@ impl ContactCenter {
                 0
             },
             selectors: Arc::clone(if somewhere { &self.not_here } else { &self.anybody }),
-            for_opening: false,
-            not_awaited: None,
+            awaits_opening: false,
+            skipped_agent: None,
             offers: 0,
         }
     }

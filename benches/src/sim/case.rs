@@ -400,7 +400,7 @@ impl Samples {
     }
 
     fn orderly(&self, counts: &Counts) -> bool {
-        self.waited == 0 && counts.refused_decisions.is_empty() && counts.refused_deeds.is_empty()
+        self.waited == 0 && counts.refused_decisions.is_empty() && counts.rejected_actions.is_empty()
     }
 }
 

@@ -126,7 +126,7 @@ impl Measure {
 
     /// Whether everything went as in a model: nobody was refused, nothing of the queue manager's was refused.
     pub(super) fn orderly(&self, counts: &Counts) -> bool {
-        self.strange == 0 && counts.refused_decisions.is_empty() && counts.refused_deeds.is_empty()
+        self.strange == 0 && counts.refused_decisions.is_empty() && counts.rejected_actions.is_empty()
     }
 
     /// Batches of a quantity.

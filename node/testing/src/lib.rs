@@ -276,7 +276,7 @@ impl CommandExecutor for InMemoryBackend {
             p90_ms: 90_000,
         };
         if let Some(query::Availability { classification, .. }) = query::Availability::from_any(&query) {
-            let prospect = self.state.read().prospect(tenant, &classification.queues, 0);
+            let prospect = self.state.read().preview_admission(tenant, &classification.queues, 0);
             let prospect = prospect.ok_or(EngineError::UnknownTenant)?;
             let is_open = prospect.queue.is_some() && prospect.open;
             return Ok(query::Availability::wrap_output(QueueAvailability {

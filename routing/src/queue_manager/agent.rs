@@ -82,7 +82,7 @@ pub(super) struct Agent {
     pub(super) today_since_ms: Millis,
     pub(super) speeds: Arc<HandleTimes>,
     /// An offer to them was refused, and nothing has been heard since.
-    pub(super) resting: bool,
+    pub(super) in_backoff: bool,
     /// When the last picture came, on the queue manager's count of events.
     pub(super) changed: u64,
     /// Channels, by position, whose pool they are in.
@@ -137,7 +137,7 @@ impl Agent {
     /// What [`Self::room`] and [`Self::paced_until_ms`] should be.
     pub(super) fn capacity_and_pace(&self, profile: &Profile, now_ms: Millis) -> (u32, Option<Millis>) {
         let mut room = 0u32;
-        if self.presence == PresenceKind::Available && !self.resting {
+        if self.presence == PresenceKind::Available && !self.in_backoff {
             for slot in 0..profile.channels().len() {
                 room |= u32::from(self.no_capacity_for(profile, slot).is_none()) << slot;
             }

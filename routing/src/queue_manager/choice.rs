@@ -47,12 +47,12 @@ impl Index {
                     &mut self.fresh_classes,
                     &mut self.reach,
                     &mut self.reached,
-                    &mut self.stuck,
+                    &mut self.unmatchable,
                 ] {
                     bits.clear();
                 }
                 self.misses = 0;
-                self.firsts.review_all();
+                self.queue_heads.review_all();
                 return None;
             };
             let at_once = self.queues[self.queue_of_class[class as usize] as usize].at_once;
@@ -67,9 +67,9 @@ impl Index {
 
     /// Nobody is free for the class.
     pub(super) fn mark_unmatchable(&mut self, class: u32) {
-        self.stuck.insert(class);
+        self.unmatchable.insert(class);
         self.fresh_classes.remove(class);
-        self.firsts.review(class);
+        self.queue_heads.review(class);
         self.misses += 1;
         if self.misses >= MISSES {
             self.drop_unreachable();
@@ -80,7 +80,7 @@ impl Index {
     pub(super) fn candidate_classes(&self, word: usize) -> Members {
         let may_have = self.reach.word(word) | self.fresh_classes.word(word);
         Members {
-            bits: may_have & self.nonempty.word(word) & !self.stuck.word(word),
+            bits: may_have & self.nonempty.word(word) & !self.unmatchable.word(word),
             base: word as u32 * 64,
         }
     }
@@ -153,7 +153,7 @@ impl Index {
             best::describe(queue.choice)
         };
         let mut all = String::new();
-        let in_vain = waiting.not_awaited != NONE && first.is_none_or(|rank| rank.agent != waiting.not_awaited);
+        let in_vain = waiting.skipped_agent != NONE && first.is_none_or(|rank| rank.agent != waiting.skipped_agent);
         let in_vain = in_vain.then_some("the preferred agent could not come");
         for before in [
             in_vain,
@@ -173,7 +173,7 @@ impl Index {
     /// After some classes were found to have nobody: what else the pools that ran empty have taken with them.
     fn drop_unreachable(&mut self) {
         self.misses = 0;
-        self.firsts.review_all();
+        self.queue_heads.review_all();
         self.reach.clear();
         self.reached.clear();
         self.reached.add_all(&self.fresh_pools);

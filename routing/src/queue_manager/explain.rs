@@ -90,7 +90,7 @@ impl Index {
         counts
     }
 
-    pub(super) fn why_not(
+    pub(super) fn diagnose(
         &self,
         conversation: ConversationId,
         agent: Option<AgentId>,
@@ -106,8 +106,8 @@ impl Index {
         let withheld = [
             (waiting.held, "held"),
             (waiting.proposed, "proposed"),
-            (waiting.resting, "refused"),
-            (waiting.for_opening, "closed"),
+            (waiting.in_backoff, "refused"),
+            (waiting.awaits_opening, "closed"),
         ];
         Some(WaitDiagnosis {
             conversation,
@@ -233,7 +233,7 @@ impl Index {
                 if let Some(until_ms) = agent.paced_until_ms().filter(|_| class.key.only != Some(id)) {
                     failed.push(FailedPredicate::Pace { until_ms });
                 }
-                if agent.resting {
+                if agent.in_backoff {
                     failed.push(FailedPredicate::Backoff);
                 }
             }

@@ -145,14 +145,14 @@ impl Index {
     /// before the next of its queue: it is given, to be found out.
     pub(super) fn first_class(&mut self, now_ms: Millis) -> Option<u32> {
         self.line_up_changes(now_ms);
-        while let Some(line) = self.firsts.dirty_lines.pop_first() {
+        while let Some(line) = self.queue_heads.dirty_lines.pop_first() {
             let first = self.first_in_line(line, now_ms);
-            self.firsts.put_first(line, first);
+            self.queue_heads.put_first(line, first);
         }
         self.rank_lines(now_ms);
-        let line = match self.firsts.unranked[..] {
+        let line = match self.queue_heads.unranked[..] {
             [] if self.claims_move_together() => self.strongest_now(now_ms),
-            [] => self.firsts.ranking.last().map(|front| front.line),
+            [] => self.queue_heads.ranking.last().map(|front| front.line),
             [hopeless] => Some(hopeless),
             // Which of them comes first tells where a batch ends (`take_rows`), and nothing else.
             ref hopeless => hopeless
@@ -160,36 +160,38 @@ impl Index {
                 .copied()
                 .max_by_key(|line| self.first_candidate(line - 1)),
         };
-        line.map(|line| self.firsts.class(line))
+        line.map(|line| self.queue_heads.class(line))
     }
 
     fn line_up_changes(&mut self, now_ms: Millis) {
-        while let Some(class) = self.firsts.changed.pop() {
-            if self.is_candidate(class) && !self.firsts.in_line.contains(class) {
+        while let Some(class) = self.queue_heads.changed.pop() {
+            if self.is_candidate(class) && !self.queue_heads.in_line.contains(class) {
                 self.line_up(class, now_ms);
             }
-            self.firsts.dirty_lines.insert(self.line_of(class));
+            self.queue_heads.dirty_lines.insert(self.line_of(class));
         }
-        if std::mem::replace(&mut self.firsts.current, true) {
+        if std::mem::replace(&mut self.queue_heads.current, true) {
             return;
         }
-        self.firsts.lines.resize_with(self.queues.len() + 1, ClassLine::default);
-        self.firsts.totals = self.totals();
+        self.queue_heads
+            .lines
+            .resize_with(self.queues.len() + 1, ClassLine::default);
+        self.queue_heads.totals = self.totals();
         for word in 0..self.nonempty.word_count() {
             let Members { bits, base } = self.candidate_classes(word);
-            let bits = bits & !self.firsts.in_line.word(word);
+            let bits = bits & !self.queue_heads.in_line.word(word);
             Members { bits, base }.for_each(|class| self.line_up(class, now_ms));
         }
-        self.firsts.dirty_lines.add_all(&self.firsts.used);
+        self.queue_heads.dirty_lines.add_all(&self.queue_heads.used);
     }
 
     fn line_up(&mut self, class: u32, now_ms: Millis) {
         let (line, standing) = (self.line_of(class), self.standing(class, now_ms));
-        self.firsts.lines[line as usize]
+        self.queue_heads.lines[line as usize]
             .classes
             .push(Reverse((standing, class)));
-        self.firsts.in_line.insert(class);
-        self.firsts.used.insert(line);
+        self.queue_heads.in_line.insert(class);
+        self.queue_heads.used.insert(line);
     }
 
     fn line_of(&self, class: u32) -> u32 {
@@ -224,57 +226,57 @@ impl Index {
             if dropped == DROPS {
                 self.drop_non_candidates(line);
             }
-            let &Reverse((standing, class)) = self.firsts.lines[line as usize].classes.peek()?;
+            let &Reverse((standing, class)) = self.queue_heads.lines[line as usize].classes.peek()?;
             if !self.is_candidate(class) {
-                self.firsts.in_line.remove(class);
+                self.queue_heads.in_line.remove(class);
             } else if standing == self.standing(class, now_ms) {
                 return Some((standing, class));
             }
-            self.firsts.lines[line as usize].classes.pop();
+            self.queue_heads.lines[line as usize].classes.pop();
             dropped += 1;
         }
     }
 
     /// Drops all that are hopeful no more.
     fn drop_non_candidates(&mut self, line: u32) {
-        let mut classes = std::mem::take(&mut self.firsts.lines[line as usize].classes);
+        let mut classes = std::mem::take(&mut self.queue_heads.lines[line as usize].classes);
         classes.retain(|&Reverse((_, class))| {
             let candidate_classes = self.is_candidate(class);
             if !candidate_classes {
-                self.firsts.in_line.remove(class);
+                self.queue_heads.in_line.remove(class);
             }
             candidate_classes
         });
-        self.firsts.lines[line as usize].classes = classes;
+        self.queue_heads.lines[line as usize].classes = classes;
     }
 
     /// Leaves those lines unranked, and only those, whose first is known to have nobody.
     fn rank_lines(&mut self, now_ms: Millis) {
-        let mut end = match std::mem::take(&mut self.firsts.needs_review) {
-            true => self.firsts.ranking.len(),
+        let mut end = match std::mem::take(&mut self.queue_heads.needs_review) {
+            true => self.queue_heads.ranking.len(),
             false => 0,
         };
         while let Some(at) =
-            (self.firsts.ranking[..end].iter()).rposition(|front| !self.free_pools.contains(front.pool))
+            (self.queue_heads.ranking[..end].iter()).rposition(|front| !self.free_pools.contains(front.pool))
         {
-            let line = self.firsts.ranking[at].line;
+            let line = self.queue_heads.ranking[at].line;
             if let Some(front) = self.front(line) {
-                self.firsts.ranking[at] = front;
-                self.firsts.rely_on(front);
+                self.queue_heads.ranking[at] = front;
+                self.queue_heads.rely_on(front);
             } else {
-                self.firsts.ranking.remove(at);
-                self.firsts.lines[line as usize].claim = None;
-                self.firsts.unranked.push(line);
+                self.queue_heads.ranking.remove(at);
+                self.queue_heads.lines[line as usize].claim = None;
+                self.queue_heads.unranked.push(line);
             }
             end = at;
         }
-        for at in (0..self.firsts.unranked.len()).rev() {
-            let line = self.firsts.unranked[at];
+        for at in (0..self.queue_heads.unranked.len()).rev() {
+            let line = self.queue_heads.unranked[at];
             if let Some(front) = self.front(line)
-                && let Some(claim) = self.claim_of(line, &self.firsts.totals, now_ms)
+                && let Some(claim) = self.claim_of(line, &self.queue_heads.totals, now_ms)
             {
-                self.firsts.unranked.swap_remove(at);
-                self.firsts.rank(front, claim);
+                self.queue_heads.unranked.swap_remove(at);
+                self.queue_heads.rank(front, claim);
             }
         }
     }
@@ -282,14 +284,14 @@ impl Index {
     /// Where each decision changes all claims, the ranking tells no more than who has one.
     fn strongest_now(&self, now_ms: Millis) -> Option<u32> {
         let totals = self.totals();
-        let lines = self.firsts.ranking.iter().map(|front| front.line);
+        let lines = self.queue_heads.ranking.iter().map(|front| front.line);
         let claims = lines.filter_map(|line| Some((self.claim_of(line, &totals, now_ms)?, line)));
         let strongest = claims.reduce(|first, next| if next.0.is_before(&first.0) { next } else { first });
         strongest.map(|(_, line)| line)
     }
 
     fn claim_of(&self, line: u32, totals: &Totals, now_ms: Millis) -> Option<QueueClaim> {
-        let class = self.firsts.class(line);
+        let class = self.queue_heads.class(line);
         let (_, slot) = self.classes[class].order.first()?;
         let queue = &self.queues[self.queue_of_class[class as usize] as usize];
         Some(self.claim(queue, &self.waiting[*slot].place(), totals, now_ms))
@@ -301,7 +303,7 @@ impl Index {
         if line == COMMON {
             return Some(without_pool);
         }
-        let class = &self.classes[self.firsts.class(line)];
+        let class = &self.classes[self.queue_heads.class(line)];
         let spec = &self.specs[class.key.spec];
         if let Some(only) = class.key.only {
             return self.only_agent(class, spec, only).map(|_| without_pool);

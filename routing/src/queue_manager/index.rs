@@ -72,7 +72,7 @@ pub(super) struct Queue {
     /// Mean time until an offer was accepted, as this queue manager saw it.
     pub(super) answer_ms: u64,
     /// What estimates of the wait are made of.
-    pub(super) coming: RecentArrivals,
+    pub(super) recent_arrivals: RecentArrivals,
     /// The same, by age.
     pub(super) lanes: Lanes,
     pub(super) settings: Arc<QueueSettings>,
@@ -152,11 +152,11 @@ pub(super) struct Index {
     /// Pools all of whose classes are known to be in `reach`.
     pub(super) reached: BitSet,
     /// Classes found to have nobody free, since somebody became free.
-    pub(super) stuck: BitSet,
+    pub(super) unmatchable: BitSet,
     /// Classes found so since `reach` was computed.
     pub(super) misses: u32,
     /// The first classes, while decisions are made.
-    pub(super) firsts: QueueHeads,
+    pub(super) queue_heads: QueueHeads,
     /// For computing `reach` anew, while decisions are made.
     pub(super) unions: Unions,
 }
@@ -187,7 +187,7 @@ impl Index {
             open: true,
             rates: QueueRates::default(),
             answer_ms: 0,
-            coming: RecentArrivals::default(),
+            recent_arrivals: RecentArrivals::default(),
             lanes: Lanes::default(),
             settings: Arc::new(QueueSettings::named("")),
             profiles: BTreeSet::new(),
@@ -268,7 +268,7 @@ impl Index {
                 for pool in row.iter() {
                     self.pools[pool].row.remove(class);
                 }
-                self.stuck.remove(class);
+                self.unmatchable.remove(class);
                 if self.nonempty.contains(class) {
                     self.fresh_classes.insert(class);
                 }

@@ -172,12 +172,12 @@ mod tests {
         #[test]
         fn positions_are_those_of_a_scan(
             order in order(),
-            coming in prop::collection::vec((prop::bool::weighted(0.1), 0..10u8, 0..1_000u64), 1..1_500),
+            recent_arrivals in prop::collection::vec((prop::bool::weighted(0.1), 0..10u8, 0..1_000u64), 1..1_500),
             going in prop::collection::vec(any::<prop::sample::Index>(), 0..900),
         ) {
             let mut lanes = Lanes::default();
             let mut all = Vec::new();
-            for ((expedited, priority, since_ms), arrival) in coming.into_iter().zip(0..) {
+            for ((expedited, priority, since_ms), arrival) in recent_arrivals.into_iter().zip(0..) {
                 let place = OrderInput { expedited, priority, since_ms, arrival };
                 lanes.insert(&place);
                 all.push(place);

@@ -8,7 +8,7 @@ use super::{AgentMetrics, QueueMetrics};
 use crate::limits::PRIORITY_MAX;
 
 impl Index {
-    pub(super) fn figures(&self) -> Vec<QueueMetrics> {
+    pub(super) fn metrics(&self) -> Vec<QueueMetrics> {
         let mut figures: Vec<QueueMetrics> = (self.queues.iter())
             .map(|queue| QueueMetrics {
                 queue: queue.id,
@@ -24,7 +24,7 @@ impl Index {
             let queue = self.specs[self.classes[waiting.class].key.spec].key.queue;
             let figure = &mut figures[queue as usize];
             figure.depth[usize::from(waiting.priority.min(PRIORITY_MAX))] += 1;
-            if waiting.for_opening {
+            if waiting.awaits_opening {
                 continue; // has not begun to wait
             }
             let oldest = figure

@@ -92,12 +92,13 @@ mod tests {
 
     #[test]
     fn only_those_count_who_go_before() {
-        let mut coming = RecentArrivals::default();
+        let mut recent_arrivals = RecentArrivals::default();
         for n in 0..60 {
-            coming.add(9, n * 10_000);
-            coming.add(2, n * 10_000);
+            recent_arrivals.add(9, n * 10_000);
+            recent_arrivals.add(2, n * 10_000);
         }
-        let between = |order: &Order, place: &OrderInput, wait_ms| coming.overtaken_ms(order, place, wait_ms, 600_000);
+        let between =
+            |order: &Order, place: &OrderInput, wait_ms| recent_arrivals.overtaken_ms(order, place, wait_ms, 600_000);
         let near = |ms: u64| assert!(ms.abs_diff(10_000) < 500, "{ms}");
         near(between(&Order::StrictPriority, &place(5, 500_000), 1_000_000));
         assert_eq!(between(&Order::StrictPriority, &place(9, 500_000), 1_000_000), 0);

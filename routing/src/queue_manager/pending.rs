@@ -62,10 +62,10 @@ pub(super) struct PendingDecisions {
     handle_of: IdMap<DecisionId, u32>,
     offers: IdMap<ConversationId, DecisionId>,
     /// Seen to be applied; given back before the next decision, when the whole entry has been observed.
-    landed: Vec<DecisionId>,
+    applied_ids: Vec<DecisionId>,
     /// A barrier ends them: known to be applied, or not known at all.
-    unsure: BTreeSet<DecisionId>,
-    rests: BTreeMap<BackoffTarget, (u32, Millis)>,
+    awaiting_barrier: BTreeSet<DecisionId>,
+    backoffs: BTreeMap<BackoffTarget, (u32, Millis)>,
     backoff_ends: BTreeSet<(Millis, BackoffTarget)>,
 }
 
@@ -117,21 +117,21 @@ impl PendingDecisions {
 
     /// The conversation was offered or assigned to the agent: if it was to others too, to those who could have it still, all in
     /// one entry.
-    pub(super) fn land(&mut self, conversation: ConversationId, agent: AgentId) {
+    pub(super) fn mark_applied(&mut self, conversation: ConversationId, agent: AgentId) {
         if let Some(id) = self.offers.get(&conversation)
             && let Some(PendingDecision::Offer(offer)) = self.get(*id)
             && offer.agents().any(|other| other == agent)
         {
-            self.landed.push(*id);
+            self.applied_ids.push(*id);
         }
     }
 
-    pub(super) fn take_landed(&mut self) -> Vec<DecisionId> {
-        std::mem::take(&mut self.landed)
+    pub(super) fn take_applied(&mut self) -> Vec<DecisionId> {
+        std::mem::take(&mut self.applied_ids)
     }
 
-    pub(super) fn take_unsure(&mut self) -> Vec<DecisionId> {
-        std::mem::take(&mut self.unsure).into_iter().collect()
+    pub(super) fn take_awaiting_barrier(&mut self) -> Vec<DecisionId> {
+        std::mem::take(&mut self.awaiting_barrier).into_iter().collect()
     }
 
     pub(super) fn get(&self, id: DecisionId) -> Option<&PendingDecision> {
@@ -144,28 +144,28 @@ impl PendingDecisions {
         if let PendingDecision::Offer(offer) = &pending {
             self.offers.remove(&offer.conversation);
         }
-        self.unsure.remove(&id);
+        self.awaiting_barrier.remove(&id);
         Some(pending)
     }
 
     pub(super) fn wait_for_barrier(&mut self, id: DecisionId) {
         if self.handle_of.contains_key(&id) {
-            self.unsure.insert(id);
+            self.awaiting_barrier.insert(id);
         }
     }
 
     /// From when an offer was refused until something is heard of who rests, or the rest ends.
-    pub(super) fn rest(&mut self, who: BackoffTarget, now_ms: Millis) {
-        let (count, until_ms) = self.rests.get(&who).copied().unwrap_or((0, 0));
+    pub(super) fn back_off(&mut self, who: BackoffTarget, now_ms: Millis) {
+        let (count, until_ms) = self.backoffs.get(&who).copied().unwrap_or((0, 0));
         self.backoff_ends.remove(&(until_ms, who));
         let until_ms = now_ms.saturating_add(BACKOFF_MS << count.min(8));
-        self.rests.insert(who, (count + 1, until_ms));
+        self.backoffs.insert(who, (count + 1, until_ms));
         self.backoff_ends.insert((until_ms, who));
     }
 
     /// Something was heard.
     pub(super) fn end_backoff(&mut self, who: BackoffTarget) {
-        if let Some((_, until_ms)) = self.rests.remove(&who) {
+        if let Some((_, until_ms)) = self.backoffs.remove(&who) {
             self.backoff_ends.remove(&(until_ms, who));
         }
     }

@@ -68,7 +68,7 @@ impl Index {
         if agent.speeds != supply.speeds {
             agent.speeds = Arc::clone(&supply.speeds);
         }
-        agent.resting = false;
+        agent.in_backoff = false;
         agent.changed = changed;
         let profile = agent.profile;
         self.refresh(handle);
@@ -105,9 +105,9 @@ impl Index {
         self.refresh(handle);
     }
 
-    pub(super) fn set_agent_backoff(&mut self, id: AgentId, resting: bool) {
+    pub(super) fn set_agent_backoff(&mut self, id: AgentId, in_backoff: bool) {
         if let Some(&handle) = self.agent_of.get(&id) {
-            self.agents[handle].resting = resting;
+            self.agents[handle].in_backoff = in_backoff;
             self.refresh(handle);
         }
     }
@@ -189,7 +189,7 @@ impl Index {
             handled_today: 0,
             today_since_ms: 0,
             speeds: Arc::default(),
-            resting: false,
+            in_backoff: false,
             changed: 0,
             free: 0,
             room: 0,
@@ -284,25 +284,25 @@ impl Index {
             self.reached.insert(pool);
             self.reach.add_all(&self.pools[pool].row);
         }
-        self.stuck.clear();
-        self.firsts.review_all();
+        self.unmatchable.clear();
+        self.queue_heads.review_all();
     }
 
     fn pool_emptied(&mut self, pool: u32) {
         self.free_pools.remove(pool);
         self.fresh_pools.remove(pool);
-        self.firsts.pool_emptied(pool);
+        self.queue_heads.pool_emptied(pool);
         if self.fresh_pools.is_empty() {
             self.reach.clear();
             self.reached.clear();
-            self.firsts.review_all();
+            self.queue_heads.review_all();
         }
     }
 
     fn capacity_gained(&mut self, id: AgentId) {
         for &class in self.only_classes.get(&id).into_iter().flatten() {
             self.fresh_classes.insert(class);
-            self.firsts.review(class);
+            self.queue_heads.review(class);
         }
     }
 

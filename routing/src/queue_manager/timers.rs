@@ -85,7 +85,7 @@ impl Timers {
     }
 
     /// Refused for an unforeseen cause.
-    pub(super) fn rest(&mut self, timer: Timer, id: DecisionId, now_ms: Millis) {
+    pub(super) fn back_off(&mut self, timer: Timer, id: DecisionId, now_ms: Millis) {
         self.again(timer, id, now_ms.saturating_add(REJECTION_BACKOFF_MS));
     }
 

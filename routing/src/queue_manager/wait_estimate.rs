@@ -181,7 +181,7 @@ impl Index {
 
     fn estimate_slot(&self, slot: u32, now_ms: Millis, timers: &Timers) -> Option<WaitEstimate> {
         let waiting = &self.waiting[slot];
-        if waiting.for_opening {
+        if waiting.awaits_opening {
             return None;
         }
         let class = &self.classes[waiting.class];
@@ -303,7 +303,7 @@ impl Index {
         let mut estimate = wait(&facts);
         if let Some(undisturbed) = estimate.filter(|_| ahead >= staff.free) {
             facts.overtaken_ms = queue
-                .coming
+                .recent_arrivals
                 .overtaken_ms(&queue.order, place, undisturbed.p50_ms, now_ms);
             estimate = wait(&facts);
         }

@@ -31,13 +31,13 @@ pub(super) struct Waiting {
     /// The customer is gone.
     pub(super) held: bool,
     /// Came while its queue was closed: has a place, and is not offered before that opens.
-    pub(super) for_opening: bool,
+    pub(super) awaits_opening: bool,
     /// The handle of whoever was preferred and could not come in time.
-    pub(super) not_awaited: u32,
+    pub(super) skipped_agent: u32,
     /// An offer of it is on its way.
     pub(super) proposed: bool,
     /// An offer of it was refused, and nothing has been heard since.
-    pub(super) resting: bool,
+    pub(super) in_backoff: bool,
     /// What was estimated when it began to wait.
     pub(super) remembered: RecordedEstimate,
 }
@@ -91,7 +91,7 @@ pub(super) struct StoredEstimates {
 }
 
 impl StoredEstimates {
-    fn keep(&mut self, conversation: ConversationId, kept: StoredEstimate) {
+    fn insert(&mut self, conversation: ConversationId, kept: StoredEstimate) {
         self.last += 1;
         self.by_conversation.insert(conversation, (self.last, kept));
         self.in_order.push_back((self.last, conversation));
@@ -123,12 +123,12 @@ impl Waiting {
     }
 
     pub(super) fn may_be_offered(&self) -> bool {
-        self.has_place() && !self.for_opening
+        self.has_place() && !self.awaits_opening
     }
 
     /// Whether it counts for the places of others.
     fn has_place(&self) -> bool {
-        !self.held && !self.proposed && !self.resting
+        !self.held && !self.proposed && !self.in_backoff
     }
 }
 
@@ -191,7 +191,9 @@ impl Index {
                 if kept.is_none() {
                     self.newcomers.push(demand.conversation);
                     let queue = self.queue_of_class[class as usize];
-                    self.queues[queue as usize].coming.add(demand.priority, self.now_ms);
+                    self.queues[queue as usize]
+                        .recent_arrivals
+                        .add(demand.priority, self.now_ms);
                 }
                 let slot = self.waiting.insert(Waiting {
                     conversation: demand.conversation,
@@ -202,18 +204,18 @@ impl Index {
                     priority: 0,
                     expedited: false,
                     held: false,
-                    for_opening: false,
-                    not_awaited: NONE,
+                    awaits_opening: false,
+                    skipped_agent: NONE,
                     proposed: false,
-                    resting: false,
+                    in_backoff: false,
                     remembered: kept.map_or(RecordedEstimate::New, |(remembered, ..)| remembered),
                 });
                 self.waiting_of.insert(demand.conversation, slot);
                 slot
             }
         };
-        let not_awaited = demand.not_awaited.and_then(|agent| self.agent_of.get(&agent));
-        let not_awaited = not_awaited.copied().unwrap_or(NONE);
+        let skipped_agent = demand.skipped_agent.and_then(|agent| self.agent_of.get(&agent));
+        let skipped_agent = skipped_agent.copied().unwrap_or(NONE);
         let waiting = &mut self.waiting[slot];
         waiting.since_ms = demand.since_ms;
         waiting.arrival = demand.arrival;
@@ -221,10 +223,10 @@ impl Index {
         waiting.priority = demand.priority;
         waiting.expedited = demand.expedited;
         waiting.held = demand.held;
-        waiting.for_opening = demand.for_opening;
-        waiting.not_awaited = not_awaited;
+        waiting.awaits_opening = demand.awaits_opening;
+        waiting.skipped_agent = skipped_agent;
         waiting.proposed = proposed;
-        waiting.resting = false;
+        waiting.in_backoff = false;
         self.join_class(slot, class);
     }
 
@@ -272,7 +274,7 @@ impl Index {
         let waiting = &self.waiting[slot];
         let queue = self.queue_of_class[waiting.class as usize];
         self.estimates
-            .keep(conversation, (waiting.remembered, queue, self.observed_at_ms));
+            .insert(conversation, (waiting.remembered, queue, self.observed_at_ms));
         self.waiting.remove(slot);
         if self.empty_classes.len() > EMPTY_CLASSES_KEPT + self.classes.len() / 2 {
             self.sweep_classes();
@@ -316,9 +318,9 @@ impl Index {
         self.classes[class].order.insert((key, slot));
         if key < self.heads[class as usize] {
             self.heads[class as usize] = key;
-            self.firsts.moved(class);
+            self.queue_heads.moved(class);
         } else {
-            self.firsts.review(class);
+            self.queue_heads.review(class);
         }
         self.nonempty.insert(class);
         self.fresh_classes.insert(class);
@@ -329,7 +331,7 @@ impl Index {
         let waiting = &self.waiting[slot];
         let handle = self.queue_of_class[waiting.class as usize];
         let queue = &mut self.queues[handle as usize];
-        let offered = u32::from(!waiting.for_opening);
+        let offered = u32::from(!waiting.awaits_opening);
         if on {
             queue.listed += offered;
             queue.lanes.insert(&waiting.place());
@@ -368,7 +370,7 @@ impl Index {
         let class = &self.classes[handle];
         let head = class.order.first().map_or(OrderKey::LAST, |(key, _)| *key);
         self.heads[handle as usize] = head;
-        self.firsts.moved(handle);
+        self.queue_heads.moved(handle);
         if class.order.is_empty() {
             self.nonempty.remove(handle);
         }
@@ -472,7 +474,7 @@ impl Index {
             for bits in [
                 &mut self.fresh_classes,
                 &mut self.reach,
-                &mut self.stuck,
+                &mut self.unmatchable,
                 &mut self.apart,
                 &mut self.queues[self.queue_of_class[handle as usize] as usize].classes,
             ] {

@@ -77,5 +77,5 @@ pub struct Counts {
     /// Decisions of the queue manager that the state refused, by code. Nothing is in flight here, so there should be none.
     pub refused_decisions: BTreeMap<&'static str, u64>,
     /// What people did that the state refused, by code.
-    pub refused_deeds: BTreeMap<&'static str, u64>,
+    pub rejected_actions: BTreeMap<&'static str, u64>,
 }

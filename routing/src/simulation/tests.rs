@@ -166,7 +166,7 @@ fn the_impatient_leave_and_the_state_counts_them() {
         [false, false, false, false, true, false, false],
         "5 waited 999, 6 waited 1,098"
     );
-    assert_eq!(counts.refused_deeds, BTreeMap::new());
+    assert_eq!(counts.rejected_actions, BTreeMap::new());
 }
 
 #[test]
@@ -192,7 +192,7 @@ fn offers_are_declined_ignored_and_accepted() {
     );
     assert_eq!((one.waited_ms, one.served_ms, one.ended_at_ms), (1_012, 100, 2_112));
     assert_eq!(
-        counts.refused_deeds,
+        counts.rejected_actions,
         BTreeMap::from([("offer_over", 1)]),
         "the reply to the expired offer"
     );
@@ -253,7 +253,7 @@ fn who_is_not_admitted_is_told_of() {
     let (book, counts) = run(&mut world, workload);
     let ends: Vec<_> = book.outcomes.values().map(|o| o.end.clone()).collect();
     assert_eq!(ends, [End::LeftOver, End::Refused("queue_full")]);
-    assert_eq!(counts.refused_deeds, BTreeMap::from([("queue_full", 1)]));
+    assert_eq!(counts.rejected_actions, BTreeMap::from([("queue_full", 1)]));
 }
 
 #[test]

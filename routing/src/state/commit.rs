@@ -28,102 +28,104 @@ impl Tenant {
                 None
             }
         }) {
-            self.kept.streams.change(item.agent, |stream| stream.push(item.clone()));
+            self.stored
+                .streams
+                .change(item.agent, |stream| stream.push(item.clone()));
         }
-        let mut pictures = ViewEvents::default();
+        let mut view_events = ViewEvents::default();
         let (mut admit_deferred, fired) = (self.admission_timers(), changes.admit_deferred);
-        let quarter_hour = self.kept.report.timer();
-        report::fold(&mut self.kept, &mut changes, &mut events);
-        pictures.timers(quarter_hour.as_slice(), self.kept.report.timer().as_slice());
+        let quarter_hour = self.stored.report.timer();
+        report::fold(&mut self.stored, &mut changes, &mut events);
+        view_events.timers(quarter_hour.as_slice(), self.stored.report.timer().as_slice());
         for (id, after) in changes.queues {
             let shared = |row: Option<&Arc<Queue>>| row.map_or(0, |row| row.shared_rings);
-            let (before, now) = (shared(self.kept.queues.get(&id)), shared(after.as_ref()));
-            self.kept.record_shared_rings(id, before, now, changes.at_ms);
+            let (before, now) = (shared(self.stored.queues.get(&id)), shared(after.as_ref()));
+            self.stored.record_shared_rings(id, before, now, changes.at_ms);
             if after.is_none() {
-                self.kept.remove_queue_state(id);
+                self.stored.remove_queue_state(id);
             }
-            self.commit_queue(id, after, &mut pictures);
+            self.commit_queue(id, after, &mut view_events);
         }
         if let Some(turn) = changes.turn {
-            self.kept.record_turn(turn);
+            self.stored.record_turn(turn);
         }
         if let Some(pace) = changes.outbound {
             self.note_pace(pace);
         }
         if let Some(routing) = changes.routing {
-            pictures.changed.push(Event::Routing(routing.clone()));
-            self.kept.routing = routing;
+            view_events.changed.push(Event::Routing(routing.clone()));
+            self.stored.routing = routing;
         }
         for (id, after) in changes.conversations {
-            self.commit_conversation(id, after, &mut events, &mut pictures);
+            self.commit_conversation(id, after, &mut events, &mut view_events);
         }
         for (id, after) in changes.agents {
-            self.commit_agent(id, after, &mut pictures);
+            self.commit_agent(id, after, &mut view_events);
         }
-        self.kept.arrivals = changes.arrivals;
-        replace(&mut self.kept.name, changes.name);
-        replace(&mut self.kept.skills, changes.skills);
-        replace(&mut self.kept.rules, changes.rules);
+        self.stored.arrivals = changes.arrivals;
+        replace(&mut self.stored.name, changes.name);
+        replace(&mut self.stored.skills, changes.skills);
+        replace(&mut self.stored.rules, changes.rules);
         for (id, row) in changes.calendars {
-            let before = self.kept.calendars.get(&id).and_then(|row| row.timer(id));
+            let before = self.stored.calendars.get(&id).and_then(|row| row.timer(id));
             let after = row.as_ref().and_then(|row| row.timer(id));
-            pictures.timers(before.as_slice(), after.as_slice());
+            view_events.timers(before.as_slice(), after.as_slice());
             match row {
-                Some(row) => _ = self.kept.calendars.insert(id, row),
-                None => _ = self.kept.calendars.remove(&id),
+                Some(row) => _ = self.stored.calendars.insert(id, row),
+                None => _ = self.stored.calendars.remove(&id),
             }
         }
         if !changes.resources.is_empty() {
-            self.kept.resources_version += 1;
+            self.stored.resources_version += 1;
         }
         for (id, row) in changes.resources {
             match row {
-                Some(row) => _ = self.kept.resources.put(id, row),
-                None => _ = self.kept.resources.remove(&id),
+                Some(row) => _ = self.stored.resources.put(id, row),
+                None => _ = self.stored.resources.remove(&id),
             }
         }
         if let Some((id, checkpoint)) = changes.checkpoint
-            && let Some(row) = self.kept.resources.get_mut(&id)
+            && let Some(row) = self.stored.resources.get_mut(&id)
         {
             row.checkpoint = checkpoint;
         }
         for (id, upload) in changes.uploads {
-            let uploads = Arc::make_mut(&mut self.kept.uploads);
+            let uploads = Arc::make_mut(&mut self.stored.uploads);
             match upload {
                 Some(upload) => _ = uploads.insert(id, upload),
                 None => _ = uploads.remove(&id),
             }
         }
         if let Some(bytes) = changes.files_bytes {
-            self.kept.files_bytes = bytes;
+            self.stored.files_bytes = bytes;
         }
         for change in changes.keys {
-            self.kept.change_keys(change);
+            self.stored.change_keys(change);
         }
         for change in changes.mentions {
             self.change_mentions(change);
         }
-        replace(&mut self.kept.policies, changes.policies);
+        replace(&mut self.stored.policies, changes.policies);
         if let Some(keys) = changes.forget {
-            self.expire_windows(&keys, &mut pictures);
+            self.expire_windows(&keys, &mut view_events);
         }
         if fired {
             // Set anew, if there is still somebody: what was fired is not thought of again.
-            pictures.timers(&std::mem::take(&mut admit_deferred), &[]);
+            view_events.timers(&std::mem::take(&mut admit_deferred), &[]);
         }
-        pictures.timers(&admit_deferred, &self.admission_timers());
-        pictures.append_to(&mut events);
+        view_events.timers(&admit_deferred, &self.admission_timers());
+        view_events.append_to(&mut events);
         events
     }
 
-    fn commit_queue(&mut self, id: QueueId, after: Option<Arc<Queue>>, pictures: &mut ViewEvents) {
-        let before = self.kept.queues.get(&id).cloned();
+    fn commit_queue(&mut self, id: QueueId, after: Option<Arc<Queue>>, view_events: &mut ViewEvents) {
+        let before = self.stored.queues.get(&id).cloned();
         self.index.queue(id, before.as_deref(), after.as_deref());
         match after {
             Some(row) => {
                 let view = row.view(id);
                 if before.as_ref().is_none_or(|before| before.view(id) != view) {
-                    pictures.changed.push(Event::Queue(view));
+                    view_events.changed.push(Event::Queue(view));
                 }
                 let rates = before.map_or(
                     QueueRates {
@@ -133,13 +135,13 @@ impl Tenant {
                     |before| before.rates,
                 );
                 if rates != row.rates {
-                    pictures.changed.push(Event::Rates(row.rates));
+                    view_events.changed.push(Event::Rates(row.rates));
                 }
-                self.kept.queues.insert(id, row);
+                self.stored.queues.insert(id, row);
             }
             None => {
-                if self.kept.queues.remove(&id).is_some() {
-                    pictures.ended.push(Event::QueueEnded { queue: id });
+                if self.stored.queues.remove(&id).is_some() {
+                    view_events.ended.push(Event::QueueEnded { queue: id });
                 }
             }
         }
@@ -150,26 +152,26 @@ impl Tenant {
         id: ConversationId,
         mut after: Option<Arc<Conversation>>,
         events: &mut Vec<Event>,
-        pictures: &mut ViewEvents,
+        view_events: &mut ViewEvents,
     ) {
         if let Some(row) = after.as_mut().and_then(Arc::get_mut) {
             row.shrink(&self.index.needs);
         }
         let before = match &after {
-            Some(row) => self.kept.conversations.put(id, row.clone()),
-            None => self.kept.conversations.remove(&id),
+            Some(row) => self.stored.conversations.put(id, row.clone()),
+            None => self.stored.conversations.remove(&id),
         };
         let (before, after) = (before.as_deref(), after.as_deref());
         self.index.conversation(before, after);
         if before.map(|row| (&row.alarms, row.epoch)) != after.map(|row| (&row.alarms, row.epoch)) {
             let timers =
                 |row: Option<&Conversation>| row.map(|row| row.timers().collect::<Vec<_>>()).unwrap_or_default();
-            pictures.timers(&timers(before), &timers(after));
+            view_events.timers(&timers(before), &timers(after));
         }
         let was = before.and_then(Conversation::demand);
         match after.and_then(Conversation::demand) {
-            Some(demand) if was.as_ref() != Some(&demand) => pictures.changed.push(Event::Demand(demand)),
-            None if was.is_some() => pictures.changed.push(Event::DemandEnded { conversation: id }),
+            Some(demand) if was.as_ref() != Some(&demand) => view_events.changed.push(Event::Demand(demand)),
+            None if was.is_some() => view_events.changed.push(Event::DemandEnded { conversation: id }),
             _ => {}
         }
         if let Some(row) = after
@@ -179,42 +181,42 @@ impl Tenant {
         }
     }
 
-    fn commit_agent(&mut self, id: AgentId, after: Option<Arc<Agent>>, pictures: &mut ViewEvents) {
+    fn commit_agent(&mut self, id: AgentId, after: Option<Arc<Agent>>, view_events: &mut ViewEvents) {
         let before = match &after {
-            Some(row) => self.kept.agents.put(id, row.clone()),
-            None => self.kept.agents.remove(&id),
+            Some(row) => self.stored.agents.put(id, row.clone()),
+            None => self.stored.agents.remove(&id),
         };
         self.index.agent(id, before.as_deref(), after.as_deref());
         let timer = |row: Option<&Agent>| row.and_then(|row| row.lease_timer(id));
-        pictures.timers(timer(before.as_deref()).as_slice(), timer(after.as_deref()).as_slice());
+        view_events.timers(timer(before.as_deref()).as_slice(), timer(after.as_deref()).as_slice());
         match after {
             Some(row) => {
                 if before.is_none_or(|before| row.supply_changed(&before)) {
-                    pictures.changed.push(Event::Supply(row.supply(id)));
+                    view_events.changed.push(Event::Supply(row.supply(id)));
                 }
             }
             None => {
-                self.kept.streams.remove(&id);
+                self.stored.streams.remove(&id);
                 if !self.mentions(id).is_empty() {
                     self.change_mentions(mentions::Change::Seen(id, u64::MAX));
                 }
                 if before.is_some() {
-                    pictures.ended.push(Event::SupplyEnded { agent: id });
+                    view_events.ended.push(Event::SupplyEnded { agent: id });
                 }
             }
         }
     }
 
-    fn expire_windows(&mut self, keys: &[super::idempotency::WindowKey], pictures: &mut ViewEvents) {
+    fn expire_windows(&mut self, keys: &[super::idempotency::WindowKey], view_events: &mut ViewEvents) {
         for key in keys {
-            self.kept.windows.remove(key);
+            self.stored.windows.remove(key);
         }
-        let before = super::idempotency::expiry_timer(self.kept.expire_at_ms);
-        let oldest = self.kept.windows.iter().map(|(_, window)| window.last_used_ms).min();
-        self.kept.expire_at_ms = oldest.map(super::idempotency::expire_at_ms);
-        pictures.timers(
+        let before = super::idempotency::expiry_timer(self.stored.expire_at_ms);
+        let oldest = self.stored.windows.iter().map(|(_, window)| window.last_used_ms).min();
+        self.stored.expire_at_ms = oldest.map(super::idempotency::expire_at_ms);
+        view_events.timers(
             before.as_slice(),
-            super::idempotency::expiry_timer(self.kept.expire_at_ms).as_slice(),
+            super::idempotency::expiry_timer(self.stored.expire_at_ms).as_slice(),
         );
     }
 }

@@ -40,7 +40,7 @@ pub(crate) fn follow(mut draft: Draft<'_>) -> Result<Changes, Rejection> {
 fn queues(d: &mut Draft<'_>) -> Result<(), Rejection> {
     let changed: Vec<QueueId> = d.changes.queues.keys().copied().collect();
     for id in changed {
-        if let (Some(before), true) = (d.kept().queues.get(&id), d.queue(id).is_ok()) {
+        if let (Some(before), true) = (d.stored().queues.get(&id), d.queue(id).is_ok()) {
             business_hours::follow(d, id, before)?;
             escalate::rearm(d, id, &before.settings)?;
         }
@@ -50,7 +50,7 @@ fn queues(d: &mut Draft<'_>) -> Result<(), Rejection> {
 
 /// Whether an agent has more than there is room for; who drains and has nothing left is away.
 fn check_capacity(d: &mut Draft<'_>, id: AgentId) -> Result<(), Rejection> {
-    let before = d.kept().agents.get(&id);
+    let before = d.stored().agents.get(&id);
     let Some(row) = d.changes.agents.get_mut(&id).and_then(Option::as_mut) else {
         return Ok(());
     };

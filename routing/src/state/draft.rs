@@ -80,7 +80,7 @@ impl<'a> Draft<'a> {
         let LogPosition { index, at_ms } = moment;
         let changes = Changes {
             at_ms,
-            arrivals: base.kept.arrivals,
+            arrivals: base.stored.arrivals,
             events: room,
             ..Changes::default()
         };
@@ -105,8 +105,8 @@ impl<'a> Draft<'a> {
         self.base
     }
 
-    pub(super) fn kept(&self) -> &'a TenantRows {
-        &self.base.kept
+    pub(super) fn stored(&self) -> &'a TenantRows {
+        &self.base.stored
     }
 
     pub(super) fn receipt(&self) -> Receipt {
@@ -128,15 +128,15 @@ impl<'a> Draft<'a> {
     pub(super) fn conversation(&self, id: ConversationId) -> Result<&Conversation, Rejection> {
         match self.changes.conversations.get(&id) {
             Some(changed) => changed.as_deref(),
-            None => self.base.kept.conversations.get(&id).map(|row| &**row),
+            None => self.base.stored.conversations.get(&id).map(|row| &**row),
         }
         .ok_or(Rejection::UnknownConversation(id))
     }
 
     pub(super) fn conversation_mut(&mut self, id: ConversationId) -> Result<&mut Conversation, Rejection> {
-        let kept = &self.base.kept.conversations;
+        let stored = &self.base.stored.conversations;
         let row = self.changes.conversations.entry(id);
-        let row = row.or_insert_with(|| kept.get(&id).cloned());
+        let row = row.or_insert_with(|| stored.get(&id).cloned());
         // Copied the first time, when the tenant has it, too.
         row.as_mut()
             .map(Arc::make_mut)
@@ -154,14 +154,18 @@ impl<'a> Draft<'a> {
     pub(super) fn agent(&self, id: AgentId) -> Result<&Agent, Rejection> {
         match self.changes.agents.get(&id) {
             Some(changed) => changed.as_deref(),
-            None => self.base.kept.agents.get(&id).map(|row| &**row),
+            None => self.base.stored.agents.get(&id).map(|row| &**row),
         }
         .ok_or(Rejection::UnknownAgent(id))
     }
 
     pub(super) fn agent_mut(&mut self, id: AgentId) -> Result<&mut Agent, Rejection> {
-        let kept = &self.base.kept.agents;
-        let row = self.changes.agents.entry(id).or_insert_with(|| kept.get(&id).cloned());
+        let stored = &self.base.stored.agents;
+        let row = self
+            .changes
+            .agents
+            .entry(id)
+            .or_insert_with(|| stored.get(&id).cloned());
         row.as_mut().map(Arc::make_mut).ok_or(Rejection::UnknownAgent(id))
     }
 
@@ -172,7 +176,7 @@ impl<'a> Draft<'a> {
     pub(super) fn queue(&self, id: QueueId) -> Result<Arc<Queue>, Rejection> {
         match self.changes.queues.get(&id) {
             Some(changed) => changed.clone(),
-            None => self.base.kept.queues.get(&id).cloned(),
+            None => self.base.stored.queues.get(&id).cloned(),
         }
         .ok_or(Rejection::UnknownQueue(id))
     }
@@ -187,7 +191,7 @@ impl<'a> Draft<'a> {
     }
 
     pub(super) fn skills(&self) -> &BTreeMap<SkillName, String> {
-        self.changes.skills.as_ref().unwrap_or(&self.base.kept.skills)
+        self.changes.skills.as_ref().unwrap_or(&self.base.stored.skills)
     }
 
     pub(super) fn put_skills(&mut self, skills: BTreeMap<SkillName, String>) {
@@ -204,7 +208,7 @@ impl<'a> Draft<'a> {
         self.changes
             .routing
             .clone()
-            .unwrap_or_else(|| self.base.kept.routing.clone())
+            .unwrap_or_else(|| self.base.stored.routing.clone())
     }
 
     pub(super) fn put_routing(&mut self, settings: RoutingSettings) {
@@ -214,19 +218,19 @@ impl<'a> Draft<'a> {
     pub(super) fn calendar(&self, id: CalendarId) -> Result<Arc<CalendarRow>, Rejection> {
         match self.changes.calendars.get(&id) {
             Some(changed) => changed.clone(),
-            None => self.base.kept.calendars.get(&id).cloned(),
+            None => self.base.stored.calendars.get(&id).cloned(),
         }
         .ok_or(Rejection::UnknownCalendar(id))
     }
 
     /// As they would be, by id.
     pub(super) fn calendars(&self) -> Vec<(CalendarId, Arc<CalendarRow>)> {
-        merged(&self.base.kept.calendars, &self.changes.calendars)
+        merged(&self.base.stored.calendars, &self.changes.calendars)
     }
 
     /// As they would be, by id.
     pub(super) fn queues(&self) -> Vec<(QueueId, Arc<Queue>)> {
-        merged(&self.base.kept.queues, &self.changes.queues)
+        merged(&self.base.stored.queues, &self.changes.queues)
     }
 
     pub(super) fn put_calendar(&mut self, id: CalendarId, row: Option<CalendarRow>) {
@@ -236,14 +240,14 @@ impl<'a> Draft<'a> {
     pub(super) fn resource(&self, id: &ResourceId) -> Option<&Resource> {
         match self.changes.resources.get(id) {
             Some(changed) => changed.as_deref(),
-            None => self.base.kept.resources.get(id).map(|row| &**row),
+            None => self.base.stored.resources.get(id).map(|row| &**row),
         }
     }
 
     /// As they would be.
     pub(super) fn resources(&self) -> impl Iterator<Item = (&ResourceId, &Resource)> {
-        let kept = self.base.kept.resources.iter().map(|(id, row)| (id, &**row));
-        let unchanged = kept.filter(|(id, _)| !self.changes.resources.contains_key(id));
+        let stored = self.base.stored.resources.iter().map(|(id, row)| (id, &**row));
+        let unchanged = stored.filter(|(id, _)| !self.changes.resources.contains_key(id));
         let changed = self.changes.resources.iter();
         unchanged.chain(changed.filter_map(|(id, row)| Some((id, row.as_deref()?))))
     }
@@ -370,9 +374,9 @@ impl<'a> Draft<'a> {
                 row.offers.excluded.clear();
             }
             if stage != Stage::Scheduled
-                && let Some(rare) = &mut row.rare
+                && let Some(extras) = &mut row.extras
             {
-                rare.schedule = None;
+                extras.schedule = None;
                 row.compact();
             }
         })?;
@@ -421,18 +425,18 @@ fn track_snoozed_time(row: &mut Conversation, next: &Stage, at_ms: Millis) {
             queueing.snoozed_since_ms = Some(at_ms);
         }
         if !waits {
-            (queueing.pending_queue, queueing.for_opening, queueing.not_awaited) = (None, false, None);
+            (queueing.pending_queue, queueing.awaits_opening, queueing.skipped_agent) = (None, false, None);
         }
     });
     if was && !matches!(next, Stage::Closed { .. }) {
         // Whoever takes it up: the customer was told that they need not stay.
         row.waiting_since_ms = at_ms;
-        row.rare_mut().promised = true;
+        row.extras_mut().promised = true;
     }
 }
 
-fn merged<K: Ord + Copy, V: Clone>(kept: &BTreeMap<K, V>, changed: &BTreeMap<K, Option<V>>) -> Vec<(K, V)> {
-    let unchanged = kept.iter().filter(|(id, _)| !changed.contains_key(id));
+fn merged<K: Ord + Copy, V: Clone>(stored: &BTreeMap<K, V>, changed: &BTreeMap<K, Option<V>>) -> Vec<(K, V)> {
+    let unchanged = stored.iter().filter(|(id, _)| !changed.contains_key(id));
     let unchanged = unchanged.map(|(id, row)| (*id, row.clone()));
     let changed = changed.iter().filter_map(|(id, row)| Some((*id, row.clone()?)));
     let mut all: Vec<_> = unchanged.chain(changed).collect();

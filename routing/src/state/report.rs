@@ -66,7 +66,7 @@ impl Report {
 
 /// A quarter hour is over: what follows is [`fold`]'s.
 pub(crate) fn quarter_hour(d: &mut Draft<'_>) -> Result<Receipt, Rejection> {
-    d.must_be_due(d.kept().report.due_ms)?;
+    d.must_be_due(d.stored().report.due_ms)?;
     d.end_interval();
     Ok(d.receipt())
 }
@@ -92,7 +92,7 @@ struct ReportFold<'a> {
 
 /// Books what a command changes. May change rows of queues and agents (what is learned) and of conversations (their legs), and
 /// appends the rows that leave.
-pub(crate) fn fold(kept: &mut TenantRows, changes: &mut Changes, events: &mut Vec<Event>) {
+pub(crate) fn fold(stored: &mut TenantRows, changes: &mut Changes, events: &mut Vec<Event>) {
     let TenantRows {
         report,
         conversations,
@@ -101,7 +101,7 @@ pub(crate) fn fold(kept: &mut TenantRows, changes: &mut Changes, events: &mut Ve
         calendars,
         routing,
         ..
-    } = kept;
+    } = stored;
     let moved: Vec<ConversationId> = changes
         .conversations
         .iter()
@@ -186,7 +186,7 @@ fn moves(before: Option<&Conversation>, after: Option<&Conversation>) -> bool {
         || a.queue != b.queue
         || a.answered != b.answered
         || a.since_ms != b.since_ms
-        || a.rare != b.rare
+        || a.extras != b.extras
         || a.waits() != b.waits()
 }
 
@@ -197,7 +197,7 @@ pub(crate) fn working(row: Option<&Conversation>) -> Vec<AgentId> {
         Stage::Assigned { agent, .. } | Stage::WrapUp { agent, .. } => Some(agent),
         _ => None,
     };
-    let beside = row.rare.iter().flat_map(|rare| &rare.participants);
+    let beside = row.extras.iter().flat_map(|extras| &extras.participants);
     let beside = beside.filter(|(_, role)| !role.supervises()).map(|(agent, _)| *agent);
     owner.into_iter().chain(beside).collect()
 }

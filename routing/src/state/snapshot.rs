@@ -107,53 +107,53 @@ impl CapturedState {
             digest: self.digest,
             tenants,
         })?;
-        for (id, kept) in &self.tenants {
+        for (id, stored) in &self.tenants {
             out.frame(&TenantHeader {
                 id: *id,
-                name: kept.name.clone(),
-                arrivals: kept.arrivals,
-                expire_at_ms: kept.expire_at_ms,
-                resources_version: kept.resources_version,
-                turns: kept.turns.clone(),
-                feed: kept.feed.clone(),
-                audit: kept.audit.clone(),
-                uploads: kept.uploads.clone(),
-                files_bytes: kept.files_bytes,
-                mentions: kept.mentions.clone(),
-                next_outbound_ms: kept.next_outbound_ms.clone(),
-                resources: kept.resources.len() as u64,
-                seeds: kept.keys.seeds.len() as u64,
-                conversations: kept.conversations.len() as u64,
-                agents: kept.agents.len() as u64,
-                streams: kept.streams.len() as u64,
-                windows: kept.windows.len() as u64,
-                queues: kept.queues.len() as u64,
+                name: stored.name.clone(),
+                arrivals: stored.arrivals,
+                expire_at_ms: stored.expire_at_ms,
+                resources_version: stored.resources_version,
+                turns: stored.turns.clone(),
+                feed: stored.feed.clone(),
+                audit: stored.audit.clone(),
+                uploads: stored.uploads.clone(),
+                files_bytes: stored.files_bytes,
+                mentions: stored.mentions.clone(),
+                next_outbound_ms: stored.next_outbound_ms.clone(),
+                resources: stored.resources.len() as u64,
+                seeds: stored.keys.seeds.len() as u64,
+                conversations: stored.conversations.len() as u64,
+                agents: stored.agents.len() as u64,
+                streams: stored.streams.len() as u64,
+                windows: stored.windows.len() as u64,
+                queues: stored.queues.len() as u64,
                 report: ReportHeader {
-                    due_ms: kept.report.due_ms,
-                    waited_ms: kept.report.waited_ms.clone(),
-                    rows: kept.report.rows.len() as u64,
-                    meters: kept.report.meters.len() as u64,
-                    resolutions: kept.report.resolutions.rows().len() as u64,
+                    due_ms: stored.report.due_ms,
+                    waited_ms: stored.report.waited_ms.clone(),
+                    rows: stored.report.rows.len() as u64,
+                    meters: stored.report.meters.len() as u64,
+                    resolutions: stored.report.resolutions.rows().len() as u64,
                 },
             })?;
-            out.rows(&kept.resources)?;
-            out.frame(&kept.keys.erasure_count)?;
-            kept.keys.seeds.iter().try_for_each(|seed| out.frame(&seed))?;
-            out.settings(&kept.skills)?;
-            out.settings(&kept.rules)?;
-            out.settings(&kept.routing)?;
-            out.settings(&kept.calendars)?;
-            out.policies(&kept.policies)?;
-            for row in &kept.queues {
+            out.rows(&stored.resources)?;
+            out.frame(&stored.keys.erasure_count)?;
+            stored.keys.seeds.iter().try_for_each(|seed| out.frame(&seed))?;
+            out.settings(&stored.skills)?;
+            out.settings(&stored.rules)?;
+            out.settings(&stored.routing)?;
+            out.settings(&stored.calendars)?;
+            out.policies(&stored.policies)?;
+            for row in &stored.queues {
                 out.row_with_settings(row)?;
             }
-            kept.agents.iter().try_for_each(|row| out.row_with_settings(row))?;
-            out.rows(&kept.streams)?;
-            out.windows(&kept.windows)?;
-            out.rows(&kept.conversations)?;
-            out.rows(&kept.report.rows)?;
-            out.rows(&kept.report.meters)?;
-            out.rows(kept.report.resolutions.rows())?;
+            stored.agents.iter().try_for_each(|row| out.row_with_settings(row))?;
+            out.rows(&stored.streams)?;
+            out.windows(&stored.windows)?;
+            out.rows(&stored.conversations)?;
+            out.rows(&stored.report.rows)?;
+            out.rows(&stored.report.meters)?;
+            out.rows(stored.report.resolutions.rows())?;
         }
         let hash = out.hash.digest();
         out.to.write_all(&hash.to_le_bytes())
@@ -178,12 +178,12 @@ pub(crate) fn read(from: &mut dyn Read) -> io::Result<CapturedState> {
     let mut tenants = Vec::new();
     let mut last = None;
     for _ in 0..header.tenants {
-        let (id, kept) = source.tenant()?;
+        let (id, stored) = source.tenant()?;
         if last.is_some_and(|last| last >= id) {
             return Err(corrupt("tenants out of order"));
         }
         last = Some(id);
-        tenants.push((id, kept));
+        tenants.push((id, stored));
     }
     let counted = source.hash.digest();
     let mut written = [0; 8];
@@ -434,7 +434,7 @@ impl FrameReader<'_> {
             let (id, row) = self.row_with_settings()?;
             queues.insert(id, Arc::new(row));
         }
-        let kept = TenantRows {
+        let stored = TenantRows {
             name: header.name,
             arrivals: header.arrivals,
             expire_at_ms: header.expire_at_ms,
@@ -466,7 +466,7 @@ impl FrameReader<'_> {
                 resolutions: Resolutions::of(self.rows(header.report.resolutions)?),
             },
         };
-        Ok((header.id, kept))
+        Ok((header.id, stored))
     }
 }
 

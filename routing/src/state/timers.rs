@@ -38,8 +38,8 @@ pub(crate) fn fire(d: &mut Draft<'_>, timer: Timer) -> Result<Receipt, Rejection
 }
 
 fn expire_windows(d: &mut Draft<'_>) -> Result<Receipt, Rejection> {
-    d.must_be_due(d.kept().expire_at_ms)?;
-    let windows = d.kept().windows.iter();
+    d.must_be_due(d.stored().expire_at_ms)?;
+    let windows = d.stored().windows.iter();
     let unused: Vec<WindowKey> = windows
         .filter(|(_, window)| window.unused_at(d.at_ms))
         .map(|(key, _)| key.clone())

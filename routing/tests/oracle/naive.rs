@@ -45,7 +45,7 @@ impl Naive {
     /// Whether the conversation may be offered to somebody.
     fn offerable(&self, demand: &Demand) -> bool {
         !demand.held
-            && !demand.for_opening
+            && !demand.awaits_opening
             && self
                 .reserved
                 .iter()

@@ -196,7 +196,7 @@ impl Leader {
         };
         for agent in &agents {
             let may = (told.supplies.get(agent)).is_some_and(|supply| told.eligible(&demand, supply));
-            must('D', may && !demand.held && !demand.for_opening, || {
+            must('D', may && !demand.held && !demand.awaits_opening, || {
                 format!(
                     "{conversation} is offered to {agent}, who may not have it: {demand:?}, {:?}",
                     told.supplies.get(agent)
@@ -208,7 +208,7 @@ impl Leader {
             let overtaken = told.demands.values().find(|other| {
                 other.queue == demand.queue
                     && !other.held
-                    && !other.for_opening
+                    && !other.awaits_opening
                     && naive::before(queue, told.now_ms, other, &demand).is_lt()
                     && !self.refused.contains_key(&other.conversation)
                     && told

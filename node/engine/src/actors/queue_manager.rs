@@ -247,7 +247,7 @@ impl QueueManager {
         if let Some(kpis) = &kpis {
             crate::actors::telemetry::report_kpis(&tenant, kpis);
         }
-        for figures in state.decider.queue_figures() {
+        for figures in state.decider.queue_metrics() {
             if let Some(name) = names.get(&figures.queue) {
                 crate::actors::telemetry::report_queue(&tenant, name, &figures, now_ms);
             }
@@ -341,7 +341,7 @@ impl Actor for QueueManager {
                 return Ok(());
             }
             QueueManagerMessage::Room(queue, reply) => {
-                let figures = state.decider.queue_figures();
+                let figures = state.decider.queue_metrics();
                 let theirs = figures.iter().find(|figures| figures.queue == queue);
                 let _ = reply.send(theirs.map_or(0, |figures| figures.free_slots));
                 return Ok(());

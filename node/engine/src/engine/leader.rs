@@ -91,7 +91,7 @@ impl Availability {
         let prospect = leader
             .state
             .read()
-            .prospect(leader.tenant, &classification.queues, now_ms);
+            .preview_admission(leader.tenant, &classification.queues, now_ms);
         let prospect = prospect.ok_or(EngineError::UnknownTenant)?;
         let (staffed, estimate) = match prospect.queue.filter(|_| prospect.open) {
             Some(queue) => {

@@ -26,7 +26,7 @@ pub(crate) fn follow(d: &mut Draft<'_>, id: QueueId, before: &Queue) -> Result<(
     let there: Vec<ConversationId> = (d.base().index.queues.get(&id))
         .map(|now| now.oldest_of_all(usize::MAX).into_iter().map(|(_, _, id)| id).collect())
         .unwrap_or_default();
-    let calendar = before.settings.calendar.and_then(|id| d.kept().calendars.get(&id));
+    let calendar = before.settings.calendar.and_then(|id| d.stored().calendars.get(&id));
     let closed_since_ms = calendar.and_then(|row| row.closed_since_ms).unwrap_or(d.at_ms);
     for conversation in there {
         let row = d.conversation(conversation)?;
@@ -53,14 +53,14 @@ fn begins_to_count(
     let later = |since_ms: Millis| since_ms.saturating_add(closed_ms).min(at_ms);
     let row = d.conversation_mut(id)?;
     let rested_ms = at_ms.saturating_sub(row.queue_since_ms.max(closed_since_ms));
-    if let (true, Some(until_ms)) = (row.for_opening(), row.alarm(Alarm::PreferenceEnd)) {
+    if let (true, Some(until_ms)) = (row.awaits_opening(), row.alarm(Alarm::PreferenceEnd)) {
         row.set_alarm(Alarm::PreferenceEnd, until_ms.saturating_add(rested_ms));
     }
     row.since_ms = later(row.since_ms);
     row.waiting_since_ms = later(row.waiting_since_ms);
     row.queue_since_ms = later(row.queue_since_ms);
     row.update_queueing(|queueing| {
-        queueing.for_opening = false;
+        queueing.awaits_opening = false;
         queueing.excluded_ms = queueing.excluded_ms.saturating_add(rested_ms);
     });
     if row.stage == Stage::Waiting {
@@ -92,8 +92,8 @@ fn closes(d: &mut Draft<'_>, id: ConversationId, queue: QueueId) -> Result<(), R
 
 impl Conversation {
     /// Nobody is offered it before its queue opens.
-    pub(crate) fn for_opening(&self) -> bool {
-        self.queueing().for_opening
+    pub(crate) fn awaits_opening(&self) -> bool {
+        self.queueing().awaits_opening
     }
 }
 
@@ -103,7 +103,7 @@ pub(crate) fn is_served_when_absent(d: &mut Draft<'_>, id: ConversationId) -> Re
     if let (true, Some(queue)) = (row.in_queue(), row.queue)
         && !d.queue(queue)?.open
     {
-        d.conversation_mut(id)?.rare_mut().promised = true;
+        d.conversation_mut(id)?.extras_mut().promised = true;
     }
     Ok(())
 }

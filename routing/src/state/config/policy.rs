@@ -44,7 +44,7 @@ pub(crate) fn activate(
     }
     queues(d, policy)?;
     // Only now: no queue has them any more.
-    let gone: Vec<_> = d.kept().calendars.keys().copied().collect();
+    let gone: Vec<_> = d.stored().calendars.keys().copied().collect();
     for id in gone.into_iter().filter(|id| !policy.calendars.contains_key(id)) {
         calendar::remove(d, id)?;
     }
@@ -68,7 +68,7 @@ pub(crate) fn activate(
 }
 
 fn skills(d: &mut Draft<'_>, policy: &Policy) -> Result<(), Rejection> {
-    if *d.kept().skills == policy.skills {
+    if *d.stored().skills == policy.skills {
         return Ok(());
     }
     validate::at_most("number of skills", policy.skills.len(), limits::SKILLS_MAX)?;
@@ -76,7 +76,7 @@ fn skills(d: &mut Draft<'_>, policy: &Policy) -> Result<(), Rejection> {
         put::validate_skill_text(skill, description)?;
     }
     let gone = d
-        .kept()
+        .stored()
         .skills
         .keys()
         .filter(|skill| !policy.skills.contains_key(*skill));
@@ -98,7 +98,7 @@ fn queues(d: &mut Draft<'_>, policy: &Policy) -> Result<(), Rejection> {
         }
         put::queue_row(d, *id, settings);
     }
-    let gone: Vec<_> = d.kept().queues.keys().copied().collect();
+    let gone: Vec<_> = d.stored().queues.keys().copied().collect();
     for id in gone.into_iter().filter(|id| !policy.queues.contains_key(id)) {
         put::queue_is_empty(d, id)?;
         d.put_queue(id, None);
@@ -175,11 +175,11 @@ pub(crate) fn extend_days(d: &mut Draft<'_>, starts_ms: &[Millis]) -> Result<Rec
 
 /// Each change of the policy is a version, whichever command made it.
 pub(crate) fn note_version(d: &mut Draft<'_>) {
-    let replaced = replaced(d.kept(), &d.changes);
+    let replaced = replaced(d.stored(), &d.changes);
     if replaced == Replaced::default() {
         return;
     }
-    let versions = &d.kept().policies;
+    let versions = &d.stored().policies;
     let version = versions.last().map_or(1, |last| last.version + 1);
     let oldest = (versions.len() + 1).saturating_sub(limits::POLICY_VERSIONS_KEPT);
     let (by, note) = match d.said.take() {
@@ -199,10 +199,10 @@ pub(crate) fn note_version(d: &mut Draft<'_>) {
 }
 
 /// What the changes take the place of; nothing when they are none of the policy.
-fn replaced(kept: &TenantRows, changes: &Changes) -> Replaced {
+fn replaced(stored: &TenantRows, changes: &Changes) -> Replaced {
     let mut replaced = Replaced::default();
     if let Some(after) = &changes.skills {
-        let before = &*kept.skills;
+        let before = &*stored.skills;
         let gone = before.iter().filter(|(skill, text)| after.get(*skill) != Some(text));
         replaced.skills = gone.map(|(skill, text)| (skill.clone(), Some(text.clone()))).collect();
         let new = after.keys().filter(|skill| !before.contains_key(*skill));
@@ -210,7 +210,7 @@ fn replaced(kept: &TenantRows, changes: &Changes) -> Replaced {
     }
     for (id, after) in &changes.queues {
         let (before, after) = (
-            kept.queues.get(id).map(|row| &row.settings),
+            stored.queues.get(id).map(|row| &row.settings),
             after.as_ref().map(|row| &row.settings),
         );
         let same = match (before, after) {
@@ -221,17 +221,17 @@ fn replaced(kept: &TenantRows, changes: &Changes) -> Replaced {
             replaced.queues.insert(*id, before.cloned());
         }
     }
-    if changes.rules.as_ref().is_some_and(|after| *after != kept.rules) {
-        replaced.rules = Some(kept.rules.clone());
+    if changes.rules.as_ref().is_some_and(|after| *after != stored.rules) {
+        replaced.rules = Some(stored.rules.clone());
     }
     for (id, after) in &changes.calendars {
-        let before = kept.calendars.get(id).map(|row| &row.given.settings);
+        let before = stored.calendars.get(id).map(|row| &row.given.settings);
         if before != after.as_ref().map(|row| &row.given.settings) {
             replaced.calendars.insert(*id, before.cloned());
         }
     }
     if let Some(after) = &changes.routing {
-        let (before, after) = (without_days(&kept.routing), without_days(after));
+        let (before, after) = (without_days(&stored.routing), without_days(after));
         replaced.routing = (before != after).then_some(before);
     }
     replaced
@@ -249,49 +249,49 @@ fn without_days(settings: &RoutingSettings) -> RoutingSettings {
 impl Tenant {
     /// The last versions of the policy, oldest first.
     pub fn policies(&self) -> &[PolicyVersion] {
-        &self.kept.policies
+        &self.stored.policies
     }
 
     /// The policy in force.
     pub fn policy(&self) -> Policy {
-        in_force(&self.kept)
+        in_force(&self.stored)
     }
 
     /// The version of the policy that is in force; 0: none was ever given.
     pub fn policy_version(&self) -> u64 {
-        self.kept.policies.last().map_or(0, |last| last.version)
+        self.stored.policies.last().map_or(0, |last| last.version)
     }
 
     /// A version of the policy whole, if it is one of [`Tenant::policies`]. Calendars that have changed since have no open hours.
     pub fn policy_of(&self, version: u64) -> Option<Policy> {
-        of_version(&self.kept, version)
+        of_version(&self.stored, version)
     }
 }
 
 /// As the rows have it.
-fn in_force(kept: &TenantRows) -> Policy {
+fn in_force(stored: &TenantRows) -> Policy {
     Policy {
-        skills: BTreeMap::clone(&kept.skills),
-        queues: kept
+        skills: BTreeMap::clone(&stored.skills),
+        queues: stored
             .queues
             .iter()
             .map(|(id, row)| (*id, (*row.settings).clone()))
             .collect(),
-        rules: kept.rules.rules.clone(),
-        fallback: kept.rules.fallback.clone(),
-        calendars: kept
+        rules: stored.rules.rules.clone(),
+        fallback: stored.rules.fallback.clone(),
+        calendars: stored
             .calendars
             .iter()
             .map(|(id, row)| (*id, row.given.clone()))
             .collect(),
-        routing: RoutingSettings::clone(&kept.routing),
+        routing: RoutingSettings::clone(&stored.routing),
     }
 }
 
-fn of_version(kept: &TenantRows, version: u64) -> Option<Policy> {
-    kept.policies.iter().find(|one| one.version == version)?;
-    let mut policy = in_force(kept);
-    for later in kept.policies.iter().rev().take_while(|one| one.version > version) {
+fn of_version(stored: &TenantRows, version: u64) -> Option<Policy> {
+    stored.policies.iter().find(|one| one.version == version)?;
+    let mut policy = in_force(stored);
+    for later in stored.policies.iter().rev().take_while(|one| one.version > version) {
         undo_version(&mut policy, &later.replaced);
     }
     Some(policy)

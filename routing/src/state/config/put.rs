@@ -35,7 +35,7 @@ pub(crate) fn queue(d: &mut Draft<'_>, id: QueueId, settings: &QueueSettings) ->
     }
     let is_new = d.queue(id).is_err();
     if is_new {
-        validate::at_most("number of queues", d.kept().queues.len() + 1, limits::QUEUES_MAX)?;
+        validate::at_most("number of queues", d.stored().queues.len() + 1, limits::QUEUES_MAX)?;
     }
     queue_row(d, id, settings);
     queue_settings::check(d, id, settings)?;
@@ -72,14 +72,14 @@ pub(crate) fn remove_queue(d: &mut Draft<'_>, id: QueueId) -> Result<Receipt, Re
     let in_use = |by: &str| Err(queue_in_use(id, by));
     queue_is_empty(d, id)?;
     let moves_here = |queue: &Queue| queue_settings::leads_to(&queue.settings).any(|to| to == id);
-    if d.kept()
+    if d.stored()
         .queues
         .iter()
         .any(|(other, queue)| *other != id && moves_here(queue))
     {
         return in_use("escalations");
     }
-    if classifications(&d.kept().rules).any(|given| given.queues.contains(&id)) {
+    if classifications(&d.stored().rules).any(|given| given.queues.contains(&id)) {
         return in_use("rules");
     }
     d.put_queue(id, None);
@@ -98,7 +98,7 @@ pub(crate) fn queue_is_empty(d: &Draft<'_>, id: QueueId) -> Result<(), Rejection
     if d.base().queue_counts(id).open() > 0 {
         return Err(queue_in_use(id, "conversations"));
     }
-    let mut agents = d.kept().agents.iter();
+    let mut agents = d.stored().agents.iter();
     if agents.any(|(_, agent)| agent.settings.queues.contains_key(&id)) {
         return Err(queue_in_use(id, "agents"));
     }
@@ -115,7 +115,7 @@ fn classifications(rules: &Rules) -> impl Iterator<Item = &Classification> {
 
 pub(crate) fn skill(d: &mut Draft<'_>, skill: &SkillName, description: &str) -> Result<Receipt, Rejection> {
     validate_skill_text(skill, description)?;
-    let mut skills = (*d.kept().skills).clone();
+    let mut skills = (*d.stored().skills).clone();
     skills.insert(skill.clone(), description.to_owned());
     validate::at_most("number of skills", skills.len(), limits::SKILLS_MAX)?;
     d.put_skills(skills);
@@ -128,15 +128,15 @@ pub(crate) fn validate_skill_text(skill: &SkillName, description: &str) -> Resul
 }
 
 pub(crate) fn remove_skill(d: &mut Draft<'_>, skill: &SkillName) -> Result<Receipt, Rejection> {
-    let mut skills = (*d.kept().skills).clone();
+    let mut skills = (*d.stored().skills).clone();
     if skills.remove(skill).is_none() {
         return Err(Rejection::UnknownSkill(skill.0.clone()));
     }
     skill_is_unused(d, skill)?;
-    if classifications(&d.kept().rules).any(|given| asked_for(given).any(|one| one.skill == *skill)) {
+    if classifications(&d.stored().rules).any(|given| asked_for(given).any(|one| one.skill == *skill)) {
         return Err(skill_in_use(skill, "rules"));
     }
-    let mut queues = d.kept().queues.values();
+    let mut queues = d.stored().queues.values();
     if queues.any(|queue| queue_settings::skills(&queue.settings).any(|named| named == skill)) {
         return Err(skill_in_use(skill, "queues"));
     }
@@ -157,7 +157,7 @@ fn skill_in_use(skill: &SkillName, by: &str) -> Rejection {
 
 /// No agent has it and no conversation asks for it.
 pub(crate) fn skill_is_unused(d: &Draft<'_>, skill: &SkillName) -> Result<(), Rejection> {
-    let mut agents = d.kept().agents.iter();
+    let mut agents = d.stored().agents.iter();
     if agents.any(|(_, agent)| agent.settings.skills.contains_key(skill)) {
         return Err(skill_in_use(skill, "agents"));
     }
@@ -182,7 +182,7 @@ pub(crate) fn agent(d: &mut Draft<'_>, id: AgentId, settings: &AgentSettings) ->
             }
         }
         false => {
-            validate::at_most("number of agents", d.kept().agents.len() + 1, limits::AGENTS_MAX)?;
+            validate::at_most("number of agents", d.stored().agents.len() + 1, limits::AGENTS_MAX)?;
             let row = Agent::new(settings, d.at_ms);
             d.put_agent(id, Some(row));
         }
@@ -200,7 +200,7 @@ fn agent_settings(d: &Draft<'_>, id: AgentId, s: &AgentSettings) -> Result<(), R
     validate::at_most("number of skills", s.skills.len(), limits::AGENT_SKILLS_MAX)?;
     for (skill, level) in &s.skills {
         validate::level(*level)?;
-        if !d.kept().skills.contains_key(skill) {
+        if !d.stored().skills.contains_key(skill) {
             return Err(Rejection::UnknownSkill(skill.0.clone()));
         }
     }
@@ -285,7 +285,7 @@ pub(crate) fn rules(
             d.queue(*queue)?;
         }
     }
-    if *d.kept().rules != new {
+    if *d.stored().rules != new {
         d.put_rules(new);
     }
     Ok(d.receipt())

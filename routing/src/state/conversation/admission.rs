@@ -39,7 +39,7 @@ fn has_capacity(d: &Draft<'_>, queue: QueueId) -> bool {
 }
 
 /// For a newcomer with these queues to go to.
-pub(crate) fn place(d: &Draft<'_>, queues: &[QueueId]) -> Result<Admission, Rejection> {
+pub(crate) fn admit(d: &Draft<'_>, queues: &[QueueId]) -> Result<Admission, Rejection> {
     if let Some(queue) = queues.iter().find(|queue| admits(d, **queue)) {
         return Ok(Admission::Queue(*queue));
     }

@@ -23,13 +23,13 @@ pub struct AdmissionPreview {
 
 impl State {
     /// For a newcomer with these queues to go to; `None`: there is no such tenant. `at_ms` is now, or the log's time if that is later.
-    pub fn prospect(&self, tenant: TenantId, queues: &[QueueId], at_ms: Millis) -> Option<AdmissionPreview> {
+    pub fn preview_admission(&self, tenant: TenantId, queues: &[QueueId], at_ms: Millis) -> Option<AdmissionPreview> {
         let moment = LogPosition {
             index: self.index(),
             at_ms: at_ms.max(self.at_ms()),
         };
         let draft = Draft::new(self.tenant(tenant)?, moment, None, Vec::new());
-        let (queue, text) = match admission::place(&draft, queues) {
+        let (queue, text) = match admission::admit(&draft, queues) {
             Ok(Admission::Queue(queue)) => (Some(queue), None),
             Ok(Admission::Offline { queue, text, .. }) => {
                 let ended = draft.queue(queue).is_ok_and(|row| row.settings.close_when_offline);

@@ -415,8 +415,8 @@ pub(crate) fn reopen(d: &mut Draft<'_>, id: ConversationId, by: &Author) -> Resu
     row.service.outcome = None;
     row.resolved = false;
     row.notes.disposition = None;
-    if let Some(rare) = &mut row.rare {
-        (rare.callback, rare.promised) = (None, false);
+    if let Some(extras) = &mut row.extras {
+        (extras.callback, extras.promised) = (None, false);
         row.compact();
     }
     if *by == Author::Customer {
@@ -486,12 +486,12 @@ pub(crate) fn rate(
     if agent.is_none() {
         return Err(validate::wrong_state(row, "answered by an agent"));
     }
-    if row.rare.as_ref().is_some_and(|rare| rare.rating.is_some()) {
+    if row.extras.as_ref().is_some_and(|extras| extras.rating.is_some()) {
         return Err(Rejection::AlreadyExists {
             what: "a rating of this conversation".to_owned(),
         });
     }
-    d.conversation_mut(id)?.rare_mut().rating = Some(rating);
+    d.conversation_mut(id)?.extras_mut().rating = Some(rating);
     let comment = comment.map(str::to_owned);
     let seq = d.entry(id, EntryKind::Rated { rating, comment })?;
     d.emit(Event::Rated {

@@ -23,7 +23,7 @@ const ADMIT_BATCH_MAX: usize = 1_000;
 
 impl Conversation {
     /// Its place among those who want into a queue. Who is offered somewhere may be served there: nobody takes them away from that.
-    pub(crate) fn wanting(&self) -> Option<(QueueId, Admission)> {
+    pub(crate) fn deferred(&self) -> Option<(QueueId, Admission)> {
         let queue = self.queueing().pending_queue?;
         if !matches!(self.stage, Stage::Waiting | Stage::Scheduled) {
             return None;
@@ -36,15 +36,15 @@ impl Tenant {
     /// Somebody wants into the queue, and it is open and has room.
     fn can_admit(&self, id: QueueId, row: &Queue) -> bool {
         let length_max = row.settings.length_max;
-        self.index.wanting.contains_key(&id)
+        self.index.deferred.contains_key(&id)
             && row.open
             && (length_max == 0 || self.queue_counts(id).in_queue() < length_max)
     }
 
     /// Deadlines of all queues that somebody may come into.
     pub(crate) fn admission_timers(&self) -> Vec<Due> {
-        let wanted = self.index.wanting.keys();
-        let rows = wanted.filter_map(|id| Some((*id, self.kept.queues.get(id)?)));
+        let wanted = self.index.deferred.keys();
+        let rows = wanted.filter_map(|id| Some((*id, self.stored.queues.get(id)?)));
         rows.filter(|(id, row)| self.can_admit(*id, row))
             .map(|(queue, _)| Due {
                 at_ms: 0,
@@ -87,8 +87,8 @@ pub(crate) fn admit_deferred(d: &mut Draft<'_>, queue: QueueId) -> Result<Receip
         0 => ADMIT_BATCH_MAX,
         most => most.saturating_sub(d.base().queue_counts(queue).in_queue()) as usize,
     };
-    let wanting = d.base().index.wanting.get(&queue).into_iter().flatten();
-    let next: Vec<ConversationId> = wanting.take(room.min(ADMIT_BATCH_MAX)).map(|(_, _, id)| *id).collect();
+    let deferred = d.base().index.deferred.get(&queue).into_iter().flatten();
+    let next: Vec<ConversationId> = deferred.take(room.min(ADMIT_BATCH_MAX)).map(|(_, _, id)| *id).collect();
     for id in next {
         d.conversation_mut(id)?
             .update_queueing(|queueing| queueing.pending_queue = None);

@@ -29,11 +29,11 @@ impl Tenant {
             return None;
         };
         validate::body(body).ok()?;
-        let row = self.kept.conversations.get_mut(conversation)?;
+        let row = self.stored.conversations.get_mut(conversation)?;
         if !is_eligible(row, author) {
             return None;
         }
-        let settings = &self.kept.queues.get(&row.queue?)?.settings;
+        let settings = &self.stored.queues.get(&row.queue?)?.settings;
         if settings.idle_pause_ms > 0 && row.is_call() {
             return None;
         }

@@ -34,7 +34,7 @@ pub(crate) fn offer(
 ) -> Result<Receipt, Rejection> {
     validate::explanation(explanation)?;
     let (row, serving) = waiting(d, id)?;
-    may_have(d.agent(agent)?, agent, row, &serving, d.at_ms)?;
+    may_be_assigned(d.agent(agent)?, agent, row, &serving, d.at_ms)?;
     make(d, id, &[agent], explanation)
 }
 
@@ -57,7 +57,7 @@ pub(crate) fn offer_to_many(
     for agent in agents {
         match d
             .agent(*agent)
-            .and_then(|who| may_have(who, *agent, row, &serving, d.at_ms))
+            .and_then(|who| may_be_assigned(who, *agent, row, &serving, d.at_ms))
         {
             Ok(()) => able.push(*agent),
             Err(why) => _ = refusal.get_or_insert(why),
@@ -152,7 +152,7 @@ fn record_offer_turn(
     of: &Queue,
     last: Option<AgentId>,
 ) -> Result<(), Rejection> {
-    let weighted = d.kept().routing.cross_queue == CrossQueue::Weighted;
+    let weighted = d.stored().routing.cross_queue == CrossQueue::Weighted;
     let turn = OfferTurn {
         queue,
         agent: last.filter(|_| of.settings.assignment_method == AssignmentMethod::RoundRobin),
@@ -167,7 +167,13 @@ fn record_offer_turn(
 
 /// Whether this agent may be offered this conversation now; the same question that the queue manager asked, asked again where
 /// the answer binds.
-fn may_have(who: &Agent, agent: AgentId, row: &Conversation, queue: &Queue, at_ms: Millis) -> Result<(), Rejection> {
+fn may_be_assigned(
+    who: &Agent,
+    agent: AgentId,
+    row: &Conversation,
+    queue: &Queue,
+    at_ms: Millis,
+) -> Result<(), Rejection> {
     let no = |why: &str| Err(Rejection::NotEligible { why: why.to_owned() });
     if who.presence != Presence::Available {
         let is = presence_name(&who.presence).to_owned();
@@ -182,7 +188,7 @@ fn may_have(who: &Agent, agent: AgentId, row: &Conversation, queue: &Queue, at_m
             needs: "waiting".to_owned(),
         });
     }
-    if row.for_opening() {
+    if row.awaits_opening() {
         return no("the queue is closed, and it came after that");
     }
     if row.excludes(agent) {
@@ -307,7 +313,7 @@ pub(crate) fn assign(d: &mut Draft<'_>, id: ConversationId, agent: AgentId) -> R
     if first {
         // Of the life before, if it was reopened: this one has a first reply and a rating of its own.
         row.replied = false;
-        row.rare_mut().rating = None;
+        row.extras_mut().rating = None;
         row.compact();
     }
     row.replied |= row.is_voice_call();
@@ -323,7 +329,7 @@ pub(crate) fn assign(d: &mut Draft<'_>, id: ConversationId, agent: AgentId) -> R
     }
     if awaiting && d.agent(agent)?.settings.is_bot() {
         // The bot's reply clears `awaiting_reply`. If it then hands off, a person must still see the message.
-        d.conversation_mut(id)?.rare_mut().promised = true;
+        d.conversation_mut(id)?.extras_mut().promised = true;
     }
     idle::broken(d, id)?;
     d.agent_mut(agent)?.idle_since_ms = at_ms;

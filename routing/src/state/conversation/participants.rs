@@ -26,22 +26,22 @@ use crate::state::validate;
 impl Conversation {
     /// As what an agent takes part beside the owner.
     pub(crate) fn role_of(&self, agent: AgentId) -> Option<Role> {
-        let all = &self.rare.as_ref()?.participants;
+        let all = &self.extras.as_ref()?.participants;
         all.iter().find(|(who, _)| *who == agent).map(|(_, role)| *role)
     }
 
     /// As what an agent is asked in, and until when.
     pub(crate) fn invitation_of(&self, agent: AgentId) -> Option<(Role, Millis)> {
-        let all = &self.rare.as_ref()?.invited;
+        let all = &self.extras.as_ref()?.invited;
         let found = all.iter().find(|(who, _, _)| *who == agent);
         found.map(|&(_, role, until_ms)| (role, until_ms))
     }
 
     /// In order of joining.
     fn participants(&self) -> Vec<(AgentId, Role)> {
-        self.rare
+        self.extras
             .as_ref()
-            .map(|rare| rare.participants.clone())
+            .map(|extras| extras.participants.clone())
             .unwrap_or_default()
     }
 
@@ -55,9 +55,9 @@ impl Conversation {
 
     fn must_have_place(&self) -> Result<(), Rejection> {
         let taken = self
-            .rare
+            .extras
             .as_ref()
-            .map_or(0, |rare| rare.participants.len() + rare.invited.len());
+            .map_or(0, |extras| extras.participants.len() + extras.invited.len());
         validate::at_most("number of participants", taken + 1, limits::PARTICIPANTS_MAX)
     }
 }
@@ -116,7 +116,7 @@ pub(crate) fn invite(
         }
     };
     let row = d.conversation_mut(id)?;
-    let invited = &mut row.rare_mut().invited;
+    let invited = &mut row.extras_mut().invited;
     let at = invited.partition_point(|(who, _, _)| *who < agent);
     invited.insert(at, (agent, role, deadline_ms));
     row.set_alarm(Alarm::InvitationEnd(agent), deadline_ms);
@@ -408,14 +408,14 @@ pub(crate) fn is_in_conference(d: &Draft<'_>, id: ConversationId, agent: AgentId
 
 /// Ends the new owner's role as a participant, if they have one. Returns the transcript entry that announces the new owner.
 pub(crate) fn becomes_owner(d: &mut Draft<'_>, id: ConversationId, agent: AgentId) -> Result<EntryKind, Rejection> {
-    const WHY: &str = "owns it now";
+    const REASON: &str = "owns it now";
     match d.conversation(id)?.role_of(agent) {
         Some(role) if role.for_customer() => {
-            end_role(d, id, (agent, role), WHY)?;
+            end_role(d, id, (agent, role), REASON)?;
             Ok(EntryKind::TookOver { agent })
         }
         _ => {
-            go(d, id, agent, WHY)?;
+            go(d, id, agent, REASON)?;
             Ok(EntryKind::Joined { agent })
         }
     }
@@ -445,7 +445,7 @@ pub(crate) fn loses_rights(d: &mut Draft<'_>, agent: AgentId) -> Result<(), Reje
 // ---- steps
 
 fn add_participant(d: &mut Draft<'_>, id: ConversationId, agent: AgentId, role: Role) -> Result<(), Rejection> {
-    d.occupying(id, |row| row.rare_mut().participants.push((agent, role)))?;
+    d.occupying(id, |row| row.extras_mut().participants.push((agent, role)))?;
     announce(d, id, agent, role)
 }
 
@@ -453,7 +453,7 @@ fn add_participant(d: &mut Draft<'_>, id: ConversationId, agent: AgentId, role: 
 fn change_role(d: &mut Draft<'_>, id: ConversationId, agent: AgentId, role: Role) -> Result<(), Rejection> {
     let before = d.conversation(id)?.role_of(agent);
     d.occupying(id, |row| {
-        let all = &mut row.rare_mut().participants;
+        let all = &mut row.extras_mut().participants;
         all.retain(|(who, _)| *who != agent);
         all.push((agent, role));
     })?;
@@ -487,7 +487,7 @@ fn go(d: &mut Draft<'_>, id: ConversationId, agent: AgentId, why: &str) -> Resul
 /// Removes a participant without a transcript entry.
 fn end_role(d: &mut Draft<'_>, id: ConversationId, (agent, role): (AgentId, Role), why: &str) -> Result<(), Rejection> {
     d.occupying(id, |row| {
-        row.rare_mut().participants.retain(|(who, _)| *who != agent);
+        row.extras_mut().participants.retain(|(who, _)| *who != agent);
         row.compact();
     })?;
     d.emit(Event::Participant {
@@ -507,9 +507,9 @@ fn end_role(d: &mut Draft<'_>, id: ConversationId, (agent, role): (AgentId, Role
 }
 
 fn end_invitations(d: &mut Draft<'_>, id: ConversationId, why: &str) -> Result<(), Rejection> {
-    let rare = d.conversation(id)?.rare.as_ref();
-    let invited: Vec<AgentId> = rare
-        .map(|rare| rare.invited.iter().map(|(agent, _, _)| *agent).collect())
+    let extras = d.conversation(id)?.extras.as_ref();
+    let invited: Vec<AgentId> = extras
+        .map(|extras| extras.invited.iter().map(|(agent, _, _)| *agent).collect())
         .unwrap_or_default();
     for agent in invited {
         let why = why.to_owned();
@@ -525,7 +525,7 @@ fn end_invitation(
     outcome: OfferOutcome,
 ) -> Result<(), Rejection> {
     let row = d.conversation_mut(id)?;
-    row.rare_mut().invited.retain(|(who, _, _)| *who != agent);
+    row.extras_mut().invited.retain(|(who, _, _)| *who != agent);
     row.compact();
     row.clear_alarm(Alarm::InvitationEnd(agent));
     d.agent_item(

@@ -46,7 +46,7 @@ pub(crate) fn reroute(
 fn classify(d: &mut Draft<'_>, id: ConversationId, given: &Classification) -> Result<QueueId, Rejection> {
     validate::classification(d, given)?;
     given.queues.iter().try_for_each(|queue| d.queue(*queue).map(drop))?;
-    let queue = match admission::place(d, &given.queues) {
+    let queue = match admission::admit(d, &given.queues) {
         Ok(Admission::Queue(queue) | Admission::Offline { queue, .. }) => queue,
         // Reopening decides what a full or closed queue means for the conversation.
         Err(rejection) => *given.queues.first().ok_or(rejection)?,
@@ -75,9 +75,9 @@ fn classify(d: &mut Draft<'_>, id: ConversationId, given: &Classification) -> Re
 
 /// Picks a queue when the rules name none: one of the last agent's, else one that has a member, else the first.
 fn fallback_queue(d: &Draft<'_>, row: &Conversation) -> Option<QueueId> {
-    let kept = d.kept();
-    let last = row.offers.last_agent.and_then(|agent| kept.agents.get(&agent));
-    let agents = last.into_iter().chain(kept.agents.iter().map(|(_, agent)| agent));
+    let stored = d.stored();
+    let last = row.offers.last_agent.and_then(|agent| stored.agents.get(&agent));
+    let agents = last.into_iter().chain(stored.agents.iter().map(|(_, agent)| agent));
     let staffed = agents.flat_map(|agent| agent.settings.queues.keys());
-    staffed.chain(kept.queues.keys()).next().copied()
+    staffed.chain(stored.queues.keys()).next().copied()
 }

@@ -24,7 +24,7 @@ use crate::view::Presence;
 impl Conversation {
     /// Returns whether the conversation is served even if the customer is absent.
     pub(crate) fn promised(&self) -> bool {
-        self.rare.as_ref().is_some_and(|rare| rare.promised)
+        self.extras.as_ref().is_some_and(|extras| extras.promised)
     }
 
     /// Keeps its place and is not offered, because the customer is gone and is neither to be called back nor promised.
@@ -33,7 +33,7 @@ impl Conversation {
     }
 
     fn schedule(&self) -> Option<Schedule> {
-        self.rare.as_ref().and_then(|rare| rare.schedule)
+        self.extras.as_ref().and_then(|extras| extras.schedule)
     }
 }
 
@@ -126,7 +126,7 @@ pub(crate) fn enter(d: &mut Draft<'_>, id: ConversationId, schedule: &Schedule) 
     let schedule = *schedule;
     let seq = d.entry(id, EntryKind::Scheduled { schedule })?;
     let row = d.enter(id, Stage::Scheduled)?;
-    row.rare_mut().schedule = Some(schedule);
+    row.extras_mut().schedule = Some(schedule);
     row.update_queueing(|queueing| queueing.pending_queue = None); // whatever has room before then: it has a time of its own now
     row.set_alarm(Alarm::Scheduled, schedule.latest_ms());
     d.emit(Event::Scheduled {
@@ -176,7 +176,7 @@ pub(crate) fn wake_on_message(d: &mut Draft<'_>, id: ConversationId) -> Result<(
         return Ok(());
     }
     let first = row.offers.last_agent.map(|agent| (agent, limits::LAST_AGENT_WAIT_MS));
-    if let Some(schedule) = &mut d.conversation_mut(id)?.rare_mut().schedule {
+    if let Some(schedule) = &mut d.conversation_mut(id)?.extras_mut().schedule {
         schedule.keep_age = true;
     }
     begin(d, id, first)
@@ -231,7 +231,7 @@ pub(crate) fn begin(d: &mut Draft<'_>, id: ConversationId, first: Option<(AgentI
     if !schedule.keep_age {
         row.since_ms = at_ms;
     }
-    row.rare_mut().promised = true;
+    row.extras_mut().promised = true;
     start::reset_priority(d, id)?;
     d.enter(id, Stage::Waiting)?;
     start::prefer(d, id, first)?;
@@ -242,7 +242,7 @@ pub(crate) fn begin(d: &mut Draft<'_>, id: ConversationId, first: Option<(AgentI
 /// A callback is asked for: with its first words, or while it waits.
 pub(crate) fn note_callback(d: &mut Draft<'_>, id: ConversationId, contact: &str) -> Result<u64, Rejection> {
     let row = d.conversation_mut(id)?;
-    row.rare_mut().callback = Some(Arc::from(contact));
+    row.extras_mut().callback = Some(Arc::from(contact));
     row.clear_alarm(Alarm::AbandonHold);
     d.entry(
         id,

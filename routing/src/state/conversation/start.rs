@@ -107,7 +107,7 @@ pub(crate) fn begin(d: &mut Draft<'_>, who: NewConversation<'_>, message: Option
     if let (Some(given), None) = (who.schedule, here) {
         return start_later(d, &who, given, message);
     }
-    let place = admission::place(d, queues)?;
+    let place = admission::admit(d, queues)?;
     let (customer, channel) = (who.customer.clone(), who.channel.clone());
     let (called, said);
     match place {
@@ -311,7 +311,7 @@ pub(crate) fn new_conversation_row(d: &mut Draft<'_>, who: &NewConversation<'_>)
         customer_spoke: false,
         entered: None,
         service: SparseBox::USUAL,
-        rare: None,
+        extras: None,
         returns: false,
         leg: None,
         tracking: None,
@@ -330,7 +330,7 @@ pub(crate) fn prefer(
     let known = asked.filter(|(agent, _)| can_become_available(d, *agent, &channel));
     let in_vain = asked.filter(|_| known.is_none()).map(|(agent, _)| agent);
     let row = d.conversation_mut(id)?;
-    row.update_queueing(|queueing| queueing.not_awaited = in_vain);
+    row.update_queueing(|queueing| queueing.skipped_agent = in_vain);
     row.offers.only = known.map(|(agent, _)| agent);
     match known {
         Some(_) => row.set_alarm(Alarm::PreferenceEnd, until_ms),
@@ -348,7 +348,7 @@ fn can_become_available(d: &Draft<'_>, agent: AgentId, channel: &Channel) -> boo
 /// An agent has changed: who waits for them alone, and in vain, waits for anybody from now on.
 pub(crate) fn release_futile_waits(d: &mut Draft<'_>, agent: AgentId) -> Result<(), Rejection> {
     // Whether they can come is a matter of presence and settings: offers and assignments, the usual changes, need no look at all who wait.
-    let before = d.kept().agents.get(&agent);
+    let before = d.stored().agents.get(&agent);
     let as_before = |now: &Agent| {
         before.is_some_and(|before| before.presence == now.presence && Arc::ptr_eq(&before.settings, &now.settings))
     };
@@ -363,7 +363,7 @@ pub(crate) fn release_futile_waits(d: &mut Draft<'_>, agent: AgentId) -> Result<
             let row = d.conversation_mut(id)?;
             row.offers.only = None;
             row.clear_alarm(Alarm::PreferenceEnd);
-            row.update_queueing(|queueing| queueing.not_awaited = Some(agent));
+            row.update_queueing(|queueing| queueing.skipped_agent = Some(agent));
         }
     }
     resume::abandon_futile_return(d, agent)
@@ -411,12 +411,12 @@ pub(crate) fn join(d: &mut Draft<'_>, id: ConversationId, queue: QueueId) -> Res
     // Each hop is one move by length; a ring of full queues ends where it has gone around.
     for hops in 0..=limits::ESCALATIONS_MAX {
         let Some(queue) = next.take() else { break };
-        let for_opening = !d.queue(queue)?.open;
+        let awaits_opening = !d.queue(queue)?.open;
         if d.conversation(id)?.queue.is_some_and(|before| before != queue) && hops > 0 {
             prefer(d, id, None)?;
         }
         let row = d.conversation_mut(id)?;
-        row.update_queueing(|queueing| (queueing.pending_queue, queueing.for_opening) = (None, for_opening));
+        row.update_queueing(|queueing| (queueing.pending_queue, queueing.awaits_opening) = (None, awaits_opening));
         row.queue = Some(queue);
         row.entered = row.entered.or(Some(queue));
         row.queue_since_ms = at_ms;
@@ -515,7 +515,7 @@ pub(crate) fn lose_owner(d: &mut Draft<'_>, id: ConversationId, reason: Unassign
 pub(crate) fn preference_end(d: &mut Draft<'_>, id: ConversationId) -> Result<Receipt, Rejection> {
     d.must_be_alarm_due(id, None, Alarm::PreferenceEnd)?;
     let row = d.conversation(id)?;
-    if let (Some(queue), true) = (row.queue, row.for_opening()) {
+    if let (Some(queue), true) = (row.queue, row.awaits_opening()) {
         business_hours::must_be_open(d, queue)?; // nobody could have had it yet
     }
     let row = d.conversation_mut(id)?;
@@ -569,7 +569,7 @@ fn keep_if_unanswered(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejec
     }
     let is_bot = |agent| d.agent(agent).is_ok_and(|agent| agent.settings.is_bot());
     if row.awaiting_reply || (row.customer_spoke && row.offers.last_agent.is_some_and(is_bot)) {
-        d.conversation_mut(id)?.rare_mut().promised = true;
+        d.conversation_mut(id)?.extras_mut().promised = true;
     }
     Ok(())
 }

@@ -65,7 +65,7 @@ pub(crate) fn review(d: &mut Draft<'_>) -> Result<(), Rejection> {
 
 /// Returns whether the command changed a queue, or the presence or settings of an agent.
 fn eligibility_changed(d: &Draft<'_>) -> bool {
-    let agent_changed = |(id, after): (&AgentId, &Option<Arc<Agent>>)| match (d.kept().agents.get(id), after) {
+    let agent_changed = |(id, after): (&AgentId, &Option<Arc<Agent>>)| match (d.stored().agents.get(id), after) {
         (Some(before), Some(after)) => {
             before.presence != after.presence || !Arc::ptr_eq(&before.settings, &after.settings)
         }
@@ -90,6 +90,6 @@ fn sender_to_readmit(d: &Draft<'_>, row: &Conversation) -> Option<AgentId> {
     };
     let mut senders = row.transferred_by().iter().copied();
     let sender = senders.find(|sender| row.excludes(*sender) && is_eligible(sender))?;
-    let mut others = d.kept().agents.iter().filter(|(id, _)| !row.excludes(**id));
+    let mut others = d.stored().agents.iter().filter(|(id, _)| !row.excludes(**id));
     (!others.any(|(id, _)| is_eligible(id))).then_some(sender)
 }

@@ -24,7 +24,7 @@ pub(crate) enum KeyChange {
 }
 
 pub(crate) fn initialize_keys(d: &mut Draft<'_>, seed: Seed) -> Result<Receipt, Rejection> {
-    if d.kept().keys.any() {
+    if d.stored().keys.any() {
         let what = "the tenant's keys".to_owned();
         return Err(Rejection::AlreadyExists { what });
     }
@@ -33,7 +33,7 @@ pub(crate) fn initialize_keys(d: &mut Draft<'_>, seed: Seed) -> Result<Receipt, 
 }
 
 /// What the state has of these customers goes with them.
-pub(crate) fn these(
+pub(crate) fn erase_listed(
     d: &mut Draft<'_>,
     conversations: &[ConversationId],
     customers: &[CustomerId],
@@ -61,7 +61,7 @@ pub(crate) fn these(
     }
     let mut windows = Vec::new();
     for principal in customers.iter().cloned().map(Principal::Customer) {
-        windows.extend(d.kept().windows_of(&principal).map(|(key, _)| key.clone()));
+        windows.extend(d.stored().windows_of(&principal).map(|(key, _)| key.clone()));
     }
     if !windows.is_empty() {
         d.expire_windows(windows);
@@ -73,13 +73,13 @@ pub(crate) fn these(
 }
 
 /// Those that are open, or may be reopened, are forgotten when they have left.
-pub(crate) fn before(d: &mut Draft<'_>, rule: RuleNumber, before_ms: Millis) -> Result<Receipt, Rejection> {
+pub(crate) fn purge_older_than(d: &mut Draft<'_>, rule: RuleNumber, before_ms: Millis) -> Result<Receipt, Rejection> {
     has_keys(d)?;
     if before_ms > d.at_ms {
         return Err(validate::invalid("before_ms", "it is not over yet"));
     }
     let began_ms = |id: &ConversationId| (id.0 >> 80) as Millis;
-    let ids = d.kept().conversations.iter().map(|(id, _)| *id);
+    let ids = d.stored().conversations.iter().map(|(id, _)| *id);
     let older = ids.take_while(|id| began_ms(id) < before_ms);
     let still = older.filter(|id| RuleNumber::of(*id) == rule).collect();
     change(d, KeyChange::Before(rule, before_ms, still));
@@ -87,7 +87,7 @@ pub(crate) fn before(d: &mut Draft<'_>, rule: RuleNumber, before_ms: Millis) -> 
 }
 
 fn has_keys(d: &Draft<'_>) -> Result<(), Rejection> {
-    match d.kept().keys.any() {
+    match d.stored().keys.any() {
         true => Ok(()),
         false => Err(validate::invalid("tenant", "it has no keys yet: try again in a moment")),
     }

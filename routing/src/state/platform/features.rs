@@ -16,7 +16,7 @@ static NO_FEATURES: Features = Features::NONE;
 
 impl Conversation {
     pub(crate) fn features(&self) -> &Features {
-        self.rare.as_ref().map_or(&NO_FEATURES, |rare| &rare.features)
+        self.extras.as_ref().map_or(&NO_FEATURES, |extras| &extras.features)
     }
 }
 
@@ -32,7 +32,7 @@ pub(crate) fn update(
     if state != *before {
         check(&state)?;
         let row = d.conversation_mut(id)?;
-        row.rare_mut().features = state.into();
+        row.extras_mut().features = state.into();
         row.compact();
     }
     Ok(())

@@ -26,12 +26,12 @@ pub(crate) fn begin(
         return Err(validate::invalid("file", "it is empty"));
     }
     validate::within("length of the file", bytes, limits::FILE_MAX_BYTES)?;
-    let kept = d.kept();
-    if kept.uploads.contains_key(&file) {
+    let stored = d.stored();
+    if stored.uploads.contains_key(&file) {
         return Err(Rejection::AlreadyExists { what: file.to_string() });
     }
-    let mut all = kept.files_bytes;
-    let stale = kept.uploads.iter();
+    let mut all = stored.files_bytes;
+    let stale = stored.uploads.iter();
     let stale = stale.filter(|(_, upload)| upload.at_ms + limits::UPLOAD_TTL_MS <= d.at_ms);
     if let Some((file, upload)) = stale.min_by_key(|(id, upload)| (upload.at_ms, **id)) {
         let (file, bytes) = (*file, upload.received);
@@ -39,7 +39,7 @@ pub(crate) fn begin(
         d.changes.uploads.push((file, None));
         d.emit(Event::FileRemoved { file, bytes });
     }
-    let uploads = kept.uploads.len() + 1 - d.changes.uploads.len();
+    let uploads = stored.uploads.len() + 1 - d.changes.uploads.len();
     validate::at_most("number of uploads", uploads, limits::UPLOADS_MAX)?;
     validate::within("length of all files", all + bytes, limits::FILES_MAX_BYTES)?;
     d.changes.files_bytes = Some(all + bytes);
@@ -126,7 +126,7 @@ pub(crate) fn finish(
     }
     d.changes.uploads.push((file, None));
     if elsewhere {
-        d.changes.files_bytes = Some(d.kept().files_bytes.saturating_sub(bytes));
+        d.changes.files_bytes = Some(d.stored().files_bytes.saturating_sub(bytes));
         d.emit(Event::FileRemoved { file, bytes });
     }
     d.emit(Event::File(Arc::new(FileHead {
@@ -168,13 +168,13 @@ fn author(d: &Draft<'_>, conversation: ConversationId, by: &Principal) -> Result
 
 /// What is whole is no part of the state: whoever removes it says how long it was.
 pub(crate) fn remove(d: &mut Draft<'_>, file: FileId, bytes: u64) -> Result<Receipt, Rejection> {
-    let kept = d.kept();
-    let (length, received) = match kept.uploads.get(&file) {
+    let stored = d.stored();
+    let (length, received) = match stored.uploads.get(&file) {
         Some(upload) => (upload.bytes, upload.received),
         None => (bytes, bytes),
     };
     validate::within("length of the file", length, limits::FILE_MAX_BYTES)?;
-    d.changes.files_bytes = Some(kept.files_bytes.saturating_sub(length));
+    d.changes.files_bytes = Some(stored.files_bytes.saturating_sub(length));
     d.changes.uploads.push((file, None));
     let bytes = received;
     d.emit(Event::FileRemoved { file, bytes });
@@ -182,6 +182,6 @@ pub(crate) fn remove(d: &mut Draft<'_>, file: FileId, bytes: u64) -> Result<Rece
 }
 
 fn upload<'d>(d: &'d Draft<'_>, file: FileId) -> Result<&'d Upload, Rejection> {
-    let upload = d.kept().uploads.get(&file);
+    let upload = d.stored().uploads.get(&file);
     upload.ok_or(Rejection::UnknownFile(file))
 }

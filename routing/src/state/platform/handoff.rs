@@ -17,7 +17,7 @@ use crate::state::rows::conversation::Stage;
 use crate::state::validate;
 
 /// Rules and agents see it by this name.
-const WANTED: &str = "wants_person";
+const HUMAN_REQUESTED: &str = "wants_person";
 
 pub(crate) fn request(d: &mut Draft<'_>, id: ConversationId) -> Result<Receipt, Rejection> {
     let row = d.conversation(id)?;
@@ -63,7 +63,7 @@ fn require_human(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection>
         Arc::make_mut(&mut row.needs).selectors = selectors.into();
     }
     let mut attributes = (*row.attributes).clone();
-    attributes.insert(WANTED.to_owned(), Value::Bool(true));
+    attributes.insert(HUMAN_REQUESTED.to_owned(), Value::Bool(true));
     validate::attributes(&attributes)?;
     row.attributes = Arc::new(attributes);
     Ok(())

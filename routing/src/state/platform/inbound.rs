@@ -291,18 +291,18 @@ impl crate::state::Tenant {
 
     /// Where the customer of a conversation was last heard from; `None`: they are connected, or it has left the state.
     pub fn reach(&self, conversation: ConversationId) -> Option<&ChannelAddress> {
-        self.kept.conversations.get(&conversation)?.delivery().reach.as_ref()
+        self.stored.conversations.get(&conversation)?.delivery().reach.as_ref()
     }
 
     /// Whether a program has said this for somebody: nobody is told of it.
     pub fn is_automatic_reply(&self, conversation: ConversationId, seq: Seq) -> bool {
-        let row = self.kept.conversations.get(&conversation);
+        let row = self.stored.conversations.get(&conversation);
         row.is_some_and(|row| row.delivery().automatic_replies.iter().any(|(said, _)| *said == seq))
     }
 
     /// Whether the customer's provider has taken this, as far as is known.
     pub fn is_taken(&self, conversation: ConversationId, seq: Seq) -> bool {
-        self.kept.conversations.get(&conversation).is_some_and(|row| {
+        self.stored.conversations.get(&conversation).is_some_and(|row| {
             let mut read = row.notes.read.iter();
             let so_far = read.any(|(reader, taken)| *reader == Reader::Provider && *taken >= seq);
             let delivery = row.delivery();
@@ -312,7 +312,7 @@ impl crate::state::Tenant {
 
     /// Whether the customer has left the page where they wrote.
     pub fn has_left(&self, conversation: ConversationId) -> bool {
-        let row = self.kept.conversations.get(&conversation);
+        let row = self.stored.conversations.get(&conversation);
         row.is_some_and(|row| !row.customer_present())
     }
 }

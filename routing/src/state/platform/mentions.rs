@@ -92,11 +92,11 @@ pub(crate) fn seen(d: &mut Draft<'_>, agent: AgentId, until: u64) -> Result<Rece
 impl Tenant {
     /// Where an agent is mentioned and has not looked yet, oldest first.
     pub fn mentions(&self, agent: AgentId) -> &[Mention] {
-        self.kept.mentions.get(&agent).map_or(&[], Vec::as_slice)
+        self.stored.mentions.get(&agent).map_or(&[], Vec::as_slice)
     }
 
     pub(crate) fn change_mentions(&mut self, change: Change) {
-        let all = Arc::make_mut(&mut self.kept.mentions);
+        let all = Arc::make_mut(&mut self.stored.mentions);
         match change {
             Change::Add(agent, mention) => {
                 let theirs = all.entry(agent).or_default();

@@ -39,7 +39,7 @@ pub(crate) fn begin(d: &mut Draft<'_>, who: NewConversation<'_>, said: &Outbound
     validate::duration("pace_ms", said.pace_ms)?;
     d.queue(said.queue)?;
     let at_ms = d.at_ms;
-    let paces = &d.kept().next_outbound_ms;
+    let paces = &d.stored().next_outbound_ms;
     let is_one_of_many = said.pace_ms > 0;
     if let Some(due_ms) = (paces.get(&said.queue).copied()).filter(|due_ms| is_one_of_many && *due_ms > at_ms) {
         return Err(Rejection::NotDue { due_ms, at_ms });
@@ -94,6 +94,6 @@ pub(crate) fn start(d: &mut Draft<'_>, start: &OutboundStart) -> Result<Receipt,
 
 impl crate::state::Tenant {
     pub(crate) fn note_pace(&mut self, (queue, next_ms): Pace) {
-        Arc::make_mut(&mut self.kept.next_outbound_ms).insert(queue, next_ms);
+        Arc::make_mut(&mut self.stored.next_outbound_ms).insert(queue, next_ms);
     }
 }

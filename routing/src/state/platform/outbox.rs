@@ -56,7 +56,7 @@ pub(crate) fn update(d: &mut Draft<'_>) -> Result<(), Rejection> {
     for account in deleted.map(|(resource, _)| resource.name.clone()).collect::<Vec<_>>() {
         let uses_account = |message: &Unsent| *message.to.account == *account;
         let why = format!("the channel account `{account}` was deleted before sending was confirmed");
-        for (id, row) in d.kept().conversations.iter() {
+        for (id, row) in d.stored().conversations.iter() {
             if unsent(row).iter().any(uses_account) {
                 fail_unsent(d, *id, uses_account, &why)?;
             }
@@ -210,7 +210,7 @@ fn no_such_account(reach: &ChannelAddress) -> String {
 impl Tenant {
     /// Returns whether, and where, entry `seq` of a conversation must still be sent to the customer.
     pub fn route(&self, conversation: ConversationId, seq: Seq) -> DeliveryState<'_> {
-        let Some(row) = self.kept.conversations.get(&conversation) else {
+        let Some(row) = self.stored.conversations.get(&conversation) else {
             return DeliveryState::Settled;
         };
         let delivery = row.delivery();

@@ -29,7 +29,7 @@ pub(crate) fn change(
     validate::supervisor(d, by)?;
     validate::at_most("note", note.len(), limits::REMARK_MAX_BYTES)?;
     validate::at_most("number of changes", changes.len(), limits::RESOURCE_CHANGES_MAX)?;
-    let version = d.kept().resources_version + 1;
+    let version = d.stored().resources_version + 1;
     for ResourceChange {
         resource,
         expected,
@@ -45,7 +45,7 @@ pub(crate) fn change(
         let checkpoint = match row {
             Some(row) => row.checkpoint.clone(),
             None => Checkpoint {
-                begins_after: d.kept().feed.last,
+                begins_after: d.stored().feed.last,
                 ..Checkpoint::default()
             },
         };

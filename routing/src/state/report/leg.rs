@@ -151,6 +151,6 @@ impl ReportFold<'_> {
 }
 
 fn takes_part(row: &Conversation, agent: AgentId) -> bool {
-    let beside = row.rare.iter().flat_map(|rare| &rare.participants);
+    let beside = row.extras.iter().flat_map(|extras| &extras.participants);
     beside.into_iter().any(|(who, _)| *who == agent)
 }

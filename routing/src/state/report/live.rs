@@ -21,12 +21,12 @@ impl Tenant {
     /// The KPIs that the state still has, by quarter hour: the current one, the last [`crate::limits::REPORT_INTERVALS_KEPT`],
     /// and late news of older ones. Agents' time is counted up to their last change, or the quarter hour's beginning.
     pub fn report(&self) -> impl Iterator<Item = (&RowKey, &Metrics)> {
-        self.kept.report.rows.iter().map(|(key, row)| (key, &**row))
+        self.stored.report.rows.iter().map(|(key, row)| (key, &**row))
     }
 
     /// Agents' time in the quarter hours from `from_ms` that the state has, up to `at_ms`: also what has not been booked yet.
     pub fn agents_time(&self, from_ms: Millis, at_ms: Millis) -> BTreeMap<AgentId, AgentTime> {
-        let Report { rows, meters, .. } = &self.kept.report;
+        let Report { rows, meters, .. } = &self.stored.report;
         let mut times: BTreeMap<AgentId, AgentTime> = BTreeMap::new();
         for (key, row) in rows.iter().filter(|(key, _)| key.quarter_ms >= from_ms) {
             if let Subject::Time { agent } = key.subject {
@@ -67,6 +67,6 @@ impl Tenant {
 
     /// What has been observed of a queue.
     pub fn rates(&self, queue: QueueId) -> Option<QueueRates> {
-        self.kept.queues.get(&queue).map(|row| row.rates)
+        self.stored.queues.get(&queue).map(|row| row.rates)
     }
 }

@@ -82,8 +82,8 @@ impl From<Waits> for PackedWaits {
 }
 
 impl From<PackedWaits> for Waits {
-    fn from(kept: PackedWaits) -> Self {
-        kept.get()
+    fn from(stored: PackedWaits) -> Self {
+        stored.get()
     }
 }
 
@@ -194,7 +194,7 @@ impl ReportFold<'_> {
             (waits.customer, waits.queue) = (None, None);
         }
         if waits != row.waits().get() {
-            row.update_waits(|kept| *kept = waits.into());
+            row.update_waits(|stored| *stored = waits.into());
         }
     }
 

@@ -228,7 +228,7 @@ pub(crate) struct Conversation {
     /// First queue that admitted it.
     pub entered: Option<QueueId>,
     pub service: SparseBox<Service>,
-    pub rare: Option<Box<ConversationExtras>>,
+    pub extras: Option<Box<ConversationExtras>>,
     /// Paused, and goes on by itself once its owner has room.
     pub returns: bool,
     /// What has been measured of its current agent's having it; while it has one.
@@ -385,8 +385,8 @@ impl Conversation {
             rings: self.rings,
             selectors: self.needs.selectors.clone(),
             offers: self.epoch.0,
-            for_opening: self.for_opening(),
-            not_awaited: self.queueing().not_awaited,
+            awaits_opening: self.awaits_opening(),
+            skipped_agent: self.queueing().skipped_agent,
         })
     }
 
@@ -413,16 +413,20 @@ impl Conversation {
             disposition: self.notes.disposition.as_deref().cloned(),
             also_offered: self.offers.also_offered.to_vec(),
             participants: self
-                .rare
+                .extras
                 .as_ref()
-                .map(|rare| rare.participants.clone())
+                .map(|extras| extras.participants.clone())
                 .unwrap_or_default(),
-            invited: self.rare.as_ref().map(|rare| rare.invited.clone()).unwrap_or_default(),
-            schedule: self.rare.as_ref().and_then(|rare| rare.schedule),
+            invited: self
+                .extras
+                .as_ref()
+                .map(|extras| extras.invited.clone())
+                .unwrap_or_default(),
+            schedule: self.extras.as_ref().and_then(|extras| extras.schedule),
             callback: self.callback().map(str::to_owned),
             rule: self.rule.as_deref().cloned(),
             relaxed: self.relaxed,
-            rating: self.rare.as_ref().and_then(|rare| rare.rating),
+            rating: self.extras.as_ref().and_then(|extras| extras.rating),
             entered: self.entered,
             required: self.needs.asked_required.to_vec(),
             preferred: self.needs.asked_preferred.to_vec(),
@@ -436,14 +440,14 @@ impl Conversation {
 
     /// Whoever has to do with it: offered, owner, participants, invited, waited for until they return. Some may come twice.
     pub(crate) fn involved(&self) -> impl Iterator<Item = AgentId> + '_ {
-        let rare = self.rare.iter();
-        let beside = rare.flat_map(|rare| {
-            let taking_part = rare.participants.iter().map(|(agent, _)| *agent);
-            let returning = rare.schedule.and_then(|schedule| match schedule.until {
+        let extras = self.extras.iter();
+        let beside = extras.flat_map(|extras| {
+            let taking_part = extras.participants.iter().map(|(agent, _)| *agent);
+            let returning = extras.schedule.and_then(|schedule| match schedule.until {
                 ScheduleUntil::AgentReturns { agent, .. } => Some(agent),
                 ScheduleUntil::At { .. } => None,
             });
-            let invited = rare.invited.iter().map(|(agent, _, _)| *agent);
+            let invited = extras.invited.iter().map(|(agent, _, _)| *agent);
             taking_part.chain(invited).chain(returning)
         });
         self.stage
@@ -478,9 +482,10 @@ impl Conversation {
     pub(crate) fn occupants(&self) -> Vec<AgentId> {
         let mut all: Vec<AgentId> = self.stage.occupies().into_iter().collect();
         all.extend(self.offers.also_offered.iter().copied());
-        if let Some(rare) = &self.rare {
+        if let Some(extras) = &self.extras {
             all.extend(
-                rare.participants
+                extras
+                    .participants
                     .iter()
                     .filter(|(_, role)| !role.supervises())
                     .map(|(agent, _)| *agent),
@@ -491,18 +496,18 @@ impl Conversation {
 
     /// Where the customer can be called back.
     pub(crate) fn callback(&self) -> Option<&str> {
-        self.rare.as_ref().and_then(|rare| rare.callback.as_deref())
+        self.extras.as_ref().and_then(|extras| extras.callback.as_deref())
     }
 
     /// What few have, to be changed; [`Self::compact`] takes it away again when it says nothing.
-    pub(crate) fn rare_mut(&mut self) -> &mut ConversationExtras {
-        self.rare.get_or_insert_default()
+    pub(crate) fn extras_mut(&mut self) -> &mut ConversationExtras {
+        self.extras.get_or_insert_default()
     }
 
     /// An empty [`ConversationExtras`] and none are the same: only none is kept, so that equal histories give equal bytes.
     pub(crate) fn compact(&mut self) {
-        if self.rare.as_deref() == Some(&ConversationExtras::default()) {
-            self.rare = None;
+        if self.extras.as_deref() == Some(&ConversationExtras::default()) {
+            self.extras = None;
         }
     }
 
@@ -530,7 +535,7 @@ impl Conversation {
             || self.notes.disposition != before.notes.disposition
             || self.offers.also_offered != before.offers.also_offered
             || self.relaxed != before.relaxed
-            || self.rare != before.rare
+            || self.extras != before.extras
             || !Arc::ptr_eq(&self.attributes, &before.attributes)
             || !Arc::ptr_eq(&self.customer, &before.customer)
     }

@@ -140,7 +140,7 @@ pub(crate) struct Index {
     pub queues: BTreeMap<QueueId, InQueue>,
     /// Who is waited for alone, and by whom.
     pub awaited: BTreeSet<(AgentId, ConversationId)>,
-    pub wanting: DeferredByQueue,
+    pub deferred: DeferredByQueue,
     /// Conversations that exclude an agent because of a transfer.
     pub transferred: BTreeSet<ConversationId>,
     pub counts: PhaseCounts,
@@ -174,7 +174,7 @@ impl Index {
                 c.stage.agent(),
                 c.returns,
                 c.offers.only,
-                c.wanting(),
+                c.deferred(),
                 c.since_ms,
                 c.arrival,
             )
@@ -182,7 +182,8 @@ impl Index {
         let (mut moved, mut changed_hands, mut asks_anew, mut is_another) = (true, true, true, true);
         if let (Some(a), Some(b)) = (before, after) {
             moved = place(a) != place(b);
-            changed_hands = whose(a) != whose(b) || a.offers.also_offered != b.offers.also_offered || a.rare != b.rare;
+            changed_hands =
+                whose(a) != whose(b) || a.offers.also_offered != b.offers.also_offered || a.extras != b.extras;
             asks_anew = !Arc::ptr_eq(&a.needs, &b.needs);
             is_another =
                 !Arc::ptr_eq(&a.customer, &b.customer) || !Arc::ptr_eq(&a.channel, &b.channel) || a.rule != b.rule;
@@ -227,8 +228,8 @@ impl Index {
             self.owners.extend(row.involved().map(|agent| (agent, row.id)));
             self.returning.extend(row.returning());
             self.awaited.extend(row.offers.only.map(|agent| (agent, row.id)));
-            if let Some((queue, place)) = row.wanting() {
-                self.wanting.entry(queue).or_default().insert(place);
+            if let Some((queue, place)) = row.deferred() {
+                self.deferred.entry(queue).or_default().insert(place);
             }
         }
         if asks_anew {
@@ -277,12 +278,12 @@ impl Index {
         if let Some(agent) = row.offers.only {
             self.awaited.remove(&(agent, row.id));
         }
-        if let Some((queue, place)) = row.wanting()
-            && let Some(wanting) = self.wanting.get_mut(&queue)
+        if let Some((queue, place)) = row.deferred()
+            && let Some(deferred) = self.deferred.get_mut(&queue)
         {
-            wanting.remove(&place);
-            if wanting.is_empty() {
-                self.wanting.remove(&queue);
+            deferred.remove(&place);
+            if deferred.is_empty() {
+                self.deferred.remove(&queue);
             }
         }
     }

@@ -16,7 +16,7 @@ use crate::view::Presence;
 impl Tenant {
     /// C, E, I, L of at most `rows` conversations after `after`.
     pub(crate) fn check_rows(&self, after: ConversationId, rows: usize) -> Result<(), Violation> {
-        self.kept
+        self.stored
             .conversations
             .iter_after(after)
             .take(rows)
@@ -37,14 +37,14 @@ impl Tenant {
 
     /// The conversation that is so many rows after another. `None`: there are not so many.
     pub(crate) fn row_after(&self, after: ConversationId, rows: usize) -> Option<ConversationId> {
-        let mut later = self.kept.conversations.iter_after(after).map(|(id, _)| *id);
+        let mut later = self.stored.conversations.iter_after(after).map(|(id, _)| *id);
         later.nth(rows.checked_sub(1)?)
     }
 
     fn check_owner(&self, row: &Conversation) -> Result<(), Violation> {
         let id = row.id;
         if let Some(queue) = row.queue.filter(|_| row.open()) {
-            holds('C', self.kept.queues.contains_key(&queue), || {
+            holds('C', self.stored.queues.contains_key(&queue), || {
                 format!("{id} is in {queue}, which is not")
             })?;
         }
@@ -61,14 +61,14 @@ impl Tenant {
         })?;
         bounded("offers at once", offered.len(), limits::PARALLEL_OFFERS_MAX)?;
         for agent in &row.offers.also_offered {
-            let available = self.kept.agents.get(agent);
+            let available = self.stored.agents.get(agent);
             let available = available.is_some_and(|who| who.presence == Presence::Available);
             holds('C', available, || {
                 format!("{id} is also offered to {agent}, who is not available")
             })?;
         }
         let Some(agent) = row.stage.agent() else { return Ok(()) };
-        let owner = self.kept.agents.get(&agent);
+        let owner = self.stored.agents.get(&agent);
         holds('C', row.epoch.0 > 0, || format!("{id} has {agent} without an epoch"))?;
         holds('C', row.queue.is_some(), || format!("{id} has {agent} without a queue"))?;
         let Some(owner) = owner else {
@@ -87,15 +87,15 @@ impl Tenant {
 
     /// C, I, L: who takes part beside the owner may, and nobody does twice.
     fn check_participants(&self, row: &Conversation) -> Result<(), Violation> {
-        let Some(rare) = &row.rare else { return Ok(()) };
+        let Some(extras) = &row.extras else { return Ok(()) };
         let id = row.id;
-        holds('H', **rare != ConversationExtras::default(), || {
+        holds('H', **extras != ConversationExtras::default(), || {
             format!("{id} keeps nothing")
         })?;
         let owned = matches!(row.stage, Stage::Assigned { .. } | Stage::Paused { .. });
         let mut seen: Vec<AgentId> = row.owner().into_iter().collect();
-        for (agent, role) in &rare.participants {
-            let may = self.kept.agents.get(agent).is_some_and(|who| {
+        for (agent, role) in &extras.participants {
+            let may = self.stored.agents.get(agent).is_some_and(|who| {
                 who.presence != Presence::Offline && (who.settings.supervisor || !role.supervises())
             });
             let here = if role.supervises() { row.open() } else { owned };
@@ -104,8 +104,8 @@ impl Tenant {
             })?;
             seen.push(*agent);
         }
-        for (agent, role, until_ms) in &rare.invited {
-            let may = owned && !role.supervises() && !seen.contains(agent) && self.kept.agents.contains(agent);
+        for (agent, role, until_ms) in &extras.invited {
+            let may = owned && !role.supervises() && !seen.contains(agent) && self.stored.agents.contains(agent);
             holds('C', may, || format!("{id} has asked {agent} in as {role:?}"))?;
             holds('I', row.alarm(Alarm::InvitationEnd(*agent)) == Some(*until_ms), || {
                 format!("{id} has asked {agent} in without end")
@@ -114,7 +114,7 @@ impl Tenant {
         }
         bounded(
             "participants",
-            rare.participants.len() + rare.invited.len(),
+            extras.participants.len() + extras.invited.len(),
             limits::PARTICIPANTS_MAX,
         )
     }
@@ -122,7 +122,7 @@ impl Tenant {
     /// D, E, L of every agent.
     pub(crate) fn check_agents(&self) -> Result<(), Violation> {
         let mut loads: BTreeMap<AgentId, BTreeMap<Channel, u16>> = BTreeMap::new();
-        for (_, row) in self.kept.conversations.iter() {
+        for (_, row) in self.stored.conversations.iter() {
             for agent in row.occupants() {
                 *loads
                     .entry(agent)
@@ -131,7 +131,7 @@ impl Tenant {
                     .or_default() += 1;
             }
         }
-        for (id, agent) in self.kept.agents.iter() {
+        for (id, agent) in self.stored.agents.iter() {
             let counted = loads.remove(id).unwrap_or_default();
             holds('D', counted == agent.load, || {
                 format!("{id} holds {counted:?}, kept is {:?}", agent.load)
@@ -143,7 +143,7 @@ impl Tenant {
             let has_capacity =
                 |channel: &Channel| agent.is_connected() && agent.supply(*id).no_capacity_for(channel).is_none();
             let late = theirs.find(|(.., c)| {
-                let row = self.kept.conversations.get(c);
+                let row = self.stored.conversations.get(c);
                 agent.presence == Presence::Offline || row.is_none_or(|row| has_capacity(&row.channel))
             });
             holds('I', late.is_none(), || {
@@ -154,9 +154,9 @@ impl Tenant {
             holds('I', !drained, || format!("{id} has drained and is not away"))?;
             self.check_stream(*id, agent)?;
         }
-        for (key, window) in self.kept.windows.iter() {
+        for (key, window) in self.stored.windows.iter() {
             bounded("answers of a window", window.len(), limits::IDEMPOTENCY_WINDOW)?;
-            holds('L', self.kept.expire_at_ms.is_some(), || {
+            holds('L', self.stored.expire_at_ms.is_some(), || {
                 format!("{key:?} would never be forgotten")
             })?;
         }
@@ -164,7 +164,7 @@ impl Tenant {
     }
 
     fn check_stream(&self, id: AgentId, agent: &Agent) -> Result<(), Violation> {
-        let Some(stream) = self.kept.streams.get(&id) else {
+        let Some(stream) = self.stored.streams.get(&id) else {
             return holds('E', agent.agent_seq == 0, || format!("{id} has lost its stream"));
         };
         let mut last = None;
@@ -182,18 +182,18 @@ impl Tenant {
 
     /// H, I, L: everybody's attention is measured as the rows say, and what is counted leaves in time.
     fn check_report(&self) -> Result<(), Violation> {
-        let report = &self.kept.report;
+        let report = &self.stored.report;
         let mut held: BTreeMap<AgentId, u32> = BTreeMap::new();
-        for (_, row) in self.kept.conversations.iter() {
+        for (_, row) in self.stored.conversations.iter() {
             for agent in crate::state::report::working(Some(row)) {
                 *held.entry(agent).or_default() += 1;
             }
         }
-        for (id, agent) in self.kept.agents.iter() {
+        for (id, agent) in self.stored.agents.iter() {
             let meter = report.meters.get(id);
-            let (counted, kept) = (held.remove(id).unwrap_or(0), meter.map_or(0, |meter| meter.held));
-            holds('H', counted == kept, || {
-                format!("{id} has {counted} conversations, measured are {kept}")
+            let (counted, stored) = (held.remove(id).unwrap_or(0), meter.map_or(0, |meter| meter.held));
+            holds('H', counted == stored, || {
+                format!("{id} has {counted} conversations, measured are {stored}")
             })?;
             let measured = meter.is_some_and(|meter| meter.signed_in);
             holds('H', measured == (agent.presence != Presence::Offline), || {
@@ -213,10 +213,10 @@ impl Tenant {
 
     /// H: each queue is what its calendar says.
     pub(crate) fn check_calendars(&self) -> Result<(), Violation> {
-        bounded("calendars", self.kept.calendars.len(), limits::CALENDARS_MAX)?;
-        for (id, queue) in &self.kept.queues {
+        bounded("calendars", self.stored.calendars.len(), limits::CALENDARS_MAX)?;
+        for (id, queue) in &self.stored.queues {
             let says = match queue.settings.calendar {
-                Some(calendar) => self.kept.calendars.get(&calendar).map(|row| row.open),
+                Some(calendar) => self.stored.calendars.get(&calendar).map(|row| row.open),
                 None => Some(true),
             };
             holds('H', says == Some(queue.open), || {
@@ -229,7 +229,7 @@ impl Tenant {
     /// H: who waits is what a look at every row gives.
     fn check_waiting(&self) -> Result<(), Violation> {
         let mut scanned: BTreeMap<(QueueId, u8), WaitingClass> = BTreeMap::new();
-        for (_, row) in self.kept.conversations.iter() {
+        for (_, row) in self.stored.conversations.iter() {
             let Some(queue) = row.queue.filter(|_| row.in_queue()) else {
                 continue;
             };
@@ -248,13 +248,13 @@ impl Tenant {
     /// H: the index is what the rows say.
     pub(crate) fn check_index(&self) -> Result<(), Violation> {
         let mut index = Index::default();
-        for (_, row) in self.kept.conversations.iter() {
+        for (_, row) in self.stored.conversations.iter() {
             index.conversation(None, Some(row));
         }
-        for (id, row) in self.kept.agents.iter() {
+        for (id, row) in self.stored.agents.iter() {
             index.agent(*id, None, Some(row));
         }
-        for (id, row) in &self.kept.queues {
+        for (id, row) in &self.stored.queues {
             index.queue(*id, None, Some(row));
         }
         self.check_report()?;
@@ -298,7 +298,7 @@ fn check_alarms(row: &Conversation) -> Result<(), Violation> {
         Stage::Closed { until_ms } => needs(Alarm::Archive, Some(until_ms))?,
         Stage::Scheduled => {
             let due = row.alarm(Alarm::Scheduled).is_some() || row.queueing().pending_queue.is_some();
-            let until = row.rare.as_ref().is_some_and(|rare| rare.schedule.is_some());
+            let until = row.extras.as_ref().is_some_and(|extras| extras.schedule.is_some());
             holds('I', due && until, || format!("{id} is scheduled without end"))?;
         }
         Stage::Waiting => {

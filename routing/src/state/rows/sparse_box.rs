@@ -30,7 +30,7 @@ impl<T: SharedDefault> SparseBox<T> {
 
     /// Gives its memory back, if it is as usual again.
     pub(crate) fn compact(&mut self) {
-        self.0.take_if(|kept| **kept == *T::shared_default());
+        self.0.take_if(|stored| **stored == *T::shared_default());
     }
 }
 

@@ -138,18 +138,18 @@ impl TenantRows {
 
     /// Its rows, shared.
     pub(crate) fn as_captured(&self) -> Self {
-        let mut kept = self.clone();
+        let mut stored = self.clone();
         // Known bugs, for the tests of the tests.
         if known_bugs::put_in("routing::windows_lost_in_snapshot") {
-            kept.windows = ChunkedMap::default();
+            stored.windows = ChunkedMap::default();
         }
         if known_bugs::put_in("routing::snapshot_without_side_tables") {
-            (kept.calendars, kept.streams) = (BTreeMap::new(), ChunkedMap::default());
+            (stored.calendars, stored.streams) = (BTreeMap::new(), ChunkedMap::default());
         }
         if known_bugs::put_in("routing::timers_only_in_memory") {
             for (id, row) in self.conversations.iter() {
                 let alarms = Default::default();
-                kept.conversations.put(
+                stored.conversations.put(
                     *id,
                     Arc::new(Conversation {
                         alarms,
@@ -158,63 +158,67 @@ impl TenantRows {
                 );
             }
         }
-        kept
+        stored
     }
 }
 
 /// A tenant, with queues, agents and conversations of its own.
 #[derive(Debug, Default)]
 pub struct Tenant {
-    pub(crate) kept: TenantRows,
+    pub(crate) stored: TenantRows,
     pub(crate) index: Index,
 }
 
 impl Tenant {
     /// Its name.
     pub fn name(&self) -> &str {
-        &self.kept.name
+        &self.stored.name
     }
 
     /// All that a queue manager starts from; equal to what the events so far fold to.
     pub fn views(&self) -> Views {
-        let kept = &self.kept;
-        let mut timers: Vec<_> = kept.conversations.iter().flat_map(|(_, row)| row.timers()).collect();
-        timers.extend(kept.agents.iter().filter_map(|(id, agent)| agent.lease_timer(*id)));
-        timers.extend(crate::state::idempotency::expiry_timer(kept.expire_at_ms));
-        timers.extend(kept.report.timer());
+        let stored = &self.stored;
+        let mut timers: Vec<_> = stored.conversations.iter().flat_map(|(_, row)| row.timers()).collect();
+        timers.extend(stored.agents.iter().filter_map(|(id, agent)| agent.lease_timer(*id)));
+        timers.extend(crate::state::idempotency::expiry_timer(stored.expire_at_ms));
+        timers.extend(stored.report.timer());
         timers.extend(self.admission_timers());
-        timers.extend(kept.calendars.iter().filter_map(|(id, row)| row.timer(*id)));
+        timers.extend(stored.calendars.iter().filter_map(|(id, row)| row.timer(*id)));
         timers.sort_unstable();
         Views {
             queues: self.queues().collect(),
-            supplies: kept.agents.iter().map(|(id, agent)| agent.supply(*id)).collect(),
-            demands: kept.conversations.iter().filter_map(|(_, row)| row.demand()).collect(),
+            supplies: stored.agents.iter().map(|(id, agent)| agent.supply(*id)).collect(),
+            demands: stored
+                .conversations
+                .iter()
+                .filter_map(|(_, row)| row.demand())
+                .collect(),
             timers,
-            routing: kept.routing.clone(),
-            rates: kept
+            routing: stored.routing.clone(),
+            rates: stored
                 .queues
                 .values()
                 .map(|queue| queue.rates)
                 .filter(QueueRates::observed)
                 .collect(),
             policy_version: self.policy_version(),
-            turns: RotationState::clone(&kept.turns),
+            turns: RotationState::clone(&stored.turns),
         }
     }
 
     /// One conversation, until it is archived.
     pub fn conversation(&self, id: ConversationId) -> Option<ConversationView> {
-        self.kept.conversations.get(&id).map(|row| row.view())
+        self.stored.conversations.get(&id).map(|row| row.view())
     }
 
     /// Its last entry, as long as the state has it.
     pub fn last_seq(&self, id: ConversationId) -> Option<Seq> {
-        self.kept.conversations.get(&id).map(|row| row.last_seq)
+        self.stored.conversations.get(&id).map(|row| row.last_seq)
     }
 
     /// In order of their ids, from the one after `after`.
     pub fn conversations(&self, after: Option<ConversationId>) -> impl Iterator<Item = ConversationView> {
-        let rows = &self.kept.conversations;
+        let rows = &self.stored.conversations;
         let after = after.unwrap_or(ConversationId(0));
         rows.iter_after(after).map(|(_, row)| row.view())
     }
@@ -249,17 +253,17 @@ impl Tenant {
 
     /// One agent.
     pub fn agent(&self, id: AgentId) -> Option<AgentView> {
-        self.kept.agents.get(&id).map(|agent| agent.view(id))
+        self.stored.agents.get(&id).map(|agent| agent.view(id))
     }
 
     /// All agents, by id.
     pub fn agents(&self) -> impl Iterator<Item = AgentView> {
-        self.kept.agents.iter().map(|(id, agent)| agent.view(*id))
+        self.stored.agents.iter().map(|(id, agent)| agent.view(*id))
     }
 
     /// Agents who are available, by id, and whether they have work: for those who look at every step.
     pub fn agents_available(&self) -> impl Iterator<Item = (AgentId, bool)> {
-        let available = self.kept.agents.iter();
+        let available = self.stored.agents.iter();
         let available = available.filter(|(_, agent)| agent.presence == Presence::Available);
         available.map(|(id, agent)| (*id, !agent.load.is_empty()))
     }
@@ -274,10 +278,10 @@ impl Tenant {
     /// # Errors
     /// The stream does not reach back so far, or has not come so far; for an agent who is not known, `first` is 1 and `last` 0.
     pub fn agent_stream(&self, agent: AgentId, after: u64) -> Result<Vec<AgentItem>, StreamGap> {
-        let Some(row) = self.kept.agents.get(&agent) else {
+        let Some(row) = self.stored.agents.get(&agent) else {
             return Err(StreamGap { first: 1, last: 0 });
         };
-        match self.kept.streams.get(&agent) {
+        match self.stored.streams.get(&agent) {
             Some(stream) => stream.after(after, row.agent_seq),
             None => AgentStream::default().after(after, row.agent_seq),
         }
@@ -285,68 +289,68 @@ impl Tenant {
 
     /// The first and the last number of the feed that are kept; none, when the first is greater.
     pub fn feed(&self) -> (u64, u64) {
-        let feed = &self.kept.feed;
+        let feed = &self.stored.feed;
         (feed.first(), feed.last)
     }
 
     /// The first and the last record of the audit log that are kept; none, when the first is greater.
     pub fn audit(&self) -> (u64, u64) {
-        let count = &self.kept.audit.count;
+        let count = &self.stored.audit.count;
         (count.first(), count.last)
     }
 
     /// The version of a resource that is there.
     pub fn resource(&self, id: &ResourceId) -> Option<u64> {
-        self.kept.resources.get(id).map(|row| row.version)
+        self.stored.resources.get(id).map(|row| row.version)
     }
 
     /// How far somebody has come who reads the feed for this resource.
     pub fn checkpoint(&self, id: &ResourceId) -> Option<&Checkpoint> {
-        self.kept.resources.get(id).map(|row| &row.checkpoint)
+        self.stored.resources.get(id).map(|row| &row.checkpoint)
     }
 
     /// What is kept of people is sealed with these.
     pub fn keys(&self) -> &Arc<Keys> {
-        &self.kept.keys
+        &self.stored.keys
     }
 
     /// A file that is not whole yet.
     pub fn upload(&self, id: FileId) -> Option<&Upload> {
-        self.kept.uploads.get(&id)
+        self.stored.uploads.get(&id)
     }
 
     /// All such files.
     pub fn uploads(&self) -> impl Iterator<Item = (&FileId, &Upload)> {
-        self.kept.uploads.iter()
+        self.stored.uploads.iter()
     }
 
     /// Grows with each change of any resource.
     pub fn resources_version(&self) -> u64 {
-        self.kept.resources_version
+        self.stored.resources_version
     }
 
     /// Resources of a kind by name, from the one after `after`, with their versions.
     pub fn resources(&self, kind: &str, after: &str) -> impl Iterator<Item = (&ResourceId, u64)> {
         let (kind, name) = (kind.to_owned(), after.to_owned());
         let from = ResourceId { kind, name };
-        let rows = self.kept.resources.iter_after(from.clone());
+        let rows = self.stored.resources.iter_after(from.clone());
         rows.take_while(move |(id, _)| id.kind == from.kind)
             .map(|(id, row)| (id, row.version))
     }
 
     /// One queue.
     pub fn queue(&self, id: QueueId) -> Option<QueueView> {
-        self.kept.queues.get(&id).map(|queue| queue.view(id))
+        self.stored.queues.get(&id).map(|queue| queue.view(id))
     }
 
     /// How long an agent has a conversation of a queue, in the mean; 0: not observed.
     pub fn handle_ms(&self, id: QueueId) -> u64 {
-        self.kept.queues.get(&id).map_or(0, |queue| queue.rates.handle_ms)
+        self.stored.queues.get(&id).map_or(0, |queue| queue.rates.handle_ms)
     }
 
     /// All queues, by id.
     pub fn queues(&self) -> impl Iterator<Item = QueueView> {
-        self.kept.queues.iter().map(|(id, queue)| queue.view(*id))
+        self.stored.queues.iter().map(|(id, queue)| queue.view(*id))
     }
 
     /// The queue of that name.
@@ -372,27 +376,27 @@ impl Tenant {
 
     /// Known skills and what they mean.
     pub fn skills(&self) -> &BTreeMap<SkillName, String> {
-        &self.kept.skills
+        &self.stored.skills
     }
 
     /// What holds for the whole tenant.
     pub fn routing(&self) -> &RoutingSettings {
-        &self.kept.routing
+        &self.stored.routing
     }
 
     /// When a calendar opens or closes next, as far as is known.
     pub fn calendar_edge(&self, id: CalendarId) -> Option<Millis> {
-        self.kept.calendars.get(&id)?.edge_ms
+        self.stored.calendars.get(&id)?.edge_ms
     }
 
     /// All calendars, by id: as set, the version, and whether it is open.
     pub fn calendars(&self) -> impl Iterator<Item = (CalendarId, &Calendar, u64, bool)> {
-        let rows = self.kept.calendars.iter();
+        let rows = self.stored.calendars.iter();
         rows.map(|(id, row)| (*id, &row.given, row.version, row.open))
     }
 
     /// The ordered rules, and what holds when none matches.
     pub fn rules(&self) -> (&[Rule], Option<&Classification>) {
-        (&self.kept.rules.rules, self.kept.rules.fallback.as_ref())
+        (&self.stored.rules.rules, self.stored.rules.fallback.as_ref())
     }
 }

@@ -98,7 +98,7 @@ fn begun() -> State {
 
 /// Mostly messages, and whatever makes one unusual.
 fn command(state: &State, kind: u8, bits: u8) -> Option<Command> {
-    let row = state.tenant(TENANT)?.kept.conversations.get(&CHAT)?;
+    let row = state.tenant(TENANT)?.stored.conversations.get(&CHAT)?;
     let (conversation, epoch, any) = (CHAT, row.epoch, AgentId((bits & 1).into()));
     let agent = row.stage.agent().unwrap_or(any);
     let body = |media_type: &str| Body {
@@ -207,7 +207,7 @@ fn both_ways_give_the_same_answers_events_and_bytes() {
             };
             prop_assert_eq!(came, long_way(&mut long, &command, at_ms), "{:?}", command);
             let [a, b] = [&short, &long].map(|state| state.tenant(TENANT).unwrap());
-            prop_assert_eq!(a.kept.conversations.get(&CHAT), b.kept.conversations.get(&CHAT));
+            prop_assert_eq!(a.stored.conversations.get(&CHAT), b.stored.conversations.get(&CHAT));
             prop_assert_eq!(&a.index, &b.index);
         }
         prop_assert_eq!(short.rows_hash(), long.rows_hash());

@@ -28,9 +28,9 @@ pub(crate) struct Queueing {
     /// The queue that the conversation moves to as soon as that queue admits it.
     pub pending_queue: Option<QueueId>,
     /// Whether it arrived while its queue was closed. It is not offered before the queue opens.
-    pub for_opening: bool,
+    pub awaits_opening: bool,
     /// A preferred agent who was skipped because they could not take it in time.
-    pub not_awaited: Option<AgentId>,
+    pub skipped_agent: Option<AgentId>,
     /// Time that does not count as waiting: snoozed, closed before a reopening, or outside business hours.
     pub excluded_ms: u64,
     /// When the current snooze began.

@@ -1,7 +1,7 @@
 //! The frames of a message, written without serde: its acknowledgement, and its entry for each reader. serde_json looks at every byte of
 //! every name and text for what must be escaped, which was a fifth of all that a message cost. The bytes are the same.
 
-use routing::ids::Room;
+use routing::ids::IdBuffer;
 
 use super::{Ack, EntryContent, Party, ServerFrame, TranscriptEntry};
 
@@ -32,7 +32,7 @@ fn acknowledgement(ack: &Ack) -> Option<String> {
     let mut out = String::with_capacity(FRAME_BYTES / 2);
     number(&mut out, r#"{"v":1,"type":"ack","id":"#, id);
     out.push_str(r#","conversation":""#);
-    out.push_str(conversation.written(&mut Room::default()));
+    out.push_str(conversation.written(&mut IdBuffer::default()));
     number(&mut out, r#"","seq":"#, seq);
     number(&mut out, r#","at_ms":"#, at_ms);
     out.push_str(r#","repeated":false}"#);
@@ -52,14 +52,14 @@ fn message(entry: &TranscriptEntry) -> Option<String> {
     };
     let mut out = String::with_capacity(FRAME_BYTES + body.text.len() + body.media_type.len());
     out.push_str(r#"{"v":1,"type":"entry","conversation":""#);
-    out.push_str(conversation.written(&mut Room::default()));
+    out.push_str(conversation.written(&mut IdBuffer::default()));
     number(&mut out, r#"","seq":"#, *seq);
     number(&mut out, r#","prev":"#, *prev);
     number(&mut out, r#","at_ms":"#, *at_ms);
     out.push_str(r#","content":{"kind":"message","author":{"role":""#);
     match author {
         Party::Customer => out.push_str("customer"),
-        Party::Agent { agent } => out.extend([r#"agent","agent":""#, agent.written(&mut Room::default())]),
+        Party::Agent { agent } => out.extend([r#"agent","agent":""#, agent.written(&mut IdBuffer::default())]),
         _ => return None,
     }
     text(&mut out, r#""},"body":{"text":"#, &body.text)?;

@@ -38,7 +38,7 @@ impl RequestKey {
     }
 
     /// One of this node's.
-    pub(crate) fn own() -> Self {
+    pub fn own() -> Self {
         let next = OWN_NUMBER.fetch_add(1, Ordering::Relaxed);
         Self {
             instance: OWN_INSTANCE.wrapping_add(next % OWN_INSTANCES),

@@ -18,7 +18,6 @@ pub(crate) mod log;
 pub(crate) mod machine;
 pub(crate) mod network;
 pub(crate) mod runtime;
-pub(crate) mod transfer;
 
 use std::collections::BTreeMap;
 use std::io;

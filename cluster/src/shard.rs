@@ -24,7 +24,7 @@ use crate::raft::inbound::Inbound;
 use crate::raft::log::{LogStore, Promised};
 use crate::raft::machine::{AppliedMark, Machine, Stores};
 use crate::raft::network::Links;
-use crate::raft::transfer::Receiver;
+use crate::raft::network::transfer::Receiver;
 use crate::raft::{Raft, StoredMembership};
 use crate::shards::Rounds;
 use crate::state_machine::{ShardId, StateMachine, Validator};

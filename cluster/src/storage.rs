@@ -14,7 +14,6 @@ pub(crate) mod durable_file;
 pub(crate) mod flush_times;
 mod instruments;
 pub mod log;
-mod log_codec;
 pub mod rows;
 mod rows_codec;
 pub mod simulated;

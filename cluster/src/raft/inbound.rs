@@ -17,7 +17,7 @@ use tokio::sync::mpsc;
 use tokio_util::task::TaskTracker;
 
 use super::frames::{kind, pack, unpack};
-use super::transfer::Receiver;
+use super::network::transfer::Receiver;
 use super::{Raft, TypeConfig};
 use crate::limits::APPEND_LANE;
 use crate::state_machine::ShardId;

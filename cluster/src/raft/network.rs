@@ -1,5 +1,7 @@
 //! openraft's network on top of the links: what this node sends to one peer for one shard.
 
+pub(crate) mod transfer;
+
 use std::future::Future;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -21,7 +23,6 @@ use serde::de::DeserializeOwned;
 use super::commits::{Awaited, coalesced};
 use super::frames::{kind, pack, unpack};
 use super::machine::SnapshotFile;
-use super::transfer;
 use super::{Snapshot, TypeConfig, Vote};
 use crate::environment::{Blocking, SnapshotFiles};
 use crate::limits::APPENDS_IN_FLIGHT;

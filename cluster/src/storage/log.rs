@@ -19,8 +19,8 @@ use bytes::Bytes;
 use parking_lot::{Condvar, Mutex, RwLock};
 use raft_log::api::raft_log_writer::RaftLogWriter;
 
+use self::log_codec::{WalEntry, WalPosition, WalTypes, WalVote};
 use super::durable_file::{FailStop, create_folder, forget_cached, sync_dir};
-use super::log_codec::{WalEntry, WalPosition, WalTypes, WalVote};
 use super::{LogEngine, LogPosition, LogState, OnFlushed, StorageError, instruments, is_full};
 use crate::known_bugs::put_in;
 use crate::limits;
@@ -507,6 +507,7 @@ fn open_error(folder: &Path, error: io::Error) -> StorageError {
     }
 }
 
+mod log_codec;
 mod torn;
 
 #[cfg(test)]

@@ -15,6 +15,7 @@ pub mod messages;
 pub mod model;
 pub mod openapi;
 pub mod participants;
+pub mod policy_versions;
 pub mod reports;
 pub mod resources;
 pub mod router;

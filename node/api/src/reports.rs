@@ -32,8 +32,8 @@ use self::feedback::{FeedbackReport, FeedbackReportParams};
 use self::intraday::{IntradayParams, IntradayReport};
 use self::replay::{ReplayRequest, ReplayResponse};
 use self::wallboard::Wallboard;
-use crate::admin::policy::{PolicyVersionList, PolicyView, current_policy, last_versions};
 use crate::model::report::{LiveBody, Report, ReportRow};
+use crate::policy_versions::{PolicyVersionList, PolicyView, current_policy, last_versions};
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<AppState> {

@@ -24,7 +24,8 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use crate::bots::flow;
-use crate::bots::turn::{BotTurn, attribute, language_of, requests_human};
+use crate::bots::talk::{BotTurn, attribute};
+use crate::bots::turn::{language_of, requests_human};
 use crate::knowledge_base::{self, ArticleVotes, UNANSWERED};
 use crate::routes::{ArticleSearchRequest, ArticleSearchResponse, Translation, TranslationRequest};
 

@@ -5,6 +5,7 @@
 //! ([`routing::turn`]), so a new leader examines each conversation once and continues.
 
 pub mod flow;
+pub(crate) mod talk;
 pub mod turn;
 mod webhook;
 

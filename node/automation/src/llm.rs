@@ -27,7 +27,7 @@ use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::bots::turn::message_text;
+use crate::bots::talk::message_text;
 
 /// Of what a model is given to read. With the tokens of its answer this bounds the price of a call, so that a budget can count calls.
 pub const TEXT_MAX_BYTES: usize = 12_000;

@@ -15,7 +15,8 @@ use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use crate::bots::turn::{language_of, message_text, recent};
+use crate::bots::talk::message_text;
+use crate::bots::turn::{language_of, recent};
 use crate::knowledge_base;
 use crate::llm::{LlmClient, Prompt, TEXT_MAX_BYTES, language_name, transcript};
 

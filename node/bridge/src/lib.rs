@@ -149,7 +149,7 @@ pub async fn run(args: BridgeArgs) -> Result<()> {
     for report in open {
         call::begin(&bridge, report, None);
     }
-    tokio::spawn(sip::serve(bridge.clone(), requests));
+    tokio::spawn(sip::serve(bridge.clone(), call::begin, requests));
     let mut terminate = signal(SignalKind::terminate())?;
     tokio::select! {
         served = axum::serve(listener, desk::router(bridge.clone())).into_future() => served?,

@@ -21,9 +21,9 @@ use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
+use super::Bridge;
 use super::leg::{Leg, Signalled};
 use super::rtp::{Peer, describe};
-use super::{Bridge, call};
 
 /// A phone rings for at most so long, whatever its queue allows.
 const RING_MAX: Duration = Duration::from_secs(60);
@@ -80,18 +80,21 @@ fn of_sdp() -> Option<Vec<Header>> {
     Some(vec![Header::ContentType("application/sdp".into())])
 }
 
-pub(super) async fn serve(bridge: Arc<Bridge>, mut requests: TransactionReceiver) {
+/// Takes over an inbound call that has been answered.
+pub(super) type OnCall = fn(&Arc<Bridge>, CallReport, Option<Leg>);
+
+pub(super) async fn serve(bridge: Arc<Bridge>, on_call: OnCall, mut requests: TransactionReceiver) {
     while let Some(request) = requests.recv().await {
         let bridge = bridge.clone();
         tokio::spawn(async move {
-            if let Err(error) = take(bridge, request).await {
+            if let Err(error) = take(bridge, on_call, request).await {
                 tracing::warn!("a SIP request was not served: {error:#}");
             }
         });
     }
 }
 
-async fn take(bridge: Arc<Bridge>, mut request: Transaction) -> Result<()> {
+async fn take(bridge: Arc<Bridge>, on_call: OnCall, mut request: Transaction) -> Result<()> {
     let is_in_dialog = request.original.to_header()?.tag()?.is_some();
     if is_in_dialog && let Some(mut dialog) = bridge.sip.dialogs.match_dialog(&request) {
         return Ok(dialog.handle(&mut request).await?);
@@ -99,7 +102,7 @@ async fn take(bridge: Arc<Bridge>, mut request: Transaction) -> Result<()> {
     let status = match request.original.method {
         Method::Ack => return Ok(()),
         _ if is_in_dialog => StatusCode::CallTransactionDoesNotExist,
-        Method::Invite => return answer(bridge, request).await,
+        Method::Invite => return answer(bridge, on_call, request).await,
         Method::Options => StatusCode::OK,
         _ => StatusCode::MethodNotAllowed,
     };
@@ -107,7 +110,7 @@ async fn take(bridge: Arc<Bridge>, mut request: Transaction) -> Result<()> {
 }
 
 /// At once, and without asking the cluster: a call that is answered needs no memory of Kamailio's, and no carrier gives up on it.
-async fn answer(bridge: Arc<Bridge>, mut invite: Transaction) -> Result<()> {
+async fn answer(bridge: Arc<Bridge>, on_call: OnCall, mut invite: Transaction) -> Result<()> {
     let Some(peer) = Peer::read(&invite.original.body) else {
         return Ok(invite.reply(StatusCode::NotAcceptableHere).await?);
     };
@@ -130,7 +133,7 @@ async fn answer(bridge: Arc<Bridge>, mut invite: Transaction) -> Result<()> {
         to: user(invite.original.uri.user().unwrap_or_default()),
         ..CallReport::default()
     };
-    call::begin(&bridge, report, Some(leg));
+    on_call(&bridge, report, Some(leg));
     let line = Line {
         bridge: bridge.clone(),
         tell,

@@ -9,7 +9,7 @@ use bytes::Bytes;
 use engine::service::addresses::normalize_email;
 
 use crate::Account;
-use crate::message::{InboundMessage, OutboundMessage};
+use crate::message::{ContentSupport, InboundMessage, OutboundMessage};
 
 /// The options of a channel account, as one driver reads them.
 pub trait ChannelConfig: Send + Sync {
@@ -106,37 +106,6 @@ pub enum AddressKind {
     Phone,
     /// A browser's Web Push subscription.
     PushSubscription,
-}
-
-/// The content that a channel can send. Anything else is converted to text first.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct ContentSupport {
-    /// The maximum length of a message, in characters. Longer texts are split. `None` is unlimited.
-    pub text_max_chars: Option<usize>,
-    /// The maximum number of quick replies.
-    pub choices_max: usize,
-    /// The maximum length of a quick reply, in characters.
-    pub choice_max_chars: usize,
-    /// How the channel gets an attachment.
-    pub files: FileDelivery,
-    /// The channel shows locations on a map.
-    pub locations: bool,
-    /// The channel sends stickers.
-    pub stickers: bool,
-}
-
-/// How a channel gets the attachment of an outbound message.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum FileDelivery {
-    /// The file's name and a download link are appended to the text.
-    #[default]
-    LinkInText,
-    /// The file has a `url` from which the provider downloads it.
-    Url,
-    /// The file has its `content`.
-    Content,
-    /// The file has only its name and media type.
-    NameOnly,
 }
 
 /// The result of one attempt to send a message. Reasons are shown to agents, so they must not contain secrets.

@@ -27,8 +27,8 @@ use routing::channels::{AUTOMATIC, SUBJECT};
 use routing::ids::{ConversationId, Seq};
 
 use crate::Account;
-use crate::channel::{AddressKind, Capabilities, Channel, ChannelConfig, ContentSupport, FileDelivery, SendResult};
-use crate::message::{InboundMessage, OutboundMessage};
+use crate::channel::{AddressKind, Capabilities, Channel, ChannelConfig, SendResult};
+use crate::message::{ContentSupport, FileDelivery, InboundMessage, OutboundMessage};
 
 /// Attribute with what the last mail calls itself.
 const MAIL_ID: &str = "mail_id";

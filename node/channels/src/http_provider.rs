@@ -25,10 +25,10 @@ use tokio::time::{Instant, sleep_until};
 
 use crate::Account;
 use crate::channel::{
-    AddressKind, Capabilities, Channel, ChannelConfig, ContentSupport, DeliveryReceipt, DeliveryStatus, FileDelivery,
-    RemoteFile, SendResult, WebhookError, WebhookPayload, WebhookRequest,
+    AddressKind, Capabilities, Channel, ChannelConfig, DeliveryReceipt, DeliveryStatus, RemoteFile, SendResult,
+    WebhookError, WebhookPayload, WebhookRequest,
 };
-use crate::message::{InboundMessage, OutboundMessage};
+use crate::message::{ContentSupport, FileDelivery, InboundMessage, OutboundMessage};
 
 /// A picture or a file that comes with a message, in bytes.
 const FILE_MAX_BYTES: usize = routing::limits::FILE_MAX_BYTES as usize;

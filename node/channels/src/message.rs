@@ -10,7 +10,6 @@ use routing::ids::{ConversationId, FileId, Seq};
 use text::sms;
 
 use crate::RichContent;
-use crate::channel::{ContentSupport, FileDelivery};
 
 /// The failure reason for a rich message that leaves nothing to send, such as a sticker of another service.
 const NO_CONTENT: &str = "the message has no content that this channel supports";
@@ -217,6 +216,37 @@ impl OutboundMessage {
             part: MessagePart::WHOLE,
         }
     }
+}
+
+/// The content that a channel can send. Anything else is converted to text first.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct ContentSupport {
+    /// The maximum length of a message, in characters. Longer texts are split. `None` is unlimited.
+    pub text_max_chars: Option<usize>,
+    /// The maximum number of quick replies.
+    pub choices_max: usize,
+    /// The maximum length of a quick reply, in characters.
+    pub choice_max_chars: usize,
+    /// How the channel gets an attachment.
+    pub files: FileDelivery,
+    /// The channel shows locations on a map.
+    pub locations: bool,
+    /// The channel sends stickers.
+    pub stickers: bool,
+}
+
+/// How a channel gets the attachment of an outbound message.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum FileDelivery {
+    /// The file's name and a download link are appended to the text.
+    #[default]
+    LinkInText,
+    /// The file has a `url` from which the provider downloads it.
+    Url,
+    /// The file has its `content`.
+    Content,
+    /// The file has only its name and media type.
+    NameOnly,
 }
 
 #[cfg(test)]

@@ -24,8 +24,8 @@ use serde::Deserialize;
 use webhooks::pages::FeedCache;
 use webhooks::{DeliveryOutcome, OutboundEvent};
 
-use crate::channel::{Capabilities, FileDelivery, SendResult};
-use crate::message::{MessagePart, OutboundFile, OutboundMessage};
+use crate::channel::{Capabilities, SendResult};
+use crate::message::{FileDelivery, MessagePart, OutboundFile, OutboundMessage};
 use crate::registry::{self, ActiveChannel};
 use crate::{Account, RichContent};
 

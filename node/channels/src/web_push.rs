@@ -21,8 +21,8 @@ use web_push_native::p256::{PublicKey, SecretKey};
 use web_push_native::{Auth, WebPushBuilder};
 
 use crate::Account;
-use crate::channel::{AddressKind, Capabilities, Channel, ChannelConfig, ContentSupport, FileDelivery, SendResult};
-use crate::message::OutboundMessage;
+use crate::channel::{AddressKind, Capabilities, Channel, ChannelConfig, SendResult};
+use crate::message::{ContentSupport, FileDelivery, OutboundMessage};
 
 /// A browser that is off for longer is not told any more; the message is in the chat.
 const NOTIFICATION_TTL: Duration = Duration::from_secs(24 * 3_600);

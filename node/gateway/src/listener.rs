@@ -12,7 +12,6 @@
 //!
 //! HTTP/1.1 alone is spoken: what HTTP/2 allows on one connection would need limits of its own.
 
-mod connection_state;
 mod https;
 mod proxies;
 mod slots;
@@ -51,11 +50,11 @@ use tokio_util::either::Either;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use self::connection_state::{ConnectionDeadlines, ConnectionState};
+use self::slots::connection_state::{ConnectionDeadlines, ConnectionState};
 use self::slots::{ConnectionSlot, ConnectionSlots};
 use self::stream::{Connection, Stream};
 
-pub use crate::listener::connection_state::ClientInfo;
+pub use self::slots::connection_state::ClientInfo;
 pub use crate::listener::https::TlsCertificateStore;
 pub use crate::listener::proxies::TrustedProxies;
 pub use crate::listener::threads::ClientThreads;

@@ -406,3 +406,10 @@ pub fn permit_on(identity: &Identity, action: Action, view: &ConversationView) -
 
 #[cfg(test)]
 mod tests;
+
+pub(crate) const STAFF: &str = "staff.";
+
+/// Whether customers see it.
+pub fn for_customers(name: &str) -> bool {
+    !name.starts_with(STAFF)
+}

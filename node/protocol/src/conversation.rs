@@ -11,7 +11,6 @@ use utoipa::ToSchema;
 
 use crate::access::{MessageAuthor, Viewer};
 use crate::attribute::{Attribute, Attributes, attributes_out};
-use crate::frames::Text;
 
 /// Who wrote, read or typed.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, ToSchema)]
@@ -579,4 +578,31 @@ pub struct ConversationPage {
     /// Give this as `cursor` to get more; absent: there are no more.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_cursor: Option<String>,
+}
+
+/// What a message or a note says.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Text {
+    /// At most 32 KiB.
+    #[schema(example = "Where is my parcel?", max_length = 32768)]
+    pub text: String,
+    /// `text/plain` unless said otherwise; at most 64 bytes.
+    #[serde(default = "text_plain")]
+    #[schema(example = "text/plain", min_length = 1, max_length = 64)]
+    pub media_type: String,
+}
+
+impl Text {
+    /// Plain text.
+    pub fn plain(text: impl Into<String>) -> Self {
+        Self {
+            text: text.into(),
+            media_type: text_plain(),
+        }
+    }
+}
+
+fn text_plain() -> String {
+    "text/plain".to_owned()
 }

@@ -4,16 +4,16 @@
 //! grow: a client ignores what it does not know.
 
 mod convert;
-mod fast_path;
 mod from_client;
 mod from_server;
 
 pub use crate::attribute::Attribute;
+pub use crate::conversation::Text;
 pub use crate::conversation::{
     Conversation, EntryContent, Invited, Participant, Party, ReadCursor, ScheduledFor, TranscriptEntry, Waiting,
 };
 pub use from_client::{
-    BadFrame, ClientFrame, FromClient, Resume, Target, TargetId, Text, WantedPresence, WantedTargets, web_chat,
+    BadFrame, ClientFrame, FromClient, Resume, Target, TargetId, WantedPresence, WantedTargets, web_chat,
 };
 pub use from_server::{Ack, AgentTarget, ErrorFrame, QueueTarget, ServerFrame, Targets, Welcome};
 

@@ -21,6 +21,7 @@ use cluster::config::{RaftTimeouts, TlsFiles};
 use cluster::transport::{NodeId, PeerAddress};
 use ipnet::IpNet;
 use policy::toml_input::{self, InputError, InputErrors, InputLocation, Item, RawValue, Table};
+use tracing_subscriber::EnvFilter;
 
 use self::settings::{SECTIONS, SETTINGS, Setting};
 
@@ -598,4 +599,22 @@ impl<'a> Draft<'a> {
             });
         }
     }
+}
+
+/// Checks a filter; the error says what is wrong with which part.
+pub fn check_filter(filter: &str) -> Result<(), String> {
+    const LEVELS: [&str; 6] = ["off", "error", "warn", "info", "debug", "trace"];
+    for part in filter.split(',').map(str::trim).filter(|part| !part.is_empty()) {
+        // `EnvFilter` takes a lone word as a module; a misspelt level must not pass as one.
+        let level = part.rsplit_once('=').map_or(part, |(_, level)| level);
+        let lone_module = !part.contains('=') && part.contains("::");
+        if !lone_module && !LEVELS.contains(&level.to_lowercase().as_str()) {
+            return Err(format!(
+                "{level:?} is not a level (off, error, warn, info, debug, trace)"
+            ));
+        }
+    }
+    EnvFilter::try_new(filter)
+        .map(|_| ())
+        .map_err(|error| error.to_string())
 }

@@ -11,24 +11,6 @@ use tracing_subscriber::{EnvFilter, Layer, Registry, fmt};
 
 use crate::config::{LogFormat, LogSettings};
 
-/// Checks a filter; the error says what is wrong with which part.
-pub fn check_filter(filter: &str) -> Result<(), String> {
-    const LEVELS: [&str; 6] = ["off", "error", "warn", "info", "debug", "trace"];
-    for part in filter.split(',').map(str::trim).filter(|part| !part.is_empty()) {
-        // `EnvFilter` takes a lone word as a module; a misspelt level must not pass as one.
-        let level = part.rsplit_once('=').map_or(part, |(_, level)| level);
-        let lone_module = !part.contains('=') && part.contains("::");
-        if !lone_module && !LEVELS.contains(&level.to_lowercase().as_str()) {
-            return Err(format!(
-                "{level:?} is not a level (off, error, warn, info, debug, trace)"
-            ));
-        }
-    }
-    EnvFilter::try_new(filter)
-        .map(|_| ())
-        .map_err(|error| error.to_string())
-}
-
 /// The filter of the installed log.
 static FILTER: OnceLock<Handle<EnvFilter, Registry>> = OnceLock::new();
 
@@ -78,7 +60,7 @@ pub enum LogError {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use crate::config::check_filter;
 
     #[test]
     fn filters_are_checked() {

@@ -1,22 +1,18 @@
 //! `kaiwa policy …`.
 
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
 use reqwest::Method;
-use routing::ids::{AgentId, TenantId};
+use routing::ids::TenantId;
 use routing::settings::{AgentSettings, Policy};
 use serde_json::{Value, json};
 
 use super::admin::{Admin, AdminArgs, read};
-use super::tenant::{asked, escaped, existing, named, parse};
+use super::tenant::{asked, escaped, existing, lint_file, named, parse, print_changes};
 use super::{CliError, block_on, print_json, print_line};
-use policy::diff::Change;
-use policy::lint::{FindingBody, Severity, lint, lint_channels};
 use policy::settings::PolicyBody;
-use policy::tenant_file::{Named, TenantFile};
-use runtime::clock;
+use policy::tenant_file::Named;
 use runtime::limits::POLICY_MAX_BYTES;
 
 #[derive(Debug, Subcommand)]
@@ -131,19 +127,6 @@ pub(super) fn run(command: PolicyCommand) -> Result<(), CliError> {
     }
 }
 
-/// Looks at a file as it stands, with its agents; gives the number of errors.
-pub(super) fn lint_file(file: &TenantFile, mut tell: impl FnMut(FindingBody)) -> usize {
-    let plan = file.standalone_plan();
-    let accounts = plan.channel_accounts();
-    let agents: BTreeMap<AgentId, AgentSettings> = plan.agents.into_iter().collect();
-    let mut findings = lint(&plan.policy, &agents, clock::now_ms());
-    if !agents.is_empty() {
-        findings.extend(lint_channels(&plan.policy, &agents, &accounts));
-    }
-    findings.iter().for_each(|finding| tell(finding.shown_in(&file.places)));
-    findings.iter().filter(|one| one.severity == Severity::Error).count()
-}
-
 fn lint_command(args: &LintArgs) -> Result<(), CliError> {
     let file = parse(&args.file)?;
     let mut findings = Vec::new();
@@ -201,17 +184,6 @@ async fn body_of(asked: &TenantApi, path: &Path) -> Result<Value, CliError> {
     let existing = existing(&asked.admin, asked.tenant).await?;
     let plan = file.plan(&existing).map_err(|error| CliError::Failed(error.into()))?;
     Ok(json!(PolicyBody::from(&plan.policy)))
-}
-
-pub(super) fn print_changes(changes: &Value, tell: &impl Fn(&str)) {
-    for change in changes.as_array().into_iter().flatten() {
-        let change = Change {
-            path: change["path"].as_str().unwrap_or_default().to_owned(),
-            before: change.get("before").cloned(),
-            after: change.get("after").cloned(),
-        };
-        tell(&change.to_string());
-    }
 }
 
 fn print_findings(findings: &Value) {

@@ -15,10 +15,14 @@ use serde_json::{Value, json};
 
 use super::admin::{Admin, AdminArgs, KeyArg, read};
 use super::{CliError, block_on, print_json, print_line, read_file};
+use policy::diff::Change;
+use policy::lint::{FindingBody, Severity, lint, lint_channels};
 use policy::resources::{KINDS, Kind};
 use policy::settings::{AgentBody, PolicyBody};
 use policy::tenant_file::{Existing, Named, Plan, TenantFile};
 use protocol::token::KeyAlgorithm;
+use routing::settings::AgentSettings;
+use runtime::clock;
 
 /// Rows per page of a listing.
 const PAGE: usize = 500;
@@ -112,7 +116,7 @@ pub(super) fn parse(path: &std::path::Path) -> Result<TenantFile, CliError> {
 
 async fn load(args: &LoadArgs) -> Result<(), CliError> {
     let file = parse(&args.file)?;
-    let errors = super::policy::lint_file(&file, |finding| print_line(&finding.to_string()));
+    let errors = lint_file(&file, |finding| print_line(&finding.to_string()));
     if errors > 0 && !args.force {
         let what = format!(
             "{}: {errors} errors; nothing was done (--force loads it all the same)",
@@ -497,7 +501,7 @@ async fn load_policy(
     let version = saved["version"].as_u64().map(|version| format!(" version {version}"));
     tell(&format!("policy{}: {changes} changes", version.unwrap_or_default()));
     if dry_run {
-        super::policy::print_changes(&saved["changes"], tell);
+        print_changes(&saved["changes"], tell);
     }
     Ok(())
 }
@@ -691,6 +695,30 @@ async fn show(tenant: Option<&str>, args: &AdminArgs) -> Result<(), CliError> {
             .collect::<Vec<_>>()
     );
     print_json(&whole)
+}
+
+/// Looks at a file as it stands, with its agents; gives the number of errors.
+pub(super) fn lint_file(file: &TenantFile, mut tell: impl FnMut(FindingBody)) -> usize {
+    let plan = file.standalone_plan();
+    let accounts = plan.channel_accounts();
+    let agents: BTreeMap<AgentId, AgentSettings> = plan.agents.into_iter().collect();
+    let mut findings = lint(&plan.policy, &agents, clock::now_ms());
+    if !agents.is_empty() {
+        findings.extend(lint_channels(&plan.policy, &agents, &accounts));
+    }
+    findings.iter().for_each(|finding| tell(finding.shown_in(&file.places)));
+    findings.iter().filter(|one| one.severity == Severity::Error).count()
+}
+
+pub(super) fn print_changes(changes: &Value, tell: &impl Fn(&str)) {
+    for change in changes.as_array().into_iter().flatten() {
+        let change = Change {
+            path: change["path"].as_str().unwrap_or_default().to_owned(),
+            before: change.get("before").cloned(),
+            after: change.get("after").cloned(),
+        };
+        tell(&change.to_string());
+    }
 }
 
 #[cfg(test)]

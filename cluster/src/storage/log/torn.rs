@@ -23,8 +23,8 @@ use std::sync::Arc;
 use raft_log::codeq::Decode;
 use raft_log::{RaftLogAction, RaftLogRecord, WALRecord};
 
-use super::super::log_codec::{VOTE_MARK, WalTypes, WalVote};
 use super::RaftLog;
+use super::log_codec::{VOTE_MARK, WalTypes, WalVote};
 
 /// What a disk writes whole or not at all, and what a file system keeps in memory.
 const PAGE: usize = 4096;

@@ -6,7 +6,6 @@ use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode};
 use engine::http::caller::Administrator;
 use engine::http::input::{JsonBody, PathParams, QueryParams, if_match};
-use engine::query::{self, PolicyVersionRecord};
 use engine::service::reads::{channel_findings, routing_config};
 use engine::service::request_key::RequestKey;
 use engine::{AppState, Reply};
@@ -15,7 +14,7 @@ use policy::diff::{Change, changes, with_names};
 use policy::lint::{Agents, Finding, FindingBody, FindingSubject, Severity, lint};
 use policy::resources::Resource;
 use policy::settings::PolicyBody;
-use routing::command::{Command, Principal};
+use routing::command::Command;
 use routing::ids::TenantId;
 use routing::limits::REMARK_MAX_BYTES;
 use routing::rejection::Rejection;
@@ -31,6 +30,9 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use super::unroutable;
+use crate::policy_versions::{
+    PolicyVersionList, PolicyVersionSummary, PolicyView, current_policy, last_versions, policy, records,
+};
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<AppState> {
@@ -39,15 +41,6 @@ pub fn routes() -> OpenApiRouter<AppState> {
         .routes(routes!(lint_current, lint_submitted))
         .routes(routes!(versions))
         .routes(routes!(version))
-}
-
-/// A policy and its version.
-#[derive(Debug, Serialize, ToSchema)]
-pub struct PolicyView {
-    /// Give this as `expected_version` or in `If-Match` when it is changed. 0: none was ever given.
-    pub version: u64,
-    /// What it says.
-    pub policy: PolicyBody,
 }
 
 /// How a policy is saved.
@@ -89,30 +82,6 @@ pub struct LintResponse {
     pub findings: Vec<FindingBody>,
 }
 
-/// A version of the policy.
-#[derive(Debug, Serialize, ToSchema)]
-pub struct PolicyVersionSummary {
-    /// From 1; each change of the policy, whole or in part, is one.
-    pub version: u64,
-    /// Index of the log at which it came into force.
-    pub index: u64,
-    /// When.
-    pub at_ms: u64,
-    /// Who changed it, if that is known: `admin NAME`, or an agent's id.
-    pub by: Option<String>,
-    /// What for.
-    pub note: String,
-    /// Which parts.
-    pub changed: Vec<String>,
-}
-
-/// The last versions.
-#[derive(Debug, Serialize, ToSchema)]
-pub struct PolicyVersionList {
-    /// Newest first.
-    pub versions: Vec<PolicyVersionSummary>,
-}
-
 /// One version, whole.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct PolicyVersionView {
@@ -132,42 +101,6 @@ pub struct PolicyVersionView {
 pub struct PolicyDiffParams {
     /// Changes are told from this one; the one before, unless given.
     pub since: Option<u64>,
-}
-
-impl From<PolicyVersionRecord> for PolicyVersionSummary {
-    fn from(from: PolicyVersionRecord) -> Self {
-        Self {
-            version: from.version,
-            index: from.index,
-            at_ms: from.at_ms,
-            by: from.by.map(author_name),
-            note: from.note,
-            changed: from.changed,
-        }
-    }
-}
-
-/// `admin NAME`, or an agent's id.
-pub(super) fn author_name(by: Principal) -> String {
-    match by {
-        Principal::Admin(name) => format!("admin {name}"),
-        Principal::Agent(agent) => agent.to_string(),
-        Principal::Customer(customer) => format!("customer {}", customer.0),
-    }
-}
-
-async fn records(state: &AppState, tenant: TenantId) -> Result<Vec<PolicyVersionRecord>, Problem> {
-    state.query(tenant, query::PolicyVersions).await
-}
-
-/// The one in force, or a version, if that is kept.
-pub(crate) async fn policy(
-    state: &AppState,
-    tenant: TenantId,
-    version: Option<u64>,
-) -> Result<(u64, Option<Policy>), Problem> {
-    let query::VersionedPolicy { version, policy } = state.query(tenant, query::Policy { version }).await?;
-    Ok((version, policy.map(|policy| *policy)))
 }
 
 /// Returns all findings about `policy`, including those about the tenant's channel accounts.
@@ -248,15 +181,6 @@ pub async fn get(
     PathParams(tenant): PathParams<TenantId>,
 ) -> Reply<PolicyView> {
     current_policy(&state, tenant).await
-}
-
-pub(crate) async fn current_policy(state: &AppState, tenant: TenantId) -> Reply<PolicyView> {
-    let (version, policy) = policy(state, tenant, None).await?;
-    let policy = policy.ok_or_else(Problem::internal)?;
-    Ok(axum::Json(PolicyView {
-        version,
-        policy: (&policy).into(),
-    }))
 }
 
 /// Replaces the whole policy at one index of the log. What is out meanwhile (offers) ends under the version it was made with.
@@ -382,12 +306,6 @@ pub async fn versions(
     PathParams(tenant): PathParams<TenantId>,
 ) -> Reply<PolicyVersionList> {
     last_versions(&state, tenant).await
-}
-
-pub(crate) async fn last_versions(state: &AppState, tenant: TenantId) -> Reply<PolicyVersionList> {
-    let records = records(state, tenant).await?;
-    let versions = records.into_iter().rev().map(PolicyVersionSummary::from).collect();
-    Ok(axum::Json(PolicyVersionList { versions }))
 }
 
 /// One of the last versions, whole, and what it changed. To go back to it, put it again.

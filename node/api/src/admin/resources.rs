@@ -24,7 +24,7 @@ use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use super::policy::author_name;
+use crate::policy_versions::author_name;
 
 /// The routes of this file.
 pub fn routes() -> OpenApiRouter<AppState> {

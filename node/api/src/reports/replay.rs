@@ -22,7 +22,7 @@ use tokio::sync::Semaphore;
 use utoipa::ToSchema;
 
 use super::history::HistoryRange;
-use crate::admin::policy::policy;
+use crate::policy_versions::policy;
 
 /// How long agents take to answer an offer, as `kaiwa replay run` has it.
 const ACCEPT_DELAY_MS: u64 = 2_000;

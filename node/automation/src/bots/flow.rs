@@ -19,7 +19,7 @@ use sha2::{Digest, Sha256};
 use text::template;
 use tokio::time::{Instant, timeout_at};
 
-use super::turn::BotTurn;
+use super::talk::BotTurn;
 use crate::knowledge_base::{self, UNANSWERED};
 
 /// Between two answers of the customer; more is a loop.

@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 use tokio::time::timeout;
 use webhooks::sending::signed;
 
-use super::turn::{BotTurn, message_text};
+use super::talk::{BotTurn, message_text};
 use crate::knowledge_base;
 
 const RESPONSE_MAX_BYTES: usize = 96 << 10;

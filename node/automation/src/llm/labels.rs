@@ -21,7 +21,7 @@ use runtime::problem::Problem;
 use serde_json::{Value, json};
 
 use super::{LlmClient, Prompt, llm_unavailable};
-use crate::bots::turn::attribute;
+use crate::bots::talk::attribute;
 
 pub(super) const ANGRY: &str = "angry";
 const OTHER: &str = "other";

@@ -21,7 +21,8 @@ use runtime::problem::Problem;
 
 use super::labels::{ANGRY, sentiment};
 use super::{DailyUsage, LlmClient, Prompt, TEXT_MAX_BYTES, transcript};
-use crate::bots::turn::{attribute, message_text, recent};
+use crate::bots::talk::{attribute, message_text};
+use crate::bots::turn::recent;
 
 /// Beside `staff.summary`, which agents write.
 const SUMMARY: &str = "staff.model_summary";

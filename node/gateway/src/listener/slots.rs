@@ -1,5 +1,7 @@
 //! Places: how many connections there are, in all and by address, and who gives theirs up when there are too many.
 
+pub(super) mod connection_state;
+
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, HashMap};
 use std::net::{IpAddr, Ipv6Addr};
@@ -9,8 +11,8 @@ use std::sync::atomic::Ordering::Relaxed;
 use parking_lot::Mutex;
 use runtime::metrics;
 
+use self::connection_state::ConnectionState;
 use super::ListenerLimits;
-use super::connection_state::ConnectionState;
 
 /// Connections that are looked at for the one that has been silent longest. To look at all would cost most when there
 /// is least time.

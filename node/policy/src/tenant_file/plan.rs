@@ -10,7 +10,6 @@ use routing::settings::{
 use serde_json::Value;
 
 use super::TenantFile;
-use crate::lint::Account;
 use crate::resources::{self, ChannelAccount, Resource};
 use crate::schema_reader::{Kind, Names};
 use protocol::login::Login;
@@ -46,7 +45,7 @@ pub struct Plan {
 
 impl Plan {
     /// Returns the channel accounts among the resources, in the order of the file.
-    pub fn channel_accounts(&self) -> Vec<Account> {
+    pub fn channel_accounts(&self) -> Vec<(String, ChannelAccount)> {
         let accounts = self.resources.iter().filter(|(id, _)| id.kind == ChannelAccount::KIND);
         accounts
             .filter_map(|(id, body)| Some((id.name.clone(), serde_json::from_value(body.clone()).ok()?)))

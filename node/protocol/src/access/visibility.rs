@@ -12,8 +12,7 @@ use routing::event::{ConversationView, Entry, EntryKind, Phase, UnassignReason};
 use routing::features::Features;
 use routing::ids::{AgentId, Epoch, Seq};
 
-use super::{Identity, owns, role_in};
-use crate::attribute::origin::for_customers;
+use super::{Identity, for_customers, owns, role_in};
 
 /// Who looks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -13,16 +13,10 @@ use std::collections::BTreeMap;
 
 use routing::command::{TOKEN_ATTRIBUTES as TOKEN, Value};
 
-use crate::access::{Denied, Identity};
+use crate::access::{Denied, Identity, STAFF};
 
-const STAFF: &str = "staff.";
 /// The prefix under which rules see a conversation's tags: `'tag.press' in trusted`.
 pub const TAG: &str = "tag.";
-
-/// Whether customers see it.
-pub fn for_customers(name: &str) -> bool {
-    !name.starts_with(STAFF)
-}
 
 /// Under their plain names: what anybody says, and what is trusted.
 pub fn for_rules(all: &BTreeMap<String, Value>) -> (BTreeMap<&str, &Value>, BTreeMap<&str, &Value>) {
@@ -96,6 +90,7 @@ mod tests {
 
     use super::*;
     use crate::access::IdentityKind;
+    use crate::access::for_customers;
 
     fn attributes<const N: usize>(all: [(&str, i64); N]) -> BTreeMap<String, Value> {
         all.map(|(name, value)| (name.to_owned(), Value::Number(value))).into()

@@ -11,7 +11,7 @@ use utoipa::ToSchema;
 
 use super::VERSION;
 use crate::attribute::{Attribute, without_nulls};
-use crate::conversation::ScheduledFor;
+use crate::conversation::{ScheduledFor, Text};
 
 /// A frame from a client, with what all of them have.
 ///
@@ -293,19 +293,6 @@ pub struct Resume {
     pub agent_seq: Option<u64>,
 }
 
-/// What a message or a note says.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub struct Text {
-    /// At most 32 KiB.
-    #[schema(example = "Where is my parcel?", max_length = 32768)]
-    pub text: String,
-    /// `text/plain` unless said otherwise; at most 64 bytes.
-    #[serde(default = "text_plain")]
-    #[schema(example = "text/plain", min_length = 1, max_length = 64)]
-    pub media_type: String,
-}
-
 /// Where a conversation is handed to.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(tag = "kind", rename_all = "snake_case", deny_unknown_fields)]
@@ -377,10 +364,6 @@ pub fn web_chat() -> Channel {
 
 fn away() -> String {
     "away".to_owned()
-}
-
-fn text_plain() -> String {
-    "text/plain".to_owned()
 }
 
 fn transfer_wait_ms() -> u64 {
@@ -484,16 +467,6 @@ impl From<PlainMessage<'_>> for FromClient {
                 body: message.body,
                 epoch: message.epoch,
             },
-        }
-    }
-}
-
-impl Text {
-    /// Plain text.
-    pub fn plain(text: impl Into<String>) -> Self {
-        Self {
-            text: text.into(),
-            media_type: text_plain(),
         }
     }
 }

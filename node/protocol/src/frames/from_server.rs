@@ -1,5 +1,7 @@
 //! What nodes say.
 
+mod fast_path;
+
 use routing::command::Role;
 use routing::event::{OfferOutcome, UnassignReason};
 use routing::ids::{AgentId, Channel, ConversationId, Epoch, Millis, QueueId, Seq};
@@ -272,7 +274,7 @@ pub struct AgentTarget {
 impl ServerFrame {
     /// Writes a text frame.
     pub fn to_text(&self) -> String {
-        super::fast_path::serialize(self).unwrap_or_else(|| self.serialize_with_serde())
+        fast_path::serialize(self).unwrap_or_else(|| self.serialize_with_serde())
     }
 
     pub(super) fn serialize_with_serde(&self) -> String {

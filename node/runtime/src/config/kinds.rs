@@ -150,7 +150,7 @@ impl Kind {
                 set(draft, fits.then(|| url.to_owned()).ok_or_else(refuse)?);
             }
             Self::Filter(set) => {
-                crate::logging::check_filter(text).map_err(|reason| InvalidValue {
+                crate::config::check_filter(text).map_err(|reason| InvalidValue {
                     wrong: format!("{:?} is not a filter: {reason}", text),
                     right: self.right(&RawValue::Text(text.to_owned())),
                 })?;

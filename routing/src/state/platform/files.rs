@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::inbound::push_bounded;
+use super::outbox::push_bounded;
 use crate::command::{Author, Principal};
 use crate::event::{EntryKind, Event, Receipt};
 use crate::files::{Blob, FileHead, Upload};

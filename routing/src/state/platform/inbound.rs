@@ -4,6 +4,7 @@
 //! and a provider's redelivery changes nothing.
 
 use super::outbox;
+use super::outbox::push_bounded;
 use crate::channels::{AUTOMATIC, CAMPAIGN, ChannelAddress, DeliveryStatus, EMAIL, ProviderId, SUBJECT, SentMessage};
 use crate::command::{Author, Body, Reader, Value};
 use crate::event::{EntryKind, Receipt};
@@ -258,11 +259,6 @@ fn apply_delivery_status(
         DeliveryStatus::Failed(why) => outbox::mark_failed(d, id, seq, why).map(|entry| undelivered(d, entry)),
         DeliveryStatus::Missed(why) => outbox::report(d, id, seq, why).map(|entry| undelivered(d, entry)),
     }
-}
-
-pub(crate) fn push_bounded<T>(all: &mut Vec<T>, next: T) {
-    all.push(next);
-    all.drain(..all.len().saturating_sub(limits::INBOUND_DEDUP_WINDOW));
 }
 
 fn find(d: &Draft<'_>, sent: &SentMessage) -> Option<(ConversationId, Seq)> {

@@ -6,7 +6,6 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::inbound::push_bounded;
 use super::mentions;
 use crate::channels::{ACCOUNT_KIND, AUTOMATIC, ChannelAddress, DeliveryState};
 use crate::command::{Author, Principal, Value};
@@ -223,4 +222,9 @@ impl Tenant {
             None => DeliveryState::Untracked,
         }
     }
+}
+
+pub(crate) fn push_bounded<T>(all: &mut Vec<T>, next: T) {
+    all.push(next);
+    all.drain(..all.len().saturating_sub(limits::INBOUND_DEDUP_WINDOW));
 }

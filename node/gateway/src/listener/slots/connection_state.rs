@@ -13,7 +13,7 @@ use futures::task::AtomicWaker;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::slots::ConnectionSlots;
+use super::ConnectionSlots;
 
 /// Nothing waits for its reader.
 const NOTHING_BUFFERED: u64 = u64::MAX;
@@ -29,14 +29,14 @@ const SETTLED: u8 = 3;
 
 /// How long each step may take.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct ConnectionDeadlines {
-    pub(super) head: Duration,
-    pub(super) idle: Duration,
-    pub(super) write: Duration,
+pub(in crate::listener) struct ConnectionDeadlines {
+    pub(in crate::listener) head: Duration,
+    pub(in crate::listener) idle: Duration,
+    pub(in crate::listener) write: Duration,
 }
 
 /// One connection.
-pub(super) struct ConnectionState {
+pub(in crate::listener) struct ConnectionState {
     slots: Arc<ConnectionSlots>,
     began: Instant,
     doing: AtomicU8,
@@ -48,15 +48,15 @@ pub(super) struct ConnectionState {
     cut: AtomicBool,
     task: AtomicWaker,
     /// Among whose connections it is counted. Written with all places locked.
-    pub(super) counted: Mutex<Option<IpAddr>>,
+    pub(in crate::listener) counted: Mutex<Option<IpAddr>>,
     /// Where it is in the list of those who may be asked to go. Written with that list locked.
-    pub(super) listed_at: AtomicUsize,
+    pub(in crate::listener) listed_at: AtomicUsize,
     /// Where it is among the answers that wait for their readers, if it is. Written with those locked.
-    pub(super) unread_at: AtomicU64,
+    pub(in crate::listener) unread_at: AtomicU64,
 }
 
 impl ConnectionState {
-    pub(super) fn new(slots: Arc<ConnectionSlots>) -> Self {
+    pub(in crate::listener) fn new(slots: Arc<ConnectionSlots>) -> Self {
         Self {
             slots,
             began: Instant::now(),
@@ -82,29 +82,29 @@ impl ConnectionState {
     }
 
     /// Bytes came.
-    pub(super) fn on_bytes_received(&self) {
+    pub(in crate::listener) fn on_bytes_received(&self) {
         if self.doing.load(Relaxed) == IDLE {
             self.begins(HEAD);
         }
     }
 
     /// A request's head is there.
-    pub(super) fn on_request(&self) {
+    pub(in crate::listener) fn on_request(&self) {
         self.doing.store(BUSY, Relaxed);
     }
 
     /// Its answer is ready to be written.
-    pub(super) fn on_response(&self) {
+    pub(in crate::listener) fn on_response(&self) {
         self.begins(IDLE);
     }
 
-    pub(super) fn is_settled(&self) -> bool {
+    pub(in crate::listener) fn is_settled(&self) -> bool {
         self.doing.load(Relaxed) == SETTLED
     }
 
     /// `bytes` wait for their reader; tells how many did before. When they are fewer, some were taken, and the rest has the whole
     /// time again.
-    pub(super) fn set_buffered_bytes(&self, bytes: usize) -> usize {
+    pub(in crate::listener) fn set_buffered_bytes(&self, bytes: usize) -> usize {
         let before = self.unread.swap(bytes, Relaxed);
         if bytes == 0 {
             self.unread_since.store(NOTHING_BUFFERED, Relaxed);
@@ -116,12 +116,12 @@ impl ConnectionState {
         before
     }
 
-    pub(super) fn unread(&self) -> usize {
+    pub(in crate::listener) fn unread(&self) -> usize {
         self.unread.load(Relaxed)
     }
 
     /// When it has taken too long, and over what.
-    pub(super) fn due(&self, deadlines: &ConnectionDeadlines) -> Option<(Instant, &'static str)> {
+    pub(in crate::listener) fn due(&self, deadlines: &ConnectionDeadlines) -> Option<(Instant, &'static str)> {
         let at = |since, most| self.began + Duration::from_millis(since) + most;
         let unread_since = self.unread_since.load(Relaxed);
         if unread_since != NOTHING_BUFFERED {
@@ -136,7 +136,7 @@ impl ConnectionState {
     }
 
     /// Since when it has been waited for, if it is: for a request, or for reading its answer. Who goes already is not.
-    pub(super) fn idle_since(&self) -> Option<Instant> {
+    pub(in crate::listener) fn idle_since(&self) -> Option<Instant> {
         let unread_since = self.unread_since.load(Relaxed);
         let since = match self.doing.load(Relaxed) {
             _ if self.is_evicted() => return None,
@@ -148,17 +148,17 @@ impl ConnectionState {
     }
 
     /// It must go.
-    pub(super) fn cut(&self) {
+    pub(in crate::listener) fn cut(&self) {
         self.cut.store(true, Relaxed);
         self.task.wake();
     }
 
-    pub(super) fn is_evicted(&self) -> bool {
+    pub(in crate::listener) fn is_evicted(&self) -> bool {
         self.cut.load(Relaxed)
     }
 
     /// Waits for that.
-    pub(super) async fn evicted(&self) {
+    pub(in crate::listener) async fn evicted(&self) {
         let cut = |context: &mut Context<'_>| match self.poll_evicted(context) {
             true => Poll::Ready(()),
             false => Poll::Pending,
@@ -167,7 +167,7 @@ impl ConnectionState {
     }
 
     /// The same, for one who is about to wait: it is woken when it must go.
-    pub(super) fn poll_evicted(&self, context: &Context<'_>) -> bool {
+    pub(in crate::listener) fn poll_evicted(&self, context: &Context<'_>) -> bool {
         self.task.register(context.waker());
         self.is_evicted()
     }
@@ -178,7 +178,7 @@ impl ConnectionState {
 pub struct ClientInfo(Arc<ConnectionState>);
 
 impl ClientInfo {
-    pub(super) fn new(conn_state: &Arc<ConnectionState>) -> Self {
+    pub(in crate::listener) fn new(conn_state: &Arc<ConnectionState>) -> Self {
         Self(Arc::clone(conn_state))
     }
 

@@ -20,13 +20,13 @@ use openraft::raft::SnapshotResponse;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
-use super::frames::{kind, pack, unpack};
-use super::machine::{SnapshotFile, copy_of, index_of, position_of};
-use super::network::Links;
-use super::{Raft, Snapshot, SnapshotMeta, TypeConfig, Vote};
+use super::Links;
 use crate::environment::Spool;
 use crate::known_bugs::put_in;
 use crate::limits::SNAPSHOT_CHUNK_BYTES;
+use crate::raft::frames::{kind, pack, unpack};
+use crate::raft::machine::{SnapshotFile, copy_of, index_of, position_of};
+use crate::raft::{Raft, Snapshot, SnapshotMeta, TypeConfig, Vote};
 use crate::storage::RowStore;
 use crate::transport::{CallError, NodeId, Purpose};
 

@@ -3,7 +3,7 @@
 
 use routing::ids::IdBuffer;
 
-use super::{Ack, EntryContent, Party, ServerFrame, TranscriptEntry};
+use crate::frames::{Ack, EntryContent, Party, ServerFrame, TranscriptEntry};
 
 /// Beside the text and its media type, no such frame is longer.
 const FRAME_BYTES: usize = 320;
@@ -93,8 +93,8 @@ fn text(out: &mut String, before: &str, text: &str) -> Option<()> {
 mod tests {
     use routing::ids::{AgentId, ConversationId};
 
-    use super::super::Text;
     use super::*;
+    use crate::frames::Text;
 
     #[test]
     fn they_are_what_serde_writes() {

@@ -11,8 +11,8 @@ use std::io::{self, Read, Write};
 use bytes::Bytes;
 use raft_log::codeq::{Decode, Encode};
 
-use super::LogPosition;
-use super::log::FlushDone;
+use super::FlushDone;
+use crate::storage::LogPosition;
 
 const POSITION_MARK: u8 = b'P';
 const ENTRY_MARK: u8 = b'E';

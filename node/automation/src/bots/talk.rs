@@ -1,0 +1,107 @@
+//! The state of one bot turn, which flows and webhooks read and change.
+
+use std::collections::BTreeMap;
+
+use engine::service::message_text::{RICH, text_and_choices};
+use protocol::attribute::Attribute;
+use protocol::attribute::origin::for_rules;
+use protocol::frames::Text;
+use routing::command::{Author, Body, Value as Kept};
+use routing::event::{Entry, EntryKind};
+use routing::ids::{QueueId, TenantId};
+use routing::limits::ATTRIBUTE_VALUE_MAX_BYTES;
+use routing::turn::{BotActions, BotOutcome};
+use serde_json::{Value, json};
+
+/// What a bot knows in one turn, and what it has decided so far.
+pub(crate) struct BotTurn {
+    pub tenant: TenantId,
+    pub channel: String,
+    pub language: String,
+    pub people: QueueId,
+    /// The customer's messages since the last answer.
+    pub said: Vec<String>,
+    /// As they will be.
+    pub attributes: BTreeMap<String, Kept>,
+    pub moves: BotActions,
+    /// For or against an article.
+    pub vote: Option<(String, bool)>,
+}
+
+impl BotTurn {
+    pub(crate) fn text(&self) -> String {
+        self.said.join("\n")
+    }
+
+    /// `attributes` and `trusted`, as rules have them.
+    pub(crate) fn known(&self) -> [Value; 2] {
+        <[_; 2]>::from(for_rules(&self.attributes)).map(|all| {
+            all.into_iter()
+                .map(|(name, value)| (name, json!(Attribute::from(value))))
+                .collect()
+        })
+    }
+
+    /// `null` removes it.
+    pub(crate) fn set(&mut self, name: String, value: Value) -> Result<(), String> {
+        let value: Option<Attribute> =
+            serde_json::from_value(value).map_err(|_| format!("`{name}` is given no text, number or truth value"))?;
+        match value.map(Kept::from) {
+            Some(Kept::Text(text)) => self.attributes.insert(name, attribute(&text)),
+            Some(other) => self.attributes.insert(name, other),
+            None => self.attributes.remove(&name),
+        };
+        Ok(())
+    }
+
+    pub(crate) fn say(&mut self, text: &str, choices: &[String]) {
+        self.moves.messages.push(match choices.is_empty() {
+            true => Text::plain(text).into(),
+            false => Body {
+                media_type: RICH.to_owned(),
+                text: json!({ "text": text, "choices": choices }).to_string(),
+            },
+        });
+    }
+
+    /// Hands over, and tells people why.
+    pub(crate) fn hand_off_with_error(&mut self, why: &str) {
+        self.moves = BotActions {
+            messages: std::mem::take(&mut self.moves.messages),
+            ..given_up(self.people, why)
+        };
+    }
+}
+
+pub(crate) fn given_up(queue: QueueId, why: &str) -> BotActions {
+    let note = format!("Handed over: {why:.500}.");
+    BotActions {
+        note: Some(Text::plain(&note).into()),
+        then: BotOutcome::Handoff { queue, agent: None },
+        ..BotActions::default()
+    }
+}
+
+/// As much of a text as an attribute holds.
+pub(crate) fn attribute(text: &str) -> Kept {
+    Kept::Text(text[..text.floor_char_boundary(ATTRIBUTE_VALUE_MAX_BYTES)].to_owned())
+}
+
+/// Whether the customer said it, and its words; of a file, its name. Notes and greetings are none of it.
+pub(crate) fn message_text(entry: &Entry) -> Option<(bool, String)> {
+    let (author, text) = match &entry.kind {
+        EntryKind::Message { author, body } => (
+            author,
+            text_and_choices(&Text {
+                media_type: body.media_type.clone(),
+                text: body.text.clone(),
+            })
+            .0,
+        ),
+        EntryKind::File { author, name, .. } if name != engine::service::message_text::ORIGINAL_EMAIL => {
+            (author, name.clone())
+        }
+        _ => return None,
+    };
+    (!matches!(author, Author::System | Author::External { .. })).then_some((*author == Author::Customer, text))
+}

@@ -11,7 +11,7 @@ use crate::ids::{ConversationId, QueueId};
 use crate::rejection::Rejection;
 use crate::state::draft::Draft;
 use crate::state::rows::conversation::{Conversation, Stage};
-use crate::state::rows::index::Admission;
+use crate::state::rows::index::WaitingKey;
 use crate::state::rows::queue::Queue;
 use crate::state::rows::tenant::Tenant;
 
@@ -23,7 +23,7 @@ const ADMIT_BATCH_MAX: usize = 1_000;
 
 impl Conversation {
     /// Its place among those who want into a queue. Who is offered somewhere may be served there: nobody takes them away from that.
-    pub(crate) fn deferred(&self) -> Option<(QueueId, Admission)> {
+    pub(crate) fn deferred(&self) -> Option<(QueueId, WaitingKey)> {
         let queue = self.queueing().pending_queue?;
         if !matches!(self.stage, Stage::Waiting | Stage::Scheduled) {
             return None;

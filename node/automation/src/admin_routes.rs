@@ -113,7 +113,7 @@ pub async fn test_flow(
         channel: web_chat().0,
         language: language_of(&attributes).to_owned(),
         people: QueueId(0),
-        said: vec![trial.text],
+        messages: vec![trial.text],
         attributes,
         moves: BotActions::default(),
         vote: None,

@@ -64,7 +64,7 @@ pub(crate) struct LlmClient<'a> {
     tenant: TenantId,
     id: ResourceId,
     version: u64,
-    pub set: Assistant,
+    pub settings: Assistant,
 }
 
 /// What a model is asked.
@@ -84,7 +84,7 @@ pub(crate) struct Completion {
     /// Its name at its API.
     pub model: String,
     /// It had not finished when its tokens were used up.
-    pub is_cut: bool,
+    pub is_truncated: bool,
 }
 
 fn llm_unavailable(why: impl std::fmt::Display) -> Problem {
@@ -133,7 +133,7 @@ impl<'a> LlmClient<'a> {
             tenant,
             id: said.resource.clone(),
             version: said.version,
-            set: serde_json::from_str(said.body.as_deref()?).ok()?,
+            settings: serde_json::from_str(said.body.as_deref()?).ok()?,
         })
     }
 
@@ -169,7 +169,7 @@ impl<'a> LlmClient<'a> {
         let masks: Redactor = all
             .map_err(|_| Problem::internal())?
             .into_iter()
-            .chain(self.set.redact.clone())
+            .chain(self.settings.redact.clone())
             .chain([cards])
             .collect();
         pieces.iter_mut().for_each(|piece| masks.hide(piece));
@@ -189,7 +189,7 @@ impl<'a> LlmClient<'a> {
 
     /// In the log before the call leaves, so that no node and no restart goes beyond the budget.
     async fn consume_daily_quota(&self) -> Result<(), Problem> {
-        let (today, most) = (now_ms() / DAY_MS, self.set.requests_per_day);
+        let (today, most) = (now_ms() / DAY_MS, self.settings.requests_per_day);
         let count = |used: &mut DailyUsage| {
             if used.day < today {
                 (used.day, used.calls) = (today, 0);
@@ -218,7 +218,7 @@ impl<'a> LlmClient<'a> {
         }: Prompt,
     ) -> Result<Completion, Problem> {
         let model: LlmProvider = self
-            .resource(self.set.llm_provider.as_ref())
+            .resource(self.settings.llm_provider.as_ref())
             .await?
             .ok_or_else(|| llm_unavailable("none is named"))?;
         let key: Option<Secret> = self.resource(model.key.as_ref()).await?;
@@ -252,7 +252,7 @@ impl<'a> LlmClient<'a> {
                 schema: None,
             })
             .await?;
-        if said.is_cut {
+        if said.is_truncated {
             Err(llm_unavailable("its translation does not end"))
         } else {
             Ok(said)
@@ -285,6 +285,6 @@ async fn call(model: &LlmProvider, key: Option<Secret>, body: &Value) -> Result<
             .ok_or("there is no text in `choices[0].message.content`")?
             .to_owned(),
         model: model.model.clone(),
-        is_cut: choice["finish_reason"] == "length",
+        is_truncated: choice["finish_reason"] == "length",
     })
 }

@@ -157,7 +157,7 @@ pub async fn suggest(
         && !articles_only
         && let Some(helper) = LlmClient::find(core, tenant)
             .await?
-            .filter(|helper| helper.set.suggestions)
+            .filter(|helper| helper.settings.suggestions)
     {
         let mut pieces = vec!["Articles:".to_owned()];
         for one in &sources {
@@ -216,7 +216,7 @@ impl TranslationRequest {
         let Self { text, into } = self;
         let helper = LlmClient::find(&*state.backend, tenant)
             .await?
-            .filter(|helper| helper.set.translation);
+            .filter(|helper| helper.settings.translation);
         let right = "nothing is translated here: it needs a resource of the kind `assistant` with `translation = true`";
         let helper = helper.ok_or_else(|| Problem::unprocessable("no_translation", right))?;
         if detect(&text) == Some(into.as_str()) || !text.contains(char::is_alphabetic) {

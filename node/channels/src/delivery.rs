@@ -69,7 +69,7 @@ impl Destination for AccountDestination {
 
     async fn send(&self, event: Arc<OutboundEvent>, may_have_left: bool) -> DeliveryOutcome {
         let Ok(conversation) = event.subject.parse() else {
-            return DeliveryOutcome::Refused("the event belongs to no conversation".to_owned());
+            return DeliveryOutcome::Rejected("the event belongs to no conversation".to_owned());
         };
         let (sender, started) = (self.sender.clone(), AtomicBool::new(may_have_left));
         let attempt = move || {
@@ -86,6 +86,6 @@ impl Destination for AccountDestination {
         };
         let result = self.effects.perform(conversation, attempt).await;
         // A refusal delays only this conversation.
-        result.unwrap_or_else(|error| DeliveryOutcome::Refused(error.to_string()))
+        result.unwrap_or_else(|error| DeliveryOutcome::Rejected(error.to_string()))
     }
 }

@@ -103,7 +103,7 @@ pub async fn receive(
         address: address.as_str().into(),
     };
     // Before the message is taken: it comes again when this fails.
-    let stops = says_stop(&start.attributes, &message.text) && opt_out(state, &identity, account).await?;
+    let stops = is_stop_keyword(&start.attributes, &message.text) && opt_out(state, &identity, account).await?;
     let says_more = message.text.trim().lines().count() > 1;
     let command = Command::ReceiveMessage {
         from: from.clone(),
@@ -214,7 +214,7 @@ pub(crate) fn is_permanent_error(problem: &Problem) -> bool {
 
 /// Whether somebody asks for no more messages, in the words that networks tell their customers. Of a mail, its subject or first line says so: below stands
 /// what it answers.
-fn says_stop(attributes: &BTreeMap<String, routing::command::Value>, text: &str) -> bool {
+fn is_stop_keyword(attributes: &BTreeMap<String, routing::command::Value>, text: &str) -> bool {
     const OPT_OUT_KEYWORDS: [&str; 6] = ["stop", "stopall", "unsubscribe", "stopp", "停止", "配信停止"];
     let is_stop = |text: &str| {
         let said = text.trim().trim_end_matches(['.', '!', '。']).to_lowercase();

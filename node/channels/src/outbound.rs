@@ -292,12 +292,12 @@ impl ChannelSender {
                     held = Some(why);
                     SendAttempt::Since(since)
                 }
-                Err((why, retry_after_ms)) => return DeliveryOutcome::Silent(why, retry_after_ms),
+                Err((why, retry_after_ms)) => return DeliveryOutcome::Unavailable(why, retry_after_ms),
             };
             self.tried.lock().insert(this, now);
         }
         if let Some(why) = held {
-            return DeliveryOutcome::Refused(why);
+            return DeliveryOutcome::Rejected(why);
         }
         self.tried.lock().retain(|(done, _), _| *done != number);
         DeliveryOutcome::Delivered

@@ -49,10 +49,10 @@ impl Default for Integrations {
 pub struct IntegrationClient {
     name: String,
     secrets: Value,
-    shows: Request,
+    lookup: Request,
     cards: Mapping,
     notes: Option<(Request, Option<Mapping>)>,
-    turns: Arc<Semaphore>,
+    permits: Arc<Semaphore>,
 }
 
 /// Something that a system knows.
@@ -99,12 +99,12 @@ async fn load(state: &AppState, tenant: TenantId, name: &str) -> Result<Arc<Inte
     let mut system = system.map_err(|why| Problem::unprocessable("integration_misconfigured", why))?;
     let key = (tenant, name.to_owned());
     if let Some(permits) = state.extension::<Integrations>().permits.get(&key).await {
-        system.turns = permits;
+        system.permits = permits;
     }
     state
         .extension::<Integrations>()
         .permits
-        .insert(key, Arc::clone(&system.turns))
+        .insert(key, Arc::clone(&system.permits))
         .await;
     Ok(Arc::new(system))
 }
@@ -172,7 +172,7 @@ impl IntegrationClient {
         Ok(Self {
             name: name.to_owned(),
             secrets,
-            shows: Request::new(
+            lookup: Request::new(
                 (&lookup.url, lookup.body.as_ref()),
                 &lookup.headers,
                 lookup.encoding,
@@ -180,7 +180,7 @@ impl IntegrationClient {
             )?,
             cards: expression(&lookup.cards, &over::SHOWN)?,
             notes: notes.transpose()?,
-            turns: Arc::new(Semaphore::new(CONCURRENT_REQUESTS_MAX)),
+            permits: Arc::new(Semaphore::new(CONCURRENT_REQUESTS_MAX)),
         })
     }
 
@@ -195,7 +195,7 @@ impl IntegrationClient {
     }
 
     async fn call(&self, request: &Request, over: &[(&str, &Value)]) -> Result<HttpResponse, Problem> {
-        let Ok(_turn) = self.turns.try_acquire() else {
+        let Ok(_permit) = self.permits.try_acquire() else {
             return Err(self.away("it has not answered those who asked before"));
         };
         let answer = request.call(over).await;
@@ -209,9 +209,9 @@ impl IntegrationClient {
     /// `None`: of this customer it is not asked.
     async fn ask(&self, customer: &Value) -> Result<Option<Value>, Problem> {
         let over = [("customer", customer), ("secrets", &self.secrets)];
-        match self.shows.address(&over) {
+        match self.lookup.address(&over) {
             Ok(None) => Ok(None),
-            _ => Ok(Some(self.call(&self.shows, &over).await?.said)),
+            _ => Ok(Some(self.call(&self.lookup, &over).await?.said)),
         }
     }
 

@@ -38,7 +38,7 @@ pub struct FileService {
     pub scanner: Option<Scanner>,
     /// Has their bytes instead of the cluster.
     pub store: Option<FileStore>,
-    turns: Semaphore,
+    permits: Semaphore,
 }
 
 impl FileService {
@@ -50,7 +50,7 @@ impl FileService {
         Ok(Self {
             scanner: Scanner::new(settings),
             store: FileStore::new(settings)?,
-            turns: Semaphore::new(FILE_CONCURRENCY),
+            permits: Semaphore::new(FILE_CONCURRENCY),
         })
     }
 
@@ -62,7 +62,7 @@ impl FileService {
         if self.scanner.is_none() && self.store.is_none() {
             return Ok(None);
         }
-        let turn = timeout(PERMIT_TIMEOUT, self.turns.acquire()).await;
+        let turn = timeout(PERMIT_TIMEOUT, self.permits.acquire()).await;
         let retry_after_ms = PERMIT_TIMEOUT.as_millis() as u64;
         let turn = turn.map_err(|_| EngineError::Overloaded { retry_after_ms })?;
         Ok(turn.ok())

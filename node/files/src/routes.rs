@@ -342,7 +342,7 @@ async fn scan(state: &AppState, identity: &Identity, whose: &FileRef, parts: &[B
             let detail = format!("the file is not safe: the scanner has found {found}");
             Err(Problem::unprocessable("file_infected", detail))
         }
-        ScanResult::Away(why) => {
+        ScanResult::Unavailable(why) => {
             let taken = scanner.clamd_fail_open;
             tracing::warn!(%tenant, %file, why, taken, "a file was not scanned");
             let detail = "files cannot be scanned at the moment: try again";

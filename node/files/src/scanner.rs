@@ -23,7 +23,7 @@ pub enum ScanResult {
     /// What was found.
     Infected(String),
     /// There was no scan: why.
-    Away(String),
+    Unavailable(String),
 }
 
 /// Where clamd is.
@@ -45,13 +45,13 @@ impl Scanner {
     pub async fn scan(&self, parts: &[Blob]) -> ScanResult {
         let verdict = match timeout(SCAN_TIMEOUT, self.ask(parts)).await {
             Ok(Ok(answer)) => parse_response(&answer),
-            Ok(Err(error)) => ScanResult::Away(error.to_string()),
-            Err(_) => ScanResult::Away(format!("no answer within {} s", SCAN_TIMEOUT.as_secs())),
+            Ok(Err(error)) => ScanResult::Unavailable(error.to_string()),
+            Err(_) => ScanResult::Unavailable(format!("no answer within {} s", SCAN_TIMEOUT.as_secs())),
         };
         metrics::file_scanned(match verdict {
             ScanResult::Clean => "clean",
             ScanResult::Infected(_) => "infected",
-            ScanResult::Away(_) => "unavailable",
+            ScanResult::Unavailable(_) => "unavailable",
         });
         verdict
     }
@@ -92,7 +92,7 @@ fn parse_response(answer: &str) -> ScanResult {
     match said.strip_suffix(" FOUND") {
         Some(found) => ScanResult::Infected(found.to_owned()),
         None if said == "OK" => ScanResult::Clean,
-        None => ScanResult::Away(answer.to_owned()),
+        None => ScanResult::Unavailable(answer.to_owned()),
     }
 }
 
@@ -106,7 +106,7 @@ mod tests {
         let found = ScanResult::Infected("Eicar-Test-Signature".to_owned());
         assert_eq!(parse_response("stream: Eicar-Test-Signature FOUND\0"), found);
         for other in ["INSTREAM size limit exceeded. ERROR\0", "stream: ", "OK, but"] {
-            assert!(matches!(parse_response(other), ScanResult::Away(_)), "{other}");
+            assert!(matches!(parse_response(other), ScanResult::Unavailable(_)), "{other}");
         }
     }
 }

@@ -49,7 +49,7 @@ fn part_offset(offset: u64) -> u64 {
 /// The store.
 pub struct FileStore {
     s3: S3,
-    left_alone_until: Mutex<Option<Instant>>,
+    cooldown_until: Mutex<Option<Instant>>,
 }
 
 impl FileStore {
@@ -62,13 +62,13 @@ impl FileStore {
         let url = settings.endpoint_url.as_deref();
         Ok(Some(Self {
             s3: S3::new(bucket, url, &settings.region, credentials, REQUEST_TIMEOUT)?,
-            left_alone_until: Mutex::default(),
+            cooldown_until: Mutex::default(),
         }))
     }
 
     /// Brings a whole file there. `false`: it is not there, and the cluster has to keep it.
     pub async fn put(&self, whose: &FileRef, key: &Cipher, parts: &[Blob]) -> bool {
-        if (*self.left_alone_until.lock()).is_some_and(|until| Instant::now() < until) {
+        if (*self.cooldown_until.lock()).is_some_and(|until| Instant::now() < until) {
             return false;
         }
         let mut object = BytesMut::new();
@@ -82,7 +82,7 @@ impl FileStore {
         let put = put.unwrap_or_else(|late| Err(late.into()));
         metrics::file_store_call("put", put.is_ok());
         if let Err(error) = &put {
-            *self.left_alone_until.lock() = Some(Instant::now() + FAILURE_COOLDOWN);
+            *self.cooldown_until.lock() = Some(Instant::now() + FAILURE_COOLDOWN);
             let why = format!("{error:#}");
             tracing::warn!(tenant = %whose.tenant, file = %whose.file, why, "the store has not taken a file: the cluster keeps it");
         }

@@ -12,7 +12,7 @@ use crate::{admin_routes, routes, scim, staff_tokens};
 
 /// Single sign-on, SCIM and staff tokens.
 pub struct IdentityFeature {
-    logins: OidcClient,
+    oidc: OidcClient,
 }
 
 impl IdentityFeature {
@@ -20,14 +20,14 @@ impl IdentityFeature {
     pub fn new(config: &NodeConfig) -> Self {
         let TokenClaims { audience, issuer } = TokenClaims::from(&config.auth);
         let is_secure = config.node.api_advertise.starts_with("https://");
-        let logins = OidcClient::new(audience, issuer, if is_secure { "https" } else { "http" });
-        Self { logins }
+        let oidc = OidcClient::new(audience, issuer, if is_secure { "https" } else { "http" });
+        Self { oidc }
     }
 }
 
 impl Feature for IdentityFeature {
     fn install(&self, extensions: &mut Extensions) {
-        extensions.insert(self.logins.clone());
+        extensions.insert(self.oidc.clone());
     }
 
     fn public_routes(&self) -> OpenApiRouter<AppState> {

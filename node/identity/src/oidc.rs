@@ -72,16 +72,16 @@ impl SignedToken for LoginAttempt {}
 pub enum LoginError {
     /// Nothing of it, or another one, was begun in this browser.
     #[error("this sign-in was not begun in this browser, or too long ago: begin again")]
-    NotBegun,
+    InvalidState,
     /// The provider says no.
     #[error("{0}")]
-    Refused(String),
+    Denied(String),
     /// It does not answer, or not as the standard wants it.
     #[error("the login of your company does not work: {0}")]
     Provider(String),
     /// Signed in there, and nobody here.
     #[error("{0}")]
-    Nobody(String),
+    UnknownUser(String),
 }
 
 /// What is needed of the provider's own description.
@@ -127,8 +127,8 @@ pub struct OidcClient {
     audience: String,
     issuer: Option<String>,
     scheme: &'static str,
-    described: Arc<Mutex<MetadataCache>>,
-    places: Arc<Semaphore>,
+    metadata: Arc<Mutex<MetadataCache>>,
+    permits: Arc<Semaphore>,
 }
 
 impl OidcClient {
@@ -139,8 +139,8 @@ impl OidcClient {
             audience,
             issuer,
             scheme,
-            described: Arc::default(),
-            places: Arc::new(Semaphore::new(CONCURRENT_REQUESTS_MAX)),
+            metadata: Arc::default(),
+            permits: Arc::new(Semaphore::new(CONCURRENT_REQUESTS_MAX)),
         }
     }
 
@@ -220,7 +220,7 @@ impl OidcClient {
         key: &TenantKey,
     ) -> Result<SignedIn, LoginError> {
         if attempt.state != state {
-            return Err(LoginError::NotBegun);
+            return Err(LoginError::InvalidState);
         }
         let provider = self.provider(login).await?;
         let form = vec![
@@ -264,7 +264,7 @@ impl OidcClient {
         let tokens = self.exchange(&provider, login, form).await?;
         let (subject, role) = self.who(&provider, login, &tokens, None).await?;
         if subject != session.subject {
-            return Err(LoginError::Nobody(format!(
+            return Err(LoginError::UnknownUser(format!(
                 "this was the sign-in of {}",
                 session.subject
             )));
@@ -336,7 +336,7 @@ impl OidcClient {
     }
 
     async fn provider(&self, login: &Login) -> Result<Arc<ProviderMetadata>, LoginError> {
-        let known = self.described.lock().get(&login.issuer).cloned();
+        let known = self.metadata.lock().get(&login.issuer).cloned();
         if let Some((_, provider)) = known.filter(|(since, _)| since.elapsed() < METADATA_TTL) {
             return Ok(provider);
         }
@@ -351,7 +351,7 @@ impl OidcClient {
         }
         let provider = Arc::new(provider);
         let described = (Instant::now(), Arc::clone(&provider));
-        self.described.lock().insert(login.issuer.clone(), described);
+        self.metadata.lock().insert(login.issuer.clone(), described);
         Ok(provider)
     }
 
@@ -377,8 +377,8 @@ impl OidcClient {
     }
 
     async fn ask<T: DeserializeOwned>(&self, request: reqwest::RequestBuilder) -> Result<T, LoginError> {
-        let Ok(_place) = self.places.try_acquire() else {
-            return Err(LoginError::Refused(
+        let Ok(_permit) = self.permits.try_acquire() else {
+            return Err(LoginError::Denied(
                 "too many sign in at once: try again in a moment".to_owned(),
             ));
         };
@@ -465,7 +465,7 @@ fn who(claims: &IdTokenClaims, login: &Login) -> Result<(String, Role), LoginErr
     };
     // Who may write any address there could be anybody here.
     if login.agent_claim == "email" && claims.get("email_verified").is_some_and(|verified| !is_true(verified)) {
-        return Err(LoginError::Nobody(format!(
+        return Err(LoginError::UnknownUser(format!(
             "{subject} is an address that nobody has confirmed"
         )));
     }
@@ -482,5 +482,5 @@ fn who(claims: &IdTokenClaims, login: &Login) -> Result<(String, Role), LoginErr
         return Ok((subject.to_owned(), Role::Agent));
     }
     let why = format!("{subject} is in none of the groups that may work here");
-    Err(LoginError::Nobody(why))
+    Err(LoginError::UnknownUser(why))
 }

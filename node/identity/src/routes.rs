@@ -55,11 +55,11 @@ pub async fn begin(
     let begun = async {
         let (login, key) = login_of(&state, tenant)?;
         let origin = state.extension::<OidcClient>().origin(&headers);
-        let origin = origin.ok_or_else(|| LoginError::Refused("the request names no host".to_owned()))?;
+        let origin = origin.ok_or_else(|| LoginError::Denied("the request names no host".to_owned()))?;
         let back = format!("{origin}/v1/login/callback");
         let (to, attempt) = state.extension::<OidcClient>().begin(tenant, &login, back).await?;
         let attempt = attempt.sign(tenant, &key);
-        Ok::<_, LoginError>((to, attempt.map_err(|error| LoginError::Refused(error.to_string()))?))
+        Ok::<_, LoginError>((to, attempt.map_err(|error| LoginError::Denied(error.to_string()))?))
     };
     match begun.await {
         Ok((to, attempt)) => redirect(&to, [cookie(&state, ATTEMPT_COOKIE, &attempt, ATTEMPT_TTL_S)]),
@@ -97,14 +97,14 @@ pub async fn callback(
     let finished = async {
         let (tenant, signed) = read_cookie(&headers, ATTEMPT_COOKIE)
             .and_then(tenant_of)
-            .ok_or(LoginError::NotBegun)?;
+            .ok_or(LoginError::InvalidState)?;
         let (login, key) = login_of(&state, tenant)?;
-        let attempt = LoginAttempt::read(signed, &key).ok_or(LoginError::NotBegun)?;
+        let attempt = LoginAttempt::read(signed, &key).ok_or(LoginError::InvalidState)?;
         if back.iss.is_some_and(|issuer| issuer != login.issuer) {
-            return Err(LoginError::NotBegun);
+            return Err(LoginError::InvalidState);
         }
         if let Some(error) = back.error {
-            return Err(LoginError::Refused(back.error_description.unwrap_or(error)));
+            return Err(LoginError::Denied(back.error_description.unwrap_or(error)));
         }
         let answer = (&back.state[..], &back.code[..]);
         let SignedIn { token, session } = state
@@ -136,7 +136,7 @@ pub struct RenewTokenResponse {
 )]
 pub async fn renew(State(state): State<AppState>, headers: HeaderMap) -> Result<Response, Problem> {
     let renewed = async {
-        let over = || LoginError::Refused("this sign-in is over: sign in again".to_owned());
+        let over = || LoginError::Denied("this sign-in is over: sign in again".to_owned());
         let cookie = read_cookie(&headers, SESSION_COOKIE).ok_or_else(over)?;
         let (tenant, _) = tenant_of(cookie).ok_or_else(over)?;
         let (login, key) = login_of(&state, tenant)?;
@@ -170,7 +170,7 @@ fn login_of(state: &AppState, tenant: TenantId) -> Result<(Login, TenantKey), Lo
     let key = directory.keys.get(&login_key_id(tenant)).map(|(_, key)| key.clone());
     let login = directory.logins.get(&tenant).cloned().zip(key);
     login.ok_or_else(|| {
-        LoginError::Refused("there is no login of a company here: ask for a link with a token".to_owned())
+        LoginError::Denied("there is no login of a company here: ask for a link with a token".to_owned())
     })
 }
 

@@ -108,7 +108,7 @@ pub struct AuthenticatedLine {
     pub(crate) state: AppState,
     pub(crate) tenant: TenantId,
     pub(crate) name: String,
-    pub(crate) said: VoiceLine,
+    pub(crate) settings: VoiceLine,
 }
 
 impl AuthenticatedLine {
@@ -191,8 +191,8 @@ impl AuthenticatedLine {
             callback,
             position: place.map(|place| place.position),
             wait_ms: place.and_then(|place| Some(place.estimate?.p50_ms)),
-            announce_every_ms: self.said.announce_every_ms,
-            record: self.said.record,
+            announce_every_ms: self.settings.announce_every_ms,
+            record: self.settings.record,
             answered,
         })
     }
@@ -207,7 +207,7 @@ impl AuthenticatedLine {
 
     /// Returns the E.164 form of a caller ID, or `None` if it is withheld, an extension or not a phone number.
     fn number(&self, given: &str) -> Option<String> {
-        let number = phone::to_e164(given, self.said.country.parse().ok()?)?;
+        let number = phone::to_e164(given, self.settings.country.parse().ok()?)?;
         (7..=15)
             .contains(&number.trim_start_matches('+').len())
             .then_some(number)
@@ -215,7 +215,7 @@ impl AuthenticatedLine {
 
     fn callback(&self, view: &ConversationView, report: &CallReport) -> Option<String> {
         let number = self.number(view.callback.as_deref().unwrap_or(&report.from))?;
-        let mut allowed = self.said.callback_prefixes.iter();
+        let mut allowed = self.settings.callback_prefixes.iter();
         allowed.any(|prefix| number.starts_with(prefix)).then_some(number)
     }
 

@@ -54,15 +54,15 @@ impl FromRequestParts<AppState> for AuthenticatedLine {
         if !state.backend.metadata().tenants.contains_key(&tenant) {
             return Err(refused());
         }
-        let said: VoiceLine = state.resource(tenant, &name).await?.ok_or_else(refused)?;
-        let secret: Secret = state.resource(tenant, &said.secret).await?.ok_or_else(refused)?;
+        let settings: VoiceLine = state.resource(tenant, &name).await?.ok_or_else(refused)?;
+        let secret: Secret = state.resource(tenant, &settings.secret).await?.ok_or_else(refused)?;
         let state = state.clone();
         is_same_secret(&given, &secret.value)
             .then_some(Self {
                 state,
                 tenant,
                 name,
-                said,
+                settings,
             })
             .ok_or_else(refused)
     }

@@ -76,9 +76,9 @@ pub enum DeliveryOutcome {
     /// 2xx.
     Delivered,
     /// The receiver does not take this event: why.
-    Refused(String),
+    Rejected(String),
     /// It does not answer, or says that it cannot cope now: why, and how long it asks to be left alone, in milliseconds.
-    Silent(String, u64),
+    Unavailable(String, u64),
     /// It wants nothing more.
     Gone,
 }
@@ -88,8 +88,8 @@ impl DeliveryOutcome {
     fn label(&self) -> &'static str {
         match self {
             Self::Delivered => "delivered",
-            Self::Refused(_) => "rejected",
-            Self::Silent(..) => "unavailable",
+            Self::Rejected(_) => "rejected",
+            Self::Unavailable(..) => "unavailable",
             Self::Gone => "gone",
         }
     }
@@ -240,9 +240,9 @@ pub async fn deliver(
             pages,
             destination,
             deliveries: DeliveryQueue::new(progress),
-            young: RecentMessages::default(),
+            recent: RecentMessages::default(),
             revision: checkpoint.revision,
-            noted: Instant::now(),
+            checkpointed_at: Instant::now(),
             reported: Instant::now(),
         };
         delivery.recover().await?;
@@ -269,10 +269,10 @@ struct DeliveryLoop<'a> {
     pages: &'a FeedCache,
     destination: &'a dyn Destination,
     deliveries: DeliveryQueue,
-    young: RecentMessages,
+    recent: RecentMessages,
     /// The revision of the checkpoint as this loop last read or wrote it.
     revision: u64,
-    noted: Instant,
+    checkpointed_at: Instant,
     reported: Instant,
 }
 
@@ -314,14 +314,14 @@ impl DeliveryLoop<'_> {
                     sending.push(attempt(self.destination, event));
                 }
             }
-            if self.deliveries.changed && self.noted.elapsed() >= CHECKPOINT_INTERVAL {
+            if self.deliveries.changed && self.checkpointed_at.elapsed() >= CHECKPOINT_INTERVAL {
                 self.write_checkpoint().await?;
             }
             self.report_lag();
             let deadline = self.next_deadline().filter(|_| !is_stopping);
             tokio::select! {
                 Some((number, outcome)) = sending.next() => self.record_outcome(number, outcome),
-                _ = self.subscription.changed(), if !is_stopping => self.young.is_stale = true,
+                _ = self.subscription.changed(), if !is_stopping => self.recent.is_stale = true,
                 () = tokio::time::sleep(deadline.unwrap_or_default()), if deadline.is_some() => {}
             }
             if checkpoint(self.subscription).is_none_or(|now| now.revision != self.revision) {
@@ -332,8 +332,8 @@ impl DeliveryLoop<'_> {
 
     /// Reads new events for as long as there is room for them.
     async fn read_feed(&mut self) -> anyhow::Result<()> {
-        let (destination, deliveries, young) = (self.destination, &mut self.deliveries, &mut self.young);
-        for event in young.take_departed(destination) {
+        let (destination, deliveries, recent) = (self.destination, &mut self.deliveries, &mut self.recent);
+        for event in recent.take_departed(destination) {
             deliveries.push_event(event.number, Some(event));
         }
         let last = self.subscription.feed_end();
@@ -346,13 +346,13 @@ impl DeliveryLoop<'_> {
             for event in events {
                 let wanted = destination.wants(&event);
                 if wanted {
-                    let before = young
+                    let before = recent
                         .before(&event)
                         .into_iter()
                         .filter(|before| destination.wants(before));
                     before.for_each(|event| deliveries.push_event(event.number, Some(event)));
                 } else if destination.wants_if_customer_leaves(&event) {
-                    young.events.push_back(event.clone());
+                    recent.events.push_back(event.clone());
                 }
                 deliveries.push_event(event.number, wanted.then_some(event));
             }
@@ -364,10 +364,11 @@ impl DeliveryLoop<'_> {
     fn next_deadline(&self) -> Option<Duration> {
         let due_ms = self.deliveries.due_ms();
         let retry = due_ms.map(|due_ms| Duration::from_millis(due_ms.saturating_sub(now_ms())));
-        let note = (self.deliveries.changed).then(|| CHECKPOINT_INTERVAL.saturating_sub(self.noted.elapsed()));
+        let note =
+            (self.deliveries.changed).then(|| CHECKPOINT_INTERVAL.saturating_sub(self.checkpointed_at.elapsed()));
         let report =
             (self.deliveries.oldest_ms() > 0).then(|| LAG_REPORT_INTERVAL.saturating_sub(self.reported.elapsed()));
-        [retry, note, report, self.young.next_check_delay()]
+        [retry, note, report, self.recent.next_check_delay()]
             .into_iter()
             .flatten()
             .min()
@@ -407,7 +408,7 @@ impl DeliveryLoop<'_> {
 
     /// Writes the checkpoint.
     async fn write_checkpoint(&mut self) -> anyhow::Result<()> {
-        (self.deliveries.changed, self.noted) = (false, Instant::now());
+        (self.deliveries.changed, self.checkpointed_at) = (false, Instant::now());
         let command = Command::Checkpoint {
             resource: self.subscription.resource.clone(),
             expected: self.revision,

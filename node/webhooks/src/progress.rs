@@ -233,13 +233,13 @@ impl DeliveryQueue {
                 self.kept.down = None;
                 self.close(number);
             }
-            DeliveryOutcome::Refused(answer) => {
+            DeliveryOutcome::Rejected(answer) => {
                 self.kept.down = None;
                 let trouble = next_failure(trouble, answer, now_ms, u64::MAX);
                 self.schedule_retry(number, trouble, now_ms);
                 self.make_room(now_ms);
             }
-            DeliveryOutcome::Silent(answer, retry_after_ms) => {
+            DeliveryOutcome::Unavailable(answer, retry_after_ms) => {
                 let down = self.kept.down.take();
                 // Those that were on their way together fail together, and count once.
                 let again_already = down.as_ref().is_some_and(|down| down.next_ms > now_ms);
@@ -361,7 +361,7 @@ mod tests {
         assert_eq!(due(&mut all, 0), [1, 3]);
         all.record_outcome(3, DeliveryOutcome::Delivered, 0);
         assert_eq!(due(&mut all, 0), [0; 0]);
-        all.record_outcome(1, DeliveryOutcome::Refused("400".to_owned()), 0);
+        all.record_outcome(1, DeliveryOutcome::Rejected("400".to_owned()), 0);
         assert_eq!(due(&mut all, 0), [0; 0], "2 waits for 1");
         all.push_event(5, Some(event(5, "b")));
         assert_eq!(due(&mut all, 0), [5]);
@@ -397,7 +397,7 @@ mod tests {
         let mut all = with(&[(1, "a"), (2, "b"), (3, "c")]);
         assert_eq!(due(&mut all, 0), [1, 2, 3]);
         for number in 1..=3 {
-            all.record_outcome(number, DeliveryOutcome::Silent("refused".to_owned(), 0), 0);
+            all.record_outcome(number, DeliveryOutcome::Unavailable("refused".to_owned(), 0), 0);
         }
         assert_eq!(
             all.checkpoint().down.as_ref().map(|down| down.attempts),
@@ -411,7 +411,7 @@ mod tests {
             now_ms = all.due_ms().expect("it is tried again");
             let sent = due(&mut all, now_ms);
             assert_eq!(sent.len(), 1, "at {now_ms}");
-            all.record_outcome(sent[0], DeliveryOutcome::Silent("refused".to_owned(), 0), now_ms);
+            all.record_outcome(sent[0], DeliveryOutcome::Unavailable("refused".to_owned(), 0), now_ms);
             tries += 1;
         }
         assert!((72 * HOUR_MS..73 * HOUR_MS).contains(&now_ms), "{now_ms}");
@@ -433,7 +433,7 @@ mod tests {
         let mut now_ms = 0;
         while all.checkpoint().parked.is_empty() {
             assert_eq!(due(&mut all, now_ms), [1]);
-            all.record_outcome(1, DeliveryOutcome::Refused("500".to_owned()), now_ms);
+            all.record_outcome(1, DeliveryOutcome::Rejected("500".to_owned()), now_ms);
             now_ms = all.due_ms().unwrap_or(0).max(now_ms);
         }
         assert!(now_ms >= 72 * HOUR_MS - 14_400_000 * 2, "{now_ms}");
@@ -453,15 +453,15 @@ mod tests {
             all.push_event(number, Some(event(number, &number.to_string())));
             assert_eq!(due(&mut all, 0), [number]);
             if number < last {
-                all.record_outcome(number, DeliveryOutcome::Refused("400".to_owned()), 0);
+                all.record_outcome(number, DeliveryOutcome::Rejected("400".to_owned()), 0);
             }
         }
         let again = due(&mut all, HOUR_MS);
         assert_eq!(again, (1..WEBHOOK_CONCURRENCY as u64).collect::<Vec<_>>());
-        all.record_outcome(last, DeliveryOutcome::Refused("400".to_owned()), HOUR_MS);
+        all.record_outcome(last, DeliveryOutcome::Rejected("400".to_owned()), HOUR_MS);
         let parked: Vec<_> = all.checkpoint().parked.keys().copied().collect();
         assert_eq!(parked, [WEBHOOK_CONCURRENCY as u64], "the oldest that waits");
-        all.record_outcome(1, DeliveryOutcome::Refused("400".to_owned()), HOUR_MS);
+        all.record_outcome(1, DeliveryOutcome::Rejected("400".to_owned()), HOUR_MS);
         assert!(due(&mut all, 2 * HOUR_MS).contains(&1), "it comes again");
     }
 
@@ -473,7 +473,7 @@ mod tests {
             assert!(all.has_capacity());
             all.push_event(number, Some(event(number, subject)));
             assert_eq!(due(&mut all, 0), [number]);
-            all.record_outcome(number, DeliveryOutcome::Refused("x".repeat(500)), 0);
+            all.record_outcome(number, DeliveryOutcome::Rejected("x".repeat(500)), 0);
         }
         assert_eq!(
             (all.checkpoint().open.len(), all.checkpoint().parked.len()),

@@ -61,7 +61,7 @@ impl WebhookEndpoint {
             .body(event.body.clone());
         match request.send().await {
             Ok(answer) => classify_response(answer.status(), answer.headers().get(header::RETRY_AFTER)),
-            Err(error) => DeliveryOutcome::Silent(root_cause(&error), 0),
+            Err(error) => DeliveryOutcome::Unavailable(root_cause(&error), 0),
         }
     }
 }
@@ -99,8 +99,8 @@ fn classify_response(status: StatusCode, retry_after: Option<&header::HeaderValu
         | StatusCode::TOO_MANY_REQUESTS
         | StatusCode::BAD_GATEWAY
         | StatusCode::SERVICE_UNAVAILABLE
-        | StatusCode::GATEWAY_TIMEOUT => DeliveryOutcome::Silent(status.to_string(), asked_ms),
-        status => DeliveryOutcome::Refused(status.to_string()),
+        | StatusCode::GATEWAY_TIMEOUT => DeliveryOutcome::Unavailable(status.to_string(), asked_ms),
+        status => DeliveryOutcome::Rejected(status.to_string()),
     }
 }
 
@@ -143,7 +143,7 @@ mod tests {
         let busy = classify_response(StatusCode::TOO_MANY_REQUESTS, Some(&later));
         assert_eq!(
             busy,
-            DeliveryOutcome::Silent("429 Too Many Requests".to_owned(), 120_000)
+            DeliveryOutcome::Unavailable("429 Too Many Requests".to_owned(), 120_000)
         );
         for status in [
             StatusCode::FOUND,
@@ -151,7 +151,7 @@ mod tests {
             StatusCode::INTERNAL_SERVER_ERROR,
         ] {
             assert!(
-                matches!(classify_response(status, Some(&later)), DeliveryOutcome::Refused(_)),
+                matches!(classify_response(status, Some(&later)), DeliveryOutcome::Rejected(_)),
                 "{status}"
             );
         }

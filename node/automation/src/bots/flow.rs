@@ -48,7 +48,7 @@ struct FlowRun<'a> {
     /// Whether their queue is open, and whether anybody is there.
     people: (bool, bool),
     deadline: Instant,
-    look_ups: usize,
+    lookups: usize,
     /// What the customer has said answers no question of the flow.
     is_first: bool,
     /// It says no more than hello.
@@ -71,7 +71,7 @@ pub(crate) async fn run(
         flow,
         people,
         deadline: Instant::now() + within,
-        look_ups: 0,
+        lookups: 0,
         is_first: !waited,
         is_greeting: is_greeting(&talk.text()),
         place: place.unwrap_or_default(),
@@ -229,8 +229,8 @@ impl FlowRun<'_> {
             });
         }
         if let Some(call) = &step.http_request {
-            self.look_ups += 1;
-            if self.look_ups > LOOKUPS_MAX {
+            self.lookups += 1;
+            if self.lookups > LOOKUPS_MAX {
                 return Err(format!("more than {LOOKUPS_MAX} look-ups without a question").into());
             }
             return match self.look_up(call).await {
@@ -265,7 +265,7 @@ impl FlowRun<'_> {
     fn handle_answer(&mut self, step: &FlowStep) -> Result<Option<usize>, FlowStop> {
         let said: Vec<String> = [self.talk.text()]
             .into_iter()
-            .chain(self.talk.said.iter().rev().cloned())
+            .chain(self.talk.messages.iter().rev().cloned())
             .collect();
         if let Some(ask) = &step.ask
             && let Some(answer) = said.iter().find_map(|text| ask.answer(text))

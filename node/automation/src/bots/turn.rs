@@ -146,7 +146,7 @@ async fn answer(
         channel: view.channel.0.clone(),
         language: progress.language.clone(),
         people: bot.handoff_queue,
-        said,
+        messages: said,
         attributes: (*view.attributes).clone(),
         moves: BotActions::default(),
         vote: None,
@@ -175,7 +175,7 @@ async fn answer(
 
 pub(crate) fn requests_human(talk: &BotTurn) -> bool {
     let asks = |text: &String| HANDOFF_KEYWORDS.contains(&folded(text).trim_matches(|c: char| !c.is_alphanumeric()));
-    talk.said.iter().any(asks)
+    talk.messages.iter().any(asks)
 }
 
 /// The inner error is the flow's.

@@ -129,13 +129,13 @@ impl LlmClient<'_> {
             return;
         };
         let is_open = |start: &Start, name: &str| !for_rules(&start.attributes).1.contains_key(name);
-        if self.set.detect_language
+        if self.settings.detect_language
             && is_open(start, "language")
             && let Some(language) = detect(&text)
         {
             start.attributes.insert(LANGUAGE.to_owned(), attribute(language));
         }
-        let (set, mut wanted) = (&self.set, Vec::new());
+        let (set, mut wanted) = (&self.settings, Vec::new());
         if !set.intents.is_empty() {
             let meanings: Vec<_> = set
                 .intents
@@ -189,7 +189,7 @@ impl LlmClient<'_> {
         let is_angry =
             start.attributes.get(SENTIMENT) == Some(&attribute(ANGRY)) && start.attributes.contains_key(LABELED);
         if let Some(priority) = self
-            .set
+            .settings
             .negative_sentiment_priority
             .filter(|priority| is_angry && *priority > given.priority)
         {

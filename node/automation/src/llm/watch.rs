@@ -72,8 +72,9 @@ impl AssistantSink {
     async fn follow(&self, subscription: &mut Subscription) -> Result<(), Problem> {
         let (core, tenant, id) = (&*self.core, subscription.tenant, subscription.resource.clone());
         let helper = LlmClient::find(core, tenant).await?;
-        let helper = helper
-            .filter(|helper| helper.id == id && (helper.reviews() || helper.set.negative_sentiment_priority.is_some()));
+        let helper = helper.filter(|helper| {
+            helper.id == id && (helper.reviews() || helper.settings.negative_sentiment_priority.is_some())
+        });
         let (used, kept) = counters::read::<DailyUsage>(core, tenant, &id).await?;
         let mut noted = used.read.max(kept.begins_after);
         let mut read = noted;
@@ -124,7 +125,12 @@ impl AssistantSink {
     ) -> bool {
         let (tenant, version) = (helper.tenant, helper.version);
         for _ in 0..SUBMISSIONS_MAX {
-            let owned = (self.core.clone(), helper.id.clone(), helper.set.clone(), due.clone());
+            let owned = (
+                self.core.clone(),
+                helper.id.clone(),
+                helper.settings.clone(),
+                due.clone(),
+            );
             let call = move || {
                 let (core, id, set, due) = owned.clone();
                 async move {
@@ -133,7 +139,7 @@ impl AssistantSink {
                         tenant,
                         id,
                         version,
-                        set,
+                        settings: set,
                     };
                     helper.attend(conversation, due).await
                 }
@@ -165,7 +171,7 @@ async fn with_retries<T, F: Future<Output = Result<T, Problem>>>(step: impl Fn()
 
 impl LlmClient<'_> {
     fn reviews(&self) -> bool {
-        self.set.summaries || !self.set.tags.is_empty()
+        self.settings.summaries || !self.settings.tags.is_empty()
     }
 
     /// Returns the work that these entries call for, by conversation.
@@ -186,7 +192,7 @@ impl LlmClient<'_> {
                 EntryKind::Message {
                     author: Author::Customer,
                     ..
-                } if self.set.negative_sentiment_priority.is_some() => {
+                } if self.settings.negative_sentiment_priority.is_some() => {
                     due.entry(entry.conversation).or_default().messages.push(entry);
                 }
                 _ => {}
@@ -226,7 +232,7 @@ impl LlmClient<'_> {
             .filter(|entry| entry.at_ms > view.started_at_ms)
             .collect();
         let higher = self
-            .set
+            .settings
             .negative_sentiment_priority
             .filter(|priority| matters && *priority > view.priority);
         let (Some(priority), Some(last)) = (higher, later.last()) else {
@@ -250,7 +256,7 @@ impl LlmClient<'_> {
     }
 
     async fn summarize(&self, view: &ConversationView, entries: &[Entry]) -> Result<(), Problem> {
-        if !self.set.summaries || entries.iter().filter_map(message_text).count() < 2 {
+        if !self.settings.summaries || entries.iter().filter_map(message_text).count() < 2 {
             return Ok(());
         }
         self.check_customer_limit(&view.customer)?;
@@ -277,7 +283,7 @@ impl LlmClient<'_> {
     /// It adds tags, and takes none away.
     async fn tag(&self, view: &ConversationView, entries: &[Entry]) -> Result<(), Problem> {
         let mut wanted = Vec::new();
-        for name in &self.set.tags {
+        for name in &self.settings.tags {
             if let Some(Tag {
                 description,
                 archived: false,

@@ -50,7 +50,7 @@ pub async fn run(engine: Engine, state: AppState, boxes: Arc<MailboxCache>) {
             shards.any(|known| Some(known.shard) == shard && known.leader == Some(status.node))
         };
         let all = boxes.all(&state).await.unwrap_or_default();
-        let ours = all.iter().filter(|(_, one)| one.said.imap.is_some() && leads(one));
+        let ours = all.iter().filter(|(_, one)| one.settings.imap.is_some() && leads(one));
         let visits = ours.map(async |(address, one)| {
             // One mail that nobody thought of must not end it for all.
             let visit = AssertUnwindSafe(timeout(POLL_TIMEOUT, poll_mailbox(&state, address, one))).catch_unwind();
@@ -81,7 +81,7 @@ pub async fn run(engine: Engine, state: AppState, boxes: Arc<MailboxCache>) {
 }
 
 async fn poll_mailbox(state: &AppState, address: &str, one: &TenantMailbox) -> anyhow::Result<()> {
-    let url: reqwest::Url = one.said.imap.as_deref().unwrap_or_default().parse()?;
+    let url: reqwest::Url = one.settings.imap.as_deref().unwrap_or_default().parse()?;
     let host = url.host_str().context("`imap` names no server")?.to_owned();
     let is_plain = url.scheme() == "imap";
     let port = url.port().unwrap_or(if is_plain { 143 } else { 993 });
@@ -106,13 +106,13 @@ where
 {
     let mut client = Client::new(socket);
     client.read_response().await?.context("the server says nothing")?;
-    let password = match &one.said.password {
+    let password = match &one.settings.password {
         Some(name) => state.resource::<Secret>(one.tenant, name).await,
         None => Ok(None),
     };
     let password = password.map_err(|problem| anyhow::anyhow!("{}", problem.detail))?;
     let password = password.map(|secret| secret.value).unwrap_or_default();
-    let user = one.said.user.as_deref().unwrap_or(address);
+    let user = one.settings.user.as_deref().unwrap_or(address);
     let session = client.login(user, password).await;
     let mut session = session.map_err(|(error, _)| error).context("the login")?;
     session.select("INBOX").await?;

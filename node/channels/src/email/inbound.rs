@@ -23,7 +23,7 @@ pub(crate) struct TenantMailbox {
     /// The name of its resource.
     pub account: String,
     pub channel: String,
-    pub said: EmailService,
+    pub settings: EmailService,
 }
 
 pub(crate) type MailboxesByAddress = Arc<HashMap<String, TenantMailbox>>;
@@ -66,7 +66,7 @@ impl MailboxCache {
                         tenant,
                         account: resource.resource.name,
                         channel: said,
-                        said: mail,
+                        settings: mail,
                     };
                     // Whoever had it first keeps it: mail must not go to another tenant because a file was copied.
                     match boxes.entry(address) {

@@ -63,12 +63,12 @@ async fn both_are_queued(rig: &TestNode, sender: &str) {
         tenant: OWN_TENANT,
         account: "mailbox".to_owned(),
         channel: "email".to_owned(),
-        said: serde_json::from_value(mailbox()).unwrap(),
+        settings: serde_json::from_value(mailbox()).unwrap(),
     };
     let from = format!("{sender}@home.example");
     let mail = format!("From: {from}\r\nMessage-ID: <{from}>\r\nSubject: Help\r\n\r\nHello\r\n");
     if let IngestResult::Retry(why) | IngestResult::Rejected(why) =
-        ingest(&rig.state, &to, (&to.said.address, &from), mail.as_bytes()).await
+        ingest(&rig.state, &to, (&to.settings.address, &from), mail.as_bytes()).await
     {
         panic!("the email was refused: {why}");
     }

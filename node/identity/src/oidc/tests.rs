@@ -175,7 +175,7 @@ async fn who_comes_back_from_the_provider_gets_a_token() {
     );
     let attempt = LoginAttempt::read(signed, &key).unwrap();
     let other = logins.finish(&attempt, ("another", "code"), &login, &key).await;
-    assert!(matches!(other, Err(LoginError::NotBegun)));
+    assert!(matches!(other, Err(LoginError::InvalidState)));
     let before_s = unix_now_s();
     let signed_in = logins.finish(&attempt, (&asked["state"], "code"), &login, &key).await;
     let SignedIn { token, session } = signed_in.unwrap();

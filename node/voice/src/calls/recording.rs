@@ -31,7 +31,7 @@ impl AuthenticatedLine {
         wav: Bytes,
     ) -> Result<(), Problem> {
         self.call(conversation).await?;
-        if !self.said.record {
+        if !self.settings.record {
             return Err(Problem::forbidden(
                 "this telephone does not record: its resource lacks `record = true`",
             ));
@@ -40,7 +40,7 @@ impl AuthenticatedLine {
         if !self.has_file(conversation, &name).await? {
             files::routes::store_attachment(&self.state, &identity, conversation, &name, wav.clone()).await?;
         }
-        let Some(named) = &self.said.transcribe_with else {
+        let Some(named) = &self.settings.transcribe_with else {
             return Ok(());
         };
         let model: LlmProvider = self

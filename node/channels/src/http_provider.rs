@@ -469,7 +469,7 @@ fn form(body: &[u8]) -> Value {
     .unwrap_or_else(|| map(fields.into_iter()))
 }
 
-fn map(pairs: impl Iterator<PayloadItem = (String, String)>) -> Value {
+fn map(pairs: impl Iterator<Item = (String, String)>) -> Value {
     Value::Object(
         pairs
             .map(|(name, value)| (name, Value::String(value)))

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
 use client::{Client, ClientEvent, ClientEvents};
-use protocol::frames::{Attribute, ClientFrame, ScheduledFor, ServerFrame, Text, WantedPresence, web_chat};
+use protocol::frames::{Attribute, ClientFrame, RequestedPresence, ScheduledFor, ServerFrame, Text, web_chat};
 use protocol::token::Role;
 use routing::event::OfferOutcome;
 use routing::ids::{AgentId, ConversationId, Epoch, Millis};
@@ -102,8 +102,8 @@ impl ScriptedAgent {
     /// Available, or away.
     pub async fn is(&self, available: bool) -> Result<()> {
         let presence = match available {
-            true => WantedPresence::Available,
-            false => WantedPresence::Away {
+            true => RequestedPresence::Available,
+            false => RequestedPresence::Away {
                 reason: "lunch".to_owned(),
             },
         };

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use anyhow::{Context, Result, bail};
 use futures::{FutureExt, SinkExt, StreamExt};
 use local_cluster::ledger::Side;
-use protocol::frames::{ClientFrame, FromClient, Resume};
+use protocol::frames::{ClientEnvelope, ClientFrame, Resume};
 use serde::Deserialize;
 use tokio::net::TcpStream;
 use tokio::sync::{mpsc, oneshot};
@@ -104,7 +104,7 @@ async fn greeted(url: &str, token: String) -> Result<Socket> {
     stream.set_nodelay(true)?;
     let config = WebSocketConfig::default().read_buffer_size(16 << 10);
     let (mut socket, _) = client_async_with_config(format!("ws://{authority}/v1/ws"), stream, Some(config)).await?;
-    let hello = FromClient {
+    let hello = ClientEnvelope {
         id: 0,
         frame: ClientFrame::Hello {
             token: Some(token),
@@ -218,7 +218,10 @@ impl ConnectionTask {
                     if let Some(place) = frame.number_mut() {
                         *place = number;
                     }
-                    (FromClient { id: number, frame }.to_text(), PendingCommand::Command(to))
+                    (
+                        ClientEnvelope { id: number, frame }.to_text(),
+                        PendingCommand::Command(to),
+                    )
                 }
                 Instruction::Message(message) => (
                     message.to_text(number),
@@ -389,7 +392,7 @@ mod tests {
                 epoch,
                 bytes: 50,
             };
-            let read = FromClient::parse(&message.to_text(9)).unwrap();
+            let read = ClientEnvelope::parse(&message.to_text(9)).unwrap();
             let ClientFrame::Message {
                 number,
                 body,

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result};
 use local_cluster::ledger::Side;
 use local_cluster::{LocalCluster, LocalOptions};
-use protocol::frames::{ClientFrame, WantedPresence, web_chat};
+use protocol::frames::{ClientFrame, RequestedPresence, web_chat};
 use protocol::token::{Grant, Role, SigningKey, issue_token, unix_now_s};
 use routing::ids::TenantId;
 
@@ -201,7 +201,7 @@ impl MessageFixture {
                 let agent = LoadConnection::connect(url, token, self.board.clone(), Side::Agent, number).await?;
                 let sign_in = ClientFrame::SignIn {
                     number: 0,
-                    presence: WantedPresence::Available,
+                    presence: RequestedPresence::Available,
                 };
                 agent.command(sign_in).await.context("an agent could not sign in")?;
                 agents.push(agent);

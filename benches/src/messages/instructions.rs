@@ -29,7 +29,7 @@ const WARM_UP_WAVES: usize = 3;
 
 /// What is told apart: functions, with all that they call.
 const PARTS: [(&str, &str); 7] = [
-    ("read", "protocol::frames::from_client::FromClient::parse"),
+    ("read", "protocol::frames::from_client::ClientEnvelope::parse"),
     ("engine", "engine::service::commands::execute::{{closure}}"),
     ("apply", "cluster::raft::machine::Machine::apply_entry"),
     ("apply.state", "routing::state::State::apply"),
@@ -186,7 +186,7 @@ fn profiles_of_the_workers(dir: &Path) -> Result<String> {
     let profiles = files.filter(|file| file.file_name().to_string_lossy().starts_with("profile.1-"));
     let texts = profiles.filter_map(|file| std::fs::read_to_string(file.path()).ok());
     let all: String = texts
-        .filter(|text| text.contains("ShardStateMachine") || text.contains("FromClient::parse"))
+        .filter(|text| text.contains("ShardStateMachine") || text.contains("ClientEnvelope::parse"))
         .collect();
     ensure!(
         all.contains("ShardStateMachine"),

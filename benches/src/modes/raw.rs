@@ -5,7 +5,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 
 use anyhow::{Context, Result};
 use futures::{SinkExt, StreamExt};
-use protocol::frames::{ClientFrame, FromClient, Resume, ServerFrame};
+use protocol::frames::{ClientEnvelope, ClientFrame, Resume, ServerFrame};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
 use tokio_tungstenite::tungstenite::{Error, Message};
@@ -96,7 +96,7 @@ async fn connect(greeting: &ConnectOptions<'_>) -> Result<TcpStream> {
 
 /// Says something.
 pub(super) async fn send(socket: &mut Socket, id: u64, frame: ClientFrame) -> Result<(), String> {
-    let text = FromClient { id, frame }.to_text();
+    let text = ClientEnvelope { id, frame }.to_text();
     socket.send(Message::text(text)).await.map_err(|error| reason(&error))
 }
 

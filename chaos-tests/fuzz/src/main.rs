@@ -14,7 +14,7 @@ use std::sync::LazyLock;
 
 use engine::store::log_codec;
 use policy::tenant_file::TenantFile;
-use protocol::frames::FromClient;
+use protocol::frames::ClientEnvelope;
 use routing::command::{Author, Body, Command, Explanation, PresenceChange};
 use routing::ids::{AgentId, Channel, ConversationId, CustomerId, Epoch, QueueId, TenantId};
 use routing::settings::{AgentSettings, Capacity, Classification, Membership, QueueSettings, Rule};
@@ -30,7 +30,7 @@ type Decoder = fn(&[u8]);
 const DECODERS: [(&str, Decoder); 8] = [
     ("client-frames", |bytes| {
         if let Ok(text) = std::str::from_utf8(bytes) {
-            let _ = FromClient::parse(text);
+            let _ = ClientEnvelope::parse(text);
         }
     }),
     #[cfg(feature = "libfuzzer")]

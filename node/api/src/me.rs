@@ -8,7 +8,7 @@ use engine::service::receipt::ReceiptBody;
 use engine::service::request_key::RequestKey;
 use engine::{AppState, Reply};
 use protocol::access::IdentityKind;
-use protocol::frames::{ClientFrame, WantedPresence};
+use protocol::frames::{ClientFrame, RequestedPresence};
 use runtime::problem::Problem;
 use serde::Deserialize;
 use utoipa::ToSchema;
@@ -78,7 +78,7 @@ pub async fn me(State(state): State<AppState>, Caller(identity): Caller) -> Repl
 pub struct SignInBody {
     /// Available unless given.
     #[serde(default)]
-    pub presence: WantedPresence,
+    pub presence: RequestedPresence,
 }
 
 /// A presence.
@@ -86,7 +86,7 @@ pub struct SignInBody {
 #[serde(deny_unknown_fields)]
 pub struct SetPresenceRequest {
     /// Which.
-    pub presence: WantedPresence,
+    pub presence: RequestedPresence,
 }
 
 /// Nothing to say.

@@ -172,7 +172,7 @@ impl<'a> LlmClient<'a> {
             .chain(self.settings.redact.clone())
             .chain([cards])
             .collect();
-        pieces.iter_mut().for_each(|piece| masks.hide(piece));
+        pieces.iter_mut().for_each(|piece| masks.redact(piece));
         Ok(pieces.concat())
     }
 

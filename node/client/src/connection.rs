@@ -16,7 +16,7 @@ use tokio_tungstenite::{WebSocketStream, client_async_with_config};
 
 use super::outbox::Outbox;
 use super::{ClientEvent, ClientOptions, Instruction, Reply};
-use protocol::frames::{ClientFrame, Conversation, ErrorFrame, FromClient, ServerFrame, Welcome, close};
+use protocol::frames::{ClientEnvelope, ClientFrame, Conversation, ErrorFrame, ServerFrame, Welcome, close};
 use protocol::limits::FRAME_MAX_BYTES;
 
 type Socket = WebSocketStream<TcpStream>;
@@ -183,7 +183,7 @@ impl Connection {
     }
 
     async fn handshake(&mut self, url: &str) -> Result<(Socket, Welcome), Disconnect> {
-        let hello = FromClient {
+        let hello = ClientEnvelope {
             id: 0,
             frame: ClientFrame::Hello {
                 token: Some(self.options.token.clone()),
@@ -212,7 +212,7 @@ impl Connection {
         for conversation in self.followed.clone() {
             let cursor = self.cursors.get(&conversation).copied().unwrap_or(0);
             let frame = ClientFrame::Follow { conversation, cursor };
-            if let Err(end) = write(&mut socket, FromClient { id: 0, frame }).await {
+            if let Err(end) = write(&mut socket, ClientEnvelope { id: 0, frame }).await {
                 return end;
             }
         }
@@ -254,7 +254,7 @@ impl Connection {
                     if heard.elapsed() >= self.options.silence_max {
                         Err(Disconnect::Broken("silence".to_owned()))
                     } else {
-                        write(&mut socket, FromClient { id: 0, frame: ClientFrame::Ping {} }).await
+                        write(&mut socket, ClientEnvelope { id: 0, frame: ClientFrame::Ping {} }).await
                     }
                 }
             };
@@ -272,7 +272,7 @@ impl Connection {
             }
             Some(Instruction::Say(frame)) => {
                 self.remember(&frame);
-                write(socket, FromClient { id: 0, frame }).await
+                write(socket, ClientEnvelope { id: 0, frame }).await
             }
             Some(Instruction::Break) => Err(Disconnect::Broken("broken on purpose".to_owned())),
             None | Some(Instruction::Close) => {
@@ -413,7 +413,7 @@ impl Connection {
                     conversation,
                     cursor: have,
                 };
-                return write(socket, FromClient { id: 0, frame }).await;
+                return write(socket, ClientEnvelope { id: 0, frame }).await;
             }
             self.cursors.insert(conversation, entry.seq);
         }
@@ -442,7 +442,7 @@ impl Connection {
     }
 }
 
-async fn greeting(url: &str, hello: &FromClient) -> Result<(Socket, Welcome), Disconnect> {
+async fn greeting(url: &str, hello: &ClientEnvelope) -> Result<(Socket, Welcome), Disconnect> {
     let broken = |error: String| Disconnect::Broken(error);
     let authority = url.trim_start_matches("ws://").split('/').next().unwrap_or_default();
     let stream = TcpStream::connect(authority).await.map_err(|e| broken(e.to_string()))?;
@@ -494,7 +494,7 @@ fn too_large(id: u64, bytes: usize) -> ErrorFrame {
     }
 }
 
-async fn write(socket: &mut Socket, frame: FromClient) -> Result<(), Disconnect> {
+async fn write(socket: &mut Socket, frame: ClientEnvelope) -> Result<(), Disconnect> {
     write_text(socket, frame.to_text()).await
 }
 

@@ -17,7 +17,7 @@ use routing::ids::{AgentId, ConversationId, Epoch, QueueId, Seq};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use protocol::frames::{
-    Ack, Attribute, ClientFrame, Resume, ScheduledFor, ServerFrame, Target, Text, WantedPresence, Welcome, web_chat,
+    Ack, Attribute, ClientFrame, RequestedPresence, Resume, ScheduledFor, ServerFrame, Target, Text, Welcome, web_chat,
 };
 
 mod connection;
@@ -336,7 +336,7 @@ impl Client {
     pub fn sign_in(&self) -> PendingAck {
         self.command(ClientFrame::SignIn {
             number: 0,
-            presence: WantedPresence::Available,
+            presence: RequestedPresence::Available,
         })
     }
 

@@ -11,7 +11,7 @@ use routing::ids::ConversationId;
 use tokio::time::Instant;
 
 use super::{ClientError, Reply};
-use protocol::frames::{Ack, ClientFrame, ErrorFrame, FromClient};
+use protocol::frames::{Ack, ClientEnvelope, ClientFrame, ErrorFrame};
 
 /// Between the oldest number without an answer and the next.
 pub(super) const SPAN_MAX: u64 = 48;
@@ -58,14 +58,14 @@ impl Outbox {
     }
 
     /// The next frame to send, if any may go now. Repeats go before what is new, in the order of their numbers.
-    pub(super) fn next(&mut self, now: Instant) -> Option<FromClient> {
+    pub(super) fn next(&mut self, now: Instant) -> Option<ClientEnvelope> {
         let due = self
             .out
             .iter_mut()
             .find(|(_, out)| out.repeat_at.is_some_and(|at| at <= now));
         if let Some((&number, out)) = due {
             out.repeat_at = None;
-            return Some(FromClient {
+            return Some(ClientEnvelope {
                 id: number,
                 frame: out.frame.clone(),
             });
@@ -94,7 +94,7 @@ impl Outbox {
                 repeat_at: None,
             },
         );
-        Some(FromClient { id: number, frame })
+        Some(ClientEnvelope { id: number, frame })
     }
 
     /// When the next repeat is due.

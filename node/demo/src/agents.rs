@@ -16,7 +16,7 @@ use super::scenario::{self, Language};
 use super::ticker::Kind;
 use client::{Client, ClientEvent};
 use local_cluster::ledger::Side;
-use protocol::frames::WantedPresence;
+use protocol::frames::RequestedPresence;
 use protocol::frames::{ClientFrame, Conversation, EntryContent, Party, ServerFrame, TranscriptEntry};
 use protocol::token::Role;
 
@@ -284,7 +284,7 @@ impl Desk<'_> {
         match todo {
             Todo::SignIn => {
                 let signed_in = match self.presence {
-                    Presence::Away(_) | Presence::Draining => self.say_presence(WantedPresence::Available).await,
+                    Presence::Away(_) | Presence::Draining => self.say_presence(RequestedPresence::Available).await,
                     Presence::Available => true,
                     _ => self.fixture.done(self.client.sign_in()).await.is_ok(),
                 };
@@ -304,13 +304,13 @@ impl Desk<'_> {
                 let _ = self.fixture.done(self.client.finish_wrap_up(conversation, epoch)).await;
                 if percent(6) && self.presence == Presence::Available && !self.fixture.draining.is_cancelled() {
                     let reason = "tea".to_owned();
-                    self.say_presence(WantedPresence::Away { reason }).await;
+                    self.say_presence(RequestedPresence::Away { reason }).await;
                 }
             }
         }
     }
 
-    async fn say_presence(&self, presence: WantedPresence) -> bool {
+    async fn say_presence(&self, presence: RequestedPresence) -> bool {
         let frame = ClientFrame::Presence { number: 0, presence };
         self.fixture.done(self.client.command(frame)).await.is_ok()
     }

@@ -153,7 +153,7 @@ fn check_day(hours: &[(u16, u16)], day: impl Fn() -> String) -> Vec<CalendarErro
 }
 
 /// A calendar with the hours of a bit more than a year from `now_ms` on.
-pub fn made(settings: &CalendarSettings, now_ms: Millis) -> Result<Calendar, CalendarError> {
+pub fn build(settings: &CalendarSettings, now_ms: Millis) -> Result<Calendar, CalendarError> {
     let (hours, covered_until_ms) = hours(&current(), settings, now_ms, now_ms)?;
     Ok(Calendar {
         settings: settings.clone(),
@@ -201,7 +201,7 @@ pub fn prepare(policy: &mut Policy, in_force: Option<&Policy>, now_ms: Millis) -
             continue;
         }
         let name = calendar.settings.name.clone();
-        *calendar = made(&calendar.settings, now_ms).map_err(|error| (name, error))?;
+        *calendar = build(&calendar.settings, now_ms).map_err(|error| (name, error))?;
     }
     let same_zone = in_force.is_some_and(|there| there.routing.time_zone == policy.routing.time_zone);
     policy.routing.day_starts_ms = match same_zone {
@@ -212,7 +212,7 @@ pub fn prepare(policy: &mut Policy, in_force: Option<&Policy>, now_ms: Millis) -
 }
 
 /// More of a calendar's future, when less than half a year of it is left: from where its coverage ends.
-pub fn more(
+pub fn extend(
     zones: &TimeZones,
     calendar: &Calendar,
     now_ms: Millis,

@@ -121,7 +121,7 @@ impl fmt::Display for FindingBody {
 
 impl Finding {
     /// For those who have the policy from the API.
-    pub fn shown(&self) -> FindingBody {
+    pub fn to_body(&self) -> FindingBody {
         FindingBody {
             severity: self.severity,
             code: self.code,
@@ -133,10 +133,10 @@ impl Finding {
     }
 
     /// For those who have it from a file, whose ids are positions ([`crate::tenant_file::TenantFile::standalone_plan`]).
-    pub fn shown_in(&self, places: &LineIndex) -> FindingBody {
+    pub fn to_body_with_line(&self, places: &LineIndex) -> FindingBody {
         FindingBody {
             line: places.line(&self.spot.path()),
-            ..self.shown()
+            ..self.to_body()
         }
     }
 }

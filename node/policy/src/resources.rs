@@ -90,7 +90,7 @@ pub trait Resource: ToSchema + Serialize + DeserializeOwned + 'static {
     const KIND: &'static str;
 
     /// Whether agents and supervisors read them.
-    const FOR_STAFF: bool = false;
+    const STAFF_READABLE: bool = false;
 
     /// Fields that go in and never come out.
     const HIDDEN: &'static [&'static str] = &[];
@@ -141,7 +141,7 @@ impl Kind {
                 schemas.push((T::name().into_owned(), T::schema()));
                 T::schemas(schemas);
             },
-            for_staff: T::FOR_STAFF,
+            for_staff: T::STAFF_READABLE,
             hidden: T::HIDDEN,
             needs: |said| T::deserialize(said).map(|said| said.needs()).unwrap_or_default(),
             read: |item, names, faults| {

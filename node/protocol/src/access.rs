@@ -252,7 +252,7 @@ impl Identity {
 
     /// Whether they have to do with it themselves: it is theirs, offered to them or put off for them, or they take part or are asked to.
     /// When staff reads another's, the audit log has it.
-    pub fn is_theirs(&self, view: &ConversationView) -> bool {
+    pub fn is_party_to(&self, view: &ConversationView) -> bool {
         match &self.who {
             IdentityKind::Customer(customer) => *customer == view.customer,
             IdentityKind::Agent { agent, .. } | IdentityKind::Supervisor { agent, .. } => {
@@ -270,9 +270,9 @@ impl Identity {
     /// Whether they may know that the conversation exists.
     pub fn may_see(&self, view: &ConversationView) -> bool {
         match &self.who {
-            IdentityKind::Customer(_) => self.is_theirs(view),
+            IdentityKind::Customer(_) => self.is_party_to(view),
             IdentityKind::Agent { settings, .. } => {
-                self.is_theirs(view)
+                self.is_party_to(view)
                     || (matches!(view.phase, Phase::Waiting | Phase::Scheduled)
                         && view.queue.is_some_and(|queue| settings.queues.contains_key(&queue)))
             }
@@ -304,7 +304,7 @@ fn is_mentioned(agent: AgentId, view: &ConversationView) -> bool {
 }
 
 /// Who had a conversation at the end of these entries (`Some(None)`: nobody any more); `None`: they do not tell.
-pub fn had_last(entries: &[Entry]) -> Option<Option<AgentId>> {
+pub fn last_assignee(entries: &[Entry]) -> Option<Option<AgentId>> {
     entries.iter().rev().find_map(|entry| match entry.kind {
         EntryKind::Joined { agent } | EntryKind::TookOver { agent } => Some(Some(agent)),
         EntryKind::Left { .. } => Some(None),

@@ -13,7 +13,7 @@ pub use crate::conversation::{
     Conversation, EntryContent, Invited, Participant, Party, ReadCursor, ScheduledFor, TranscriptEntry, Waiting,
 };
 pub use from_client::{
-    BadFrame, ClientFrame, FromClient, Resume, Target, TargetId, WantedPresence, WantedTargets, web_chat,
+    BadFrame, ClientEnvelope, ClientFrame, RequestedPresence, Resume, Target, TargetFilter, TargetId, web_chat,
 };
 pub use from_server::{Ack, AgentTarget, ErrorFrame, QueueTarget, ServerFrame, Targets, Welcome};
 

@@ -14,7 +14,7 @@ use super::people::People;
 use super::simulation::{plan_from_file, recorded_plan, simulate, simulate_until};
 use super::trace::{Setting, TRACE_FORMAT, Trace, TracedConversation};
 use super::{plot, table};
-use policy::calendars::made;
+use policy::calendars::build;
 use policy::rules::split_draw;
 
 const SUPPORT: QueueId = QueueId(1);
@@ -239,7 +239,7 @@ fn opening_hours_are_those_of_the_period() {
     };
     // Saved after the period: what the node had made of it begins there.
     let mut trace = trace();
-    let saved = made(&office, trace.until_ms).expect("hours");
+    let saved = build(&office, trace.until_ms).expect("hours");
     assert!(saved.hours.iter().all(|hours| hours.from_ms >= trace.until_ms));
     *trace.setting.policy = with(saved);
     // A file says when it is open, not at which moments.

@@ -706,7 +706,9 @@ pub(super) fn lint_file(file: &TenantFile, mut tell: impl FnMut(FindingBody)) ->
     if !agents.is_empty() {
         findings.extend(lint_channels(&plan.policy, &agents, &accounts));
     }
-    findings.iter().for_each(|finding| tell(finding.shown_in(&file.places)));
+    findings
+        .iter()
+        .for_each(|finding| tell(finding.to_body_with_line(&file.places)));
     findings.iter().filter(|one| one.severity == Severity::Error).count()
 }
 

@@ -239,7 +239,7 @@ pub async fn channels(
         let is_about =
             |name: &str| matches!(&finding.spot.thing, FindingSubject::Channel(_, account) if account == name);
         if let Some(status) = channels.iter_mut().find(|status| is_about(&status.name)) {
-            status.warnings.push(finding.shown());
+            status.warnings.push(finding.to_body());
             if status.state == WebhookState::Running {
                 status.state = WebhookState::NoAgents;
             }

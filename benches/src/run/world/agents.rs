@@ -1,7 +1,7 @@
 //! Agents: they take offers, answer, pass on, close, wrap up, and take breaks.
 
 use local_cluster::ledger::Side;
-use protocol::frames::{ClientFrame, WantedPresence};
+use protocol::frames::{ClientFrame, RequestedPresence};
 use protocol::token::Role;
 use rand::Rng;
 use routing::event::Phase as LogPhase;
@@ -369,7 +369,7 @@ impl World {
         self.plan_reconnect(agent, at_us);
     }
 
-    fn presence(&mut self, agent: usize, presence: WantedPresence, at_us: u64) {
+    fn presence(&mut self, agent: usize, presence: RequestedPresence, at_us: u64) {
         self.done(at_us);
         let frame = ClientFrame::Presence { number: 0, presence };
         let pending = self.agents[agent].client.command(frame);
@@ -386,7 +386,7 @@ impl World {
         self.agents[agent].available = false;
         self.presence(
             agent,
-            WantedPresence::Away {
+            RequestedPresence::Away {
                 reason: "break".to_owned(),
             },
             at_us,
@@ -400,7 +400,7 @@ impl World {
     pub(super) fn come_back(&mut self, agent: usize, at_us: u64) {
         self.frees(self.agents[agent].group, self.free_places(agent));
         self.agents[agent].available = true;
-        self.presence(agent, WantedPresence::Available, at_us);
+        self.presence(agent, RequestedPresence::Available, at_us);
         self.plan_break(agent, at_us);
     }
 }

@@ -141,7 +141,7 @@ pub fn diff(before: &Policy, after: &Policy) -> Vec<Change> {
 }
 
 pub(super) fn render_findings(findings: &[Finding]) -> Vec<FindingBody> {
-    findings.iter().map(Finding::shown).collect()
+    findings.iter().map(Finding::to_body).collect()
 }
 
 fn count_findings(findings: &[Finding]) -> LintResponse {

@@ -10,7 +10,7 @@ use engine::service::reads::routing_config;
 use engine::service::receipt::ReceiptBody;
 use engine::service::request_key::RequestKey;
 use engine::{AppState, Reply};
-use policy::calendars::{CalendarError, day_starts, made};
+use policy::calendars::{CalendarError, build, day_starts};
 use policy::lint::{Agents, Finding, FindingBody, FindingLocation, FindingSubject, Severity, lint};
 use protocol::access::Identity;
 use routing::command::Command;
@@ -93,7 +93,7 @@ impl PolicyEdit {
                 let same = |there: &&Calendar| there.settings == settings;
                 let given = match before.calendars.get(&calendar).filter(same) {
                     Some(there) => there.clone(),
-                    None => made(&settings, now_ms)?,
+                    None => build(&settings, now_ms)?,
                 };
                 Command::PutCalendar { calendar, given }
             }

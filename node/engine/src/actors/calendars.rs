@@ -70,7 +70,7 @@ fn of_calendar(
         let given = calendars::rebuild(zones, given, now_ms, now_ms)?;
         return Ok(Some(Command::PutCalendar { calendar, given }));
     }
-    let Some((hours, covered_until_ms)) = calendars::more(zones, given, now_ms)? else {
+    let Some((hours, covered_until_ms)) = calendars::extend(zones, given, now_ms)? else {
         return Ok(None);
     };
     if made > zones.release() {
@@ -152,7 +152,7 @@ mod tests {
             }],
             exceptions: Vec::new(),
         };
-        let given = calendars::made(&settings, now_ms).unwrap();
+        let given = calendars::build(&settings, now_ms).unwrap();
         apply(
             &mut state,
             now_ms,

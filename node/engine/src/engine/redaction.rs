@@ -147,7 +147,7 @@ impl Engine {
                 Some(redaction_rules) => redaction_rules,
                 None => Box::pin(self.load_redaction_rules(tenant)).await?,
             };
-            written.into_iter().for_each(|text| redaction_rules.hide(text));
+            written.into_iter().for_each(|text| redaction_rules.redact(text));
         }
         Ok(())
     }

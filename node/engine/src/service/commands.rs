@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use policy::rules::{Classified, RuleContext};
-use protocol::access::{Action, Identity, IdentityKind, had_last, permit, permit_keep_age, permit_on};
+use protocol::access::{Action, Identity, IdentityKind, last_assignee, permit, permit_keep_age, permit_on};
 use protocol::attribute::{Attributes, attributes_in};
 use protocol::frames::{ClientFrame, ScheduledFor, Text};
 use routing::channels::OutboundStart;
@@ -182,7 +182,7 @@ pub async fn audit_view(
     identity: &Identity,
     view: &ConversationView,
 ) -> Result<(), Problem> {
-    if identity.is_theirs(view) {
+    if identity.is_party_to(view) {
         return Ok(());
     }
     let (conversation, by, access_log_dedup) = (view.conversation, identity.principal(), core.access_log_dedup());
@@ -230,7 +230,7 @@ async fn was_last_assignee(
             limit: ENTRIES_PAGE_MAX,
         };
         let page = core.query(tenant, question).await?;
-        had = had_last(&page).or(had);
+        had = last_assignee(&page).or(had);
         match page.last().filter(|_| is_full(&page, ENTRIES_PAGE_MAX)) {
             Some(last) => after = last.seq,
             None => return Ok(had == Some(Some(agent))),
@@ -246,7 +246,7 @@ pub async fn search_scope(core: &dyn CommandExecutor, identity: &Identity) -> Re
     };
     let stream = core.query(tenant, query::AgentEvents { agent, after }).await?;
     let (mut conversations, mut customers) = (BTreeSet::new(), BTreeSet::new());
-    for now in stream.desk.into_iter().filter(|now| identity.is_theirs(now)) {
+    for now in stream.desk.into_iter().filter(|now| identity.is_party_to(now)) {
         conversations.insert(now.conversation);
         if !customers.insert(now.customer.clone()) {
             continue;

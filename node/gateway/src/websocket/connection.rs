@@ -24,7 +24,7 @@ use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use protocol::access::{Action, Identity, IdentityKind};
-use protocol::frames::{Ack, ClientFrame, FromClient, Resume, ServerFrame, Targets, Text};
+use protocol::frames::{Ack, ClientEnvelope, ClientFrame, Resume, ServerFrame, Targets, Text};
 use routing::event::{ConversationView, Entry, Receipt};
 use routing::ids::{ConversationId, Seq};
 use runtime::limits::COMMANDS_IN_FLIGHT_MAX;
@@ -168,7 +168,7 @@ impl Connection {
     }
 
     /// A frame came.
-    pub fn frame(&mut self, FromClient { id, frame }: FromClient, out: &mut OutboundQueue) {
+    pub fn frame(&mut self, ClientEnvelope { id, frame }: ClientEnvelope, out: &mut OutboundQueue) {
         match frame {
             ClientFrame::Ping {} => out.push(&ServerFrame::Pong {
                 id,

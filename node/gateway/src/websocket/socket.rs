@@ -10,7 +10,7 @@ use engine::subscriptions::Push;
 use engine::subscriptions::inbox::Inbox;
 use futures::stream::{SplitSink, SplitStream};
 use futures::{FutureExt, SinkExt, StreamExt};
-use protocol::frames::{BadFrame, ClientFrame, ErrorFrame, FromClient, Resume, ServerFrame, Welcome, close};
+use protocol::frames::{BadFrame, ClientEnvelope, ClientFrame, ErrorFrame, Resume, ServerFrame, Welcome, close};
 use protocol::limits::FRAME_MAX_BYTES;
 use rand::Rng;
 use runtime::limits::PAGE_IDLE_TIMEOUT;
@@ -172,8 +172,8 @@ impl Socket {
             fail(id, problem, &mut socket.out);
             Err(ending)
         };
-        let (id, hello_token, instance, resume) = match FromClient::parse(&text) {
-            Ok(FromClient {
+        let (id, hello_token, instance, resume) = match ClientEnvelope::parse(&text) {
+            Ok(ClientEnvelope {
                 id,
                 frame:
                     ClientFrame::Hello {
@@ -182,7 +182,7 @@ impl Socket {
                         resume,
                     },
             }) => (id, token, instance, resume),
-            Ok(FromClient { id, .. }) => {
+            Ok(ClientEnvelope { id, .. }) => {
                 let problem = Problem::bad_request("hello_expected", "the first frame is hello");
                 return refuse(self, id, problem, CloseReason::told("handshake", close::POLICY));
             }
@@ -411,8 +411,8 @@ impl Socket {
             let detail = format!("a frame has at most {FRAME_MAX_BYTES} bytes");
             return self.refuse(text, Problem::bad_request("too_large", detail));
         }
-        match FromClient::parse(text) {
-            Ok(FromClient {
+        match ClientEnvelope::parse(text) {
+            Ok(ClientEnvelope {
                 frame: ClientFrame::Pong {},
                 ..
             }) => {
@@ -446,7 +446,7 @@ impl Socket {
 
     /// Without looking at what the frame wants.
     fn refuse(&mut self, text: &str, problem: Problem) {
-        let id = FromClient::parse(text).map_or_else(|bad| bad.id, |frame| Some(frame.id));
+        let id = ClientEnvelope::parse(text).map_or_else(|bad| bad.id, |frame| Some(frame.id));
         self.out.push(&problem.frame(id));
     }
 

@@ -34,7 +34,7 @@ fn exception(date: &str, hours: &[(u16, u16)]) -> CalendarException {
 
 /// The first intervals from a moment on, as `from/to`.
 fn first(settings: &CalendarSettings, now: &str, count: usize) -> Vec<String> {
-    let made = made(settings, ms(now)).unwrap();
+    let made = build(settings, ms(now)).unwrap();
     let text = |at: Millis| Timestamp::from_millisecond(at as i64).unwrap().to_string();
     let hours = made.hours.iter().take(count);
     hours
@@ -136,7 +136,7 @@ fn tokyo_has_neither_and_holidays_close() {
 #[test]
 fn midnight_joins_and_round_the_clock_is_one_interval() {
     let always = calendar("Asia/Tokyo", weekly(1..=7, 0, 24));
-    let made = made(&always, ms("2026-11-21T04:00:00Z")).unwrap();
+    let made = build(&always, ms("2026-11-21T04:00:00Z")).unwrap();
     assert_eq!(made.hours.len(), 1);
     assert_eq!(made.hours[0].from_ms, ms("2026-11-21T04:00:00Z"));
     assert_eq!(made.hours[0].to_ms, made.covered_until_ms);
@@ -194,11 +194,11 @@ fn days_begin_when_they_begin_there() {
 fn coverage_is_extended_from_where_it_ends_and_only_when_it_runs_out() {
     let tokyo = calendar("Asia/Tokyo", weekly(1..=7, 9, 18));
     let now = ms("2026-11-21T04:00:00Z");
-    let whole = made(&tokyo, now).unwrap();
+    let whole = build(&tokyo, now).unwrap();
     assert!(whole.covered_until_ms > now + (CALENDAR_DAYS - 2) * DAY_MS);
-    assert_eq!(more(&current(), &whole, now + 30 * DAY_MS), Ok(None));
+    assert_eq!(extend(&current(), &whole, now + 30 * DAY_MS), Ok(None));
     let later = whole.covered_until_ms - 10 * DAY_MS;
-    let (hours, until_ms) = more(&current(), &whole, later).unwrap().unwrap();
+    let (hours, until_ms) = extend(&current(), &whole, later).unwrap().unwrap();
     assert!(until_ms > later + (CALENDAR_DAYS - 2) * DAY_MS);
     assert!(hours[0].from_ms >= whole.covered_until_ms && hours[0].from_ms < whole.covered_until_ms + DAY_MS);
     // Piece by piece it is what it is at once.
@@ -209,7 +209,7 @@ fn coverage_is_extended_from_where_it_ends_and_only_when_it_runs_out() {
         .copied()
         .filter(|h| h.from_ms > later)
         .collect();
-    let afresh: Vec<OpenHours> = made(&tokyo, later)
+    let afresh: Vec<OpenHours> = build(&tokyo, later)
         .unwrap()
         .hours
         .into_iter()
@@ -242,7 +242,7 @@ fn a_crowded_calendar_covers_less_and_stays_within_the_limit() {
         "01-01",
         &(0..700).map(|at| (at * 2, at * 2 + 1)).collect::<Vec<_>>(),
     )];
-    let made = made(&crowded, ms("2026-11-21T04:00:00Z")).unwrap();
+    let made = build(&crowded, ms("2026-11-21T04:00:00Z")).unwrap();
     assert!(made.hours.len() <= OPEN_HOURS_MAX, "{}", made.hours.len());
     assert!(made.hours.windows(2).all(|pair| pair[0].to_ms < pair[1].from_ms));
 }
@@ -273,5 +273,5 @@ fn everything_that_is_wrong_is_said() {
             "\"today\" is not a date; it is written like \"2026-12-31\", or \"12-31\" for every year",
         ]
     );
-    assert!(made(&wrong, 0).is_err());
+    assert!(build(&wrong, 0).is_err());
 }

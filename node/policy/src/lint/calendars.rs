@@ -6,7 +6,7 @@ use routing::ids::{CalendarId, Millis};
 use routing::settings::CalendarSettings;
 
 use super::{FindingSubject, Linter, spot, step};
-use crate::calendars::{DAY_MINUTES, ExceptionDate, WEEKDAYS, check, clock, days_until, made};
+use crate::calendars::{DAY_MINUTES, ExceptionDate, WEEKDAYS, build, check, clock, days_until};
 
 /// Holidays should be known for so many days ahead.
 const HOLIDAYS_AHEAD_DAYS: i64 = 60;
@@ -22,7 +22,7 @@ impl Linter<'_> {
             for error in wrong {
                 self.error("calendar_invalid", at(""), error.to_string());
             }
-            if sound && made(&calendar.settings, now_ms).is_ok_and(|made| made.hours.is_empty()) {
+            if sound && build(&calendar.settings, now_ms).is_ok_and(|made| made.hours.is_empty()) {
                 self.error(
                     "calendar_never_open",
                     at("weekly"),

@@ -318,7 +318,7 @@ fn findings_have_the_lines_of_the_file() {
     let findings = lint(&plan.policy, &plan.agents.into_iter().collect(), NOW_MS);
     let shown: Vec<String> = findings
         .iter()
-        .map(|one| one.shown_in(&file.places).to_string())
+        .map(|one| one.to_body_with_line(&file.places).to_string())
         .collect();
     assert_eq!(
         shown,
@@ -336,7 +336,7 @@ fn the_worked_policy_is_clean() {
     let findings = lint(&plan.policy, &plan.agents.into_iter().collect(), NOW_MS);
     let shown: Vec<String> = findings
         .iter()
-        .map(|one| one.shown_in(&file.places).to_string())
+        .map(|one| one.to_body_with_line(&file.places).to_string())
         .collect();
     assert_eq!(shown, [""; 0]);
     assert_eq!((plan.policy.queues.len(), file.agents.len()), (9, 60));
@@ -353,7 +353,7 @@ fn a_channel_needs_an_agent_in_the_queue_that_gets_its_messages() {
         let findings = lint_channels(&plan.policy, &plan.agents.into_iter().collect(), &accounts);
         findings
             .iter()
-            .map(|one| one.shown_in(&file.places).to_string())
+            .map(|one| one.to_body_with_line(&file.places).to_string())
             .collect()
     };
     let chat_only = agent("a", "queues = [\"q\"]");

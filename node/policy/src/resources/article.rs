@@ -29,7 +29,7 @@ pub struct Article {
 
 impl Resource for Article {
     const KIND: &'static str = "article";
-    const FOR_STAFF: bool = true;
+    const STAFF_READABLE: bool = true;
 
     fn validation_error(&self) -> Option<(&'static str, String)> {
         if self.title.is_empty() || !self.title.keys().eq(self.text.keys()) {

@@ -69,7 +69,7 @@ fn requests_per_day() -> u32 {
 
 impl Resource for Assistant {
     const KIND: &'static str = "assistant";
-    const FOR_STAFF: bool = true;
+    const STAFF_READABLE: bool = true;
 
     fn needs(&self) -> Vec<Needed> {
         let model = self.llm_provider.as_deref().map(id_of::<LlmProvider>);

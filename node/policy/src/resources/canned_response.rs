@@ -45,7 +45,7 @@ pub struct CannedResponse {
 
 impl Resource for CannedResponse {
     const KIND: &'static str = "canned_response";
-    const FOR_STAFF: bool = true;
+    const STAFF_READABLE: bool = true;
 
     fn needs(&self) -> Vec<Needed> {
         self.queues.iter().copied().map(Needed::Queue).collect()

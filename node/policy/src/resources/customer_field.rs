@@ -58,7 +58,7 @@ impl CustomerField {
 
 impl Resource for CustomerField {
     const KIND: &'static str = "customer_field";
-    const FOR_STAFF: bool = true;
+    const STAFF_READABLE: bool = true;
 
     fn validation_error(&self) -> Option<(&'static str, String)> {
         let wrong = self.r#type != FieldType::Text && !self.choices.is_empty();

@@ -21,7 +21,7 @@ pub struct Disposition {
 
 impl Resource for Disposition {
     const KIND: &'static str = "disposition";
-    const FOR_STAFF: bool = true;
+    const STAFF_READABLE: bool = true;
 
     fn needs(&self) -> Vec<Needed> {
         self.queues.iter().copied().map(Needed::Queue).collect()

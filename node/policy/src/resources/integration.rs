@@ -86,7 +86,7 @@ pub mod over {
 
 impl Resource for Integration {
     const KIND: &'static str = "integration";
-    const FOR_STAFF: bool = true;
+    const STAFF_READABLE: bool = true;
 
     fn needs(&self) -> Vec<Needed> {
         let secrets = self.secrets.values();

@@ -113,7 +113,7 @@ impl Redactor {
     }
 
     /// Hides in a text what is to be hidden.
-    pub fn hide(&self, text: &mut String) {
+    pub fn redact(&self, text: &mut String) {
         if self.card_numbers {
             redact_cards(text);
         }
@@ -232,7 +232,7 @@ mod tests {
 
     fn hidden(masks: &Redactor, text: &str) -> String {
         let mut text = text.to_owned();
-        masks.hide(&mut text);
+        masks.redact(&mut text);
         text
     }
 

@@ -18,5 +18,5 @@ pub struct Tag {
 
 impl Resource for Tag {
     const KIND: &'static str = "tag";
-    const FOR_STAFF: bool = true;
+    const STAFF_READABLE: bool = true;
 }

@@ -23,7 +23,7 @@ pub struct WebRtc {
 
 impl Resource for WebRtc {
     const KIND: &'static str = "webrtc";
-    const FOR_STAFF: bool = true;
+    const STAFF_READABLE: bool = true;
 
     fn needs(&self) -> Vec<Needed> {
         let secret = self.secret.as_deref().map(id_of::<Secret>);

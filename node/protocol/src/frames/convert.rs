@@ -3,7 +3,7 @@
 use routing::command::{Body, PresenceChange, Schedule, ScheduleUntil, TransferTarget};
 use routing::event::{AgentItem, AgentItemKind, Receipt};
 
-use super::{Ack, ScheduledFor, ServerFrame, Target, Text, WantedPresence};
+use super::{Ack, RequestedPresence, ScheduledFor, ServerFrame, Target, Text};
 
 impl ServerFrame {
     /// An item of an agent's stream.
@@ -164,12 +164,12 @@ impl From<Target> for TransferTarget {
     }
 }
 
-impl From<WantedPresence> for PresenceChange {
-    fn from(wanted: WantedPresence) -> Self {
+impl From<RequestedPresence> for PresenceChange {
+    fn from(wanted: RequestedPresence) -> Self {
         match wanted {
-            WantedPresence::Available => Self::Available,
-            WantedPresence::Away { reason } => Self::Away(reason),
-            WantedPresence::Draining => Self::Draining,
+            RequestedPresence::Available => Self::Available,
+            RequestedPresence::Away { reason } => Self::Away(reason),
+            RequestedPresence::Draining => Self::Draining,
         }
     }
 }

@@ -16,16 +16,16 @@ use crate::conversation::{ScheduledFor, Text};
 /// A frame from a client, with what all of them have.
 ///
 /// ```
-/// use protocol::frames::{ClientFrame, FromClient};
+/// use protocol::frames::{ClientFrame, ClientEnvelope};
 ///
 /// let text = r#"{"v": 1, "id": 7, "type": "typing", "conversation": "conv_0000000000000000000000000000002a", "typing": true}"#;
-/// let said = FromClient::parse(text)?;
+/// let said = ClientEnvelope::parse(text)?;
 /// assert!(matches!(said.frame, ClientFrame::Typing { typing: true, .. }));
-/// assert_eq!(FromClient::parse(&said.to_text())?, said);
+/// assert_eq!(ClientEnvelope::parse(&said.to_text())?, said);
 /// # Ok::<(), protocol::frames::BadFrame>(())
 /// ```
 #[derive(Clone, Debug, PartialEq)]
-pub struct FromClient {
+pub struct ClientEnvelope {
     /// Chosen by the client; comes back in `ack`, `error` and `pong`.
     pub id: u64,
     /// The rest.
@@ -166,14 +166,14 @@ pub enum ClientFrame {
     SignIn {
         number: u64,
         #[serde(default)]
-        presence: WantedPresence,
+        presence: RequestedPresence,
     },
     SignOut {
         number: u64,
     },
     Presence {
         number: u64,
-        presence: WantedPresence,
+        presence: RequestedPresence,
     },
     FinishWrapUp {
         number: u64,
@@ -274,7 +274,7 @@ pub enum ClientFrame {
         comment: Option<String>,
     },
     /// Asks for [`super::ServerFrame::Targets`]: where an agent may transfer to.
-    Targets(WantedTargets),
+    Targets(TargetFilter),
     Ping {},
     /// The answer to a node's `ping`, and, said once after the welcome, the promise to give it: from then on only frames are signs of
     /// life. For pages, whose browser answers the WebSocket's own pings also when no script runs any more.
@@ -315,7 +315,7 @@ pub enum Target {
 /// What an agent says of their presence.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(tag = "state", rename_all = "snake_case", deny_unknown_fields)]
-pub enum WantedPresence {
+pub enum RequestedPresence {
     /// Ready for work.
     #[default]
     Available,
@@ -333,7 +333,7 @@ pub enum WantedPresence {
 /// Which targets.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct WantedTargets {
+pub struct TargetFilter {
     /// Those with this in their name, in capitals or not, or with this id; empty: all.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub search: String,
@@ -370,7 +370,7 @@ fn transfer_wait_ms() -> u64 {
     30_000
 }
 
-impl FromClient {
+impl ClientEnvelope {
     /// Reads a text frame.
     pub fn parse(text: &str) -> Result<Self, BadFrame> {
         // Nearly all that is said. Whatever is not plainly that is read below, and refused with its reason there.
@@ -457,7 +457,7 @@ struct PlainMessage<'a> {
     epoch: Option<Epoch>,
 }
 
-impl From<PlainMessage<'_>> for FromClient {
+impl From<PlainMessage<'_>> for ClientEnvelope {
     fn from(message: PlainMessage<'_>) -> Self {
         Self {
             id: message.id,

@@ -4,8 +4,8 @@ use routing::ids::{AgentId, Epoch};
 
 use super::*;
 
-fn parse(text: &str) -> Result<FromClient, BadFrame> {
-    FromClient::parse(text)
+fn parse(text: &str) -> Result<ClientEnvelope, BadFrame> {
+    ClientEnvelope::parse(text)
 }
 
 const CONVERSATION: &str = "conv_0000000000000000000000000000002a";
@@ -43,7 +43,7 @@ fn a_frame_survives_the_way_there() {
         },
         ClientFrame::SignIn {
             number: 3,
-            presence: WantedPresence::Away { reason: "lunch".into() },
+            presence: RequestedPresence::Away { reason: "lunch".into() },
         },
         ClientFrame::Transfer {
             number: 4,
@@ -58,7 +58,7 @@ fn a_frame_survives_the_way_there() {
         ClientFrame::Pong {},
     ];
     for frame in frames {
-        let sent = FromClient { id: 11, frame };
+        let sent = ClientEnvelope { id: 11, frame };
         assert_eq!(parse(&sent.to_text()), Ok(sent));
     }
 }
@@ -74,7 +74,7 @@ fn what_is_left_out_has_a_default() {
         schedule: None,
         callback: None,
     };
-    assert_eq!(read, FromClient { id: 0, frame: start });
+    assert_eq!(read, ClientEnvelope { id: 0, frame: start });
 }
 
 #[test]

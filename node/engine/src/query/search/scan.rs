@@ -9,7 +9,7 @@ use std::time::Instant;
 use cluster::state_machine::ShardId;
 use cluster::storage::RowStore;
 use icu_normalizer::ComposingNormalizerBorrowed;
-use protocol::access::had_last;
+use protocol::access::last_assignee;
 use protocol::limits::SEARCH_EXCERPTS_MAX;
 use routing::command::Value;
 use routing::event::{ConversationView, Entry, EntryKind, Phase};
@@ -232,7 +232,7 @@ impl Search<'_> {
                         .map_err(internal)?,
                 );
             }
-            had = had_last(&page).or(had);
+            had = last_assignee(&page).or(had);
             for entry in &page {
                 let Some(text) = message_text(entry) else { continue };
                 let fold_for_search = fold_for_search(text);

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use engine::query::{self, AgentRecord, QueueRecord, is_full, matches_search};
 use protocol::access::{Action, permit};
-use protocol::frames::{AgentTarget, QueueTarget, TargetId, Targets, WantedTargets};
+use protocol::frames::{AgentTarget, QueueTarget, TargetFilter, TargetId, Targets};
 use protocol::limits::PAGE_MAX;
 use routing::ids::{QueueId, TenantId};
 use routing::limits::NAME_MAX_BYTES;
@@ -15,7 +15,7 @@ use crate::websocket::backend::GatewayBackend;
 use crate::websocket::outbound::OutboundQueue;
 
 impl Connection {
-    pub(super) fn targets(&mut self, id: u64, wanted: WantedTargets, out: &mut OutboundQueue) {
+    pub(super) fn targets(&mut self, id: u64, wanted: TargetFilter, out: &mut OutboundQueue) {
         if self.caller.identity.agent().is_none() || permit(&self.caller.identity, Action::Transfer).is_err() {
             return fail(id, Problem::forbidden("this is for agents"), out);
         }
@@ -36,7 +36,7 @@ impl Connection {
 async fn page(
     backend: &dyn GatewayBackend,
     tenant: TenantId,
-    wanted: WantedTargets,
+    wanted: TargetFilter,
     limit: usize,
 ) -> Result<Targets, Problem> {
     let (queues, after) = match wanted.after {

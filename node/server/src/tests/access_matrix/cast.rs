@@ -15,7 +15,7 @@ use gateway::websocket::backend::{Caller, GatewayBackend, SubscriptionGuard};
 use gateway::websocket::connection::Connection;
 use gateway::websocket::node::authenticate_caller;
 use gateway::websocket::outbound::OutboundQueue;
-use protocol::frames::{FromClient, Resume};
+use protocol::frames::{ClientEnvelope, Resume};
 use protocol::token::Role;
 use routing::command::{Command, IdempotencyKey, PresenceChange, Reader};
 use routing::event::Receipt;
@@ -276,7 +276,7 @@ impl Line {
         if !frame["number"].is_null() {
             frame["number"] = json!(self.number);
         }
-        let read = FromClient::parse(&frame.to_string()).unwrap_or_else(|bad| panic!("{frame}: {bad}"));
+        let read = ClientEnvelope::parse(&frame.to_string()).unwrap_or_else(|bad| panic!("{frame}: {bad}"));
         self.connection.frame(read, &mut self.out);
         self.settle().await;
         let mut answer = Value::Null;

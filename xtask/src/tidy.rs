@@ -1,73 +1,101 @@
 //! Rules of the code, held by tests.
 
-use std::collections::BTreeSet;
+mod module_graph;
+
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use cargo_metadata::Package;
+use cargo_metadata::{DependencyKind, Package};
 use clap::ValueEnum;
 
 use crate::Workspace;
 use crate::suites::{self, Suite};
 
-/// The arrows between the crates; whoever adds one has to say so here.
-const ARROWS: &[(&str, &str)] = &[
-    ("kaiwa-protocol", "kaiwa-routing"),
-    ("kaiwa-policy", "kaiwa-protocol"),
-    ("kaiwa-policy", "kaiwa-routing"),
-    ("kaiwa-policy", "kaiwa-text"),
-    ("kaiwa-client", "kaiwa-protocol"),
-    ("kaiwa-client", "kaiwa-routing"),
-    ("kaiwa-server", "kaiwa-client"), // in tests
-    ("kaiwa-server", "kaiwa-cluster"),
-    ("kaiwa-server", "kaiwa-policy"),
-    ("kaiwa-server", "kaiwa-protocol"),
-    ("kaiwa-server", "kaiwa-replay"),
-    ("kaiwa-server", "kaiwa-routing"),
-    ("kaiwa-server", "kaiwa-text"),
-    ("kaiwa-server", "kaiwa-web"),
-    ("kaiwa-replay", "kaiwa-policy"),
-    ("kaiwa-replay", "kaiwa-routing"),
-    ("kaiwa-local-cluster", "kaiwa-cluster"),
-    ("kaiwa-local-cluster", "kaiwa-protocol"),
-    ("kaiwa-local-cluster", "kaiwa-routing"),
-    ("kaiwa-bridge", "kaiwa-protocol"),
-    ("kaiwa-bridge", "kaiwa-routing"),
-    ("kaiwa-bridge", "kaiwa-server"),
-    ("kaiwa-demo", "kaiwa-client"),
-    ("kaiwa-demo", "kaiwa-cluster"),
-    ("kaiwa-demo", "kaiwa-local-cluster"),
-    ("kaiwa-demo", "kaiwa-policy"),
-    ("kaiwa-demo", "kaiwa-protocol"),
-    ("kaiwa-demo", "kaiwa-routing"),
-    ("kaiwa-demo", "kaiwa-server"),
-    ("kaiwa", "kaiwa-bridge"),
-    ("kaiwa", "kaiwa-client"),
-    ("kaiwa", "kaiwa-cluster"),
-    ("kaiwa", "kaiwa-demo"),
-    ("kaiwa", "kaiwa-local-cluster"),
-    ("kaiwa", "kaiwa-policy"),
-    ("kaiwa", "kaiwa-protocol"),
-    ("kaiwa", "kaiwa-replay"),
-    ("kaiwa", "kaiwa-routing"),
-    ("kaiwa", "kaiwa-server"),
-    ("kaiwa-bench", "kaiwa-client"),
-    ("kaiwa-bench", "kaiwa-cluster"),
-    ("kaiwa-bench", "kaiwa-local-cluster"),
-    ("kaiwa-bench", "kaiwa-policy"),
-    ("kaiwa-bench", "kaiwa-protocol"),
-    ("kaiwa-bench", "kaiwa-routing"),
-    ("kaiwa-chaos-tests", "kaiwa-client"),
-    ("kaiwa-chaos-tests", "kaiwa-cluster"),
-    ("kaiwa-chaos-tests", "kaiwa-local-cluster"),
-    ("kaiwa-chaos-tests", "kaiwa-protocol"),
-    ("kaiwa-chaos-tests", "kaiwa-routing"),
-    ("kaiwa-fuzz", "kaiwa-cluster"),
-    ("kaiwa-fuzz", "kaiwa-policy"),
-    ("kaiwa-fuzz", "kaiwa-protocol"),
-    ("kaiwa-fuzz", "kaiwa-routing"),
-    ("kaiwa-fuzz", "kaiwa-server"),
+/// The workspace crates that each crate may depend on, without the `kaiwa-` prefix.
+///
+/// `engine` includes the crates that the engine may depend on. Tests may also depend on [`TEST_SUPPORT`], and the tests of
+/// [`FEATURES`] on other features.
+const ALLOWED_DEPENDENCIES: &[(&str, &str)] = &[
+    ("routing", ""),
+    ("cluster", ""),
+    ("text", ""),
+    ("web", ""),
+    ("protocol", "routing"),
+    ("policy", "protocol routing text"),
+    ("client", "protocol routing"),
+    ("replay", "policy routing"),
+    ("runtime", "cluster policy protocol routing"),
+    ("engine", "cluster policy protocol routing runtime"),
+    ("api", "engine replay"),
+    ("gateway", "engine"),
+    ("webhooks", "engine"),
+    ("files", "engine"),
+    ("identity", "engine"),
+    ("automation", "engine text webhooks"),
+    ("voice", "engine files text"),
+    ("channels", "engine files text webhooks"),
+    ("engagement", "channels engine files text webhooks"),
+    (
+        "server",
+        "api automation channels engagement engine files gateway identity voice web webhooks",
+    ),
+    ("testing", "api engine"),
+    ("bridge", "protocol routing runtime"),
+    ("local-cluster", "cluster protocol routing"),
+    (
+        "demo",
+        "client cluster gateway local-cluster policy protocol routing runtime",
+    ),
+    ("kaiwa", "api bridge demo engine gateway replay server"),
+    ("bench", "client cluster local-cluster policy protocol routing"),
+    ("chaos-tests", "client cluster local-cluster protocol routing"),
+    ("fuzz", "channels engine"),
+    ("xtask", ""),
+    ("workspace-hack", ""),
+];
+
+/// The crates that plug into the engine. `api` and `gateway` do too, but no feature may depend on them.
+const FEATURES: &str = "automation channels engagement files identity voice webhooks";
+
+/// The crates that any crate's tests may depend on.
+const TEST_SUPPORT: &str = "client local-cluster testing workspace-hack";
+
+/// The cycles between sibling modules that remain, by crate directory. Shrink this list; do not extend it.
+const KNOWN_MODULE_CYCLES: &[(&str, &str)] = &[
+    // The supervisor starts its children and forwards their message types, and they post to its mailbox.
+    (
+        "node/engine",
+        "actors::{agent, calendars, consumer, conversation, effect, queue_manager, retention, sink, supervisor}",
+    ),
+    // Commands, events and settings embed each other's types, and the policy and the invariants refer to the state.
+    (
+        "routing",
+        "{audit, channels, command, contacts, event, features, feed, files, invariants, resources, settings, state, turn, view}",
+    ),
+    // The index owns caches and strategies that read the index.
+    (
+        "routing",
+        "queue_manager::{agent, best, choice, cross, heads, index, metrics, profile, sharing, wait_estimate, waiting}",
+    ),
+    // Rows embed the types of the topics that update them, and a transition in one topic triggers others.
+    (
+        "routing",
+        "state::{commit, config, conversation, draft, platform, presence, report, rows, validate}",
+    ),
+    // Lifecycle transitions call each other: for example, starting a conversation can close it.
+    (
+        "routing",
+        "state::conversation::{close, deferred_admission, escalate, idle, message, offer, participants, resume, snooze, start, transfer, transfer_exclusion}",
+    ),
+    // Rows hold interned values of the index, and the index is computed from rows.
+    ("routing", "state::rows::{conversation, index, queue}"),
+    // Replicas refer to the node that owns them, and transport and storage use types of the layers above.
+    (
+        "cluster",
+        "{backup, config, environment, error, failover, format, identity, proposer, raft, shard, shards, status, storage, transport}",
+    ),
 ];
 
 /// Words that may not stand in the sources of a crate, and why.
@@ -159,22 +187,108 @@ fn every_ignored_test_names_its_suite() {
     assert!(found.is_empty(), "{found:#?}");
 }
 
+fn short_name(package: &str) -> &str {
+    package.strip_prefix("kaiwa-").unwrap_or(package)
+}
+
+fn allowed_dependencies(name: &str) -> Vec<&'static str> {
+    let row = ALLOWED_DEPENDENCIES.iter().find(|row| row.0 == name);
+    let row = row.unwrap_or_else(|| panic!("add {name} to ALLOWED_DEPENDENCIES"));
+    let mut allowed: Vec<&str> = row.1.split_whitespace().collect();
+    if allowed.contains(&"engine") {
+        allowed.extend(allowed_dependencies("engine"));
+    }
+    allowed
+}
+
 #[test]
-fn arrows_between_crates_are_those_of_the_house() {
+fn crates_have_only_allowed_dependencies() {
     let packages = packages();
     let members: BTreeSet<&str> = packages.iter().map(|package| package.name.as_str()).collect();
-    let mut arrows = BTreeSet::new();
+    assert_eq!(
+        members.len(),
+        ALLOWED_DEPENDENCIES.len(),
+        "ALLOWED_DEPENDENCIES needs one row per crate"
+    );
+    let is_feature = |name: &str| FEATURES.split(' ').any(|feature| feature == name);
+    let mut found = Vec::new();
     for package in &packages {
+        let from = short_name(package.name.as_str());
+        let allowed = allowed_dependencies(from);
         for dependency in package
             .dependencies
             .iter()
-            .filter(|d| members.contains(d.name.as_str()) && d.name != "workspace-hack")
+            .filter(|d| members.contains(d.name.as_str()))
         {
-            arrows.insert((package.name.as_str(), dependency.name.as_str()));
+            let to = short_name(&dependency.name);
+            let allowed_in_tests =
+                TEST_SUPPORT.split(' ').any(|name| name == to) || (is_feature(from) && is_feature(to));
+            let is_allowed =
+                allowed.contains(&to) || (dependency.kind == DependencyKind::Development && allowed_in_tests);
+            if !is_allowed {
+                found.push(format!("{from} may not depend on {to}"));
+            }
         }
     }
-    let expected: BTreeSet<(&str, &str)> = ARROWS.iter().copied().collect();
-    assert_eq!(arrows, expected, "an arrow between crates was added or removed");
+    assert!(found.is_empty(), "{found:#?}");
+}
+
+#[test]
+fn allowed_dependencies_keep_the_layers() {
+    let upper_layers = ["api", "gateway", "server"];
+    for name in ["engine", "runtime"] {
+        let allowed = allowed_dependencies(name);
+        for above in FEATURES.split(' ').chain(upper_layers) {
+            assert!(!allowed.contains(&above), "{name} may not depend on {above}");
+        }
+    }
+    for name in FEATURES.split(' ').chain(["api", "gateway"]) {
+        let allowed = allowed_dependencies(name);
+        for above in upper_layers {
+            assert!(!allowed.contains(&above), "{name} may not depend on {above}");
+        }
+    }
+}
+
+#[test]
+fn sibling_modules_have_no_cycles() {
+    let mut found = BTreeMap::new();
+    for package in packages() {
+        let directory = package.manifest_path.parent().expect("a manifest is in a directory");
+        let relative = directory
+            .as_std_path()
+            .strip_prefix(root())
+            .expect("a crate is in the workspace");
+        if !["node", "routing", "cluster"]
+            .iter()
+            .any(|part| relative.starts_with(part))
+        {
+            continue;
+        }
+        let src = directory.as_std_path().join("src");
+        let mut files = Vec::new();
+        sources(&src, &mut files);
+        let mut texts: BTreeMap<String, String> = BTreeMap::new();
+        for file in files {
+            let name = file.strip_prefix(&src).expect("a source is in src").with_extension("");
+            let text = fs::read_to_string(&file).expect("a source can be read");
+            texts.insert(name.display().to_string(), text);
+        }
+        let crate_root = if texts.contains_key("lib") { "lib" } else { "main" };
+        for (cycle, paths) in module_graph::cycles(&texts, crate_root) {
+            found.insert((relative.display().to_string(), cycle), paths);
+        }
+    }
+    let mut stale = Vec::new();
+    for &(directory, cycle) in KNOWN_MODULE_CYCLES {
+        if found.remove(&(directory.to_owned(), cycle.to_owned())).is_none() {
+            stale.push((directory, cycle));
+        }
+    }
+    assert!(
+        found.is_empty() && stale.is_empty(),
+        "cycles between modules: {found:#?}\nentries of KNOWN_MODULE_CYCLES that match no cycle: {stale:#?}"
+    );
 }
 
 /// Returns each crate of a build together with its enabled features.

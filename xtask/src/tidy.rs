@@ -15,8 +15,8 @@ use crate::suites::{self, Suite};
 
 /// The workspace crates that each crate may depend on, without the `kaiwa-` prefix.
 ///
-/// `engine` includes the crates that the engine may depend on. Tests may also depend on [`TEST_SUPPORT`], and the tests of
-/// [`FEATURES`] on other features.
+/// `engine` includes the crates that the engine may depend on. Tests may also depend on [`TEST_SUPPORT`], and those of crates
+/// above the engine on [`FEATURES`].
 const ALLOWED_DEPENDENCIES: &[(&str, &str)] = &[
     ("routing", ""),
     ("cluster", ""),
@@ -67,7 +67,7 @@ const KNOWN_MODULE_CYCLES: &[(&str, &str)] = &[
     // The supervisor starts its children and forwards their message types, and they post to its mailbox.
     (
         "node/engine",
-        "actors::{agent, calendars, consumer, conversation, effect, queue_manager, retention, sink, supervisor}",
+        "actors::{agent, consumer, conversation, effect, sink, supervisor}",
     ),
     // Commands, events and settings embed each other's types, and the policy and the invariants refer to the state.
     (
@@ -222,7 +222,7 @@ fn crates_have_only_allowed_dependencies() {
         {
             let to = short_name(&dependency.name);
             let allowed_in_tests =
-                TEST_SUPPORT.split(' ').any(|name| name == to) || (is_feature(from) && is_feature(to));
+                TEST_SUPPORT.split(' ').any(|name| name == to) || (allowed.contains(&"engine") && is_feature(to));
             let is_allowed =
                 allowed.contains(&to) || (dependency.kind == DependencyKind::Development && allowed_in_tests);
             if !is_allowed {

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use cluster::shards::Lane;
-use engine::actors::supervisor::LeaderContext;
+use engine::actors::leader_context::LeaderContext;
 use engine::service::message_text::{ORIGINAL_EMAIL, text_and_choices};
 use parking_lot::Mutex;
 use policy::resources::{ChannelAccount, Resource, Secret, id_of};

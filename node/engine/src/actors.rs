@@ -18,6 +18,7 @@ pub mod consumer;
 pub mod conversation;
 pub mod effect;
 pub mod fan_out;
+pub mod leader_context;
 pub mod mailbox;
 pub mod queue_manager;
 pub mod retention;

@@ -64,7 +64,7 @@ mod tests {
 
     #[test]
     fn filters_are_checked() {
-        for good in ["info", "info,openraft=warn", "node::gateway=debug,warn", "off"] {
+        for good in ["info", "info,openraft=warn", "gateway::websocket=debug,warn", "off"] {
             assert!(check_filter(good).is_ok(), "{good}");
         }
         for bad in ["inf", "info,openraft=loud", "=debug=x"] {

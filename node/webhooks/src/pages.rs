@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use cluster::state_machine::ShardId;
 use cluster::storage::RowStore;
-use engine::actors::supervisor::LeaderContext;
+use engine::actors::leader_context::LeaderContext;
 use engine::feed::Feed;
 use engine::query::{self, FileState, Query, Replica};
 use engine::store::state_machine::SharedState;

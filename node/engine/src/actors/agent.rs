@@ -12,8 +12,9 @@ use routing::event::AgentItem;
 use routing::ids::{AgentId, TenantId};
 use routing::view::Presence;
 
+use super::leader_context::LeaderContext;
 use super::mailbox::{Envelope, Mailbox};
-use super::supervisor::{LeaderContext, SupervisorMessage};
+use super::supervisor::SupervisorMessage;
 use crate::rpc::{WirePushKind, WirePushRef};
 
 /// Name in metrics.

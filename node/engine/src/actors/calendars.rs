@@ -17,7 +17,7 @@ use routing::state::State;
 use runtime::clock::now_ms;
 use runtime::limits::CALENDAR_POLL_INTERVAL;
 
-use super::supervisor::LeaderContext;
+use super::leader_context::LeaderContext;
 
 /// How long one proposal may take; the next look makes it again.
 const DEADLINE: Duration = Duration::from_secs(10);

@@ -22,9 +22,10 @@ use tokio::sync::{broadcast, watch};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::effect::Effects;
+use super::leader_context::LeaderContext;
 use super::mailbox::Mailbox;
 use super::sink::{Changes, Sink, Sinks, Subscription};
-use super::supervisor::{LeaderContext, ShardSupervisor, SupervisorMessage};
+use super::supervisor::{ShardSupervisor, SupervisorMessage};
 use crate::store::applied_events::EventBatch;
 
 /// The number of batches that can wait for the consumer. Beyond it, the consumer starts again from the state.

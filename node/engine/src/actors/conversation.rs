@@ -17,8 +17,9 @@ use routing::resources::ResourceId;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::effect::Effect;
+use super::leader_context::LeaderContext;
 use super::mailbox::{Envelope, Mailbox};
-use super::supervisor::{LeaderContext, SupervisorMessage};
+use super::supervisor::SupervisorMessage;
 use crate::rpc::{Listeners, WirePushKind, WirePushRef};
 
 /// Name in metrics.

@@ -17,8 +17,8 @@ use runtime::limits::DECISIONS_IN_FLIGHT;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
+use super::leader_context::LeaderContext;
 use super::mailbox::{Envelope, Mailbox};
-use super::supervisor::LeaderContext;
 use crate::query::WaitStatus;
 use crate::store::applied_events::EventBatch;
 

@@ -11,7 +11,7 @@ use routing::command::Command;
 use routing::ids::{ConversationId, Millis, TenantId};
 use runtime::error::EngineError;
 
-use super::supervisor::LeaderContext;
+use super::leader_context::LeaderContext;
 use crate::query::Replica;
 
 /// The delay before a tenant without keys gets them here. Whoever creates a tenant normally adds them first.

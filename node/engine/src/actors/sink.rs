@@ -14,7 +14,7 @@ use tokio::sync::broadcast::error::TryRecvError;
 use tokio_util::sync::CancellationToken;
 
 use super::effect::Effects;
-use super::supervisor::LeaderContext;
+use super::leader_context::LeaderContext;
 use crate::query::{self, FeedRecord, Replica};
 
 /// The sinks of a node.

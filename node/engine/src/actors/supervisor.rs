@@ -2,7 +2,6 @@
 
 mod agents;
 mod conversations;
-mod leader_context;
 mod restarts;
 mod shard_actors;
 
@@ -30,6 +29,7 @@ use super::consumer::Consumer;
 use super::conversation::{Conversation, ConversationMessage};
 use super::effect::Effect;
 use super::fan_out::FanOut;
+use super::leader_context::LeaderContext;
 use super::mailbox::{Envelope, Mailbox};
 use super::queue_manager::{QueueManager, QueueManagerMessage};
 use super::sink::Sinks;
@@ -39,8 +39,6 @@ use crate::rpc::{Followed, ListenCall, ListenReply, Listeners, SignalFrame, Typi
 use crate::store::applied_events::{EventBatch, EventFeed, EventFeedUpdate};
 use crate::store::state_machine::SharedState;
 use crate::subscriptions::Subscriptions;
-
-pub use crate::actors::supervisor::leader_context::LeaderContext;
 
 /// Name in metrics.
 pub const ACTOR_TYPE: &str = "supervisor";

@@ -66,7 +66,7 @@ impl Kind {
             Self::Advertise(_) => "a host and a port, \"10.0.0.5:7000\"".to_owned(),
             Self::Peers(_) => "nodes and where they are, [\"2=10.0.0.5:7000\"]".to_owned(),
             Self::Url(_) => "a URL without a path, \"https://chat.example\"".to_owned(),
-            Self::Filter(_) => "levels, \"info,node::gateway=debug\"".to_owned(),
+            Self::Filter(_) => "levels, \"info,gateway::websocket=debug\"".to_owned(),
             Self::Texts(_) => "a list of texts, [\"…\"]".to_owned(),
             Self::Networks(_) => "addresses or networks, [\"10.0.0.5\", \"10.1.0.0/16\"]".to_owned(),
             Self::AdminKeys(_) => "a list, [{ name = \"ops\", key_env = \"KAIWA_OPS_KEY\" }]".to_owned(),

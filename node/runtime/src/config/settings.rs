@@ -506,7 +506,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Filter(|d, v| d.config.log.filter = v),
         default: "\"info,openraft=error,chunked_wal=warn,raft_log=warn\"",
         needed: false,
-        doc: "Levels, for all and per module: `info,node::gateway=debug`. Levels: off, error, warn, info, debug, trace.",
+        doc: "Levels, for all and per module: `info,gateway::websocket=debug`. Levels: off, error, warn, info, debug, trace.",
     },
     Setting {
         section: "log",

@@ -12,11 +12,11 @@ use routing::event::{AgentItem, Event, TenantEvent};
 use routing::ids::{AgentId, ConversationId, TenantId};
 use runtime::workers::RestartPolicy;
 
-use super::LeaderContext;
 use crate::actors::agent::AgentMessage;
 use crate::actors::consumer::Consumer;
 use crate::actors::conversation::ConversationMessage;
 use crate::actors::fan_out::PushBatch;
+use crate::actors::leader_context::LeaderContext;
 use crate::actors::mailbox::{Mailbox, PostError};
 use crate::actors::queue_manager::QueueManagerMessage;
 use crate::actors::telemetry::EventMetrics;

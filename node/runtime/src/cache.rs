@@ -45,10 +45,12 @@ where
         Self(cache)
     }
 
+    /// Returns the cached value, unless it has expired.
     pub async fn get(&self, key: &K) -> Option<V> {
         self.0.get(key).await
     }
 
+    /// Caches `value`, replacing any previous value.
     pub async fn insert(&self, key: K, value: V) {
         self.0.insert(key, value).await;
     }

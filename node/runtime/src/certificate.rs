@@ -60,6 +60,7 @@ pub struct CertificateMonitor {
 }
 
 impl CertificateMonitor {
+    /// Creates a monitor for one of the node's certificates.
     pub fn new(certificate: Certificate) -> Self {
         Self {
             certificate,

@@ -70,6 +70,7 @@ pub enum RequestError {
 }
 
 impl RequestError {
+    /// Returns the error message.
     pub fn why(self) -> String {
         let (Self::Invalid(why) | Self::NotSent(why) | Self::NoResponse(why)) = self;
         why
@@ -130,6 +131,10 @@ impl Request {
         Ok((url, body))
     }
 
+    /// Renders the request with the variables in `over` and sends it.
+    ///
+    /// # Errors
+    /// The templates cannot be rendered, or no response arrives. An error status is a response.
     pub async fn call(&self, over: &TemplateVars<'_>) -> Result<HttpResponse, RequestError> {
         let made = self.made(over);
         let (url, body) = made.map_err(|why| RequestError::Invalid(format!("the resource: {why}")))?;

@@ -54,6 +54,7 @@ impl ShutdownSignal {
         Self(shutdown.map(|shutdown| shutdown.0.subscribe()))
     }
 
+    /// Returns whether the node has started closing its sockets.
     pub fn has_fired(&self) -> bool {
         self.0.as_ref().is_some_and(|stopping| *stopping.borrow())
     }

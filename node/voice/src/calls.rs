@@ -26,7 +26,6 @@ use runtime::clock::now_ms;
 use runtime::error::EngineError;
 use runtime::problem::Problem;
 use sha2::Digest;
-use subtle::ConstantTimeEq;
 use text::phone;
 
 /// What rules, capacities and reports call it.

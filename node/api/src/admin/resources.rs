@@ -175,7 +175,7 @@ fn find_kind(kind: &str) -> Result<Kind, Problem> {
 }
 
 /// One of those kinds that `is_theirs` is true of; for the caller there are no others.
-pub(in engine::service) fn known_of(kind: &str, is_theirs: fn(&Kind) -> bool) -> Result<Kind, Problem> {
+pub(crate) fn known_of(kind: &str, is_theirs: fn(&Kind) -> bool) -> Result<Kind, Problem> {
     Kind::named(kind).filter(is_theirs).ok_or_else(|| {
         let words: Vec<_> = KINDS
             .iter()
@@ -192,7 +192,7 @@ pub(in engine::service) fn known_of(kind: &str, is_theirs: fn(&Kind) -> bool) ->
 }
 
 /// A page of the resources of a kind.
-pub(in engine::service) async fn page(
+pub(crate) async fn page(
     state: &AppState,
     tenant: TenantId,
     kind: String,
@@ -401,7 +401,7 @@ pub async fn change(
 }
 
 /// Puts each kind's own routes into the API's description, in the place of those for any.
-pub(in engine::service) fn per_kind(mut description: Value) -> Value {
+pub(crate) fn per_kind(mut description: Value) -> Value {
     const ANY: &str = "#/components/schemas/AnyResource";
     let Value::Object(all) = description["paths"].take() else {
         return description;

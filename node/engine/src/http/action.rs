@@ -50,22 +50,22 @@ impl<T: ToSchema + DeserializeOwned + 'static> FromRequest<AppState> for ActionR
 
 impl ActionContext {
     /// The number of its idempotency key, as frames have it.
-    pub(super) fn number(&self) -> u64 {
+    pub fn number(&self) -> u64 {
         self.key.number
     }
 
     /// The conversation, if they may do this to it.
-    pub(super) async fn authorize(&self, action: Action) -> Result<ConversationView, Problem> {
+    pub async fn authorize(&self, action: Action) -> Result<ConversationView, Problem> {
         self.state.authorize(&self.identity, action, self.conversation).await
     }
 
     /// Has it carried out, as a WebSocket client's frame is.
-    pub(super) async fn execute(self, frame: ClientFrame) -> Reply<ReceiptBody> {
+    pub async fn execute(self, frame: ClientFrame) -> Reply<ReceiptBody> {
         self.state.execute(&self.identity, self.key, frame).await
     }
 
     /// Has a command carried out for which there is no frame: see [`Self::authorize`].
-    pub(super) async fn submit(self, command: Command) -> Reply<ReceiptBody> {
+    pub async fn submit(self, command: Command) -> Reply<ReceiptBody> {
         self.state.submit(&self.identity, self.key, command).await
     }
 }

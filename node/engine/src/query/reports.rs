@@ -4,7 +4,7 @@ use routing::ids::{ConversationId, Millis};
 use runtime::error::EngineError;
 use serde::{Deserialize, Serialize};
 
-use super::feedback::{FeedbackPage, Position};
+use super::feedback::{self, FeedbackPage, Position};
 use super::replica::Replica;
 use crate::reports::wallboard::{WallboardSnapshot, build_wallboard};
 use crate::reports::{self, LiveReport, ReportLine, ReportQuery};

@@ -240,7 +240,7 @@ impl ContactValidator {
                 // What was known before its field went may be taken back.
                 (None, None) => None,
                 (None, Some(_)) => {
-                    let known: Vec<_> = self.0.keys().map(String::as_str).take(20).collect();
+                    let known: Vec<_> = self.fields.keys().map(String::as_str).take(20).collect();
                     let known = match known.is_empty() {
                         true => "set up resources of the kind `customer_field` first".to_owned(),
                         false => format!("there are {}", known.join(", ")),

@@ -28,7 +28,7 @@ use engine::executor::list_resources;
 use engine::query::{self, is_full};
 use engine::service::addresses::generated_customer_id;
 use engine::service::commands::{self, ContinueTarget, Start};
-use engine::service::message_text::{ORIGINAL_EMAIL, RICH, text_and_choices};
+use engine::service::message_text::{ORIGINAL_EMAIL, RICH};
 use engine::service::request_key::RequestKey;
 use policy::resources::{Campaign, ChannelAccount, Resource, Secret};
 use policy::rules::RoutingOverrides;
@@ -40,7 +40,7 @@ use routing::command::Command;
 use routing::contacts::ContactUpdate;
 use routing::event::EntryKind;
 use routing::ids::{Channel, ConversationId, TenantId};
-use routing::limits::{ATTRIBUTE_VALUE_MAX_BYTES, BODY_MAX_BYTES, CUSTOMER_MAX_BYTES};
+use routing::limits::{ATTRIBUTE_VALUE_MAX_BYTES, BODY_MAX_BYTES};
 use routing::settings::Classification;
 use runtime::cache::ResourceCache;
 use runtime::limits::ENTRIES_PAGE_MAX;
@@ -370,31 +370,3 @@ impl Account {
 
 /// A cache of the channels that have received webhook requests, by tenant and account name.
 pub type ChannelCache = ResourceCache<ActiveChannel>;
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn what_a_channel_cannot_show_is_written_out() {
-        let rich = Text {
-            text: r#"{"text": "Which?", "choices": ["Blue", "Red"], "cards": [{"title": "Mug", "text": "€ 9"}]}"#
-                .to_owned(),
-            media_type: RICH.to_owned(),
-        };
-        let blue_or_red = vec!["Blue".to_owned(), "Red".to_owned()];
-        assert_eq!(text_and_choices(&rich), ("Which?\n\nMug\n€ 9".to_owned(), blue_or_red));
-        assert_eq!(text_and_choices(&Text::plain("{}")), ("{}".to_owned(), Vec::new()));
-    }
-
-    #[test]
-    fn an_address_is_always_the_same_customer() {
-        assert_eq!(generated_customer_id("line", "U1").0, "line:U1");
-        let long = "x".repeat(200);
-        assert_eq!(
-            generated_customer_id("line", &long),
-            generated_customer_id("line", &long)
-        );
-        assert!(generated_customer_id("line", &long).0.len() <= CUSTOMER_MAX_BYTES);
-    }
-}

@@ -59,7 +59,7 @@ pub struct OutboundMessage {
     /// Whether the message starts the conversation.
     pub is_unsolicited: bool,
     /// The recipient's name, if the recipient is an external participant and not the customer.
-    pub outsider: Option<String>,
+    pub external: Option<String>,
     /// The conversation's text attributes, such as `subject`. They are filled in just before sending.
     pub attributes: BTreeMap<String, String>,
     /// The customer's Web Push subscription. It is filled in just before sending.
@@ -106,7 +106,7 @@ pub struct OutboundFile {
 impl OutboundMessage {
     /// Returns a UUID that is the same for every retry, and differs between messages, parts and recipients.
     pub fn idempotency_key(&self) -> String {
-        let recipient = self.outsider.as_ref().map_or(0, |_| provider_id("", &self.to.address));
+        let recipient = self.external.as_ref().map_or(0, |_| provider_id("", &self.to.address));
         let position = (u128::from(self.seq) << 8) ^ self.part.number as u128 ^ (u128::from(recipient) << 40);
         uuid::Uuid::from_u128(self.conversation.0 ^ position).to_string()
     }
@@ -210,7 +210,7 @@ impl OutboundMessage {
             file: None,
             is_automatic: false,
             is_unsolicited: false,
-            outsider: None,
+            external: None,
             attributes: BTreeMap::new(),
             push_subscription: None,
             part: MessagePart::WHOLE,

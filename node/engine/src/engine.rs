@@ -428,7 +428,7 @@ impl Engine {
     }
 
     /// Agents of tenants that other nodes hold.
-    pub fn agent_cache(&self) -> &AgentCache {
+    pub(crate) fn agent_cache(&self) -> &AgentCache {
         &self.inner.agent_cache
     }
 

@@ -98,11 +98,7 @@ impl AppState {
     }
 
     /// The conversation as it is, whoever asks.
-    pub async fn view(
-        &self,
-        tenant: TenantId,
-        conversation: ConversationId,
-    ) -> Result<ConversationView, Problem> {
+    pub async fn view(&self, tenant: TenantId, conversation: ConversationId) -> Result<ConversationView, Problem> {
         let view = self.query(tenant, query::Conversation(conversation)).await?;
         view.ok_or_else(Problem::no_such_conversation)
     }
@@ -194,12 +190,7 @@ impl AppState {
     }
 
     /// The same of whether an agent may work.
-    pub async fn audit_agent_access(
-        &self,
-        by: &Identity,
-        agent: AgentId,
-        disabled: bool,
-    ) -> Result<(), Problem> {
+    pub async fn audit_agent_access(&self, by: &Identity, agent: AgentId, disabled: bool) -> Result<(), Problem> {
         if self.backend.metadata().is_disabled(by.tenant, agent) == disabled {
             return Ok(());
         }

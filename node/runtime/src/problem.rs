@@ -2,6 +2,8 @@
 
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
+use cluster::backup::BackupError;
+use cluster::error::{InitError, MembershipError};
 use policy::schema_reader::ValidationError;
 use protocol::access::Denied;
 use protocol::frames::{ErrorFrame, ServerFrame};
@@ -212,3 +214,43 @@ impl FromIterator<ValidationError> for Problem {
     }
 }
 
+impl From<InitError> for Problem {
+    fn from(error: InitError) -> Self {
+        let (status, code) = match &error {
+            InitError::NotAmongNodes(_) => (StatusCode::UNPROCESSABLE_ENTITY, "node_not_listed"),
+            InitError::AlreadyInCluster(_) => (StatusCode::CONFLICT, "already_in_cluster"),
+            InitError::Unreachable(..) => (StatusCode::BAD_GATEWAY, "node_unreachable"),
+            InitError::Incompatible(..) => (StatusCode::CONFLICT, "incompatible_format"),
+            InitError::NoLeader(_) => (StatusCode::SERVICE_UNAVAILABLE, "no_leader"),
+            InitError::Start(_) => (StatusCode::INTERNAL_SERVER_ERROR, "internal"),
+        };
+        Self::new(status, code, error.to_string())
+    }
+}
+
+impl From<MembershipError> for Problem {
+    fn from(error: MembershipError) -> Self {
+        let (status, code) = match &error {
+            MembershipError::NoLeader(_) => (StatusCode::SERVICE_UNAVAILABLE, "no_leader"),
+            MembershipError::UnknownNode(_) => (StatusCode::NOT_FOUND, "unknown_node"),
+            MembershipError::Unreachable(..) => (StatusCode::BAD_GATEWAY, "node_unreachable"),
+            MembershipError::Incompatible(..) => (StatusCode::CONFLICT, "incompatible_format"),
+            MembershipError::QuorumAtRisk { .. } => (StatusCode::CONFLICT, "quorum_at_risk"),
+            MembershipError::TooOld { .. } => (StatusCode::CONFLICT, "build_too_old"),
+            MembershipError::Timeout(..) => (StatusCode::GATEWAY_TIMEOUT, "not_finished"),
+            MembershipError::OtherCluster(_) => (StatusCode::CONFLICT, "cluster_mismatch"),
+            MembershipError::Stopped => (StatusCode::SERVICE_UNAVAILABLE, "stopping"),
+        };
+        Self::new(status, code, error.to_string())
+    }
+}
+
+impl From<BackupError> for Problem {
+    fn from(error: BackupError) -> Self {
+        let (status, code) = match &error {
+            BackupError::NoReplica(_) => (StatusCode::NOT_FOUND, "unknown_shard"),
+            BackupError::Read(_) | BackupError::NoSnapshot(..) => (StatusCode::SERVICE_UNAVAILABLE, "no_leader"),
+        };
+        Self::new(status, code, error.to_string())
+    }
+}

@@ -25,7 +25,6 @@ use routing::ids::{AgentId, Channel, ConversationId, CustomerId, TenantId};
 use runtime::clock::now_ms;
 use runtime::error::EngineError;
 use runtime::problem::Problem;
-use sha2::Digest;
 use text::phone;
 
 /// What rules, capacities and reports call it.

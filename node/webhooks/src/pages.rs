@@ -29,6 +29,7 @@ const PAGES_MAX: usize = 32;
 
 type CachedPage = Arc<[Arc<OutboundEvent>]>;
 
+/// Recent pages of one tenant's feed, rendered once for all of its destinations.
 pub struct FeedCache {
     state: SharedState,
     rows: Arc<dyn RowStore>,
@@ -40,6 +41,7 @@ pub struct FeedCache {
 }
 
 impl FeedCache {
+    /// Creates an empty cache that reads from the local replica.
     pub fn new(leader: &LeaderContext, tenant: TenantId) -> Self {
         Self {
             state: leader.state.clone(),

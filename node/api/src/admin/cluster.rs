@@ -6,8 +6,6 @@ use axum::body::Body;
 use axum::extract::State;
 use axum::http::{StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use cluster::backup::BackupError;
-use cluster::error::{InitError, MembershipError};
 use cluster::state_machine::ShardId;
 use cluster::status::{ClusterStatus, Role, ShardStatus, Upgrade};
 use cluster::transport::{NoAddress, NodeId, PeerAddress};
@@ -73,37 +71,6 @@ pub struct InitClusterResponse {
     pub cluster: String,
     /// Its shards for tenants.
     pub shards: u32,
-}
-
-impl From<InitError> for Problem {
-    fn from(error: InitError) -> Self {
-        let (status, code) = match &error {
-            InitError::NotAmongNodes(_) => (StatusCode::UNPROCESSABLE_ENTITY, "node_not_listed"),
-            InitError::AlreadyInCluster(_) => (StatusCode::CONFLICT, "already_in_cluster"),
-            InitError::Unreachable(..) => (StatusCode::BAD_GATEWAY, "node_unreachable"),
-            InitError::Incompatible(..) => (StatusCode::CONFLICT, "incompatible_format"),
-            InitError::NoLeader(_) => (StatusCode::SERVICE_UNAVAILABLE, "no_leader"),
-            InitError::Start(_) => (StatusCode::INTERNAL_SERVER_ERROR, "internal"),
-        };
-        Self::new(status, code, error.to_string())
-    }
-}
-
-impl From<MembershipError> for Problem {
-    fn from(error: MembershipError) -> Self {
-        let (status, code) = match &error {
-            MembershipError::NoLeader(_) => (StatusCode::SERVICE_UNAVAILABLE, "no_leader"),
-            MembershipError::UnknownNode(_) => (StatusCode::NOT_FOUND, "unknown_node"),
-            MembershipError::Unreachable(..) => (StatusCode::BAD_GATEWAY, "node_unreachable"),
-            MembershipError::Incompatible(..) => (StatusCode::CONFLICT, "incompatible_format"),
-            MembershipError::QuorumAtRisk { .. } => (StatusCode::CONFLICT, "quorum_at_risk"),
-            MembershipError::TooOld { .. } => (StatusCode::CONFLICT, "build_too_old"),
-            MembershipError::Timeout(..) => (StatusCode::GATEWAY_TIMEOUT, "not_finished"),
-            MembershipError::OtherCluster(_) => (StatusCode::CONFLICT, "cluster_mismatch"),
-            MembershipError::Stopped => (StatusCode::SERVICE_UNAVAILABLE, "stopping"),
-        };
-        Self::new(status, code, error.to_string())
-    }
 }
 
 /// Makes the cluster, once. May be repeated with the same nodes when it was cut short.
@@ -337,16 +304,6 @@ pub struct BackupParams {
     #[serde(default)]
     #[param(value_type = Option<u64>)]
     pub after: u64,
-}
-
-impl From<BackupError> for Problem {
-    fn from(error: BackupError) -> Self {
-        let (status, code) = match &error {
-            BackupError::NoReplica(_) => (StatusCode::NOT_FOUND, "unknown_shard"),
-            BackupError::Read(_) | BackupError::NoSnapshot(..) => (StatusCode::SERVICE_UNAVAILABLE, "no_leader"),
-        };
-        Self::new(status, code, error.to_string())
-    }
 }
 
 /// A backup of a shard, with everything that was acknowledged before: for `kaiwa backup create`. The cluster goes on meanwhile.

@@ -12,7 +12,6 @@ use engine::{AppState, Reply};
 use policy::calendars::prepare;
 use policy::diff::{Change, changes, with_names};
 use policy::lint::{Agents, Finding, FindingBody, FindingSubject, Severity, lint};
-use policy::resources::Resource;
 use policy::settings::PolicyBody;
 use routing::command::Command;
 use routing::ids::TenantId;

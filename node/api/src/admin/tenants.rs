@@ -76,7 +76,7 @@ pub async fn get(
     PathParams(tenant): PathParams<TenantId>,
 ) -> Reply<Tenant> {
     let directory = state.backend.metadata();
-    let place = directory.tenants.get(&tenant).ok_or_else(unknown)?;
+    let place = directory.tenants.get(&tenant).ok_or_else(unknown_tenant)?;
     Ok(axum::Json(place.into()))
 }
 
@@ -133,7 +133,7 @@ pub async fn disk(
         .tenants
         .get(&tenant)
         .cloned()
-        .ok_or_else(unknown)?;
+        .ok_or_else(unknown_tenant)?;
     let (shard, backend) = (ShardId(place.shard), Arc::clone(&state.backend));
     if backend.status().remote_shards.contains(&shard) {
         let why = format!("other nodes hold shard {shard}, in which this tenant is: ask one of them");

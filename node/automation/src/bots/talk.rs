@@ -20,7 +20,7 @@ pub(crate) struct BotTurn {
     pub language: String,
     pub people: QueueId,
     /// The customer's messages since the last answer.
-    pub said: Vec<String>,
+    pub messages: Vec<String>,
     /// As they will be.
     pub attributes: BTreeMap<String, Kept>,
     pub moves: BotActions,
@@ -30,7 +30,7 @@ pub(crate) struct BotTurn {
 
 impl BotTurn {
     pub(crate) fn text(&self) -> String {
-        self.said.join("\n")
+        self.messages.join("\n")
     }
 
     /// `attributes` and `trusted`, as rules have them.

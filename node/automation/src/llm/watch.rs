@@ -307,7 +307,8 @@ impl LlmClient<'_> {
             let source = (TAGGED.to_owned(), attribute(&format!("{}: by {by}", names.join(", "))));
             // Two commands, so that the tags are added even if there is no room for another attribute.
             self.record(view, vec![source], BTreeSet::new(), None).await;
-            self.record(view, Vec::new(), names.into_iter().collect(), None).await;
+            self.record(view, Vec::new(), names.into_iter().map(str::to_owned).collect(), None)
+                .await;
         }
         Ok(())
     }

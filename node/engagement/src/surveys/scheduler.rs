@@ -41,7 +41,7 @@ const PAGE_SIZE: usize = 100;
 const RESUBMISSIONS_MAX: u32 = 10;
 
 /// The sink for surveys that are sent after a delay. Each invitation is sent by the actor of the conversation that it asks about.
-pub struct DelayedSurveys {
+pub(crate) struct DelayedSurveys {
     pub state: AppState,
 }
 

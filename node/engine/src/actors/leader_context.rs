@@ -41,6 +41,7 @@ pub struct LeaderContext {
     pub workers: Workers,
     /// Wakes the retention worker when the shard has a new tenant.
     pub(crate) tenant_added: Notify,
+    /// The cluster metadata.
     pub directory: SharedMetadata,
 }
 

@@ -17,7 +17,6 @@ use serde::{Deserialize, Deserializer};
 use tokio::time::timeout;
 use utoipa::ToSchema;
 
-
 /// The JSON body of a request, of at most `MOST` bytes. An empty one is read as `{}`, but for PUT: nothing is replaced by nothing by mistake.
 pub struct JsonBody<T, const MOST: usize = REQUEST_MAX_BYTES>(pub T);
 

@@ -115,7 +115,7 @@ impl ClosedConversations {
 }
 
 /// Returns the lowest conversation ID of a moment. IDs are UUIDv7, so they sort by the clock of the gateway that made them.
-pub(crate) fn dated_from(at_ms: Millis) -> ConversationId {
+pub fn dated_from(at_ms: Millis) -> ConversationId {
     ConversationId(u128::from(at_ms.min((1 << 48) - 1)) << 80)
 }
 

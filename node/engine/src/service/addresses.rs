@@ -90,3 +90,19 @@ pub trait ChannelDrivers: Send + Sync {
         recipient: Recipient,
     ) -> Result<ChannelAddress, Problem>;
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_address_is_always_the_same_customer() {
+        assert_eq!(generated_customer_id("line", "U1").0, "line:U1");
+        let long = "x".repeat(200);
+        assert_eq!(
+            generated_customer_id("line", &long),
+            generated_customer_id("line", &long)
+        );
+        assert!(generated_customer_id("line", &long).0.len() <= CUSTOMER_MAX_BYTES);
+    }
+}

@@ -32,3 +32,20 @@ pub fn text_and_choices(body: &Text) -> (String, Vec<String>) {
 
 /// The file with all that a mail said, its headers too. It is for staff, and goes to nobody else.
 pub const ORIGINAL_EMAIL: &str = "mail.eml";
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_a_channel_cannot_show_is_written_out() {
+        let rich = Text {
+            text: r#"{"text": "Which?", "choices": ["Blue", "Red"], "cards": [{"title": "Mug", "text": "€ 9"}]}"#
+                .to_owned(),
+            media_type: RICH.to_owned(),
+        };
+        let blue_or_red = vec!["Blue".to_owned(), "Red".to_owned()];
+        assert_eq!(text_and_choices(&rich), ("Which?\n\nMug\n€ 9".to_owned(), blue_or_red));
+        assert_eq!(text_and_choices(&Text::plain("{}")), ("{}".to_owned(), Vec::new()));
+    }
+}

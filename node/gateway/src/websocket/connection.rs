@@ -39,8 +39,9 @@ use super::outbound::OutboundQueue;
 /// A lane: commands about one conversation, or (`None`) about none.
 type Lane = Option<ConversationId>;
 
-/// What came of a job.
-pub(super) enum JobResult {
+/// The result of a command or read that a connection started.
+#[allow(missing_docs, reason = "opaque outside this crate")]
+pub enum JobResult {
     Command {
         id: u64,
         lane: Lane,
@@ -84,7 +85,8 @@ pub(super) enum JobResult {
 }
 
 /// A page of a conversation.
-pub(super) struct PageRead {
+#[allow(missing_docs, reason = "opaque outside this crate")]
+pub struct PageRead {
     entries: Vec<Entry>,
     more: bool,
     view: Option<ConversationView>,
@@ -96,6 +98,7 @@ pub struct Connection {
     caller: Arc<Caller>,
     instance: u64,
     pushes: Inbox,
+    /// The commands and reads in flight.
     pub jobs: FuturesUnordered<BoxFuture<'static, JobResult>>,
     lanes: HashMap<Lane, VecDeque<(u64, ClientFrame)>>,
     commands: usize,
@@ -216,6 +219,7 @@ impl Connection {
         }
     }
 
+    /// Returns the caller's role as a metric label.
     pub fn role(&self) -> &'static str {
         role_of(&self.caller)
     }

@@ -22,6 +22,7 @@ pub struct OutboundQueue {
 }
 
 impl OutboundQueue {
+    /// Creates an empty queue for a client that may fall behind by `bytes_max` bytes.
     pub fn new(bytes_max: usize) -> Self {
         Self {
             frames: VecDeque::new(),
@@ -34,6 +35,7 @@ impl OutboundQueue {
         }
     }
 
+    /// Serializes and appends a frame.
     pub fn push(&mut self, frame: &ServerFrame) {
         let text = Utf8Bytes::from(frame.to_text());
         self.bytes += text.len();
@@ -56,6 +58,7 @@ impl OutboundQueue {
         self.ping = true;
     }
 
+    /// Removes the next message. A pending ping goes first.
     pub fn pop(&mut self) -> Option<Message> {
         if std::mem::take(&mut self.ping) {
             return Some(Message::Ping(Bytes::new()));
@@ -68,10 +71,12 @@ impl OutboundQueue {
         Some(Message::Text(text))
     }
 
+    /// Returns whether there is nothing to send.
     pub fn is_empty(&self) -> bool {
         self.frames.is_empty() && !self.ping
     }
 
+    /// Returns the size of the queued frames.
     pub fn bytes(&self) -> usize {
         self.bytes
     }

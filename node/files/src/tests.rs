@@ -1,6 +1,6 @@
 //! Tests of this crate's routes on the in-memory backend.
 
-pub mod files;
+pub(crate) mod files;
 mod object_store;
 
 use std::sync::Arc;

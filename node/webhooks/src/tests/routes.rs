@@ -3,7 +3,7 @@
 use policy::resources::{Webhook, id_of};
 use routing::command::Command;
 use serde_json::json;
-use testing::{OWN_TENANT, TestNode, agent};
+use testing::{OWN_TENANT, agent};
 
 const SECRET: &str = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw";
 

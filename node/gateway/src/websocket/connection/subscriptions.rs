@@ -293,7 +293,7 @@ impl Connection {
     }
 
     /// Starts the reads that are wanted, as far as the outbound queue has room for their pages.
-    pub(in crate::websocket) fn start_reads(&mut self, out: &OutboundQueue) {
+    pub fn start_reads(&mut self, out: &OutboundQueue) {
         let (backend, tenant) = (&self.backend, self.caller.identity.tenant);
         if out.has_room()
             && let Some(agent_id) = self.caller.identity.agent()

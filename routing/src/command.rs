@@ -43,6 +43,8 @@ pub const VERSION: u16 = 1;
 
 /// So begin the names of attributes that a customer's signed token says, and not whoever sends the command.
 pub const TOKEN_ATTRIBUTES: &str = "token.";
+/// The prefix of attributes that customers can neither see nor set.
+pub const STAFF_ATTRIBUTES: &str = "staff.";
 
 /// What the log carries.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

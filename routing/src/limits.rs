@@ -8,8 +8,14 @@ pub const CUSTOMER_MAX_BYTES: usize = 128;
 pub const NAME_MAX_BYTES: usize = 64;
 /// Conversations that a customer may have open by what they do themselves, put off or not, unless the tenant allows more on one channel.
 pub const OPEN_PER_CUSTOMER_MAX: usize = 20;
-/// Attributes of one conversation.
+/// Attributes that a customer may give one conversation, including those of their token.
 pub const ATTRIBUTES_MAX: usize = 64;
+/// The keys and text values of a customer's attributes together, in bytes.
+pub const CUSTOMER_ATTRIBUTES_MAX_BYTES: usize = ATTRIBUTES_MAX * (ATTRIBUTE_KEY_MAX_BYTES + ATTRIBUTE_VALUE_MAX_BYTES);
+/// All attributes of one conversation. Only staff, bots and the platform can use the room beyond [`ATTRIBUTES_MAX`].
+pub const ALL_ATTRIBUTES_MAX: usize = ATTRIBUTES_MAX + 64;
+/// The keys and text values of all attributes together, in bytes. A conversation must fit into one frame and one stored row.
+pub const ALL_ATTRIBUTES_MAX_BYTES: usize = CUSTOMER_ATTRIBUTES_MAX_BYTES + (24 << 10);
 /// An attribute's key, in bytes.
 pub const ATTRIBUTE_KEY_MAX_BYTES: usize = 64;
 /// An attribute's text value, in bytes.

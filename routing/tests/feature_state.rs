@@ -233,6 +233,42 @@ fn every_feature_works_when_the_attributes_are_full() {
 }
 
 #[test]
+fn a_customer_cannot_use_the_room_of_staff_bots_and_the_platform() {
+    let longest = || Value::Text("x".repeat(limits::ATTRIBUTE_VALUE_MAX_BYTES));
+    let key = |n: usize| format!("{n:0>width$}", width = limits::ATTRIBUTE_KEY_MAX_BYTES);
+    let set = |key: &str, value: Option<Value>| Command::SetAttributes {
+        conversation: CHAT,
+        attributes: [(key.to_owned(), value)].into(),
+    };
+    let mut fixture = Fixture::new((0..limits::ATTRIBUTES_MAX).map(|n| (key(n), longest())).collect());
+    fixture.exceeds(set("more", Some(Value::Bool(true))), "number of attributes");
+
+    fixture.run(set("staff.note", Some(longest())));
+    let mut turn = fixture.turn(1, BotOutcome::Wait);
+    if let Command::ApplyTurn(turn) = &mut turn {
+        turn.attributes.insert("answer".to_owned(), Some(Value::Bool(true)));
+    }
+    fixture.run(turn);
+    fixture.run(Command::RequestHuman { conversation: CHAT });
+    let attributes = fixture.view().attributes;
+    for key in ["staff.note", "answer", "wants_person"] {
+        assert!(attributes.contains_key(key), "{key}");
+    }
+
+    // The customer can still edit, but cannot take over the room that the bot's answer occupies.
+    fixture.exceeds(set("answer", Some(longest())), "size of the customer's attributes");
+    fixture.run(set("answer", Some(Value::Bool(false))));
+    fixture.run(set("answer", None));
+    fixture.exceeds(set("answer", Some(Value::Bool(true))), "number of attributes");
+
+    let too_much = Command::SetAttributes {
+        conversation: CHAT,
+        attributes: (0..32).map(|n| (format!("staff.{n}"), Some(longest()))).collect(),
+    };
+    fixture.exceeds(too_much, "size of all attributes");
+}
+
+#[test]
 fn attributes_do_not_create_feature_state() {
     let mentioned = format!("staff.mentioned.{OWNER}");
     let names = [

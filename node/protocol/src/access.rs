@@ -407,7 +407,7 @@ pub fn permit_on(identity: &Identity, action: Action, view: &ConversationView) -
 #[cfg(test)]
 mod tests;
 
-pub(crate) const STAFF: &str = "staff.";
+pub(crate) const STAFF: &str = routing::command::STAFF_ATTRIBUTES;
 
 /// Whether customers see it.
 pub fn for_customers(name: &str) -> bool {

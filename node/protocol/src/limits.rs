@@ -1,8 +1,8 @@
 //! What fits into a frame, and onto a page. Those of the replicated state are in [`routing::limits`].
 
 use routing::limits::{
-    ADDRESS_MAX_BYTES, ATTRIBUTE_KEY_MAX_BYTES, ATTRIBUTE_VALUE_MAX_BYTES, ATTRIBUTES_MAX, BODY_MAX_BYTES,
-    CUSTOMER_MAX_BYTES, EXTERNAL_PARTICIPANTS_MAX, NAME_MAX_BYTES, REMARK_MAX_BYTES, TAGS_MAX,
+    ADDRESS_MAX_BYTES, ALL_ATTRIBUTES_MAX_BYTES, BODY_MAX_BYTES, CUSTOMER_MAX_BYTES, EXTERNAL_PARTICIPANTS_MAX,
+    NAME_MAX_BYTES, REMARK_MAX_BYTES, TAGS_MAX,
 };
 
 /// A byte of text takes at most so many in JSON: `\u0000`. The limits of texts are those of `routing`, in bytes of what people see;
@@ -10,7 +10,7 @@ use routing::limits::{
 pub const JSON_TIMES_MAX: usize = 6;
 /// The longest texts of one frame: a customer's first message with all attributes, or a conversation as agents see it.
 const FRAME_TEXT_MAX_BYTES: usize = BODY_MAX_BYTES
-    + ATTRIBUTES_MAX * (ATTRIBUTE_KEY_MAX_BYTES + ATTRIBUTE_VALUE_MAX_BYTES)
+    + ALL_ATTRIBUTES_MAX_BYTES
     + TAGS_MAX * NAME_MAX_BYTES
     + EXTERNAL_PARTICIPANTS_MAX * (2 * NAME_MAX_BYTES + ADDRESS_MAX_BYTES)
     + CUSTOMER_MAX_BYTES

@@ -140,11 +140,45 @@ pub(crate) fn body(body: &Body) -> Result<(), Rejection> {
     at_most("body", body.text.len(), limits::BODY_MAX_BYTES)
 }
 
+/// Checks the limits on all of a conversation's attributes, whoever set them.
 pub(crate) fn attributes(attributes: &BTreeMap<String, Value>) -> Result<(), Rejection> {
-    at_most("number of attributes", attributes.len(), limits::ATTRIBUTES_MAX)?;
+    at_most("number of attributes", attributes.len(), limits::ALL_ATTRIBUTES_MAX)?;
     attributes
         .iter()
-        .try_for_each(|(key, value)| attribute(key, Some(value)))
+        .try_for_each(|(key, value)| attribute(key, Some(value)))?;
+    let bytes: usize = attributes.iter().map(attribute_bytes).sum();
+    at_most("size of all attributes", bytes, limits::ALL_ATTRIBUTES_MAX_BYTES)
+}
+
+/// Checks a change that may come from a customer against the customer's budget and the limits on all attributes.
+///
+/// Bots and the platform also set attributes that customers can write, and may exceed the budget. A change that adds no key and no
+/// bytes to those attributes is therefore always within it.
+pub(crate) fn supplied_attributes(
+    before: &BTreeMap<String, Value>,
+    after: &BTreeMap<String, Value>,
+) -> Result<(), Rejection> {
+    if customer_attributes(after).any(|(key, _)| !before.contains_key(key)) {
+        let count = customer_attributes(after).count();
+        at_most("number of attributes", count, limits::ATTRIBUTES_MAX)?;
+    }
+    attributes(after)?;
+    let bytes_before: usize = customer_attributes(before).map(attribute_bytes).sum();
+    let bytes: usize = customer_attributes(after).map(attribute_bytes).sum();
+    let bytes_max = limits::CUSTOMER_ATTRIBUTES_MAX_BYTES.max(bytes_before);
+    at_most("size of the customer's attributes", bytes, bytes_max)
+}
+
+fn customer_attributes(all: &BTreeMap<String, Value>) -> impl Iterator<Item = (&String, &Value)> {
+    all.iter()
+        .filter(|(key, _)| !key.starts_with(crate::command::STAFF_ATTRIBUTES))
+}
+
+fn attribute_bytes((key, value): (&String, &Value)) -> usize {
+    match value {
+        Value::Text(text) => key.len() + text.len(),
+        _ => key.len(),
+    }
 }
 
 pub(crate) fn explanation(why: &Explanation) -> Result<(), Rejection> {

@@ -12,7 +12,7 @@ use policy::language::detect;
 use protocol::attribute::origin::for_rules;
 use routing::event::ConversationView;
 use routing::ids::{CustomerId, TenantId};
-use routing::limits::ATTRIBUTES_MAX;
+use routing::limits::ALL_ATTRIBUTES_MAX;
 use routing::resources::ResourceVersion;
 use routing::settings::Classification;
 use routing::turn::{INTENT, LABELED, LABELS, LANGUAGE, RAISED, SENTIMENT};
@@ -119,7 +119,7 @@ impl LlmClient<'_> {
 
     /// Adds what is found in the first message. What staff or a token says stays.
     async fn relabel(&self, start: &mut Start) {
-        let has_room = start.attributes.len() + LABELS.len() <= ATTRIBUTES_MAX;
+        let has_room = start.attributes.len() + LABELS.len() <= ALL_ATTRIBUTES_MAX;
         let Some(text) = start
             .message
             .as_ref()

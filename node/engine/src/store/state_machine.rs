@@ -436,6 +436,13 @@ mod tests {
                     .map(|(k, v)| (k, Some(v)))
                     .collect(),
             },
+            // The room that is reserved for staff, bots and the platform.
+            Command::SetAttributes {
+                conversation,
+                attributes: (0..(limits::ALL_ATTRIBUTES_MAX_BYTES - limits::CUSTOMER_ATTRIBUTES_MAX_BYTES) / 1_032)
+                    .map(|number| (format!("staff.{number:02}"), Some(most(number).1)))
+                    .collect(),
+            },
             Command::Close {
                 conversation,
                 by: Author::Customer,

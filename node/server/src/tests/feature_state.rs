@@ -41,6 +41,10 @@ async fn a_visitor_who_fills_all_attributes_blocks_no_feature() {
     assert_eq!(wrong_account.problem(), (404, "unknown_channel"));
     call("PUT", "push-subscription", &ann, subscription("push")).await.ok();
 
+    let checked = json!({ "attributes": { "checked": true } });
+    call("PATCH", "attributes", &aiko, checked).await.ok();
+    call("POST", "handoff", &ann, json!({})).await.ok();
+
     let (for_staff, for_customer) = (rig.get(&path, &aiko).await, rig.get(&path, &ann).await);
     for response in [&for_staff, &for_customer] {
         for secret in ["web.push.apple.com", "public-key", "auth-secret"] {
@@ -48,6 +52,8 @@ async fn a_visitor_who_fills_all_attributes_blocks_no_feature() {
         }
     }
     let (for_staff, for_customer) = (for_staff.ok(), for_customer.ok());
+    assert_eq!(for_staff["attributes"]["staff.checked"], true);
+    assert_eq!(for_staff["attributes"]["wants_person"], true);
     assert_eq!(for_staff["tags"], json!(["press"]));
     assert_eq!(for_staff["mentioned"], json!([BERT]));
     assert_eq!(for_staff["external_participants"][0]["name"], "driver");

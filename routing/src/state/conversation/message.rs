@@ -212,8 +212,17 @@ pub(crate) fn attributes(
     changes: &BTreeMap<String, Option<Value>>,
 ) -> Result<Receipt, Rejection> {
     validate::editable(d.conversation(id)?)?;
-    update_attributes(d, id, changes)?;
+    update_attributes(d, id, changes, AttributeSource::Client)?;
     Ok(d.receipt_for(id))
+}
+
+/// Where a change to attributes comes from.
+#[derive(Clone, Copy)]
+pub(crate) enum AttributeSource {
+    /// A client or an inbound message. Keys without the staff prefix count against the customer's budget.
+    Client,
+    /// A bot's or a model's turn, which the customer's budget does not limit.
+    Automation,
 }
 
 /// Changes attributes, whatever the conversation's state.
@@ -221,6 +230,7 @@ pub(crate) fn update_attributes(
     d: &mut Draft<'_>,
     id: ConversationId,
     changes: &BTreeMap<String, Option<Value>>,
+    source: AttributeSource,
 ) -> Result<(), Rejection> {
     let mut attributes = (*d.conversation(id)?.attributes).clone();
     for (key, value) in changes {
@@ -229,7 +239,10 @@ pub(crate) fn update_attributes(
             None => _ = attributes.remove(key),
         }
     }
-    validate::attributes(&attributes)?;
+    match source {
+        AttributeSource::Client => validate::supplied_attributes(&d.conversation(id)?.attributes, &attributes)?,
+        AttributeSource::Automation => validate::attributes(&attributes)?,
+    }
     if attributes != *d.conversation(id)?.attributes {
         d.conversation_mut(id)?.attributes = Arc::new(attributes);
     }

@@ -46,7 +46,7 @@ pub(crate) fn validate_new_conversation(d: &Draft<'_>, who: &NewConversation<'_>
     }
     validate::channel(who.channel)?;
     validate::customer(who.customer)?;
-    validate::attributes(who.attributes)?;
+    validate::supplied_attributes(&BTreeMap::new(), who.attributes)?;
     features::check_tags(who.tags)?;
     who.schedule.map(|given| snooze::valid(d, given)).transpose()?;
     who.callback.map(snooze::valid_contact).transpose()?;

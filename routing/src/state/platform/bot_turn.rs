@@ -17,7 +17,7 @@ pub(crate) fn take(d: &mut Draft<'_>, turn: &Turn) -> Result<Receipt, Rejection>
     if let Some(expected) = turn.after.filter(|after| *after != current) {
         return Err(Rejection::StaleVersion { expected, current });
     }
-    message::update_attributes(d, id, &turn.attributes)?;
+    message::update_attributes(d, id, &turn.attributes, message::AttributeSource::Automation)?;
     features::update(d, id, |state| {
         state.tags.extend(turn.tags.iter().cloned());
         if let Some((_, _, moves)) = &turn.owner {

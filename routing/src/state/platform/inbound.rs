@@ -102,7 +102,7 @@ pub(crate) fn receive(d: &mut Draft<'_>, who: NewConversation<'_>, came: &Receiv
                 .filter(|(name, _)| by_customer || *name == AUTOMATIC);
             let said = said.map(|(name, value)| (name.clone(), Some(value.clone()))).collect();
             // No room for them costs the details, not the message.
-            _ = message::update_attributes(d, id, &said);
+            _ = message::update_attributes(d, id, &said, message::AttributeSource::Client);
             let said = EntryKind::Message {
                 author: Author::Customer,
                 body: came.body.clone(),

@@ -31,7 +31,7 @@ impl Tenant {
                 bounded("readers", row.notes.read.len(), limits::READERS_MAX)?;
                 let within_limits = crate::state::platform::features::check(row.features());
                 holds('L', within_limits.is_ok(), || format!("{id}: {within_limits:?}"))?;
-                bounded("attributes", row.attributes.len(), limits::ATTRIBUTES_MAX)
+                bounded("attributes", row.attributes.len(), limits::ALL_ATTRIBUTES_MAX)
             })
     }
 

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use crate::transport::tls::TlsFiles;
 use crate::transport::{NodeId, PeerAddress};
 use crate::version::Versions;
 
@@ -27,17 +28,6 @@ impl Default for RaftTimeouts {
             election_max_ms: 400,
         }
     }
-}
-
-/// Files of a node's certificate.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct TlsFiles {
-    /// The cluster's authority, PEM.
-    pub authority: PathBuf,
-    /// This node's certificate, PEM; its name is `node-<id>`.
-    pub certificate: PathBuf,
-    /// This node's key, PEM.
-    pub key: PathBuf,
 }
 
 /// One node of a cluster.

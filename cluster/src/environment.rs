@@ -11,7 +11,8 @@ use futures::future::BoxFuture;
 use tokio::sync::oneshot;
 
 use crate::error::StartError;
-pub use crate::raft::{Gate, seed_this_thread};
+use crate::scheduling::yield_to_foreground;
+pub use crate::simulation::{Gate, seed_this_thread};
 use crate::state_machine::{ShardId, SnapshotWriter};
 use crate::status::ClusterId;
 use crate::storage::{LogEngine, LogPosition, RowStore};
@@ -136,14 +137,6 @@ impl Blocking {
             }
             Self::Inline => Ok(work()),
         }
-    }
-}
-
-/// Lowers the priority of this thread alone, and of those that it starts. For good: few may raise it again.
-pub(crate) fn yield_to_foreground(nice: i32) {
-    // To Linux a thread is a process of this kind, and 0 the caller.
-    if let Err(error) = rustix::process::setpriority_process(None, nice) {
-        tracing::debug!(%error, "a thread keeps its priority");
     }
 }
 

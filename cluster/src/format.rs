@@ -8,14 +8,10 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::Path;
 
-use serde::de::DeserializeOwned;
-
 use crate::error::StartError;
-use crate::raft::frames;
 use crate::storage::durable_file::{retry_on_fd_exhaustion, sync_dir};
+use crate::version::UNRECORDED;
 
-/// The format of builds from before formats were recorded. Their backups and handshakes contain this number.
-pub(crate) const UNRECORDED: u16 = 1;
 /// The file in a data directory that holds its format as decimal text.
 const FILE: &str = "format";
 /// A directory with one of these entries holds data.
@@ -67,33 +63,6 @@ pub(crate) fn prepare_data_dir(dir: &Path, format: u16) -> Result<(), StartError
         sync_dir(dir)?;
     }
     Ok(())
-}
-
-/// Receives the types listed by [`visit_types`].
-pub trait TypeVisitor {
-    /// Called once for each type.
-    fn visit<T: DeserializeOwned>(&mut self);
-}
-
-/// Lists the serde types that this crate stores or sends, so that a test can detect when one of them changes.
-///
-/// Types that belong to openraft are not listed.
-pub fn visit_types(visitor: &mut impl TypeVisitor) {
-    visitor.visit::<crate::backup::BackupInfo>();
-    visitor.visit::<crate::identity::Membership>();
-    visitor.visit::<crate::storage::LogPosition>();
-    visitor.visit::<crate::version::Versions>();
-    visitor.visit::<frames::ChangeResponse>();
-    visitor.visit::<frames::ChangeFrame>();
-    visitor.visit::<frames::DigestsResponse>();
-    visitor.visit::<frames::FlushesResponse>();
-    visitor.visit::<frames::HostedShardsResponse>();
-    visitor.visit::<frames::OpenResponse>();
-    visitor.visit::<frames::OpenFrame>();
-    visitor.visit::<frames::PlacementFrame>();
-    visitor.visit::<frames::ProposeResponse>();
-    visitor.visit::<frames::ProposeFrame>();
-    visitor.visit::<frames::ReadResponse>();
 }
 
 #[cfg(test)]

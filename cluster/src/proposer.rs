@@ -25,7 +25,7 @@ use crate::limits::{
 };
 use crate::raft::Raft;
 use crate::raft::entry::CommandBatch;
-use crate::raft::frames::{ProposeResponse, pack};
+use crate::raft::frames::{Lane, ProposeResponse, Proposed, pack};
 use crate::raft::machine::AppliedMark;
 use crate::scheduling::yield_now;
 use crate::state_machine::ShardId;
@@ -33,24 +33,6 @@ use crate::transport::{NodeId, Reply};
 
 /// What a caller at the bound is told to wait.
 const RETRY_AFTER_MS: u64 = 100;
-
-/// Which share of a proposer's queue a command may use.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize)]
-pub enum Lane {
-    /// Commands of clients: bounded, fair between groups.
-    Client,
-    /// Decisions and timers: they have a share of their own and go first.
-    Decision,
-}
-
-/// A command that was committed and applied.
-#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
-pub struct Proposed {
-    /// Index of the entry that holds it.
-    pub index: u64,
-    /// What the state machine answered.
-    pub reply: Bytes,
-}
 
 struct Waiting {
     command: Bytes,

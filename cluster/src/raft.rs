@@ -26,8 +26,6 @@ use std::sync::Arc;
 use openraft::impls::leader_id_std;
 use openraft::{BasicNode, Config as RaftConfig, Membership, SnapshotPolicy, StepDownPolicy};
 
-pub use runtime::{Gate, seed_this_thread};
-
 use crate::config::Config;
 use crate::error::StartError;
 use crate::transport::{NodeId, PeerAddress};

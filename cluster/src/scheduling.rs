@@ -15,3 +15,11 @@ pub async fn yield_now() {
     })
     .await;
 }
+
+/// Lowers the priority of this thread alone, and of those that it starts. For good: few may raise it again.
+pub(crate) fn yield_to_foreground(nice: i32) {
+    // To Linux a thread is a process of this kind, and 0 the caller.
+    if let Err(error) = rustix::process::setpriority_process(None, nice) {
+        tracing::debug!(%error, "a thread keeps its priority");
+    }
+}

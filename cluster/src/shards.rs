@@ -2,6 +2,7 @@
 
 mod bootstrap;
 mod bundles;
+mod failover;
 mod forward;
 mod gauges;
 mod health;
@@ -32,7 +33,6 @@ use self::maintenance::{
     address_change, compaction, consistency_check, disk_space, failure_detector, heartbeats, placement, rebalance,
     replica_recovery, slow_disk,
 };
-pub(crate) use self::read_index::Rounds;
 use self::router::Router;
 use self::versions::KnownVersions;
 use crate::clock::NodeClock;
@@ -41,8 +41,8 @@ use crate::environment::{Blocking, Environment, Links, OpenLog, OpenSnapshots};
 use crate::error::{InitError, MembershipError, ProposeError, ReadError, StartError};
 use crate::identity::Identity;
 use crate::known_bugs::put_in;
-pub use crate::proposer::{Lane, Proposed};
 use crate::raft::frames::{ChangeFrame, ChangeResponse, ProposeFrame, ProposeResponse, ReadResponse};
+pub use crate::raft::frames::{Lane, Proposed};
 use crate::raft::settings;
 use crate::shard::{Parts, Replica, TransferReason};
 use crate::state_machine::{ShardId, StateMachineFactory};
@@ -433,11 +433,9 @@ impl Shards {
             return Err(error);
         }
         let inner = &shards.inner;
-        inner.tasks.spawn(crate::failover::watch(
-            inner.clone(),
-            link_events,
-            inner.stop.child_token(),
-        ));
+        inner
+            .tasks
+            .spawn(failover::watch(inner.clone(), link_events, inner.stop.child_token()));
         inner
             .tasks
             .spawn(router::maintain_peers(inner.clone(), inner.stop.child_token()));

@@ -15,6 +15,9 @@ use std::io;
 
 use serde::{Deserialize, Serialize};
 
+/// The format of builds from before formats were recorded. Their backups and handshakes contain this number.
+pub(crate) const UNRECORDED: u16 = 1;
+
 /// The version at which every cluster starts.
 pub const FIRST: u16 = 1;
 

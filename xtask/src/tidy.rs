@@ -89,13 +89,6 @@ const KNOWN_MODULE_CYCLES: &[(&str, &str)] = &[
         "routing",
         "state::conversation::{close, deferred_admission, escalate, idle, message, offer, participants, resume, snooze, start, transfer, transfer_exclusion}",
     ),
-    // Rows hold interned values of the index, and the index is computed from rows.
-    ("routing", "state::rows::{conversation, index, queue}"),
-    // Replicas refer to the node that owns them, and transport and storage use types of the layers above.
-    (
-        "cluster",
-        "{backup, config, environment, error, failover, format, identity, proposer, raft, shard, shards, status, storage, transport}",
-    ),
 ];
 
 /// Words that may not stand in the sources of a crate, and why.

@@ -8,7 +8,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::codec;
 use crate::limits::FRAME_MAX_BYTES;
-use crate::proposer::{Lane, Proposed};
 use crate::raft::digests::DigestAt;
 use crate::state_machine::ShardId;
 use crate::status::ClusterId;
@@ -91,6 +90,24 @@ pub(crate) fn unpack<T: DeserializeOwned>(body: &[u8]) -> Option<(ShardId, T)> {
             None
         }
     }
+}
+
+/// Which share of a proposer's queue a command may use.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub enum Lane {
+    /// Commands of clients: bounded, fair between groups.
+    Client,
+    /// Decisions and timers: they have a share of their own and go first.
+    Decision,
+}
+
+/// A command that was committed and applied.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Proposed {
+    /// Index of the entry that holds it.
+    pub index: u64,
+    /// What the state machine answered.
+    pub reply: Bytes,
 }
 
 /// A command on its way to the leader.

@@ -20,61 +20,17 @@ use std::sync::Arc;
 
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use parking_lot::Mutex;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::Inner;
 use crate::known_bugs::put_in;
 use crate::limits::{QUORUM_ROUND_TIMEOUT, READ_INDEX_TIMEOUT};
 use crate::raft::frames::{ReadResponse, kind, pack, unpack};
-use crate::scheduling::yield_now;
 use crate::shard::Replica;
 use crate::state_machine::ShardId;
 use crate::transport::{NodeId, Purpose};
-
-/// Reads of one shard that wait for the next round.
-#[derive(Default)]
-pub(crate) struct Rounds(Mutex<Waiting>);
-
-#[derive(Default)]
-struct Waiting {
-    reads: Vec<oneshot::Sender<ReadResponse>>,
-    /// A round runs, and another begins after it if anybody waits.
-    runs: bool,
-}
-
-impl Rounds {
-    /// Waits for the next round; the answer comes by the receiver. `true`: nobody runs rounds, so the caller must.
-    fn join(&self) -> (oneshot::Receiver<ReadResponse>, bool) {
-        let (read, answer) = oneshot::channel();
-        let waiting = &mut *self.0.lock();
-        waiting.reads.push(read);
-        (answer, !std::mem::replace(&mut waiting.runs, true))
-    }
-
-    /// Those whom the round that begins now answers; `None` when nobody waits, and the rounds end.
-    fn next(&self) -> Option<Vec<oneshot::Sender<ReadResponse>>> {
-        let waiting = &mut *self.0.lock();
-        waiting.reads.retain(|read| !read.is_closed());
-        waiting.runs = !waiting.reads.is_empty();
-        waiting.runs.then(|| std::mem::take(&mut waiting.reads))
-    }
-
-    /// One round after the other, as long as somebody waits.
-    async fn run<Round: Future<Output = ReadResponse>>(&self, mut round: impl FnMut() -> Round) {
-        yield_now().await;
-        while let Some(reads) = self.next() {
-            let answer = round().await;
-            for read in reads {
-                // Whose deadline has passed hears nothing more.
-                let _ = read.send(answer.clone());
-            }
-        }
-    }
-}
 
 /// Whether these are a majority of each set.
 fn is_quorum(sets: &[BTreeSet<NodeId>], nodes: &BTreeSet<NodeId>) -> bool {
@@ -210,6 +166,7 @@ impl Inner {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::read_rounds::Rounds;
 
     fn nodes<const N: usize>(nodes: [u64; N]) -> BTreeSet<NodeId> {
         nodes.map(NodeId).into()

@@ -14,8 +14,7 @@ use rcgen::{
 };
 use time::{Duration, OffsetDateTime};
 
-use super::tls::node_name;
-use crate::config::TlsFiles;
+use super::tls::{TlsFiles, node_name};
 use crate::transport::NodeId;
 
 const AUTHORITY_DAYS: i64 = 3_650;

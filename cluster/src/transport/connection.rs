@@ -13,8 +13,8 @@ use tokio::time::timeout;
 use super::frame::{Frame, FrameError, FrameReader, FrameType, Hello, HelloError, PURPOSE_PROBE, purpose_from_u8};
 use super::sockets::{ReadHalf, Socket, Sockets, WriteHalf};
 use super::tls::TlsContext;
-use crate::format::UNRECORDED;
 use crate::transport::{NodeId, PeerAddress, Purpose};
+use crate::version::UNRECORDED;
 
 /// How builds of format [`UNRECORDED`] begin their refusal of a hello with another format.
 const UNRECORDED_REFUSAL: &[u8] = b"the peer speaks protocols";

@@ -24,7 +24,7 @@ use super::connection::{ConnectError, Connection, Identity, LinkTimeouts, byte_c
 use super::frame::{Frame, FrameReader, FrameType, HelloError};
 use super::outbox::{NotQueued, Outbox};
 use crate::limits::{FRAME_MAX_BYTES, LINK_CALLS_MAX, LINK_QUEUE, LINK_QUEUE_BYTES};
-use crate::raft::runtime::next_seed;
+use crate::simulation::next_seed;
 use crate::transport::{CallError, LinkEvent, NodeId, PeerAddress, Purpose};
 
 /// A longer deadline is taken for this one: no reply takes a day.

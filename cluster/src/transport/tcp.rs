@@ -20,8 +20,7 @@ use super::frame::PURPOSE_PROBE;
 use super::inbound::Inbound;
 use super::link::Link;
 use super::sockets::{Sockets, SystemSockets};
-use super::tls::{TlsContext, TlsError};
-use crate::config::TlsFiles;
+use super::tls::{TlsContext, TlsError, TlsFiles};
 use crate::transport::{
     CallError, Caller, Handler, LinkEvent, NodeId, PeerAddress, Purpose, Reply, SharedHandler, Transport,
 };

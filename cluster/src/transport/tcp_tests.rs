@@ -12,7 +12,7 @@ use tokio::time::timeout;
 
 use super::connection::LinkTimeouts;
 use super::tcp::{LateHandler, TcpTransport};
-use crate::config::TlsFiles;
+use super::tls::TlsFiles;
 use crate::limits::{FRAME_MAX_BYTES, LINK_QUEUE};
 use crate::transport::{
     CallError, Caller, Handler, LinkEvent, NodeId, PeerAddress, Purpose, Reply, SharedHandler, Transport,

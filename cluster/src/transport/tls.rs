@@ -1,6 +1,6 @@
 //! Mutual TLS 1.3 between nodes: both sides show a certificate of the cluster's authority, and its name is the node's.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use parking_lot::RwLock;
@@ -14,8 +14,18 @@ use tokio_rustls::{TlsAcceptor, TlsConnector, client, server};
 use x509_parser::prelude::{FromDer, GeneralName, X509Certificate};
 
 use super::sockets::Socket;
-use crate::config::TlsFiles;
 use crate::transport::NodeId;
+
+/// Files of a node's certificate.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TlsFiles {
+    /// The cluster's authority, PEM.
+    pub authority: PathBuf,
+    /// This node's certificate, PEM; its name is `node-<id>`.
+    pub certificate: PathBuf,
+    /// This node's key, PEM.
+    pub key: PathBuf,
+}
 
 /// Why certificates cannot be used. The running ones stay in force.
 #[derive(Debug, thiserror::Error)]

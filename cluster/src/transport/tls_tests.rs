@@ -21,8 +21,7 @@ use super::frame::{FrameReader, FrameType, Hello, PURPOSE_PROBE};
 use super::sockets::SystemSockets;
 use super::tcp::{StartError, TcpTransport};
 use super::tcp_tests::{ECHO, FORMAT, ONE, Recorder, TIMEOUT, TWO, connected, event, loopback, peer, start, up};
-use super::tls::{TlsContext, TlsError};
-use crate::config::TlsFiles;
+use super::tls::{TlsContext, TlsError, TlsFiles};
 use crate::transport::{CallError, LinkEvent, NodeId, Purpose, Transport};
 
 const THREE: NodeId = NodeId(3);

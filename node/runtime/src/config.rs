@@ -17,7 +17,8 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use cluster::config::{RaftTimeouts, TlsFiles};
+use cluster::config::RaftTimeouts;
+use cluster::transport::tls::TlsFiles;
 use cluster::transport::{NodeId, PeerAddress};
 use ipnet::IpNet;
 use policy::toml_input::{self, InputError, InputErrors, InputLocation, Item, RawValue, Table};

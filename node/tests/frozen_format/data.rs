@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use cluster::format::{TypeVisitor, visit_types};
+use cluster::serde_types::{TypeVisitor, visit_types};
 use engine::metadata::ClusterMetadata;
 use engine::metadata::MetadataReply;
 use engine::rpc;

@@ -4,6 +4,7 @@ pub(super) mod agent;
 pub(super) mod chunked_map;
 pub(super) mod conversation;
 pub(super) mod index;
+pub(super) mod interned;
 pub(super) mod invariants;
 pub(super) mod queue;
 pub(super) mod sparse_box;

@@ -89,7 +89,7 @@ impl Inner {
         let agrees = |is_silent: bool| is_silent;
         let agreed = self.quorum_confirms(&replica, BTreeSet::from([self.node]), (kind::SILENT, leader), agrees);
         if agreed.await && self.silences.is_silent(leader) {
-            crate::failover::campaign_against(&self, replica, leader);
+            crate::shards::failover::campaign_against(&self, replica, leader);
         }
     }
 }

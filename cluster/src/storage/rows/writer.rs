@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use super::super::rows_codec;
 use super::{Shared, WriteBatch};
-use crate::environment::yield_to_foreground;
 use crate::limits;
+use crate::scheduling::yield_to_foreground;
 
 /// Writes batch after batch, until the store closes and the queue is empty, or a write fails.
 pub(super) fn run(shared: &Arc<Shared>) {

@@ -12,7 +12,7 @@ use thin_vec::ThinVec;
 use self::parts::{Annotations, Offers, Service};
 pub(crate) use self::parts::{OfferTerms, RoutingRequirements};
 use self::tracking::Tracking;
-use super::index::Interned;
+use super::interned::Interned;
 use super::sparse_box::SparseBox;
 use crate::command::{Due, Role, Schedule, ScheduleUntil, Timer, Value};
 use crate::event::{ConversationView, Entry, EntryKind, Phase};

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use super::agent::Agent;
 use super::conversation::{Conversation, RoutingRequirements};
+use super::interned::Interned;
 use super::queue::Queue;
 use crate::channels::ChannelAddress;
 use crate::command::Value;
@@ -48,43 +49,6 @@ impl PhaseCounts {
     }
 }
 
-/// One allocation for equal values, counted by the rows that hold it.
-#[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Interned<T: ?Sized + Ord>(BTreeMap<Arc<T>, usize>);
-
-impl<T: ?Sized + Ord> Default for Interned<T> {
-    fn default() -> Self {
-        Self(BTreeMap::new())
-    }
-}
-
-impl<T: ?Sized + Ord> Interned<T> {
-    /// The allocation of those who hold the value already, or this one.
-    pub(crate) fn share(&self, value: Arc<T>) -> Arc<T> {
-        self.0.get_key_value(&value).map_or(value, |(held, _)| held.clone())
-    }
-
-    fn hold(&mut self, value: &Arc<T>) {
-        match self.0.get_mut(value) {
-            Some(holders) => *holders += 1,
-            None => _ = self.0.insert(value.clone(), 1),
-        }
-    }
-
-    fn drop_one(&mut self, value: &Arc<T>) {
-        if let Some(holders) = self.0.get_mut(value) {
-            *holders -= 1;
-            if *holders == 0 {
-                self.0.remove(value);
-            }
-        }
-    }
-
-    pub(crate) fn values(&self) -> impl Iterator<Item = &Arc<T>> {
-        self.0.keys()
-    }
-}
-
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct InQueue {
     pub counts: PhaseCounts,
@@ -125,6 +89,20 @@ impl InQueue {
                 self.classes.remove(&row.priority);
             }
         }
+    }
+}
+
+impl Queue {
+    /// Whether one more may come: the length counts who waits and who is offered, the age is that of the oldest of them.
+    pub(crate) fn admits(&self, now: Option<&InQueue>, at_ms: Millis) -> bool {
+        let Some(now) = now else { return true };
+        let (length_max, wait_max_ms) = (self.settings.length_max, self.settings.wait_max_ms);
+        let short = length_max == 0 || now.counts.in_queue() < length_max;
+        let quick = || {
+            now.oldest()
+                .is_none_or(|(since_ms, ..)| at_ms.saturating_sub(since_ms) <= wait_max_ms)
+        };
+        short && (wait_max_ms == 0 || quick())
     }
 }
 

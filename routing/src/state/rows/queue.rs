@@ -2,8 +2,7 @@
 
 use std::sync::Arc;
 
-use super::index::InQueue;
-use crate::ids::{Millis, QueueId};
+use crate::ids::QueueId;
 use crate::settings::{QueueSettings, Rings};
 use crate::view::{QueueRates, QueueView};
 
@@ -34,17 +33,5 @@ impl Queue {
     /// Rings that serve a conversation for which `opened` have opened.
     pub(crate) fn rings_serving(&self, opened: u8) -> Rings {
         self.settings.rings_always(self.shared_rings).and(opened)
-    }
-
-    /// Whether one more may come: the length counts who waits and who is offered, the age is that of the oldest of them.
-    pub(crate) fn admits(&self, now: Option<&InQueue>, at_ms: Millis) -> bool {
-        let Some(now) = now else { return true };
-        let (length_max, wait_max_ms) = (self.settings.length_max, self.settings.wait_max_ms);
-        let short = length_max == 0 || now.counts.in_queue() < length_max;
-        let quick = || {
-            now.oldest()
-                .is_none_or(|(since_ms, ..)| at_ms.saturating_sub(since_ms) <= wait_max_ms)
-        };
-        short && (wait_max_ms == 0 || quick())
     }
 }

@@ -23,8 +23,8 @@ use parking_lot::Mutex;
 use tokio::sync::broadcast::{self, error::RecvError};
 use tokio_util::sync::CancellationToken;
 
+use super::Inner;
 use crate::shard::Replica;
-use crate::shards::Inner;
 use crate::transport::{CallError, LinkEvent, NodeId, Purpose};
 
 /// Between the ranks of two survivors: a bit more than two votes over the links and a flush take.

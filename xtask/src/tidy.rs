@@ -64,11 +64,6 @@ const TEST_SUPPORT: &str = "client local-cluster testing workspace-hack";
 
 /// The cycles between sibling modules that remain, by crate directory. Shrink this list; do not extend it.
 const KNOWN_MODULE_CYCLES: &[(&str, &str)] = &[
-    // The supervisor starts its children and forwards their message types, and they post to its mailbox.
-    (
-        "node/engine",
-        "actors::{agent, consumer, conversation, effect, sink, supervisor}",
-    ),
     // Commands, events and settings embed each other's types, and the policy and the invariants refer to the state.
     (
         "routing",

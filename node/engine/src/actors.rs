@@ -24,4 +24,5 @@ pub mod queue_manager;
 pub mod retention;
 pub mod sink;
 pub mod supervisor;
+pub mod supervisor_mailbox;
 pub mod telemetry;

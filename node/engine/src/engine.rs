@@ -39,7 +39,7 @@ use self::agent_cache::{AgentCache, Agents};
 use self::leader::Leader;
 use self::redaction::RedactionCache;
 use crate::access_log::AccessLogDedup;
-use crate::actors::supervisor::SupervisorMessage;
+use crate::actors::supervisor_mailbox::SupervisorMessage;
 use crate::metadata::{ClusterMetadata, METADATA_SHARD, MetadataCommand, MetadataReply};
 use crate::query::{self, AnyOutput, AnyQuery, Query, QueryClass, Replica, is_full};
 use crate::replicas::Replicas;

@@ -13,7 +13,8 @@ use tokio::sync::{Mutex, mpsc, watch};
 
 use crate::actors::mailbox::Mailbox;
 use crate::actors::sink::Sinks;
-use crate::actors::supervisor::{ShardSupervisor, SupervisorMessage};
+use crate::actors::supervisor::ShardSupervisor;
+use crate::actors::supervisor_mailbox::SupervisorMessage;
 use crate::actors::telemetry::ActorMetrics;
 use crate::metadata::{METADATA_SHARD, MetadataStateMachine, SharedMetadata};
 use crate::store::applied_events::EventFeed;

@@ -14,7 +14,7 @@ use routing::view::Presence;
 
 use super::leader_context::LeaderContext;
 use super::mailbox::{Envelope, Mailbox};
-use super::supervisor::SupervisorMessage;
+use super::supervisor_mailbox::SupervisorMessage;
 use crate::rpc::{WirePushKind, WirePushRef};
 
 /// Name in metrics.

@@ -25,7 +25,7 @@ use super::effect::Effects;
 use super::leader_context::LeaderContext;
 use super::mailbox::Mailbox;
 use super::sink::{Changes, Sink, Sinks, Subscription};
-use super::supervisor::{ShardSupervisor, SupervisorMessage};
+use super::supervisor_mailbox::SupervisorMessage;
 use crate::store::applied_events::EventBatch;
 
 /// The number of batches that can wait for the consumer. Beyond it, the consumer starts again from the state.
@@ -64,15 +64,16 @@ type Tenants = HashMap<TenantId, TenantSubscriptions>;
 impl Consumer {
     /// Starts the consumer as a worker that stops with the term.
     pub fn start(
-        shard: &ShardSupervisor,
+        sinks: Sinks,
+        metadata_changes: watch::Receiver<()>,
         leader: Arc<LeaderContext>,
         supervisor: Mailbox<SupervisorMessage>,
     ) -> Arc<Self> {
         let consumer = Arc::new(Self {
             leader,
             supervisor,
-            sinks: shard.sinks.clone(),
-            metadata_changes: shard.metadata_changes.clone(),
+            sinks,
+            metadata_changes,
             batches: broadcast::Sender::new(BATCHES_MAX),
             subscribed: Mutex::default(),
             exclusive: KeyedMutex::new(),

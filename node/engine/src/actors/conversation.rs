@@ -16,10 +16,9 @@ use routing::ids::{ConversationId, TenantId};
 use routing::resources::ResourceId;
 use tokio_util::task::AbortOnDropHandle;
 
-use super::effect::Effect;
 use super::leader_context::LeaderContext;
 use super::mailbox::{Envelope, Mailbox};
-use super::supervisor::SupervisorMessage;
+use super::supervisor_mailbox::{Effect, SupervisorMessage};
 use crate::rpc::{Listeners, WirePushKind, WirePushRef};
 
 /// Name in metrics.

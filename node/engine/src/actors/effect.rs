@@ -16,7 +16,7 @@ use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
 use super::mailbox::Mailbox;
-use super::supervisor::{SupervisorMessage, post_when_ready};
+use super::supervisor_mailbox::{Effect, SupervisorMessage, post_when_ready};
 
 /// The delays before the retries. After the last one the sink applies its own schedule, so that a conversation that keeps
 /// failing does not occupy one of the sink's concurrency slots.
@@ -31,14 +31,6 @@ pub enum EffectError {
     /// Every attempt panicked. The effect may have happened in part.
     #[error("internal error: the task panicked")]
     Panicked,
-}
-
-/// An effect on its way through the conversation's actor. Dropping it tells the sink to submit it again.
-pub struct Effect {
-    /// The resource that the effect belongs to. Effects of one conversation and destination run one at a time, in order.
-    pub(super) destination: Arc<ResourceId>,
-    /// Performs the effect and sends the result to the sink. It catches the effect's panics.
-    pub(super) work: BoxFuture<'static, ()>,
 }
 
 /// Submits the effects of one subscription. Cheap to clone.

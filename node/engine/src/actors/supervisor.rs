@@ -12,14 +12,14 @@ use cluster::shards::Shards;
 use cluster::state_machine::ShardId;
 use cluster::status::Leadership;
 use cluster::transport::NodeId;
-use ractor::{Actor, ActorId, ActorProcessingErr, ActorRef, SupervisionEvent};
+use ractor::{Actor, ActorProcessingErr, ActorRef, SupervisionEvent};
 use routing::event::Event;
 use routing::ids::{AgentId, ConversationId, TenantId};
 use routing::invariants;
 use routing::view::Presence;
 use runtime::limits::LISTENER_TIMEOUT;
 use runtime::workers::Workers;
-use tokio::sync::{Notify, oneshot, watch};
+use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
 
 use self::restarts::Restarts;
@@ -27,15 +27,15 @@ use self::shard_actors::{Child, ListeningNode, ShardActors};
 use super::agent::Agent;
 use super::consumer::Consumer;
 use super::conversation::{Conversation, ConversationMessage};
-use super::effect::Effect;
 use super::fan_out::FanOut;
 use super::leader_context::LeaderContext;
 use super::mailbox::{Envelope, Mailbox};
 use super::queue_manager::{QueueManager, QueueManagerMessage};
 use super::sink::Sinks;
+use super::supervisor_mailbox::{SupervisorMessage, post_when_ready, wait_for_capacity};
 use super::telemetry::{ActorMetrics, EventMetrics};
 use crate::metadata::SharedMetadata;
-use crate::rpc::{Followed, ListenCall, ListenReply, Listeners, SignalFrame, TypingFrame};
+use crate::rpc::{Followed, ListenCall, ListenReply, Listeners};
 use crate::store::applied_events::{EventBatch, EventFeed, EventFeedUpdate};
 use crate::store::state_machine::SharedState;
 use crate::subscriptions::Subscriptions;
@@ -46,34 +46,6 @@ pub const ACTOR_TYPE: &str = "supervisor";
 const TICK: Duration = Duration::from_millis(500);
 /// Conversations per tenant that one sample of the invariants looks at.
 const INVARIANT_ROWS: usize = 64;
-
-/// Messages of the actor.
-pub enum SupervisorMessage {
-    /// Leadership changed.
-    Leadership(Leadership),
-    /// Events, or a reason to start again.
-    Feed(EventFeedUpdate),
-    /// What a node listens to.
-    Listen(NodeId, ListenCall, oneshot::Sender<ListenReply>),
-    /// Somebody types.
-    Typing(TypingFrame),
-    /// For the other end of a call between browsers.
-    Signal(SignalFrame),
-    /// A side effect for a conversation's actor.
-    Effect(TenantId, ConversationId, Effect),
-    /// The backoff after the failure of a conversation's actor has passed.
-    RestartConversation(TenantId, ConversationId),
-    /// Nobody listens to a conversation and its actor drives nothing.
-    ConversationIdle(TenantId, ConversationId),
-    /// An agent has no connection.
-    AgentIdle(TenantId, AgentId),
-    /// The backoff of this failed agent actor is over.
-    RestartAgent(TenantId, AgentId, ActorId),
-    /// A question to a tenant's queue manager.
-    Ask(TenantId, QueueManagerMessage),
-    /// Look for silent nodes.
-    Tick,
-}
 
 /// What the supervisor is made of.
 #[derive(Clone)]
@@ -156,7 +128,12 @@ impl ShardSupervisor {
         workers.spawn_with("calendars", leader.clone(), crate::actors::calendars::run);
         workers.spawn_with("retention", leader.clone(), crate::actors::retention::run);
         workers.spawn_with("shard_tick", state.myself.clone(), post_ticks);
-        let consumer = Consumer::start(self, leader.clone(), state.myself.clone());
+        let consumer = Consumer::start(
+            self.sinks.clone(),
+            self.metadata_changes.clone(),
+            leader.clone(),
+            state.myself.clone(),
+        );
         state.actors = Some(ShardActors::new(leader, consumer, measures));
         for tenant in tenants {
             self.start_queue_manager(tenant, state).await;
@@ -452,18 +429,6 @@ async fn pump_leadership(shards: Shards, shard: ShardId, to: Mailbox<SupervisorM
             return;
         }
     }
-}
-
-async fn wait_for_capacity(to: &Mailbox<SupervisorMessage>) {
-    while to.depth() >= runtime::limits::MAILBOX_MAX / 2 {
-        tokio::time::sleep(Duration::from_millis(1)).await;
-    }
-}
-
-pub(super) async fn post_when_ready(to: &Mailbox<SupervisorMessage>, message: SupervisorMessage) {
-    wait_for_capacity(to).await;
-    // To one that failed there is nothing to say: its successor begins from the state.
-    let _ = to.post(message);
 }
 
 impl Actor for ShardSupervisor {

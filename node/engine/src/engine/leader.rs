@@ -9,7 +9,7 @@ use tokio::sync::oneshot;
 
 use super::why::explain_routing;
 use crate::actors::queue_manager::QueueManagerMessage;
-use crate::actors::supervisor::SupervisorMessage;
+use crate::actors::supervisor_mailbox::SupervisorMessage;
 use crate::query::{
     AnyOutput, AnyQuery, Availability, Explain, LeaderQuery, Query, QueueAvailability, QueueCapacity, QueuePosition,
     Replica, RoutingExplanation, SpareCapacity, WaitStatus,

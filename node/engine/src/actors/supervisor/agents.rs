@@ -11,9 +11,10 @@ use routing::event::AgentItem;
 use routing::ids::{AgentId, TenantId};
 
 use super::shard_actors::ShardActors;
-use super::{ShardSupervisor, SupervisorMessage, SupervisorState, post_when_ready};
+use super::{ShardSupervisor, SupervisorState};
 use crate::actors::agent::AgentMessage;
 use crate::actors::mailbox::PostError;
+use crate::actors::supervisor_mailbox::{SupervisorMessage, post_when_ready};
 use crate::rpc::Followed;
 
 impl ShardActors {

@@ -7,10 +7,10 @@ use routing::ids::{ConversationId, TenantId};
 use runtime::workers::RestartPolicy;
 
 use super::shard_actors::ShardActors;
-use super::{ShardSupervisor, SupervisorMessage, SupervisorState, post_when_ready};
+use super::{ShardSupervisor, SupervisorState};
 use crate::actors::conversation::ConversationMessage;
-use crate::actors::effect::Effect;
 use crate::actors::mailbox::Mailbox;
+use crate::actors::supervisor_mailbox::{Effect, SupervisorMessage, post_when_ready};
 use crate::rpc::Followed;
 
 impl ShardSupervisor {

@@ -6,11 +6,10 @@ use std::time::{Duration, Instant};
 use ractor::{Actor, ActorCell, ActorProcessingErr};
 
 use super::shard_actors::Child;
-use super::{
-    ACTOR_TYPE, ShardSupervisor, SupervisorMessage, SupervisorState, post_when_ready, pump_events, pump_leadership,
-};
+use super::{ACTOR_TYPE, ShardSupervisor, SupervisorState, pump_events, pump_leadership};
 use crate::actors::conversation::{self, ConversationMessage};
 use crate::actors::mailbox::{Envelope, Mailbox};
+use crate::actors::supervisor_mailbox::{SupervisorMessage, post_when_ready};
 use crate::actors::{agent, queue_manager};
 use crate::rpc::Followed;
 use crate::store::applied_events::EventFeedUpdate;

@@ -177,8 +177,6 @@ impl Destination for WebhookDestination {
 struct RecentMessages {
     events: VecDeque<Arc<OutboundEvent>>,
     checked: Option<Instant>,
-    /// The tenant has changed since the last check.
-    is_stale: bool,
 }
 
 impl RecentMessages {
@@ -187,7 +185,7 @@ impl RecentMessages {
         let elapsed = self
             .checked
             .map_or(DEPARTURE_CHECK_INTERVAL, |checked| checked.elapsed());
-        (self.is_stale && !self.events.is_empty()).then(|| DEPARTURE_CHECK_INTERVAL.saturating_sub(elapsed))
+        (!self.events.is_empty()).then(|| DEPARTURE_CHECK_INTERVAL.saturating_sub(elapsed))
     }
 
     /// Removes and returns the messages whose customers have left without reading them.
@@ -195,16 +193,13 @@ impl RecentMessages {
         if self.next_check_delay() != Some(Duration::ZERO) {
             return Vec::new();
         }
-        (self.checked, self.is_stale) = (Some(Instant::now()), false);
-        let since_ms = now_ms().saturating_sub(DEPARTURE_WINDOW_MS + DEPARTURE_CHECK_INTERVAL.as_millis() as u64);
+        self.checked = Some(Instant::now());
+        let since_ms = now_ms().saturating_sub(DEPARTURE_WINDOW_MS);
         let too_many = self.events.len().saturating_sub(RECENT_MESSAGES_MAX);
-        let recent = self
-            .events
-            .drain(..)
-            .skip(too_many)
-            .filter(|event| event.at_ms > since_ms);
+        let recent = self.events.drain(..).skip(too_many);
         let (wanted, waiting): (Vec<_>, Vec<_>) = recent.partition(|event| destination.wants(event));
-        self.events = waiting.into();
+        // Expire messages only after checking them: a slow checkpoint write can delay this check beyond the window.
+        self.events = waiting.into_iter().filter(|event| event.at_ms > since_ms).collect();
         wanted
     }
 
@@ -321,7 +316,7 @@ impl DeliveryLoop<'_> {
             let deadline = self.next_deadline().filter(|_| !is_stopping);
             tokio::select! {
                 Some((number, outcome)) = sending.next() => self.record_outcome(number, outcome),
-                _ = self.subscription.changed(), if !is_stopping => self.recent.is_stale = true,
+                _ = self.subscription.changed(), if !is_stopping => {}
                 () = tokio::time::sleep(deadline.unwrap_or_default()), if deadline.is_some() => {}
             }
             if checkpoint(self.subscription).is_none_or(|now| now.revision != self.revision) {

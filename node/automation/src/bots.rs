@@ -68,6 +68,20 @@ impl Sink for BotSink {
         host.run(subscription).await;
         Ok(())
     }
+
+    /// Signs out the agent of a deleted bot, which no run may have been there to see.
+    fn ended(&self, subscription: &Subscription) {
+        let leader = &subscription.leader;
+        let orphan = leader.state.read().tenant(subscription.tenant).and_then(|tenant| {
+            let agent = tenant.agent_named(&subscription.resource.name)?;
+            let view = tenant.agent(agent)?;
+            let is_signed_in = view.presence != Presence::Offline;
+            (is_signed_in && view.settings.is_bot() && !tenant.is_hosted_bot(agent)).then_some(agent)
+        });
+        if let Some(agent) = orphan {
+            leader.propose(subscription.tenant, Command::SignOut { agent });
+        }
+    }
 }
 
 /// Runs one bot.

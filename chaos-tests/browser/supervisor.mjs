@@ -116,7 +116,7 @@ async function liveTheDay(scene, { as, about, agent, at, comes, answers, ends },
   await agent("ken", "eve", "close");
   await admin("/customers/ann/orders", { id: "A7", total: 40, currency: "EUR" });
   // For eve it will not be a day yet.
-  await admin("/customers", { customers: ["dora", "eve"].map((customer, at) => ({ customer, known: { add_addresses: [{ channel: "sms", address: `+8190000${at}` }] } })) });
+  await admin("/customers", { customers: ["dora", "eve"].map((customer, at) => ({ customer, update: { add_addresses: [{ channel: "sms", address: `+8190000${at}` }] } })) });
   for (const name of both) await as("agent", name, "/me/sign-out", {});
 }
 

@@ -20,22 +20,13 @@ use serde_json::Value;
 use sha2::{Digest, Sha256};
 
 use crate::command::{Command, Envelope, Override, Principal};
-use crate::event::Event;
+use crate::event::{AuditRecord, Event};
 use crate::feed::FeedCount;
 use crate::ids::Millis;
 use crate::limits;
 
 /// Between what is hashed and its hash.
 const BEFORE_HASH: &str = ",\"hash\":\"";
-
-/// A record.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct AuditRecord {
-    /// From 1, without gap.
-    pub number: u64,
-    /// As it is exported, without the end of the line.
-    pub line: String,
-}
 
 /// How far a log has come.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

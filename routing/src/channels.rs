@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::command::{Body, Schedule, Value};
 use crate::ids::{Channel, ConversationId, CustomerId, Seq};
 use crate::limits::REMARK_MAX_BYTES;
+use crate::payload::{Body, Schedule, Value};
 use crate::settings::Classification;
 
 /// The resource kind of channel accounts.

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::command::{Principal, Value};
 use crate::ids::{AgentId, Channel, ConversationId, CustomerId, Millis};
+use crate::payload::{Principal, Value};
 
 /// Something that is known of a customer from now on.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::audit::AuditRecord;
 use crate::command::{Author, Body, Due, Explanation, Reader, Role, Schedule, Timer};
 use crate::contacts::ContactUpdateRecord;
 use crate::files::{Blob, FileHead};
@@ -24,6 +23,15 @@ pub struct TenantEvent {
     pub tenant: TenantId,
     /// What.
     pub event: Event,
+}
+
+/// A record of the audit log.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AuditRecord {
+    /// From 1, without gap.
+    pub number: u64,
+    /// As it is exported, without the end of the line.
+    pub line: String,
 }
 
 /// What happened. The queue manager reads only `Demand`, `DemandEnded`, `Supply`, `SupplyEnded`, `Queue`, `QueueEnded`, `Timer*`, `Routing`, `Rates`;

@@ -6,9 +6,9 @@ use std::sync::Arc;
 use serde::de::{SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::command::Principal;
 use crate::ids::{ConversationId, FileId, Millis};
 use crate::limits;
+use crate::payload::Principal;
 
 /// Bytes of a file.
 #[derive(Clone, PartialEq, Eq)]

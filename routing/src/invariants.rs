@@ -23,24 +23,8 @@ use crate::limits;
 use crate::settings::{ChannelCapacity, RoutingSettings};
 use crate::state::{State, Tenant};
 use crate::view::{Demand, QueueRates, QueueView, RotationState, Supply, Views};
-
-/// What does not hold.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("invariant {letter} is violated: {what}")]
-pub struct Violation {
-    /// Which of A–L.
-    pub letter: char,
-    /// How.
-    pub what: String,
-}
-
-pub(crate) fn holds(letter: char, condition: bool, what: impl FnOnce() -> String) -> Result<(), Violation> {
-    if condition {
-        Ok(())
-    } else {
-        Err(Violation { letter, what: what() })
-    }
-}
+pub use crate::violation::Violation;
+use crate::violation::{follows, holds};
 
 /// All of them, on the whole state: a pass over every row.
 ///
@@ -74,11 +58,6 @@ fn check_tenant(tenant: &Tenant) -> Result<(), Violation> {
     tenant.check_agents()?;
     tenant.check_calendars()?;
     tenant.check_index()
-}
-
-/// E: what follows `last` in an order without gap or duplicate.
-pub(crate) fn follows(what: &str, last: u64, next: u64) -> Result<(), Violation> {
-    holds('E', next == last + 1, || format!("{what}: {next} follows {last}"))
 }
 
 /// What the events of one tenant have told so far: folded from [`Event`]s alone, it must equal the state.
@@ -376,11 +355,6 @@ fn raised_within_capacity(before: Option<&Supply>, after: &Supply) -> Result<(),
     holds('D', fits, || {
         format!("{} takes more {raised:?} than fits: {:?}", after.agent, after.load)
     })
-}
-
-/// L, for lists that the limits bound.
-pub(crate) fn bounded(what: &str, is: usize, max: usize) -> Result<(), Violation> {
-    holds('L', is <= max, || format!("{what}: {is} of at most {max}"))
 }
 
 const _: () = assert!(limits::IDEMPOTENCY_WINDOW > 0 && limits::AGENT_STREAM_WINDOW > 0);

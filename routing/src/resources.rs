@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-use crate::command::Principal;
 use crate::ids::{Millis, QueueId};
+use crate::payload::Principal;
 
 /// The kind of the resource that makes the cluster run the agent of the same name.
 pub const BOT_KIND: &str = "bot";

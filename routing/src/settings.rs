@@ -9,6 +9,7 @@ pub(crate) use agent::OTHER_CHANNEL;
 pub use agent::{AgentSettings, AssignmentRate, BOT, Capacity, ChannelCapacity, Membership};
 pub use classification::{Classification, Comparison, Preference, Requirement, Rule, Selector, SelectorTest};
 pub(crate) use policy::Replaced;
+pub(crate) use policy::Rules;
 pub use policy::{
     Calendar, CalendarException, CalendarSettings, ChangedParts, CrossQueue, OpenHours, Policy, PolicyVersion,
     RoutingSettings, WeeklyHours,

@@ -38,7 +38,6 @@ pub use conversation::admission_preview::AdmissionPreview;
 pub use report::WaitingClass;
 pub use rows::agent::{AgentView, StreamGap};
 pub use rows::index::PhaseCounts;
-pub(crate) use rows::tenant::Rules;
 pub use rows::tenant::Tenant;
 pub use snapshot::CapturedState;
 

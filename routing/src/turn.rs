@@ -7,9 +7,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::command::{Body, Value};
 use crate::features::BotState;
 use crate::ids::{AgentId, ConversationId, Epoch, QueueId, Seq};
+use crate::payload::{Body, Value};
 
 /// What a model takes the customer to want.
 pub const INTENT: &str = "staff.intent";

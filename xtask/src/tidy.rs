@@ -64,11 +64,6 @@ const TEST_SUPPORT: &str = "client local-cluster testing workspace-hack";
 
 /// The cycles between sibling modules that remain, by crate directory. Shrink this list; do not extend it.
 const KNOWN_MODULE_CYCLES: &[(&str, &str)] = &[
-    // Commands, events and settings embed each other's types, and the policy and the invariants refer to the state.
-    (
-        "routing",
-        "{audit, channels, command, contacts, event, features, feed, files, invariants, resources, settings, state, turn, view}",
-    ),
     // The index owns caches and strategies that read the index.
     (
         "routing",

@@ -12,9 +12,9 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::command::Value;
 use crate::ids::{Channel, QueueId, SkillName};
 use crate::json_encoding::{self, PositiveDuration};
+use crate::payload::Value;
 
 /// What one channel takes of an agent.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]

@@ -6,10 +6,10 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-use crate::command::Value;
 use crate::decimal::{Decimal, Number};
 use crate::ids::{AgentId, QueueId, SkillName};
 use crate::json_encoding::Duration;
+use crate::payload::Value;
 
 /// A skill that a conversation asks for.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, ToSchema)]

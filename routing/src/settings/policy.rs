@@ -8,10 +8,16 @@ use utoipa::ToSchema;
 
 use super::classification::{Classification, Rule};
 use super::queue::QueueSettings;
-use crate::command::Principal;
 use crate::ids::{CalendarId, Millis, QueueId, SkillName};
 use crate::json_encoding;
-use crate::state::Rules;
+use crate::payload::Principal;
+
+/// Rules and fallback, replaced together.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Rules {
+    pub rules: Vec<Rule>,
+    pub fallback: Option<Classification>,
+}
 
 /// Which queue an agent serves who is free for several.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]

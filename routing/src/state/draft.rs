@@ -11,7 +11,7 @@ use super::platform::resources::Resource;
 use super::rows::agent::{self, Agent};
 use super::rows::conversation::{Alarm, Conversation, Stage};
 use super::rows::queue::Queue;
-use super::rows::tenant::{CalendarRow, OfferTurn, Rules, Tenant, TenantRows};
+use super::rows::tenant::{CalendarRow, OfferTurn, Tenant, TenantRows};
 use crate::command::Principal;
 use crate::event::{AgentItem, AgentItemKind, EntryKind, Event, Receipt};
 use crate::files::Upload;
@@ -19,7 +19,7 @@ use crate::ids::{AgentId, CalendarId, ConversationId, Epoch, FileId, Millis, Que
 use crate::known_bugs;
 use crate::rejection::Rejection;
 use crate::resources::{Checkpoint, ResourceId};
-use crate::settings::{PolicyVersion, RoutingSettings};
+use crate::settings::{PolicyVersion, RoutingSettings, Rules};
 
 /// The log index and the timestamp of a command.
 #[derive(Clone, Copy, Debug)]

@@ -12,9 +12,9 @@ use crate::event::{Event, Receipt};
 use crate::ids::Millis;
 use crate::limits;
 use crate::rejection::Rejection;
-use crate::settings::{Calendar, CalendarSettings, Policy, PolicyVersion, Replaced, RoutingSettings};
+use crate::settings::{Calendar, CalendarSettings, Policy, PolicyVersion, Replaced, RoutingSettings, Rules};
 use crate::state::draft::{Changes, Draft};
-use crate::state::rows::tenant::{Rules, Tenant, TenantRows};
+use crate::state::rows::tenant::{Tenant, TenantRows};
 use crate::state::validate;
 
 /// Every part is checked as it would be alone, but against the whole: what it names must be in the policy. Open hours and days

@@ -11,13 +11,12 @@ use crate::ids::{AgentId, QueueId, SkillName};
 use crate::limits;
 use crate::rejection::Rejection;
 use crate::resources::Needed;
-use crate::settings::{AgentSettings, Classification, QueueSettings, Requirement, Rule};
+use crate::settings::{AgentSettings, Classification, QueueSettings, Requirement, Rule, Rules};
 use crate::state::conversation::{participants, relax};
 use crate::state::draft::Draft;
 use crate::state::platform::resources;
 use crate::state::rows::agent::{self, Agent};
 use crate::state::rows::queue::Queue;
-use crate::state::rows::tenant::Rules;
 use crate::state::validate;
 use crate::view::{Presence, QueueRates};
 

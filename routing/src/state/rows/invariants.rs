@@ -8,10 +8,10 @@ use super::index::Index;
 use super::tenant::Tenant;
 use crate::command::Reader;
 use crate::ids::{AgentId, Channel, ConversationId, QueueId};
-use crate::invariants::{Violation, bounded, follows, holds};
 use crate::limits;
 use crate::state::report::WaitingClass;
 use crate::view::Presence;
+use crate::violation::{Violation, bounded, follows, holds};
 
 impl Tenant {
     /// C, E, I, L of at most `rows` conversations after `after`.

@@ -17,18 +17,11 @@ use crate::ids::{AgentId, CalendarId, ConversationId, CustomerId, FileId, Millis
 use crate::keys::Keys;
 use crate::known_bugs;
 use crate::resources::{BOT_KIND, Checkpoint, ResourceId};
-use crate::settings::{Calendar, Classification, PolicyVersion, RoutingSettings, Rule};
+use crate::settings::{Calendar, Classification, PolicyVersion, RoutingSettings, Rule, Rules};
 use crate::state::idempotency::{Window, WindowKey};
 use crate::state::platform::resources::Resource;
 use crate::state::report::Report;
 use crate::view::{Mention, Presence, QueueRates, QueueView, RotationState, Views, stride};
-
-/// Rules and fallback, replaced together.
-#[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
-pub(crate) struct Rules {
-    pub rules: Vec<Rule>,
-    pub fallback: Option<Classification>,
-}
 
 /// A calendar, and whether it is open as of its last edge.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]

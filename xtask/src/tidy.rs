@@ -64,16 +64,6 @@ const TEST_SUPPORT: &str = "client local-cluster testing workspace-hack";
 
 /// The cycles between sibling modules that remain, by crate directory. Shrink this list; do not extend it.
 const KNOWN_MODULE_CYCLES: &[(&str, &str)] = &[
-    // The supervisor starts its children and forwards their message types, and they post to its mailbox.
-    (
-        "node/engine",
-        "actors::{agent, consumer, conversation, effect, sink, supervisor}",
-    ),
-    // Commands, events and settings embed each other's types, and the policy and the invariants refer to the state.
-    (
-        "routing",
-        "{audit, channels, command, contacts, event, features, feed, files, invariants, resources, settings, state, turn, view}",
-    ),
     // The index owns caches and strategies that read the index.
     (
         "routing",
@@ -88,13 +78,6 @@ const KNOWN_MODULE_CYCLES: &[(&str, &str)] = &[
     (
         "routing",
         "state::conversation::{close, deferred_admission, escalate, idle, message, offer, participants, resume, snooze, start, transfer, transfer_exclusion}",
-    ),
-    // Rows hold interned values of the index, and the index is computed from rows.
-    ("routing", "state::rows::{conversation, index, queue}"),
-    // Replicas refer to the node that owns them, and transport and storage use types of the layers above.
-    (
-        "cluster",
-        "{backup, config, environment, error, failover, format, identity, proposer, raft, shard, shards, status, storage, transport}",
     ),
 ];
 

@@ -25,7 +25,7 @@ use super::effect::Effects;
 use super::leader_context::LeaderContext;
 use super::mailbox::Mailbox;
 use super::sink::{Changes, Sink, Sinks, Subscription};
-use super::supervisor::{ShardSupervisor, SupervisorMessage};
+use super::supervisor_mailbox::SupervisorMessage;
 use crate::store::applied_events::EventBatch;
 
 /// The number of batches that can wait for the consumer. Beyond it, the consumer starts again from the state.
@@ -64,15 +64,16 @@ type Tenants = HashMap<TenantId, TenantSubscriptions>;
 impl Consumer {
     /// Starts the consumer as a worker that stops with the term.
     pub fn start(
-        shard: &ShardSupervisor,
+        sinks: Sinks,
+        metadata_changes: watch::Receiver<()>,
         leader: Arc<LeaderContext>,
         supervisor: Mailbox<SupervisorMessage>,
     ) -> Arc<Self> {
         let consumer = Arc::new(Self {
             leader,
             supervisor,
-            sinks: shard.sinks.clone(),
-            metadata_changes: shard.metadata_changes.clone(),
+            sinks,
+            metadata_changes,
             batches: broadcast::Sender::new(BATCHES_MAX),
             subscribed: Mutex::default(),
             exclusive: KeyedMutex::new(),
@@ -250,8 +251,8 @@ impl Consumer {
             let started = Instant::now();
             let result = AssertUnwindSafe(sink.run(&mut subscription)).catch_unwind().await;
             match result {
-                Ok(Ok(())) => return,
-                Ok(Err(_)) if subscription.is_stopping() => return,
+                Ok(Ok(())) => break,
+                Ok(Err(_)) if subscription.is_stopping() => break,
                 Ok(Err(error)) => tracing::warn!(%tenant, %resource, %error, "a subscription failed and will restart"),
                 Err(_) => {
                     tracing::error!(%tenant, %resource, "a subscription panicked and will restart");
@@ -261,6 +262,7 @@ impl Consumer {
             subscription.reconfigured = false;
             subscription.sleep(policy.failed(started.elapsed())).await;
         }
+        sink.ended(&subscription);
     }
 }
 

@@ -8,10 +8,10 @@ use super::index::Index;
 use super::tenant::Tenant;
 use crate::command::Reader;
 use crate::ids::{AgentId, Channel, ConversationId, QueueId};
-use crate::invariants::{Violation, bounded, follows, holds};
 use crate::limits;
 use crate::state::report::WaitingClass;
 use crate::view::Presence;
+use crate::violation::{Violation, bounded, follows, holds};
 
 impl Tenant {
     /// C, E, I, L of at most `rows` conversations after `after`.
@@ -31,7 +31,7 @@ impl Tenant {
                 bounded("readers", row.notes.read.len(), limits::READERS_MAX)?;
                 let within_limits = crate::state::platform::features::check(row.features());
                 holds('L', within_limits.is_ok(), || format!("{id}: {within_limits:?}"))?;
-                bounded("attributes", row.attributes.len(), limits::ATTRIBUTES_MAX)
+                bounded("attributes", row.attributes.len(), limits::ALL_ATTRIBUTES_MAX)
             })
     }
 

@@ -496,11 +496,11 @@ fn unhex(text: &str) -> Vec<u8> {
 #[cfg(test)]
 pub(crate) fn bundled_providers() -> [(&'static str, &'static str); 6] {
     [
-        ("line", include_str!("../../../../ops/channels/line.toml")),
-        ("whatsapp", include_str!("../../../../ops/channels/whatsapp.toml")),
-        ("messenger", include_str!("../../../../ops/channels/messenger.toml")),
-        ("telegram", include_str!("../../../../ops/channels/telegram.toml")),
-        ("slack", include_str!("../../../../ops/channels/slack.toml")),
-        ("sms", include_str!("../../../../ops/channels/sms.toml")),
+        ("line", include_str!("../../../ops/channels/line.toml")),
+        ("whatsapp", include_str!("../../../ops/channels/whatsapp.toml")),
+        ("messenger", include_str!("../../../ops/channels/messenger.toml")),
+        ("telegram", include_str!("../../../ops/channels/telegram.toml")),
+        ("slack", include_str!("../../../ops/channels/slack.toml")),
+        ("sms", include_str!("../../../ops/channels/sms.toml")),
     ]
 }

@@ -143,13 +143,13 @@ pub async fn run(config: NodeConfig, file: PathBuf, until: StopCondition) -> Res
     let [public, admin] = [public, admin].map(|router| router.layer(Extension(shutdown.clone())));
     let api_listener = Listener::new(api_listener, https.clone());
     let mut servers = [
-        clients.spawn(gateway::websocket::listener::serve(
+        clients.spawn(gateway::listener::serve(
             api_listener,
             public,
             for_clients,
             stop.clone(),
         )),
-        tokio::spawn(gateway::websocket::listener::serve(
+        tokio::spawn(gateway::listener::serve(
             admin_listener,
             admin,
             for_admins,

@@ -4,6 +4,7 @@
 
 #![allow(missing_docs, reason = "test fixtures")]
 
+mod accounts;
 pub mod uploads;
 
 use std::collections::BTreeMap;

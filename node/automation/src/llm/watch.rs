@@ -47,7 +47,7 @@ struct PendingWork {
 }
 
 /// The sink for assistants. Model calls for a conversation run in its actor.
-pub struct AssistantSink {
+pub(crate) struct AssistantSink {
     pub core: Arc<dyn CommandExecutor>,
 }
 

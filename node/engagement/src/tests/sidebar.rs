@@ -7,31 +7,7 @@ use axum::routing::{get, post};
 use axum::{Json, Router};
 use parking_lot::Mutex;
 use serde_json::{Value, json};
-use testing::{OWN_TENANT, QUEUE, TestNode, TestResponse, agent, customer, supervisor};
-
-impl TestNode {
-    async fn resource(&self, kind: &str, name: &str, said: Value) -> TestResponse {
-        let path = format!("/v1/admin/tenants/{OWN_TENANT}/resources/{kind}/{name}");
-        self.admin("PUT", &path, Some(said)).await
-    }
-
-    pub(super) async fn with_pigeons(&self) {
-        self.resource("secret", "key", json!({"value": "ours"})).await.ok();
-        let pigeon = json!({"channel": "web_chat", "http": {
-            "secrets": {"key": "key"}, "country": "81",
-            "signature": {"header": "?key", "algorithm": "secret", "secret": "key"},
-            "receive": {"id": "event.id", "from": "event.from", "text": "event.text"},
-            "send": {"url": "'http://127.0.0.1/'", "body": "{'to': to, 'text': text}"},
-        }});
-        self.resource("channel", "pigeon", pigeon).await.ok();
-    }
-
-    pub(super) async fn writes(&self, id: u32, from: &str, text: &str) {
-        let path = format!("/v1/channels/{OWN_TENANT}/pigeon?key=ours&id={id}&from={from}&text={text}");
-        let got = Self::send(&self.public, Self::request("GET", &path, None, None)).await;
-        assert_eq!(got.status, 200, "{got:?}");
-    }
-}
+use testing::{OWN_TENANT, QUEUE, agent, customer, supervisor};
 
 #[tokio::test]
 async fn a_driver_takes_part_by_a_channel() {

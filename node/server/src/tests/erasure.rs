@@ -1,7 +1,7 @@
 //! What supervisors have forgotten.
 
 use serde_json::json;
-use testing::{OWN_TENANT, TestNode, agent, customer, supervisor};
+use testing::{OWN_TENANT, agent, customer, supervisor};
 
 #[tokio::test]
 async fn supervisors_have_it_forgotten_once_it_is_closed() {

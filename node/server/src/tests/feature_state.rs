@@ -1,7 +1,7 @@
 //! Tags, mentions, external participants and push subscriptions are independent of a conversation's attributes.
 
 use serde_json::{Map, Value, json};
-use testing::{BERT, OWN_TENANT, TestNode, agent, customer};
+use testing::{BERT, OWN_TENANT, agent, customer};
 
 #[tokio::test]
 async fn a_visitor_who_fills_all_attributes_blocks_no_feature() {

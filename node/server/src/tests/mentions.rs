@@ -1,7 +1,7 @@
 //! Colleagues who are asked to look.
 
 use serde_json::json;
-use testing::{AIKO, BERT, TestNode, agent, customer};
+use testing::{AIKO, BERT, agent, customer};
 
 #[tokio::test]
 async fn who_is_mentioned_reads_answers_and_is_told_until_they_have_seen_it() {

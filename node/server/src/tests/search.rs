@@ -1,7 +1,7 @@
 //! What was said is found again by who may read it.
 
 use serde_json::{Value, json};
-use testing::{TestNode, agent, customer, supervisor};
+use testing::{agent, customer, supervisor};
 
 fn found(page: &Value) -> Vec<&str> {
     let all = page["found"].as_array().unwrap();

@@ -1,7 +1,7 @@
 //! Tags: set by staff, as the tenant has them.
 
 use serde_json::json;
-use testing::{AIKO, OWN_TENANT, TestNode, agent, customer, supervisor};
+use testing::{AIKO, OWN_TENANT, agent, customer, supervisor};
 
 #[tokio::test]
 async fn staff_puts_on_conversations_what_there_is() {

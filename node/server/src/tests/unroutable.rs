@@ -1,7 +1,7 @@
 //! Nobody who waits is left behind by a change of settings: names, agents, skills.
 
 use serde_json::json;
-use testing::{AIKO, BERT, OWN_TENANT, QUEUE, TestNode};
+use testing::{AIKO, BERT, OWN_TENANT, QUEUE};
 
 fn path(rest: &str) -> String {
     format!("/v1/admin/tenants/{OWN_TENANT}/{rest}")

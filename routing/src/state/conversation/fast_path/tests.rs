@@ -105,7 +105,7 @@ fn command(state: &State, kind: u8, bits: u8) -> Option<Command> {
         media_type: media_type.to_owned(),
         text: bits.to_string(),
     };
-    let says = |author| Command::PostMessage {
+    let post = |author| Command::PostMessage {
         conversation,
         author,
         body: body(if bits == 0 { "" } else { "text/plain" }),

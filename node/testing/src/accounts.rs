@@ -1,0 +1,32 @@
+//! Resources and a channel account.
+
+use serde_json::{Value, json};
+
+use crate::{OWN_TENANT, TestNode, TestResponse};
+
+impl TestNode {
+    /// Saves a resource of the first tenant.
+    pub async fn resource(&self, kind: &str, name: &str, body: Value) -> TestResponse {
+        let path = format!("/v1/admin/tenants/{OWN_TENANT}/resources/{kind}/{name}");
+        self.admin("PUT", &path, Some(body)).await
+    }
+
+    /// Adds the HTTP channel account `pigeon`. Needs the channels feature.
+    pub async fn with_pigeons(&self) {
+        self.resource("secret", "key", json!({"value": "ours"})).await.ok();
+        let pigeon = json!({"channel": "web_chat", "http": {
+            "secrets": {"key": "key"}, "country": "81",
+            "signature": {"header": "?key", "algorithm": "secret", "secret": "key"},
+            "receive": {"id": "event.id", "from": "event.from", "text": "event.text"},
+            "send": {"url": "'http://127.0.0.1/'", "body": "{'to': to, 'text': text}"},
+        }});
+        self.resource("channel", "pigeon", pigeon).await.ok();
+    }
+
+    /// Delivers an inbound message to the account `pigeon`.
+    pub async fn writes(&self, id: u32, from: &str, text: &str) {
+        let path = format!("/v1/channels/{OWN_TENANT}/pigeon?key=ours&id={id}&from={from}&text={text}");
+        let got = Self::send(&self.public, Self::request("GET", &path, None, None)).await;
+        assert_eq!(got.status, 200, "{got:?}");
+    }
+}

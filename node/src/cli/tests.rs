@@ -128,7 +128,7 @@ fn a_check_names_what_is_wrong() {
 
 #[test]
 fn explain_prints_sentences_or_what_there_is() {
-    let read = |json| serde_json::from_value::<explain::Answer>(json).unwrap();
+    let read = |json| serde_json::from_value::<explain::ExplainResponse>(json).unwrap();
     let old = serde_json::json!({
         "summary": "of 3 agents none could take it", "position": 2, "removed": [{"predicate": "skill:billing", "agents": 3}],
     });

@@ -6,7 +6,7 @@ use axum::extract::Form;
 use axum::http::HeaderMap;
 use axum::routing::{get, post};
 use axum::{Json, Router};
-use engine::service::signed::{Signed, new_key, tenant_of};
+use engine::service::signed::{new_key, tenant_of};
 use jsonwebtoken::{Algorithm, EncodingKey, Header, encode};
 use parking_lot::Mutex;
 use ring::signature::{Ed25519KeyPair, KeyPair as _};

@@ -42,7 +42,7 @@ const REFUSED_SHARE_MAX: f64 = 0.001;
 /// Somebody with the node that they are meant to be on.
 pub(super) struct Member {
     pub client: Client,
-    /// Position in [`People::urls`].
+    /// Position in [`Clients::urls`].
     pub home: usize,
 }
 

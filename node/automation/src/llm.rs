@@ -1,4 +1,4 @@
-//! Language models, over the OpenAI-compatible API. Every call goes through [`LlmClient::query`], which hides what must not leave the cluster, counts it
+//! Language models, over the OpenAI-compatible API. Every call goes through [`LlmClient::ask`], which hides what must not leave the cluster, counts it
 //! against the tenant's budget, and keeps the deadline.
 //!
 //! What a model says is a label out of a fixed list, or a text for staff to read. Nothing of it reaches a customer unless an agent sends it, and

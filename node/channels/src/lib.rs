@@ -1,7 +1,7 @@
 //! Asynchronous channels, such as email, SMS and messaging apps.
 //!
 //! Each kind of channel implements the traits in [`channel`] and is listed in the [`registry`]. Any node commits inbound messages
-//! ([`receive`]). The leader of the tenant's shard sends outbound messages ([`out`]).
+//! ([`receive`]). The leader of the tenant's shard sends outbound messages ([`outbound`]).
 
 pub mod channel;
 pub mod delivery;

@@ -6,7 +6,7 @@
 //!
 //! A node may die anywhere on the way. The upload is whole in the cluster until it is finished, so its sender has another node do all of it
 //! again; the name of an object follows from its file, and the second one takes the place of the first. If the sender does not come back,
-//! [`left_behind`] removes it.
+//! [`orphans`] removes it.
 
 mod feature;
 pub mod orphans;

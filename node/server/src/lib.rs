@@ -78,8 +78,8 @@ pub struct StopCondition {
 /// ```no_run
 /// use std::path::PathBuf;
 ///
-/// use server::config::NodeConfig;
-/// use server::server::{StopCondition, run};
+/// use runtime::config::NodeConfig;
+/// use server::{StopCondition, run};
 ///
 /// # async fn node() -> anyhow::Result<()> {
 /// let file = PathBuf::from("node.toml");

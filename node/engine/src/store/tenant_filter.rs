@@ -19,7 +19,7 @@ impl Part for TenantFilter {
     }
 
     fn has_row(&self, _: ShardId, _: u8, key: &[u8]) -> bool {
-        // All keys begin with the tenant: see `stored.rs`.
+        // All keys begin with the tenant: see `tables.rs`.
         key.starts_with(&self.0.0.to_be_bytes())
     }
 

@@ -117,7 +117,7 @@ const OPEN: [&str; 13] = [
     "POST /v1/widgets/{tenant}/{widget}",
 ];
 
-/// As the file's conversation, or whoever sends it; `api/tests/files.rs` tries them.
+/// As the file's conversation, or whoever sends it; `node/files/src/tests/files.rs` tries them.
 const OF_FILES: [&str; 5] = [
     "DELETE /v1/files/{file}",
     "GET /v1/files/{file}",
@@ -126,7 +126,7 @@ const OF_FILES: [&str; 5] = [
     "PATCH /v1/files/{file}",
 ];
 
-/// For staff who may see the conversation, and, for a note, write one; `api/tests/beside.rs` tries them.
+/// For staff who may see the conversation, and, for a note, write one; `node/engagement/src/tests/sidebar.rs` tries them.
 const BESIDE: [&str; 4] = [
     "POST /v1/conversations/{conversation}/transcript",
     "GET /v1/conversations/{conversation}/integration",
@@ -134,14 +134,14 @@ const BESIDE: [&str; 4] = [
     "POST /v1/sms/segments",
 ];
 
-/// Articles are for everybody with a token, translations for staff; `api/tests/help.rs` tries them.
+/// Articles are for everybody with a token, translations for staff; `node/automation/src/tests/routes.rs` tries them.
 const HELP: [&str; 3] = [
     "POST /v1/articles/search",
     "POST /v1/articles/votes",
     "POST /v1/translations",
 ];
 
-/// For those who are in a call, and for a telephone's bridge with its secret; `api/tests/telephone.rs` tries them.
+/// For those who are in a call, and for a telephone's bridge with its secret; `node/voice/src/tests/calls.rs` tries them.
 const OF_CALLS: [&str; 6] = [
     "GET /v1/conversations/{conversation}/call",
     "POST /v1/conversations/{conversation}/softphone",
@@ -151,7 +151,7 @@ const OF_CALLS: [&str; 6] = [
     "POST /v1/voice-lines/{tenant}/{line}/files",
 ];
 
-/// For supervisors; `api/tests/forgetting.rs` tries them.
+/// For supervisors; `erasure.rs` tries them.
 const FORGETTING: [&str; 2] = [
     "DELETE /v1/conversations/{conversation}",
     "DELETE /v1/customers/{customer}",
@@ -163,7 +163,7 @@ const FOR_API_KEYS: &str = "/v1/admin/";
 /// Frames that ask for no right: they greet, keep a connection alive, end what was allowed, or (`typing`) reach only who follows.
 const NO_RIGHT_NEEDED: [&str; 5] = ["hello", "ping", "pong", "unfollow", "typing"];
 
-/// For the customer and the owner; `company.rs` tries it.
+/// For the customer and the owner; `node/gateway/src/websocket/tests/participants.rs` tries it.
 const BETWEEN_BROWSERS: [&str; 1] = ["signal"];
 
 struct Row {

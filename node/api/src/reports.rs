@@ -62,7 +62,7 @@ pub struct ReportParams {
     /// By what lines are told apart: any of `interval`, `queue`, `agent`, `channel`, with commas between them. None: one line.
     #[param(
         example = "queue,interval",
-        pattern = "^((quarter|queue|agent|channel|tenant)(,|$))*$"
+        pattern = "^((interval|queue|agent|channel|tenant)(,|$))*$"
     )]
     pub by: Option<String>,
     /// With `by=interval`: so many quarter hours make one line, from the first on; 4 for hours, 96 for days.

@@ -268,9 +268,11 @@ mod tests {
         let workers = Workers::default();
         let mut starts = spawn_flaky(&workers, FAILING_AFTER);
         let mut previous = starts.recv().await.unwrap();
-        for (delay_ms, is_failing) in [(100, false), (200, false), (400, true)] {
+        for (delay_ms, is_failing) in [(100, false), (200, true), (400, true)] {
             let start = starts.recv().await.unwrap();
             assert_eq!((start - previous).as_millis(), delay_ms);
+            // Lets the supervisor see the end of this attempt.
+            sleep(Duration::from_millis(1)).await;
             assert_eq!(workers.failing() == ["flaky"], is_failing);
             previous = start;
         }

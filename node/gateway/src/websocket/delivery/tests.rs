@@ -46,8 +46,7 @@ fn body(seq: u64) -> Body {
 }
 
 /// Pushes with loss, doubles and overtaking between the cursor and `all`; reads that fail, are late, and see only what is
-/// there when they are answered. `final_resync`: the hub says at the end that something may have been missed, as it must
-/// after a loss that no later push shows.
+/// there when they are answered.
 fn deliver(all: &[Entry], cursor: &mut EntryCursor, rng: &mut SmallRng) -> Vec<TranscriptEntry> {
     let (mut out, mut made, mut on_the_way, mut read_from) = (Vec::new(), 0, Vec::<Arc<Entry>>::new(), None);
     let mut lost = false;

@@ -89,7 +89,10 @@ impl Walk<'_> {
 
     /// Returns the planned choice at `path`. The first visit schedules a sample for each other choice.
     fn choose(&mut self, path: &str, choices: usize) -> usize {
-        if self.explored.insert(path.to_owned()) {
+        // A variant that contains its own enum, such as `Presence::Disconnected`, is explored one level deep.
+        let steps: Vec<&str> = path.rsplit('.').take(4).collect();
+        let is_recursive = matches!(steps[..], [a, b, c, d] if (a, b) == (c, d) && a != b);
+        if !is_recursive && self.explored.insert(path.to_owned()) {
             for choice in 1..choices {
                 let mut plan = self.plan.clone();
                 plan.insert(path.to_owned(), choice);

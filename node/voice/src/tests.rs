@@ -10,6 +10,8 @@ use testing::TestNode;
 async fn rig() -> TestNode {
     TestNode::new(vec![
         Arc::new(files::FilesFeature::new(&settings::blank().files).unwrap()),
+        Arc::new(channels::ChannelsFeature::default()),
+        Arc::new(engagement::EngagementFeature),
         Arc::new(crate::VoiceFeature),
     ])
     .await

@@ -367,8 +367,8 @@ fn the_long_form_is_the_same_as_the_short_one() {
             "wrap_up = { timed = { length = \"10s\" } }",
         ),
         (
-            "closing = \"later\"\nclosing_text = \"Bye.\"",
-            "at_closing = { then = \"later\", text = \"Bye.\" }",
+            "closing = \"snooze\"\nclosing_text = \"Bye.\"",
+            "at_closing = { then = \"snooze\", text = \"Bye.\" }",
         ),
     ] {
         assert_eq!(read(short), read(long), "{short}");

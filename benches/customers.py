@@ -62,7 +62,7 @@ def main():
         known = 0
         for count in given.counts:
             lists = [range(known + AT_ONCE * at, count, AT_ONCE * SENDERS) for at in range(SENDERS)]
-            senders = [threading.Thread(target=send, args=(node, f"{tenant}/customers", numbers)) for numbers in lists]
+            senders = [threading.Thread(target=send, args=(node, f"{tenant}/contacts", numbers)) for numbers in lists]
             for one in senders:
                 one.start()
             for one in senders:
@@ -71,7 +71,7 @@ def main():
             time.sleep(20)  # until what is written is on disk, and no longer in memory for that
             memory = int(Path(f"/proc/{process}/statm").read_text().split()[1]) * 4096 >> 20
             disk = subprocess.run(["du", "-sm", folder], capture_output=True, text=True).stdout.split()[0]
-            half, most = find(node, f"{tenant}/customers", count)
+            half, most = find(node, f"{tenant}/contacts", count)
             print(f"{count} customers: {memory} MiB of memory, {disk} MiB on disk; to find one {half:.1f} ms, p99 {most:.1f} ms", flush=True)
 
 

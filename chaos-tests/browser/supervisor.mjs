@@ -114,9 +114,9 @@ async function liveTheDay(scene, { as, about, agent, at, comes, answers, ends },
   await comes("eve", "price").then(() => answers("ken", "eve"));
   await at(yesterday(14, 2), ...both);
   await agent("ken", "eve", "close");
-  await admin("/customers/ann/orders", { id: "A7", total: 40, currency: "EUR" });
+  await admin("/contacts/ann/orders", { id: "A7", total: 40, currency: "EUR" });
   // For eve it will not be a day yet.
-  await admin("/customers", { customers: ["dora", "eve"].map((customer, at) => ({ customer, update: { add_addresses: [{ channel: "sms", address: `+8190000${at}` }] } })) });
+  await admin("/contacts", { customers: ["dora", "eve"].map((customer, at) => ({ customer, update: { add_addresses: [{ channel: "sms", address: `+8190000${at}` }] } })) });
   for (const name of both) await as("agent", name, "/me/sign-out", {});
 }
 

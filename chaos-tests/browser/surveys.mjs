@@ -46,7 +46,7 @@ await play("surveys", async (scene) => {
   const comes = async (name, at) => {
     const they = (path, body) => rest(`${node}/v1/conversations${path}`, scene.token("customer", name), body);
     const { receipt: { conversation } } = await they("", { channel: "web_chat", attributes: { name } });
-    await rest(`${node}/v1/customers/${name}`, mia, { add_addresses: [{ channel: "sms", address: `+8190000${at}` }] }, "PATCH");
+    await rest(`${node}/v1/contacts/${name}`, mia, { add_addresses: [{ channel: "sms", address: `+8190000${at}` }] }, "PATCH");
     await soon("mia has it", async () => (await they(`/${conversation}`)).phase === "assigned");
     return () => they(`/${conversation}/close`, {});
   };

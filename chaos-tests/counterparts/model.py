@@ -149,7 +149,7 @@ def story(cluster, llama, say):
     assert suggested["model"] == MODEL and suggested["sources"][0]["name"] == "refunds", suggested
     say(f"suggested: {suggested['text']}")
     for text, into in [("La taza es azul.", "en"), ("The house is green.", "es")]:
-        say(f"{text} → {ask('/v1/translations', {'text': text, 'into': into})['text']}")
+        say(f"{text} → {ask('/v1/translations', {'text': text, 'target_language': into})['text']}")
     ask(f"{path}/messages", {"body": {"text": "Your refund of 20 euros will be paid on Friday."}})
     ask(f"{path}/close", {})
     say(f"node {cluster.kill_the_leader()}, which led, is killed before the summary is written")

@@ -363,8 +363,8 @@ class Edge:
         """It asks the node of this number first."""
         nodes = sorted(self.cluster.nodes, key=lambda node: node.number != first)
         self.spawn("bridge", nodes[0].kaiwa.resolve(), "bridge", *(f"--node=http://127.0.0.1:{node.api}" for node in nodes), f"--tenant={self.cluster.tenant}",
-                   "--telephone=main", "--sounds=sounds", f"--kamailio={self.address}", f"--rtpengine=127.0.0.1:{self.ng}", f"--sip-port={self.bridge_sip}",
-                   f"--listen=127.0.0.1:{self.bridge_http}", "--callbacks-max=1", env={**os.environ, "KAIWA_TELEPHONE_SECRET": SECRET})
+                   "--voice-line=main", "--sounds=sounds", f"--kamailio={self.address}", f"--rtpengine=127.0.0.1:{self.ng}", f"--sip-port={self.bridge_sip}",
+                   f"--listen=127.0.0.1:{self.bridge_http}", "--callbacks-max=1", env={**os.environ, "KAIWA_VOICE_LINE_SECRET": SECRET})
         self.calls()
 
     def calls(self):

@@ -225,7 +225,7 @@ def campaign(cluster, gateway, say):
     numbers = [f"+81900000010{number}" for number in range(3)]
     known = [{"customer": f"sms:{number}", "update": {"fields": {"offers": at < 2}, "add_addresses": [{"channel": "sms", "address": number}]}}
              for at, number in enumerate(numbers)]
-    cluster.up[0].ask("POST", f"/v1/admin/tenants/{cluster.tenant}/customers", {"customers": known})
+    cluster.up[0].ask("POST", f"/v1/admin/tenants/{cluster.tenant}/contacts", {"customers": known})
     people = cluster.folder / "people.csv"
     people.write_text("address,name,when\n" + "".join(f"{number.replace('+81', '0')},Hana {at},tomorrow\n" for at, number in enumerate(numbers)))
     before = len(gateway.read())
@@ -244,7 +244,7 @@ def campaign(cluster, gateway, say):
     assert cluster.heard(answered) == ["来週がいいです"], cluster.heard(answered)
 
     def wants_none():
-        found = cluster.ask("GET", f"/v1/customers/{numbers[1].replace('+', 'sms:%2B')}")
+        found = cluster.ask("GET", f"/v1/contacts/{numbers[1].replace('+', 'sms:%2B')}")
         return found["fields"]["offers"] is False
 
     until("who says STOP wants no more", wants_none)

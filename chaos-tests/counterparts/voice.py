@@ -120,7 +120,7 @@ class Story:
         self.hana = Softphone(edge, "hana", HANA, port=edge.carrier)
         self.ken = Softphone(edge, "ken", "0" + KEN[3:], codec="PCMA")
         self.mia, self.noa, self.sue = (Softphone(edge, name) for name in ("mia", "noa", "sue"))
-        cluster.ask("PATCH", "/v1/customers/hana", {"add_addresses": [{"channel": "voice", "address": HANA}, {"channel": "email", "address": "hana@home.test"}]})
+        cluster.ask("PATCH", "/v1/contacts/hana", {"add_addresses": [{"channel": "voice", "address": HANA}, {"channel": "email", "address": "hana@home.test"}]})
 
     def leader(self):
         def leads():
@@ -177,7 +177,7 @@ class Story:
             phone.hears(sound, since=0)
         with Gaps(hana, ken) as gaps:
             killed = cluster.kill_the_leader()
-            assert [self.view(call, "/why")["position"] for call in (first, second)] == [1, 2]
+            assert [self.view(call, "/explanation")["position"] for call in (first, second)] == [1, 2]
             ken.hears("position-2")
             hana.hears("music")
         self.say(f"two wait, with music and their places; the leader is killed: places are kept, {gaps}")
@@ -193,7 +193,7 @@ class Story:
         assert HANA in mia.peer, mia.peer
         hana.picks_up()
         self.talk(hana, mia)
-        self.say(f"a key asks for a callback, which comes before who called later: {self.view(first, '/why')['summary']}")
+        self.say(f"a key asks for a callback, which comes before who called later: {self.view(first, '/explanation')['summary']}")
         for whom in ("another node", "the leader"):
             with Gaps(hana, mia, ken) as gaps:
                 killed = self.leader() if whom == "the leader" else self.leader() % 3 + 1

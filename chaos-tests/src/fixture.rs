@@ -368,7 +368,7 @@ impl Fixture {
 
     /// Why it went where it went, or still waits: there is an answer after a failover too.
     pub async fn why(&self, of: ConversationId) -> Result<Value> {
-        let why = self.rest.get(&format!("/v1/conversations/{of}/why")).await?;
+        let why = self.rest.get(&format!("/v1/conversations/{of}/explanation")).await?;
         ensure!(
             why["summary"].as_str().is_some_and(|summary| !summary.is_empty()),
             "{of}: {why}"

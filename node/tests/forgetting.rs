@@ -117,7 +117,7 @@ async fn what_is_forgotten_is_gone_from_every_disk() {
     let environment = [("KAIWA_CLUSTER__ERASURE_DEADLINE_S", "24")];
     let mut nodes = Nodes::with_tenant_in(3, &file("\"support\""), &environment).await;
     let hana = format!("hana-{WORD}");
-    let (ours, admin) = (token("ours", Role::Customer, &hana), format!("customers/{hana}"));
+    let (ours, admin) = (token("ours", Role::Customer, &hana), format!("contacts/{hana}"));
     let start = json!({ "message": { "text": format!("my {WORD} is ill") }, "attributes": { "pet": WORD } });
     let (status, begun) = nodes.call(Method::POST, "conversations", &ours, Some(&start)).await;
     assert_eq!(status, 201, "{begun}");
@@ -126,7 +126,7 @@ async fn what_is_forgotten_is_gone_from_every_disk() {
         "customer": hana,
         "update": { "add_addresses": [{ "channel": "email", "address": format!("{WORD}@example.org") }] },
     }]});
-    nodes.admin(Method::POST, "customers", Some(news)).await;
+    nodes.admin(Method::POST, "contacts", Some(news)).await;
     let other = token("ours", Role::Customer, "mia");
     let kept = json!({ "message": { "text": "my cat is well" } });
     let (_, kept) = nodes.call(Method::POST, "conversations", &other, Some(&kept)).await;

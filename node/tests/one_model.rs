@@ -85,7 +85,7 @@ impl Chat {
                 return;
             }
             if Instant::now() > until {
-                let path = format!("conversations/{}/why", self.conversation);
+                let path = format!("conversations/{}/explanation", self.conversation);
                 let why = self.nodes.call(Method::GET, &path, &of("sue"), None).await.1;
                 panic!("not offered: {why}");
             }

@@ -362,7 +362,7 @@ pub struct ExplanationParams {
 
 /// Why it went to whom it went, or why it still waits. For staff.
 #[utoipa::path(
-    get, path = "/v1/conversations/{conversation}/why", tag = "conversations",
+    get, path = "/v1/conversations/{conversation}/explanation", tag = "conversations",
     params(("conversation" = String, Path, description = "`conv_…`"), ExplanationParams),
     responses((status = 200, body = ExplanationResponse))
 )]

@@ -53,7 +53,7 @@ pub struct CustomerAddress {
 
 /// What is known of a customer.
 #[derive(Debug, Serialize, ToSchema)]
-pub struct Customer {
+pub struct Contact {
     /// The id that stands for them.
     pub customer: String,
     /// Other ids that have stood for the same person.
@@ -69,9 +69,9 @@ pub struct Customer {
 
 /// Customers.
 #[derive(Debug, Serialize, ToSchema)]
-pub struct CustomerPage {
+pub struct ContactPage {
     /// By id.
-    pub customers: Vec<Customer>,
+    pub customers: Vec<Contact>,
     /// `cursor` of the next page, if there may be one.
     pub next_cursor: Option<String>,
 }
@@ -136,7 +136,7 @@ pub struct ContactHistoryParams {
     pub limit: Option<usize>,
 }
 
-impl From<Profile> for Customer {
+impl From<Profile> for Contact {
     fn from(known: Profile) -> Self {
         let address = |(channel, address): (Channel, String)| CustomerAddress {
             channel: channel.0,
@@ -157,7 +157,7 @@ impl From<Profile> for Customer {
 }
 
 /// A page of customers.
-pub(super) async fn page(state: &AppState, tenant: TenantId, wanted: ContactListParams) -> Reply<CustomerPage> {
+pub(super) async fn page(state: &AppState, tenant: TenantId, wanted: ContactListParams) -> Reply<ContactPage> {
     let limit = page_limit(wanted.limit, PAGE_MAX)?;
     let (found, next) = match wanted.address {
         Some(address) => {
@@ -176,7 +176,7 @@ pub(super) async fn page(state: &AppState, tenant: TenantId, wanted: ContactList
             (found, next)
         }
     };
-    Ok(axum::Json(CustomerPage {
+    Ok(axum::Json(ContactPage {
         customers: found.into_iter().map(Into::into).collect(),
         next_cursor: next,
     }))
@@ -273,35 +273,35 @@ impl ContactValidator {
 
 /// Customers of whom something is known, or who have begun something; or the one with an address.
 #[utoipa::path(
-    get, path = "/v1/customers", tag = "customers", params(ContactListParams),
-    responses((status = 200, body = CustomerPage))
+    get, path = "/v1/contacts", tag = "contacts", params(ContactListParams),
+    responses((status = 200, body = ContactPage))
 )]
 pub async fn list(
     State(state): State<AppState>,
     Staff(identity): Staff,
     QueryParams(wanted): QueryParams<ContactListParams>,
-) -> Reply<CustomerPage> {
+) -> Reply<ContactPage> {
     page(&state, identity.tenant, wanted).await
 }
 
 /// One customer, by any of their ids.
 #[utoipa::path(
-    get, path = "/v1/customers/{customer}", tag = "customers",
+    get, path = "/v1/contacts/{customer}", tag = "contacts",
     params(("customer" = String, Path, description = "Their id")),
-    responses((status = 200, body = Customer))
+    responses((status = 200, body = Contact))
 )]
 pub async fn get(
     State(state): State<AppState>,
     Staff(identity): Staff,
     PathParams(customer): PathParams<String>,
-) -> Reply<Customer> {
+) -> Reply<Contact> {
     let profile = profile(&state, identity.tenant, customer).await?;
     Ok(axum::Json(profile.into()))
 }
 
 /// Notes what else is known of a customer; nothing has to be known of them before.
 #[utoipa::path(
-    patch, path = "/v1/customers/{customer}", tag = "customers", request_body = ContactUpdateRequest,
+    patch, path = "/v1/contacts/{customer}", tag = "contacts", request_body = ContactUpdateRequest,
     params(("customer" = String, Path, description = "Their id")),
     responses((status = 200, body = ReceiptBody))
 )]
@@ -339,7 +339,7 @@ pub(super) async fn commit_updates(
 /// What a customer has begun under any of their ids, the newest first: an agent sees here what there was, and reads what is
 /// theirs, and all of a customer whom they serve now.
 #[utoipa::path(
-    get, path = "/v1/customers/{customer}/conversations", tag = "customers",
+    get, path = "/v1/contacts/{customer}/conversations", tag = "contacts",
     params(("customer" = String, Path, description = "Their id"), ContactHistoryParams),
     responses((status = 200, body = ConversationPage))
 )]
@@ -397,7 +397,7 @@ async fn same(
 
 /// Another id has stood for the same person: what is known of it, and what it began, is this customer's from now on.
 #[utoipa::path(
-    post, path = "/v1/customers/{customer}/merge", tag = "customers", request_body = MergeContactRequest,
+    post, path = "/v1/contacts/{customer}/merge", tag = "contacts", request_body = MergeContactRequest,
     params(("customer" = String, Path, description = "The id that stands for them from now on")),
     responses((status = 200, body = ReceiptBody))
 )]
@@ -413,7 +413,7 @@ pub async fn merge(
 
 /// They were two after all: each has again what was theirs.
 #[utoipa::path(
-    post, path = "/v1/customers/{customer}/unmerge", tag = "customers", request_body = MergeContactRequest,
+    post, path = "/v1/contacts/{customer}/unmerge", tag = "contacts", request_body = MergeContactRequest,
     params(("customer" = String, Path, description = "The id that stood for both")),
     responses((status = 200, body = ReceiptBody))
 )]

@@ -40,7 +40,7 @@ pub struct ErasureResponse {
 /// that stands for them. Nobody can read it from now on; what that means for disks and backups is in `docs/privacy.md`. For supervisors.
 /// Refused with `conversation_open` while they have an open conversation.
 #[utoipa::path(
-    delete, path = "/v1/customers/{customer}", tag = "customers",
+    delete, path = "/v1/contacts/{customer}", tag = "contacts",
     params(("customer" = String, Path, description = "Their id")),
     responses((status = 200, body = ErasureResponse))
 )]

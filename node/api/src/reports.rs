@@ -260,7 +260,7 @@ pub async fn own_wallboard(
 
 /// A day again, minute by minute: how many waited, were served, and were available; and its longest waits.
 #[utoipa::path(
-    get, path = "/v1/reports/day", tag = "reports", params(IntradayParams),
+    get, path = "/v1/reports/intraday", tag = "reports", params(IntradayParams),
     responses((status = 200, body = IntradayReport))
 )]
 pub async fn own_intraday(

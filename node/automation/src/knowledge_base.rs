@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use engine::executor::list_resources;
 use engine::{AppState, counters};
-use policy::articles::{FoundArticle, Index};
+use policy::articles::{ArticleHit, Index};
 use policy::resources::{Article, Resource, id_of};
 use routing::ids::TenantId;
 use runtime::cache::TtlCache;
@@ -90,7 +90,7 @@ pub(crate) async fn search(
     tenant: TenantId,
     (question, language): (&str, &str),
     internal: bool,
-) -> Result<Vec<FoundArticle>, Problem> {
+) -> Result<Vec<ArticleHit>, Problem> {
     let index = state
         .extension::<KnowledgeBase>()
         .current

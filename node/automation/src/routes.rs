@@ -5,7 +5,7 @@ use engine::http::caller::{Caller, Staff};
 use engine::http::input::{JsonBody, PathParams, QueryParams};
 use engine::service::receipt::Empty;
 use engine::{AppState, Reply};
-use policy::articles::FoundArticle;
+use policy::articles::ArticleHit;
 use policy::language::detect;
 use policy::resources::Article;
 use routing::ids::{ConversationId, TenantId};
@@ -48,7 +48,7 @@ pub struct ArticleSearchRequest {
 #[derive(Debug, Serialize, ToSchema)]
 pub struct ArticleSearchResponse {
     /// At most three, the best first.
-    pub articles: Vec<FoundArticle>,
+    pub articles: Vec<ArticleHit>,
 }
 
 impl ArticleSearchRequest {
@@ -79,7 +79,7 @@ pub struct ArticleVote {
     #[schema(min_length = 1, max_length = 64)]
     pub article: String,
     /// Whether it did.
-    pub helped: bool,
+    pub helpful: bool,
 }
 
 /// Counts for or against an article, each time that it is called.
@@ -87,7 +87,7 @@ pub struct ArticleVote {
 pub async fn vote(
     State(state): State<AppState>,
     Caller(identity): Caller,
-    JsonBody(ArticleVote { article, helped }): JsonBody<ArticleVote>,
+    JsonBody(ArticleVote { article, helpful }): JsonBody<ArticleVote>,
 ) -> Reply<Empty> {
     let found: Option<Article> = state.resource(identity.tenant, &article).await?;
     if found.is_none_or(|found| found.internal && identity.customer().is_some()) {
@@ -96,7 +96,7 @@ pub async fn vote(
             format!("there is no article `{article}`"),
         ));
     }
-    knowledge_base::vote(&state, identity.tenant, &article, helped).await?;
+    knowledge_base::vote(&state, identity.tenant, &article, helpful).await?;
     Ok(axum::Json(Empty {}))
 }
 
@@ -115,7 +115,7 @@ pub struct Suggestion {
     /// Absent: no article answers what the customer asks.
     pub text: Option<String>,
     /// The articles that it is made of.
-    pub sources: Vec<FoundArticle>,
+    pub sources: Vec<ArticleHit>,
     /// The model that worded it; absent: it is the text of the first source.
     pub model: Option<String>,
     /// Why the model did not, though it should.
@@ -199,7 +199,7 @@ pub struct TranslationRequest {
     pub text: String,
     /// The code of a language.
     #[schema(pattern = "^[A-Za-z0-9-]{2,12}$", example = "ja")]
-    pub into: String,
+    pub target_language: String,
 }
 
 /// What came of it.
@@ -213,16 +213,16 @@ pub struct Translation {
 
 impl TranslationRequest {
     pub(super) async fn ask(self, state: &AppState, tenant: TenantId) -> Reply<Translation> {
-        let Self { text, into } = self;
+        let Self { text, target_language } = self;
         let helper = LlmClient::find(&*state.backend, tenant)
             .await?
             .filter(|helper| helper.settings.translation);
         let right = "nothing is translated here: it needs a resource of the kind `assistant` with `translation = true`";
         let helper = helper.ok_or_else(|| Problem::unprocessable("no_translation", right))?;
-        if detect(&text) == Some(into.as_str()) || !text.contains(char::is_alphabetic) {
+        if detect(&text) == Some(target_language.as_str()) || !text.contains(char::is_alphabetic) {
             return Ok(axum::Json(Translation { text, model: None }));
         }
-        let said = helper.translate(text, &into).await?;
+        let said = helper.translate(text, &target_language).await?;
         Ok(axum::Json(Translation {
             text: said.text,
             model: Some(said.model),

@@ -42,13 +42,13 @@ use self::sip::Sip;
 use self::sounds::Sounds;
 use self::telemetry::Metrics;
 
-const SECRET: &str = "KAIWA_TELEPHONE_SECRET";
+const SECRET: &str = "KAIWA_VOICE_LINE_SECRET";
 /// For hanging up and for the last recordings, when it is stopped.
 const STOP_MAX: Duration = Duration::from_secs(20);
 
 /// Arguments of `kaiwa bridge`.
 #[derive(Debug, Args)]
-#[command(after_help = "The line's secret is taken from the environment: KAIWA_TELEPHONE_SECRET")]
+#[command(after_help = "The line's secret is taken from the environment: KAIWA_VOICE_LINE_SECRET")]
 pub struct BridgeArgs {
     /// The public address of a node; give it once for each
     #[arg(long = "node", value_name = "URL", required = true)]
@@ -58,7 +58,7 @@ pub struct BridgeArgs {
     tenant: String,
     /// The name of its resource of the kind `voice_line`
     #[arg(long, value_name = "NAME")]
-    telephone: String,
+    voice_line: String,
     /// Folder with music and announcements; `ops/telephone/sounds.sh` makes one
     #[arg(long, value_name = "DIR")]
     sounds: PathBuf,
@@ -123,7 +123,7 @@ pub async fn run(args: BridgeArgs) -> Result<()> {
         filter,
         format: LogFormat::Text,
     })?;
-    let secret = std::env::var(SECRET).with_context(|| format!("{SECRET} has to have the secret of the telephone"))?;
+    let secret = std::env::var(SECRET).with_context(|| format!("{SECRET} has to have the secret of the voice line"))?;
     let sounds = Sounds::read(&args.sounds)?;
     let listener = TcpListener::bind(args.listen)
         .await
@@ -145,7 +145,7 @@ pub async fn run(args: BridgeArgs) -> Result<()> {
         stopping: CancellationToken::new(),
         tasks: TaskTracker::new(),
     });
-    tracing::info!(telephone = args.telephone, open = open.len(), "the bridge is up");
+    tracing::info!(voice_line = args.voice_line, open = open.len(), "the bridge is up");
     for report in open {
         call::begin(&bridge, report, None);
     }

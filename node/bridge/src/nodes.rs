@@ -53,7 +53,7 @@ impl Nodes {
             url.path_segments_mut()
                 .map_err(|()| anyhow!("--node {node}: it is written http://HOST:PORT or https://HOST"))?
                 .pop_if_empty()
-                .extend(["v1", "voice-lines", &args.tenant, &args.telephone]);
+                .extend(["v1", "voice-lines", &args.tenant, &args.voice_line]);
             urls.push(url.into());
         }
         let client = Client::builder()

@@ -67,7 +67,7 @@ pub async fn own_order(
 
 /// A customer has ordered something, as the shop's server says.
 #[utoipa::path(
-    post, path = "/v1/admin/tenants/{tenant}/customers/{customer}/orders", tag = "feedback", request_body = ConversionRequest,
+    post, path = "/v1/admin/tenants/{tenant}/contacts/{customer}/orders", tag = "feedback", request_body = ConversionRequest,
     params(("tenant" = String, Path, description = "`ten_…`"), ("customer" = String, Path, description = "Their id")),
     responses((status = 200, body = ConversionResponse))
 )]

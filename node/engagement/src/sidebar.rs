@@ -184,7 +184,7 @@ pub struct IntegrationNoteRequest {
 
 /// What another system (a shop, bookings, a CRM) shows of a conversation's customer. 502 `integration_unavailable` when it does not answer: nothing else waits for it.
 #[utoipa::path(
-    get, path = "/v1/conversations/{conversation}/integration", tag = "customers",
+    get, path = "/v1/conversations/{conversation}/integration", tag = "contacts",
     params(("conversation" = String, Path, description = "`conv_…`"), IntegrationParams),
     responses((status = 200, body = IntegrationResponse))
 )]
@@ -206,7 +206,7 @@ pub async fn integration_lookup(
 
 /// Writes a note on a conversation's customer into another system.
 #[utoipa::path(
-    post, path = "/v1/conversations/{conversation}/integration/notes", tag = "customers", request_body = IntegrationNoteRequest,
+    post, path = "/v1/conversations/{conversation}/integration/notes", tag = "contacts", request_body = IntegrationNoteRequest,
     params(("conversation" = String, Path, description = "`conv_…`")),
     responses((status = 200, body = Empty))
 )]

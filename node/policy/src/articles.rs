@@ -27,7 +27,7 @@ const WORDS_MAX: f64 = 6.0;
 
 /// An article that answers a question, in one language.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
-pub struct FoundArticle {
+pub struct ArticleHit {
     /// The name of its resource.
     pub name: String,
     /// Of this title and text.
@@ -44,7 +44,7 @@ pub struct FoundArticle {
 #[derive(Debug, Default)]
 pub struct Index {
     /// Each language of each article, with its length in terms.
-    texts: Vec<(FoundArticle, f64)>,
+    texts: Vec<(ArticleHit, f64)>,
     /// Term → in which texts, and how often.
     terms: BTreeMap<String, Vec<(usize, f64)>>,
 }
@@ -120,7 +120,7 @@ impl FromIterator<(String, Article)> for Index {
                 }
                 let (name, internal) = (name.clone(), article.internal);
                 index.texts.push((
-                    FoundArticle {
+                    ArticleHit {
                         name,
                         language,
                         title,
@@ -160,7 +160,7 @@ impl Index {
     }
 
     /// The best first; none when nothing answers it. `language` is the reader's, for questions that do not show theirs.
-    pub fn search(&self, question: &str, language: &str, internal: bool, limit: usize) -> Vec<FoundArticle> {
+    pub fn search(&self, question: &str, language: &str, internal: bool, limit: usize) -> Vec<ArticleHit> {
         let question = &question[..question.floor_char_boundary(QUESTION_MAX_BYTES)];
         let language = detect(question).unwrap_or(language);
         let asked: BTreeMap<String, f64> = terms(question, language).into_iter().collect();

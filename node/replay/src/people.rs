@@ -12,7 +12,7 @@ use routing::event::CloseOutcome;
 use routing::ids::{ConversationId, Millis, QueueId};
 use routing::random::SplitMix64;
 
-use super::trace::TracedConversation;
+use super::trace::HistoryConversation;
 
 /// A queue with fewer abandonments than this is drawn from all queues together.
 const ENOUGH: usize = 20;
@@ -44,7 +44,7 @@ struct Sample {
 
 impl People {
     /// What the conversations of a trace tell.
-    pub fn of(conversations: &[TracedConversation]) -> Self {
+    pub fn of(conversations: &[HistoryConversation]) -> Self {
         let mut people = Self {
             all: Sample::default(),
             by_queue: BTreeMap::new(),
@@ -61,7 +61,7 @@ impl People {
     }
 
     /// The person of one conversation.
-    pub fn person(&self, of: &TracedConversation) -> Person {
+    pub fn person(&self, of: &HistoryConversation) -> Person {
         let own = of.entered.and_then(|queue| self.by_queue.get(&queue));
         let left = |sample: &&Sample| sample.waits.iter().filter(|(_, left)| *left).count() >= ENOUGH;
         let served = |sample: &&Sample| sample.served_ms.len() >= ENOUGH;
@@ -88,7 +88,7 @@ impl People {
 }
 
 impl Sample {
-    fn add(&mut self, of: &TracedConversation) {
+    fn add(&mut self, of: &HistoryConversation) {
         if of.answered_at_ms.is_some() {
             self.served_ms.push(of.work_ms());
         }
@@ -149,13 +149,13 @@ impl WaitOutcome {
 }
 
 /// Whether patience ended with the wait: who was silently gone when the agent came counts as answered, but had left.
-fn has_left(of: &TracedConversation) -> bool {
+fn has_left(of: &HistoryConversation) -> bool {
     WaitOutcome::of(of.answered_at_ms, of.outcome) == WaitOutcome::Left
         || of.outcome == Some(CloseOutcome::SilentAbandoned)
 }
 
 /// How long somebody waited, until they were answered or left; `None` when they never waited (refused, taken offline).
-pub fn wait_ms(of: &TracedConversation) -> Option<u64> {
+pub fn wait_ms(of: &HistoryConversation) -> Option<u64> {
     if of.waited_ms.is_some() {
         return of.waited_ms;
     }
@@ -186,8 +186,8 @@ mod tests {
     use super::*;
     use routing::ids::Channel;
 
-    fn conversation(n: u128, waited_ms: u64, left: bool) -> TracedConversation {
-        TracedConversation {
+    fn conversation(n: u128, waited_ms: u64, left: bool) -> HistoryConversation {
+        HistoryConversation {
             conversation: ConversationId(n),
             channel: Channel("chat".to_owned()),
             started_at_ms: 1_000,

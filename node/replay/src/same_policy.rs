@@ -23,7 +23,7 @@ use routing::view::Presence;
 use super::metrics::{Collector, Queues, RunMetrics, recorded};
 use super::people::People;
 use super::simulation::{recorded_plan, simulate};
-use super::trace::{Setting, TRACE_FORMAT, Trace, TracedConversation};
+use super::trace::{HistoryConversation, Setting, TRACE_FORMAT, Trace};
 
 const SUPPORT: QueueId = QueueId(1);
 const SALES: QueueId = QueueId(2);
@@ -277,7 +277,7 @@ fn three_times(of: &[Treatment]) -> [RunMetrics; 3] {
     let traced = views.iter().filter_map(|view| {
         view.ended_at_ms?;
         let entries = kept.entries.get(&view.conversation).map_or(&[][..], |all| all);
-        Some(TracedConversation::of(view, entries))
+        Some(HistoryConversation::of(view, entries))
     });
     let mut conversations: Vec<_> = traced.collect();
     conversations.sort_by_key(|one| (one.started_at_ms, one.conversation));

@@ -13,7 +13,7 @@ use routing::view::Presence;
 
 use super::metrics::{Collector, Queues, RunMetrics};
 use super::people::People;
-use super::trace::{Trace, TracedConversation};
+use super::trace::{HistoryConversation, Trace};
 use policy::calendars::{CalendarError, prepare};
 use policy::rules::{Classifier, RoutingOverrides, RuleContext, fallback_of, split_draw};
 
@@ -116,7 +116,7 @@ pub fn simulate_until(
     Ok(gatherer.finish(plan.name.clone()))
 }
 
-fn arrival(people: &People, of: &TracedConversation, classification: Classification, accept_ms: u64) -> Arrival {
+fn arrival(people: &People, of: &HistoryConversation, classification: Classification, accept_ms: u64) -> Arrival {
     let person = people.person(of);
     let reply = |declines: Option<&str>| Reply {
         after_ms: accept_ms,
@@ -150,7 +150,7 @@ fn classification(
     classifier: &Classifier,
     plan: &Plan,
     fell_back_to: &[QueueId],
-    of: &TracedConversation,
+    of: &HistoryConversation,
 ) -> Option<Classification> {
     // A trace does not say whom the rule preferred: the rule does, if it is this plan's too.
     let preferred_agent = |entered| {

@@ -12,7 +12,7 @@ use routing::view::Presence;
 use super::metrics::{RunMetrics, recorded};
 use super::people::People;
 use super::simulation::{plan_from_file, recorded_plan, simulate, simulate_until};
-use super::trace::{Setting, TRACE_FORMAT, Trace, TracedConversation};
+use super::trace::{HistoryConversation, Setting, TRACE_FORMAT, Trace};
 use super::{plot, table};
 use policy::calendars::build;
 use policy::rules::split_draw;
@@ -57,7 +57,7 @@ fn trace() -> Trace {
         let left = n % 3 == 2;
         let started_at_ms = (n + 10) * MINUTE_MS;
         let wait_ms = if left { 4 * MINUTE_MS } else { n * 1_000 };
-        TracedConversation {
+        HistoryConversation {
             conversation: ConversationId(u128::from(n) + 1),
             channel: Channel("chat".to_owned()),
             started_at_ms,

@@ -34,7 +34,7 @@ pub struct Trace {
     /// Changes of presence up to `until_ms`, in order of time: those before the period say who was there when it began.
     pub presences: Vec<(AgentId, Millis, Presence)>,
     /// Conversations that began in the period and have ended, in the order of their beginning.
-    pub conversations: Vec<TracedConversation>,
+    pub conversations: Vec<HistoryConversation>,
 }
 
 /// What was set.
@@ -50,7 +50,7 @@ pub struct Setting {
 
 /// One conversation, as it went.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
-pub struct TracedConversation {
+pub struct HistoryConversation {
     /// Which.
     pub conversation: ConversationId,
     /// Its channel.
@@ -100,7 +100,7 @@ pub struct TracedConversation {
     pub offers_failed: u32,
 }
 
-impl TracedConversation {
+impl HistoryConversation {
     /// As it went, from its transcript.
     pub fn of(view: &ConversationView, entries: &[Entry]) -> Self {
         let mut traced = Self::from(view);
@@ -126,7 +126,7 @@ impl TracedConversation {
     }
 }
 
-impl From<&ConversationView> for TracedConversation {
+impl From<&ConversationView> for HistoryConversation {
     fn from(view: &ConversationView) -> Self {
         Self {
             conversation: view.conversation,

@@ -46,7 +46,10 @@ struct Removed {
 pub(super) async fn run(args: &ExplainArgs) -> Result<(), CliError> {
     let admin = Admin::new(&args.admin)?;
     let tenant = find(&admin, args).await?;
-    let mut path = format!("/v1/admin/tenants/{tenant}/conversations/{}/why", args.conversation);
+    let mut path = format!(
+        "/v1/admin/tenants/{tenant}/conversations/{}/explanation",
+        args.conversation
+    );
     if let Some(agent) = &args.agent {
         let agent = agent_named(&admin, tenant, agent).await?;
         path.push_str(&format!("?agent={agent}"));

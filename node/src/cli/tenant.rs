@@ -198,27 +198,27 @@ async fn export(tenant: &str, args: &AdminArgs) -> Result<(), CliError> {
 }
 
 async fn disk(admin: &AdminArgs) -> Result<(), CliError> {
-    /// Rows of one kind.
+    /// Records of one kind.
     #[derive(Deserialize)]
     struct StorageUsage {
-        rows: u64,
+        records: u64,
         bytes: u64,
     }
     let admin = Admin::new(admin)?;
     let mut all = Vec::new();
     for tenant in tenants(&admin).await? {
-        let path = format!("/v1/admin/tenants/{}/disk", tenant.id);
+        let path = format!("/v1/admin/tenants/{}/disk-usage", tenant.id);
         let kept: BTreeMap<String, StorageUsage> = read(admin.call(Method::GET, &path, None).await?)?;
         all.push((kept.values().map(|kept| kept.bytes).sum::<u64>(), tenant, kept));
     }
     all.sort_by_key(|(bytes, tenant, _)| (std::cmp::Reverse(*bytes), tenant.id));
     for (bytes, tenant, kept) in all {
         let megabytes = bytes as f64 / f64::from(1 << 20);
-        let rows = |kind: &str| kept.get(kind).map_or(0, |kept| kept.rows);
+        let records = |kind: &str| kept.get(kind).map_or(0, |kept| kept.records);
         print_line(&format!(
             "{megabytes:>10.1} MiB  {} entries, {} closed conversations  {} {}",
-            rows("entries"),
-            rows("conversations"),
+            records("entries"),
+            records("conversations"),
             tenant.id,
             tenant.name
         ));

@@ -6,8 +6,8 @@ const PAUSE_MS = 400;
 const GREETING_MAX = 5; // characters: "Hello" is no question
 const QUESTION_MAX = 300; // what an attribute holds. None is cut: masks would not know half a card number
 const WORDS = {
-  en: { heading: "This may help", helped: "Did this help?", yes: "Yes", no: "No", glad: "Glad to hear it.", sorry: "Sorry. Start the chat, and we will help you." },
-  ja: { heading: "こちらが参考になるかもしれません", helped: "解決しましたか？", yes: "はい", no: "いいえ", glad: "お役に立ててよかったです。", sorry: "申し訳ありません。チャットを開始してください。" },
+  en: { heading: "This may help", asked: "Did this help?", yes: "Yes", no: "No", glad: "Glad to hear it.", sorry: "Sorry. Start the chat, and we will help you." },
+  ja: { heading: "こちらが参考になるかもしれません", asked: "解決しましたか？", yes: "はい", no: "いいえ", glad: "お役に立ててよかったです。", sorry: "申し訳ありません。チャットを開始してください。" },
 };
 
 export default function offer(talk) {
@@ -21,12 +21,12 @@ export default function offer(talk) {
   let timer;
 
   const item = ({ name, title, text, language }) => {
-    const vote = (helped) => make("button", { type: "button", onclick() {
-      talk.api.tell("POST", "/v1/articles/votes", { article: name, helped });
-      unanswered = helped ? undefined : field.value.trim();
-      asked.replaceChildren(helped ? say.glad : say.sorry);
-    } }, helped ? say.yes : say.no);
-    const asked = make("p", { className: "quiet" }, say.helped, " ", vote(true), " ", vote(false));
+    const vote = (helpful) => make("button", { type: "button", onclick() {
+      talk.api.tell("POST", "/v1/articles/votes", { article: name, helpful });
+      unanswered = helpful ? undefined : field.value.trim();
+      asked.replaceChildren(helpful ? say.glad : say.sorry);
+    } }, helpful ? say.yes : say.no);
+    const asked = make("p", { className: "quiet" }, say.asked, " ", vote(true), " ", vote(false));
     const body = element("p", "", text);
     Object.assign(body.style, { whiteSpace: "pre-wrap", marginBlock: ".5rem" });
     return make("details", { className: "offer", lang: language }, element("summary", "", title), body, asked);

@@ -95,7 +95,7 @@ export class Assist {
     this.translations.set(entry, {});
     this.line = this.line.then(async () => {
       const said = plain(entry.content.body);
-      const { text, detail } = await this.ask("/v1/translations", { text: said, into: this.say.code });
+      const { text, detail } = await this.ask("/v1/translations", { text: said, target_language: this.say.code });
       this.translations.set(entry, { text: text !== said && text, why: detail });
       this.on.changed();
     });
@@ -106,7 +106,7 @@ export class Assist {
     const original = composer.field.value.trim();
     if (!original) return;
     this.button.disabled = true;
-    const { text, detail } = await this.ask("/v1/translations", { text: original, into: this.language });
+    const { text, detail } = await this.ask("/v1/translations", { text: original, target_language: this.language });
     this.button.disabled = false;
     this.on.failed(detail ?? "");
     if (!text || conversation !== this.conversation || composer.field.value.trim() !== original) return;

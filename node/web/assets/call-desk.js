@@ -126,7 +126,7 @@ export class Calls {
 
   /** Below the offer of a call, where no button moves for it: what the caller has asked before. There is no time to read it later. */
   async earlier(item, conversation, customer) {
-    const answer = await this.api.ask(`/v1/customers/${encodeURIComponent(customer)}/conversations?limit=${EARLIER_MAX + 1}`);
+    const answer = await this.api.ask(`/v1/contacts/${encodeURIComponent(customer)}/conversations?limit=${EARLIER_MAX + 1}`);
     const all = answer?.ok ? (await answer.json()).conversations : [];
     const buttons = all.filter((one) => one.conversation !== conversation).slice(0, EARLIER_MAX).map((one) => {
       const about = [moment(one.started_at_ms, this.say.code), one.channel.replaceAll("_", " "), one.attributes["staff.summary"] ?? one.attributes.subject];

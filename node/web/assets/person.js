@@ -51,7 +51,7 @@ export class Person {
   async read() {
     const { conversation, customer } = this;
     this.known.set(conversation, { ...this.known.get(conversation), at: Date.now() });
-    const path = `/v1/customers/${encodeURIComponent(customer)}`;
+    const path = `/v1/contacts/${encodeURIComponent(customer)}`;
     const [profile, history] = await Promise.all([path, `${path}/conversations?limit=20`].map(async (one) => {
       const answer = await this.api.ask(one);
       return answer?.ok ? answer.json() : null;
@@ -88,7 +88,7 @@ export class Person {
 
   async learn(name, value) {
     const { customer } = this;
-    const wrong = await this.api.tell("PATCH", `/v1/customers/${encodeURIComponent(customer)}`, { fields: { [name]: value } });
+    const wrong = await this.api.tell("PATCH", `/v1/contacts/${encodeURIComponent(customer)}`, { fields: { [name]: value } });
     if (wrong) this.failed?.(wrong);
     this.read();
   }

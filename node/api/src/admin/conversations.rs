@@ -65,7 +65,7 @@ pub async fn get(
 
 /// Why it went to whom it went, or why it still waits.
 #[utoipa::path(
-    get, path = "/v1/admin/tenants/{tenant}/conversations/{conversation}/why", tag = "supervision",
+    get, path = "/v1/admin/tenants/{tenant}/conversations/{conversation}/explanation", tag = "supervision",
     params(
         ("tenant" = String, Path, description = "`ten_…`"),
         ("conversation" = String, Path, description = "`conv_…`"),

@@ -13,7 +13,7 @@ use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
 use crate::customers::{
-    ContactListParams, ContactUpdateRequest, ContactValidator, Customer, CustomerPage, commit_updates, page, profile,
+    Contact, ContactListParams, ContactPage, ContactUpdateRequest, ContactValidator, commit_updates, page, profile,
 };
 use crate::erasure::{ErasureResponse, erase_customer_data};
 
@@ -46,36 +46,36 @@ pub struct ContactBatchRequest {
 
 /// Customers of whom something is known, or who have begun something; or the one with an address.
 #[utoipa::path(
-    get, path = "/v1/admin/tenants/{tenant}/customers", tag = "customers",
+    get, path = "/v1/admin/tenants/{tenant}/contacts", tag = "contacts",
     params(("tenant" = String, Path, description = "`ten_…`"), ContactListParams),
-    responses((status = 200, body = CustomerPage))
+    responses((status = 200, body = ContactPage))
 )]
 pub async fn list(
     State(state): State<AppState>,
     _: Administrator,
     PathParams(tenant): PathParams<TenantId>,
     QueryParams(wanted): QueryParams<ContactListParams>,
-) -> Reply<CustomerPage> {
+) -> Reply<ContactPage> {
     page(&state, tenant, wanted).await
 }
 
 /// One customer, by any of their ids.
 #[utoipa::path(
-    get, path = "/v1/admin/tenants/{tenant}/customers/{customer}", tag = "customers",
+    get, path = "/v1/admin/tenants/{tenant}/contacts/{customer}", tag = "contacts",
     params(("tenant" = String, Path, description = "`ten_…`"), ("customer" = String, Path, description = "Their id")),
-    responses((status = 200, body = Customer))
+    responses((status = 200, body = Contact))
 )]
 pub async fn get(
     State(state): State<AppState>,
     _: Administrator,
     PathParams((tenant, customer)): PathParams<(TenantId, String)>,
-) -> Reply<Customer> {
+) -> Reply<Contact> {
     Ok(axum::Json(profile(&state, tenant, customer).await?.into()))
 }
 
-/// Forgets a customer for good, as `DELETE /v1/customers/{customer}` does.
+/// Forgets a customer for good, as `DELETE /v1/contacts/{customer}` does.
 #[utoipa::path(
-    delete, path = "/v1/admin/tenants/{tenant}/customers/{customer}", tag = "customers",
+    delete, path = "/v1/admin/tenants/{tenant}/contacts/{customer}", tag = "contacts",
     params(("tenant" = String, Path, description = "`ten_…`"), ("customer" = String, Path, description = "Their id")),
     responses((status = 200, body = ErasureResponse))
 )]
@@ -89,7 +89,7 @@ pub async fn erase(
 
 /// Notes what else is known of customers, many at a time.
 #[utoipa::path(
-    post, path = "/v1/admin/tenants/{tenant}/customers", tag = "customers", request_body = ContactBatchRequest,
+    post, path = "/v1/admin/tenants/{tenant}/contacts", tag = "contacts", request_body = ContactBatchRequest,
     params(("tenant" = String, Path, description = "`ten_…`")),
     responses((status = 200, body = ReceiptBody))
 )]

@@ -7,7 +7,7 @@ use engine::query::{self, is_full};
 use engine::service::reads::lifecycle_entries;
 use engine::{AppState, Reply};
 use protocol::limits::PAGE_MAX;
-use replay::trace::{Setting, TracedConversation};
+use replay::trace::{HistoryConversation, Setting};
 use routing::ids::{AgentId, ConversationId, Millis, TenantId};
 use routing::view::Presence;
 use serde::{Deserialize, Serialize};
@@ -45,7 +45,7 @@ pub struct HistoryExportParams {
 #[derive(Debug, Serialize, Deserialize, ToSchema)]
 pub struct HistoryExportPage {
     /// Those that began in the period and have ended, in the order of their ids.
-    pub conversations: Vec<TracedConversation>,
+    pub conversations: Vec<HistoryConversation>,
     /// Give this as `cursor` to get more; absent: there are no more.
     pub next_cursor: Option<String>,
 }
@@ -76,7 +76,7 @@ pub async fn conversations(
     let mut conversations = Vec::new();
     for view in views.iter().filter(|view| of_period(view.started_at_ms)) {
         let entries = lifecycle_entries(&state, tenant, view.conversation).await?;
-        conversations.push(TracedConversation::of(view, &entries));
+        conversations.push(HistoryConversation::of(view, &entries));
     }
     Ok(axum::Json(HistoryExportPage {
         conversations,

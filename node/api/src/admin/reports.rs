@@ -75,9 +75,9 @@ pub async fn tenant_wallboard(
     wallboard::wallboard_response(&state, tenant).await
 }
 
-/// What `/v1/reports/day` gives a tenant's supervisors.
+/// What `/v1/reports/intraday` gives a tenant's supervisors.
 #[utoipa::path(
-    get, path = "/v1/admin/tenants/{tenant}/reports/day", tag = "reports",
+    get, path = "/v1/admin/tenants/{tenant}/reports/intraday", tag = "reports",
     params(("tenant" = String, Path, description = "`ten_…`"), IntradayParams),
     responses((status = 200, body = IntradayReport))
 )]

@@ -107,18 +107,18 @@ pub struct DiskUsage {
     pub feedback: StorageUsage,
 }
 
-/// Rows of one kind.
+/// Records of one kind.
 #[derive(Debug, Default, Serialize, ToSchema)]
 pub struct StorageUsage {
     /// How many.
-    pub rows: u64,
+    pub records: u64,
     /// With their keys. What they take on the disk is about as much.
     pub bytes: u64,
 }
 
 /// What a tenant needs on the disk of each node. All of its rows are read for that, which may take minutes.
 #[utoipa::path(
-    get, path = "/v1/admin/tenants/{tenant}/disk", tag = "tenants",
+    get, path = "/v1/admin/tenants/{tenant}/disk-usage", tag = "tenants",
     params(("tenant" = String, Path, description = "`ten_…`")),
     responses((status = 200, body = DiskUsage))
 )]
@@ -143,8 +143,8 @@ pub async fn disk(
         let backend = Arc::clone(&backend);
         let counted = tokio::task::spawn_blocking(move || backend.count_rows(shard, table, &tenant.0.to_be_bytes()));
         let counted = counted.await.map_err(std::io::Error::other).and_then(|counted| counted);
-        let (rows, bytes) = counted.map_err(|error| EngineError::Internal(error.to_string()))?;
-        Ok::<_, Problem>(StorageUsage { rows, bytes })
+        let (records, bytes) = counted.map_err(|error| EngineError::Internal(error.to_string()))?;
+        Ok::<_, Problem>(StorageUsage { records, bytes })
     };
     Ok(axum::Json(DiskUsage {
         entries: kept(tables::ENTRIES).await?,

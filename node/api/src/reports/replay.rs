@@ -12,7 +12,7 @@ use policy::settings::PolicyBody;
 use replay::metrics::{Numbers, RunMetrics, recorded};
 use replay::people::People;
 use replay::simulation::{ReplayError, plan_from_file, simulate_until};
-use replay::trace::{Setting, TRACE_FORMAT, Trace, TracedConversation};
+use replay::trace::{HistoryConversation, Setting, TRACE_FORMAT, Trace};
 use routing::ids::TenantId;
 use routing::settings::Policy;
 use runtime::limits::{REPLAY_CONVERSATIONS_MAX, REPLAY_DEADLINE, REPLAY_HOURS_MAX};
@@ -160,7 +160,7 @@ async fn trace(past: &HistoryRange<'_>) -> Result<Trace, Problem> {
         .conversations(|after| past.closed(after), REPLAY_CONVERSATIONS_MAX, Some)
         .await?
     {
-        conversations.push(TracedConversation::of(
+        conversations.push(HistoryConversation::of(
             &view,
             &lifecycle_entries(past.state, past.tenant, id).await?,
         ));

@@ -193,16 +193,20 @@ async fn articles_need_no_model_and_internal_ones_stay_inside() {
             rig.post(
                 "/v1/articles/votes",
                 &token,
-                json!({ "article": "inside", "helped": true })
+                json!({ "article": "inside", "helpful": true })
             )
             .await
             .status,
             voted
         );
         assert_eq!(
-            rig.post("/v1/translations", &token, json!({ "text": "Hi", "into": "ja" }))
-                .await
-                .status,
+            rig.post(
+                "/v1/translations",
+                &token,
+                json!({ "text": "Hi", "target_language": "ja" })
+            )
+            .await
+            .status,
             translated
         );
     }

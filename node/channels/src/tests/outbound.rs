@@ -71,7 +71,7 @@ async fn contents(rig: &TestNode, conversation: &str) -> Vec<Value> {
 
 async fn add_address(rig: &TestNode, customer: &str, channel: &str, address: &str) {
     let news = json!({"add_addresses": [{"channel": channel, "address": address}]});
-    let path = format!("/v1/customers/{customer}");
+    let path = format!("/v1/contacts/{customer}");
     rig.call("PATCH", &path, &supervisor(), news).await.ok();
 }
 
@@ -243,7 +243,7 @@ async fn a_failure_receipt_finds_the_conversation_of_a_merged_customer() {
     rig.run(OWN_TENANT, Command::UpdateDelivery { sent, status: fate });
     assert_eq!(unsent(&rig, &id, 1), None);
     let merge = json!({"merged_id": "guest"});
-    rig.post("/v1/customers/kai/merge", &supervisor(), merge).await.ok();
+    rig.post("/v1/contacts/kai/merge", &supervisor(), merge).await.ok();
 
     gateway_calls(&rig, "id=m1&to=819012345678&state=failed").await;
     let failure = json!({"kind": "undelivered", "of": 1, "why": "blocked"});

@@ -93,7 +93,7 @@ async fn a_shop_shows_orders_and_takes_notes() {
     let cards = json!({"cards": [{"title": "A1", "text": "on its way"}], "takes_notes": true, "unconfirmed": false});
     assert_eq!(shown, cards);
     let known = json!({"add_addresses": [{"channel": "sms", "address": "+819011112222"}]});
-    rig.call("PATCH", "/v1/customers/ann", &supervisor(), known).await.ok();
+    rig.call("PATCH", "/v1/contacts/ann", &supervisor(), known).await.ok();
     let typed = json!({"attributes": {"email": "somebody.else@example.org"}});
     rig.call(
         "PATCH",
@@ -149,7 +149,7 @@ async fn nobody_is_written_to_who_does_not_want_it() {
     assert_eq!(send(json!({})).await.problem(), (422, "invalid_value"));
     let known =
         json!({"fields": {"offers": true}, "add_addresses": [{"channel": "web_chat", "address": "+819011112222"}]});
-    rig.call("PATCH", "/v1/customers/hana", &supervisor(), known).await.ok();
+    rig.call("PATCH", "/v1/contacts/hana", &supervisor(), known).await.ok();
     let sent = send(hana.clone()).await.ok();
     let conversation = format!("/v1/conversations/{}", sent["conversation"].as_str().unwrap());
 

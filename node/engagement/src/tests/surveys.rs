@@ -59,7 +59,7 @@ async fn the_last_answers_count_and_are_forgotten_with_their_conversation() {
     let words = json!([told["comments"][0]["comments"], told["comments"][1]["comments"]]);
     assert_eq!(words, json!([{"why": "quick"}, {"comment": "kind"}]));
 
-    rig.admin("DELETE", &format!("/v1/admin/tenants/{OWN_TENANT}/customers/ann"), None)
+    rig.admin("DELETE", &format!("/v1/admin/tenants/{OWN_TENANT}/contacts/ann"), None)
         .await
         .ok();
     assert_eq!(report(&rig, "agent").await["comments"], json!([]));

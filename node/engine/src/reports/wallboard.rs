@@ -35,6 +35,7 @@ pub struct WallboardQueue {
 
 /// What goes on at this moment.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[schema(as = WallboardCounts)]
 pub struct BoardCounts {
     /// Customers without an agent, those who are being offered included.
     pub waiting: u32,
@@ -50,6 +51,7 @@ pub struct BoardCounts {
 
 /// An agent on a wallboard.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[schema(as = WallboardAgent)]
 pub struct BoardAgent {
     /// Who.
     pub id: AgentId,
@@ -63,6 +65,7 @@ pub struct BoardAgent {
 
 /// Somebody who waits.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[schema(as = WallboardWaiting)]
 pub struct BoardWaiting {
     /// Which.
     pub conversation: ConversationId,

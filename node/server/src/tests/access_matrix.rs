@@ -28,7 +28,7 @@ GET                       follow              +         +      +          +     
 GET entries               .                   +         +      +          +      +
 GET export                .                   +         +      +          +      +
 GET suggestion            .                   -         +      +          +      +
-GET why                   .                   -         +      +          +      +
+GET explanation           .                   -         +      +          +      +
 POST messages             message             +         +      -          -      +
 POST files                .                   +         +      -          -      +
 POST notes                note                -         +      -          +      +
@@ -73,12 +73,12 @@ GET /v1/channels          .          -         +      +
 GET /v1/conversations     .          +         +      +
 POST /v1/conversations    .          +         +      +
 .                         start      +         -      -
-GET /v1/customers         .          -         +      +
-GET /v1/customers/{customer}    .    -         +      +
-PATCH /v1/customers/{customer}  .    -         +      +
-GET /v1/customers/{customer}/conversations  .  -  +   +
-POST /v1/customers/{customer}/merge    .  -    +      +
-POST /v1/customers/{customer}/unmerge  .  -    +      +
+GET /v1/contacts          .          -         +      +
+GET /v1/contacts/{customer}    .    -         +      +
+PATCH /v1/contacts/{customer}  .    -         +      +
+GET /v1/contacts/{customer}/conversations  .  -  +   +
+POST /v1/contacts/{customer}/merge    .  -    +      +
+POST /v1/contacts/{customer}/unmerge  .  -    +      +
 GET /v1/resources/{kind}  .          -         +      +
 GET /v1/me                .          +         +      +
 POST /v1/me/identify      .          +         -      -
@@ -94,7 +94,7 @@ GET /v1/reports           .          -         -      +
 GET /v1/policy            .          -         -      +
 GET /v1/policy/versions   .          -         -      +
 GET /v1/reports/wallboard     .          -         -      +
-GET /v1/reports/day       .          -         -      +
+GET /v1/reports/intraday  .          -         -      +
 GET /v1/reports/feedback  .          -         -      +
 POST /v1/reports/replay   .          -         -      +
 GET /v1/reports/live      .          -         -      +
@@ -154,7 +154,7 @@ const OF_CALLS: [&str; 6] = [
 /// For supervisors; `erasure.rs` tries them.
 const FORGETTING: [&str; 2] = [
     "DELETE /v1/conversations/{conversation}",
-    "DELETE /v1/customers/{customer}",
+    "DELETE /v1/contacts/{customer}",
 ];
 
 /// For API keys, on the admin listener: all that is under it.
@@ -486,7 +486,7 @@ async fn everybody_at_everything_else() {
                     "/v1/conversations" if *who == "customer" => json!({"channel": "web_chat"}),
                     "/v1/conversations" => json!({"channel": "web_chat", "customer": "eve"}),
                     "/v1/me/identify" => json!({"visitor": customer("eve")}),
-                    "/v1/customers/ann/merge" | "/v1/customers/ann/unmerge" => json!({"merged_id": "eve"}),
+                    "/v1/contacts/ann/merge" | "/v1/contacts/ann/unmerge" => json!({"merged_id": "eve"}),
                     "/v1/me/orders" => json!({"id": "A7", "total": 9, "currency": "EUR"}),
                     "/v1/reports/replay" => json!({"from_ms": 0, "until_ms": 900_000, "policies": [{}]}),
                     "/v1/me/mentions/seen" => json!({"until": 1}),
@@ -494,7 +494,7 @@ async fn everybody_at_everything_else() {
                     _ => json!({}),
                 });
                 let asked = match path {
-                    "/v1/reports" | "/v1/reports/day" | "/v1/reports/feedback" => "?from_ms=0&until_ms=900000",
+                    "/v1/reports" | "/v1/reports/intraday" | "/v1/reports/feedback" => "?from_ms=0&until_ms=900000",
                     "/v1/search" => "?text=parcel",
                     _ => "",
                 };

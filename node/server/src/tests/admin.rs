@@ -259,7 +259,7 @@ async fn conversations_are_those_of_the_tenant_in_the_path() {
     assert_eq!(got.problem(), (404, "unknown_conversation"));
     rig.admin("POST", &path(OWN_TENANT, "/override"), change).await.ok();
     assert_eq!(rig.admin("GET", &path(OWN_TENANT, ""), None).await.ok()["priority"], 1);
-    rig.admin("GET", &path(OWN_TENANT, "/why"), None).await.ok();
+    rig.admin("GET", &path(OWN_TENANT, "/explanation"), None).await.ok();
     rig.admin("POST", &path(OWN_TENANT, "/close"), Some(json!({})))
         .await
         .ok();

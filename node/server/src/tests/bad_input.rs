@@ -197,8 +197,16 @@ async fn ids_and_parameters() {
             404,
             "unknown_conversation",
         ),
-        (format!("/v1/conversations/{unknown}/why"), 404, "unknown_conversation"),
-        (format!("/v1/conversations/{unknown}/why?agent=x"), 400, "bad_id"),
+        (
+            format!("/v1/conversations/{unknown}/explanation"),
+            404,
+            "unknown_conversation",
+        ),
+        (
+            format!("/v1/conversations/{unknown}/explanation?agent=x"),
+            400,
+            "bad_id",
+        ),
         ("/v1/conversations?limit=0".to_owned(), 400, "bad_parameter"),
         ("/v1/conversations?limit=501".to_owned(), 400, "bad_parameter"),
         ("/v1/conversations?limit=many".to_owned(), 400, "bad_parameter"),

@@ -16,12 +16,12 @@ async fn rig() -> TestNode {
 }
 
 async fn tell(rig: &TestNode, customer: &str, news: Value) -> Value {
-    let path = format!("/v1/customers/{customer}");
+    let path = format!("/v1/contacts/{customer}");
     rig.call("PATCH", &path, &agent("aiko"), news).await.ok()
 }
 
 async fn known(rig: &TestNode, customer: &str) -> Value {
-    rig.get(&format!("/v1/customers/{customer}"), &agent("aiko")).await.ok()
+    rig.get(&format!("/v1/contacts/{customer}"), &agent("aiko")).await.ok()
 }
 
 #[tokio::test]
@@ -42,7 +42,7 @@ async fn what_is_told_of_a_customer_is_known_by_its_fields() {
         (&json!({ "plan": "gold" }), &json!([mail("ann")]))
     );
 
-    let path = "/v1/customers/ann";
+    let path = "/v1/contacts/ann";
     for (fields, code) in [
         (json!({ "plann": "gold" }), "unknown_field"),
         (json!({ "plan": "golden" }), "invalid_value"),
@@ -54,17 +54,14 @@ async fn what_is_told_of_a_customer_is_known_by_its_fields() {
         assert_eq!(refused.problem(), (422, code), "{refused:?}");
     }
     let found = rig
-        .get("/v1/customers?address=ann@example.org", &supervisor())
+        .get("/v1/contacts?address=ann@example.org", &supervisor())
         .await
         .ok();
     assert_eq!(found["customers"][0]["customer"], "ann");
-    let none = rig
-        .get("/v1/customers?address=a.@example.org", &supervisor())
-        .await
-        .ok();
+    let none = rig.get("/v1/contacts?address=a.@example.org", &supervisor()).await.ok();
     assert_eq!(none["customers"], json!([]));
     assert_eq!(
-        rig.get("/v1/customers/nobody", &supervisor()).await.problem(),
+        rig.get("/v1/contacts/nobody", &supervisor()).await.problem(),
         (404, "unknown_customer")
     );
 }
@@ -72,7 +69,7 @@ async fn what_is_told_of_a_customer_is_known_by_its_fields() {
 #[tokio::test]
 async fn shops_tell_of_many_at_a_time_and_read_them_in_pages() {
     let rig = rig().await;
-    let path = format!("/v1/admin/tenants/{OWN_TENANT}/customers");
+    let path = format!("/v1/admin/tenants/{OWN_TENANT}/contacts");
     let one = |n: usize| json!({ "customer": format!("customer {n:03}"), "update": { "fields": { "orders": n } } });
     let all: Vec<Value> = (0..250).map(one).collect();
     rig.admin("POST", &path, Some(json!({ "customers": all }))).await.ok();
@@ -107,7 +104,7 @@ async fn two_ids_are_one_customer_until_somebody_says_otherwise() {
     tell(&rig, "guest", json!({ "fields": { "orders": 2 } })).await;
     let merge = |act: &str, who: &str| {
         (
-            format!("/v1/customers/{who}/{act}"),
+            format!("/v1/contacts/{who}/{act}"),
             json!({ "merged_id": if who == "ann" { "guest" } else { "ann" } }),
         )
     };
@@ -124,7 +121,7 @@ async fn two_ids_are_one_customer_until_somebody_says_otherwise() {
             json!({ "plan": "gold", "orders": 2 }),
             "what is said of ann counts more"
         );
-        let path = format!("/v1/customers/{id}/conversations");
+        let path = format!("/v1/contacts/{id}/conversations");
         let begun = rig.get(&path, &supervisor()).await.ok();
         let whose: Vec<_> = begun["conversations"]
             .as_array()
@@ -139,7 +136,7 @@ async fn two_ids_are_one_customer_until_somebody_says_otherwise() {
         rig.post(&path, &agent("aiko"), body).await.problem(),
         (422, "already_merged")
     );
-    let listed = rig.get("/v1/customers", &supervisor()).await.ok();
+    let listed = rig.get("/v1/contacts", &supervisor()).await.ok();
     assert_eq!(listed["customers"].as_array().unwrap().len(), 1);
 
     let (path, body) = merge("unmerge", "ann");

@@ -11,9 +11,9 @@ async fn supervisors_have_it_forgotten_once_it_is_closed() {
     let forget = async |path: &str, by: &str| rig.call("DELETE", path, by, json!(null)).await;
     for by in [customer("ann"), agent("aiko")] {
         assert_eq!(forget(&path, &by).await.status.as_u16(), 403);
-        assert_eq!(forget("/v1/customers/ann", &by).await.status.as_u16(), 403);
+        assert_eq!(forget("/v1/contacts/ann", &by).await.status.as_u16(), 403);
     }
-    for path in [&path[..], "/v1/customers/ann"] {
+    for path in [&path[..], "/v1/contacts/ann"] {
         assert_eq!(forget(path, &supervisor()).await.problem(), (409, "conversation_open"));
     }
     let close = rig
@@ -37,7 +37,7 @@ async fn supervisors_have_it_forgotten_once_it_is_closed() {
     assert_eq!(began.unwrap()["data"]["customer"], json!(null));
 
     // That she was there is known still, until she is forgotten herself.
-    let forgotten = forget("/v1/customers/ann", &supervisor()).await.ok();
+    let forgotten = forget("/v1/contacts/ann", &supervisor()).await.ok();
     assert_eq!(forgotten, json!({ "conversations": 0, "customers": ["ann"] }));
-    assert_eq!(rig.get("/v1/customers/ann", &supervisor()).await.status.as_u16(), 404);
+    assert_eq!(rig.get("/v1/contacts/ann", &supervisor()).await.status.as_u16(), 404);
 }

@@ -232,7 +232,7 @@ async fn a_supervisor_sets_right() {
         .ok();
     let view = rig.get(&path, &sue).await.ok();
     assert_eq!(view["priority"], 9);
-    let why = rig.get(&format!("{path}/why"), &sue).await.ok();
+    let why = rig.get(&format!("{path}/explanation"), &sue).await.ok();
     assert_eq!(
         (&why["position"], &why["removed"]),
         (&json!(1), &json!([{"predicate": "presence", "agents": 2}]))

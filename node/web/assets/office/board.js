@@ -99,7 +99,7 @@ async function show({ root, params, go, signal, command }) {
 export const board = {
   title: t("Wallboard"),
   about: t("Who waits, and who is there, every second. A wait that is past its queue's target is marked: click it to learn why."),
-  means: ["BoardCounts", "ReportRow"],
+  means: ["WallboardCounts", "ReportRow"],
   doc: "office.md",
   show,
 };

@@ -59,7 +59,7 @@ async function besideArticle(name) {
     // Paragraph by paragraph: an article may be longer than what a model is given at once.
     const whole = async (all) => {
       const parts = [];
-      for (const text of all.trim().split(/\n\s*\n/)) parts.push((await call("POST", of("/translations"), { text, into })).text);
+      for (const text of all.trim().split(/\n\s*\n/)) parts.push((await call("POST", of("/translations"), { text, target_language: into })).text);
       return parts.join("\n\n");
     };
     const [title, text] = [await whole(article.title[from]), await whole(article.text[from])];

@@ -16,13 +16,13 @@ export const customerName = ({ customer, attributes }) => called(customer, { vis
 /** `known`: sentences that the page has of it. */
 export async function openConversation(id, known = []) {
   const path = `/conversations/${id}`;
-  const [it, why, { queues, agents }] = await Promise.all([get(path), get(`${path}/why`), names()]);
+  const [it, why, { queues, agents }] = await Promise.all([get(path), get(`${path}/explanation`), names()]);
   const waits = ["waiting", "offered"].includes(it.phase);
   const act = (text, what, body) => button(text, () => call("POST", of(`${path}/${what}`), body).then(() => shown.close()));
 
   const answer = make("div", { id: "why-not", role: "status" });
   const whyNot = async (agent) => {
-    const { sentences } = await get(`${path}/why`, { agent });
+    const { sentences } = await get(`${path}/explanation`, { agent });
     const theirs = sentences.filter((one) => !why.sentences.includes(one) && one.includes(agents[agent]));
     answer.replaceChildren(list(theirs.length ? theirs : sentences.slice(0, 1)), waits ? buttons(act(t("Give it to {}", agents[agent]), "assign", { agent })) : "");
   };

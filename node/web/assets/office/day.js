@@ -14,7 +14,7 @@ async function show(view) {
   const { root, signal } = view;
   const { chooser, asked } = period(view, { single: true });
   root.append(chooser);
-  const [{ all, queues, available, longest }, known] = await Promise.all([get("/reports/day", asked), names()]);
+  const [{ all, queues, available, longest }, known] = await Promise.all([get("/reports/intraday", asked), names()]);
   if (!longest.length) return root.append(quiet(t("Nothing happened in this period.")));
 
   // Without the night before and after.

@@ -95,9 +95,8 @@ impl<'a> Template<'a> {
                 Instruction::CallFunction(..)
                 | Instruction::CallMethod(..)
                 | Instruction::CallObject(..)
-                | Instruction::FastRecurse
-                | Instruction::GetAttr(..) => {
-                    let detail = "function calls and `.` are not supported";
+                | Instruction::FastRecurse => {
+                    let detail = "function calls are not supported";
                     return Err(TemplateError::Invalid(detail.to_owned()));
                 }
                 _ => {}
@@ -195,8 +194,10 @@ fn variable_name(name: &str) -> String {
 /// Runs the checks that must come before compilation, or that need the literal text.
 fn check_tokens(source: &str) -> Result<(), TemplateError> {
     let (mut tag_tokens, mut statements, mut starts_statement) = (0, 0, false);
+    let mut allow_list = TokenAllowList::default();
     for token in tokenize(source, false, SyntaxConfig::default()) {
         let (token, _) = token?;
+        allow_list.check(&token)?;
         match &token {
             Token::TemplateData(text) => check_literal(text)?,
             Token::VariableStart | Token::BlockStart => tag_tokens = 0,
@@ -214,6 +215,70 @@ fn check_tokens(source: &str) -> Result<(), TemplateError> {
         }
     }
     Ok(())
+}
+
+/// Accepts only syntax whose cost is proportional to the size of the template and its values.
+///
+/// Fuel cannot enforce this, because the compiler evaluates constant expressions without it. Besides the repetition operator,
+/// this excludes collections as general values: converting one to a string escapes its items, which can double their length.
+#[derive(Default)]
+struct TokenAllowList<'a> {
+    /// The previous token, if it was an identifier.
+    previous_name: Option<&'a str>,
+    /// For each open bracket or parenthesis, whether it may contain commas. Any other comma would build a tuple.
+    allows_commas: Vec<bool>,
+}
+
+impl<'a> TokenAllowList<'a> {
+    fn check(&mut self, token: &Token<'a>) -> Result<(), TemplateError> {
+        let previous_name = self.previous_name.take();
+        match token {
+            Token::Ident(name) => self.previous_name = Some(*name),
+            // The cost of `trim(characters)` is the product of two lengths.
+            Token::ParenOpen if previous_name == Some("trim") => {
+                let detail = "the filter `trim` takes no arguments: write it without parentheses";
+                return Err(TemplateError::Invalid(detail.to_owned()));
+            }
+            Token::ParenOpen => self.allows_commas.push(previous_name == Some("default")),
+            Token::BracketOpen if previous_name == Some("in") => self.allows_commas.push(true),
+            Token::ParenClose | Token::BracketClose => {
+                self.allows_commas.pop();
+            }
+            Token::Comma if self.allows_commas.last() == Some(&true) => {}
+            Token::BracketOpen | Token::Comma => {
+                let detail = format!("{token} is not supported here: a list may only follow `in`, as in `a in [1, 2]`");
+                return Err(TemplateError::Invalid(detail));
+            }
+            Token::TemplateData(_)
+            | Token::VariableStart
+            | Token::VariableEnd
+            | Token::BlockStart
+            | Token::BlockEnd
+            | Token::Str(_)
+            | Token::String(_)
+            | Token::Int(_)
+            | Token::Int128(_)
+            | Token::Float(_)
+            | Token::Plus
+            | Token::Minus
+            | Token::Div
+            | Token::FloorDiv
+            | Token::Mod
+            | Token::Tilde
+            | Token::Pipe
+            | Token::Eq
+            | Token::Ne
+            | Token::Gt
+            | Token::Gte
+            | Token::Lt
+            | Token::Lte => {}
+            _ => {
+                let detail = format!("{token} is not supported: use a comparison, or one of + - / // % ~");
+                return Err(TemplateError::Invalid(detail));
+            }
+        }
+        Ok(())
+    }
 }
 
 fn check_name(kind: &str, name: &str, supported: &[&str]) -> Result<(), TemplateError> {
@@ -259,6 +324,9 @@ mod tests {
                 "{% if items > 2 %}many{% elif vip %}few{% else %}none{% endif %}",
                 "few",
             ),
+            ("{{ (items + 5) // 2 % 2 - 1 }}{{ name ~ '*' }}", "0hana*"),
+            ("{% if name in ['ken', 'hana'] and items not in [1] %}a{% endif %}", "a"),
+            ("{{ 0 | default('none', true) }}", "none"),
             ("{{ first_name }} {{ 注文 }}", "Hana A7"),
             (r#"{"a": 1} {} {{ "{name}" }}"#, r#"{"a": 1} {} {name}"#),
         ] {
@@ -342,11 +410,33 @@ mod tests {
     }
 
     #[test]
+    fn constructs_that_multiply_their_input_are_rejected() {
+        for (source, expected) in [
+            ("{{ 'a' * 2 }}", "`*` is not supported"),
+            ("{% if a in [1] * 2 %}b{% endif %}", "`*` is not supported"),
+            ("{{ 2 ** 2 }}", "`**` is not supported"),
+            ("{{ ['a'] }}", "`[` is not supported"),
+            ("{{ a in [['a']] }}", "`[` is not supported"),
+            ("{{ a[0] }}", "`[` is not supported"),
+            ("{{ ('a', 'b') }}", "`,` is not supported"),
+            ("{{ a | default(('a', 'b')) }}", "`,` is not supported"),
+            ("{{ {'a': 1} }}", "`{` is not supported"),
+            ("{{ a | trim('b') }}", "takes no arguments"),
+            ("{{ a | indent(2) }}", "filter `indent`"),
+            ("{{ a | join('b') }}", "filter `join`"),
+            ("{% set a = 'b' %}", "statement `set`"),
+        ] {
+            let error = Template::parse(source).unwrap_err().to_string();
+            assert!(error.contains(expected), "{source}: {error}");
+        }
+    }
+
+    #[test]
     fn output_is_bounded_and_never_blank() {
-        let values = json!({ "a": "x".repeat(OUTPUT_MAX_BYTES), "b": "x" });
+        let values = json!({ "a": "x".repeat(OUTPUT_MAX_BYTES) });
         assert_eq!(render("{{ a }}", &values).unwrap().len(), OUTPUT_MAX_BYTES);
         assert_eq!(render("{{ a }}!", &values), Err(TemplateError::TooLarge));
-        let wasteful = "{% if b * 50000000 %}short{% endif %}";
+        let wasteful = "{% if a ~ a ~ a ~ a ~ a ~ a ~ a ~ a ~ a ~ a ~ a ~ a %}short{% endif %}";
         assert_eq!(render(wasteful, &values), Err(TemplateError::TooLarge));
         assert_eq!(render(" {% if c %}c{% endif %}", &values), Err(TemplateError::Empty));
     }

@@ -44,7 +44,8 @@ fn node_setup() -> NodeSetup {
 }
 
 async fn run_node(file: PathBuf) {
-    register(Driver::new::<PigeonConfig>("pigeon")).unwrap();
+    // Not `pigeon`: a reader who follows the guide adds a built-in driver with that name.
+    register(Driver::new::<PigeonConfig>("test_pigeon")).unwrap();
     let config = NodeConfig::load(&file).unwrap();
     runtime::logging::install(&config.log).unwrap();
     Box::pin(run(config, file, StopCondition { stdin_closes: true }))
@@ -87,16 +88,16 @@ async fn a_registered_driver_is_validated_receives_and_sends() {
     nodes.admin(Method::PUT, "resources/secret/loft", Some(secret)).await;
 
     let refusals = [
-        (json!({"name": "owl"}), "unknown_driver", "/driver/name", "pigeon"),
+        (json!({"name": "owl"}), "unknown_driver", "/driver/name", "test_pigeon"),
         (json!({"name": "email"}), "invalid_value", "/driver", "use the table"),
         (
-            json!({"name": "pigeon", "options": {"url": 7}}),
+            json!({"name": "test_pigeon", "options": {"url": 7}}),
             "invalid_value",
             "/driver/options",
             "url",
         ),
         (
-            json!({"name": "pigeon", "options": {"url": url}}),
+            json!({"name": "test_pigeon", "options": {"url": url}}),
             "invalid_value",
             "/driver/secrets",
             "token",
@@ -109,7 +110,7 @@ async fn a_registered_driver_is_validated_receives_and_sends() {
         assert_eq!(problem["errors"][0]["pointer"], pointer, "{problem}");
         assert!(problem.to_string().contains(hint), "{problem}");
     }
-    let driver = json!({"name": "pigeon", "options": {"url": url, "max_chars": 12}, "secrets": {"token": "loft"}});
+    let driver = json!({"name": "test_pigeon", "options": {"url": url, "max_chars": 12}, "secrets": {"token": "loft"}});
     let (status, saved) = save_account(&nodes, driver).await;
     assert_eq!(status, 200, "{saved}");
 

@@ -1,5 +1,7 @@
 //! All disks are lost, and the cluster comes back from its backup, by the commands that operators use.
 
+use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::process::Command;
 
 use protocol::token::Role;
@@ -24,6 +26,7 @@ name = "general"
 queues = ["general"]
 "#;
 const SECRET: &str = "the secret of the backups, which is long enough";
+const OTHER_SECRET: &str = "another secret that is long enough, too";
 
 fn kaiwa(nodes: &Nodes, secret: &str, arguments: &[&str]) -> (bool, String) {
     let done = Command::new(env!("CARGO_BIN_EXE_kaiwa"))
@@ -58,6 +61,12 @@ async fn a_cluster_without_disks_comes_back_from_its_backup() {
     std::fs::write(&other, "[tenant]\nname = \"another\"\n").unwrap();
     let (done, said) = kaiwa(&nodes, SECRET, &["tenant", "load", &other]);
     assert!(done, "{said}");
+    let rotated = folder.join("rotated").display().to_string();
+    let (done, said) = kaiwa(&nodes, "", &["backup", "create", &rotated]);
+    assert!(done, "{said}");
+    assert_create_refused(&nodes, SECRET, &[&rotated], "is not encrypted");
+    let (done, said) = kaiwa(&nodes, OTHER_SECRET, &["backup", "create", &rotated, "--full"]);
+    assert!(done, "{said}");
     for (text, expected) in [("after it", "entries 0 to"), ("after the second", "entries")] {
         let (done, said) = kaiwa(&nodes, SECRET, &["backup", "create", &backup]);
         assert!(done && said.contains(expected), "{said}");
@@ -65,17 +74,31 @@ async fn a_cluster_without_disks_comes_back_from_its_backup() {
     }
     let (done, said) = kaiwa(&nodes, SECRET, &["backup", "verify", &backup]);
     assert!(done && said.contains("shard 1: whole up to entry"), "{said}");
-    let (done, said) = kaiwa(
-        &nodes,
-        "another secret that is long enough, too",
-        &["backup", "verify", &backup],
-    );
+    let (done, said) = kaiwa(&nodes, OTHER_SECRET, &["backup", "verify", &backup]);
     assert!(!done && said.contains("another key"), "{said}");
+    assert_create_refused(&nodes, OTHER_SECRET, &[&backup], "another key");
+    assert_create_refused(&nodes, "", &[&backup], "set KAIWA_BACKUP_KEY");
+
+    // A full backup changes the key. It is restored at the end.
+    let (done, said) = kaiwa(&nodes, SECRET, &["backup", "create", &rotated, "--full"]);
+    assert!(done, "{said}");
+    let (done, said) = kaiwa(&nodes, SECRET, &["backup", "verify", &rotated]);
+    assert!(done && said.contains("were not checked"), "{said}");
+
+    let unrelated = Nodes::with_tenant(1, POLICY).await;
+    let before = files_in(&backup);
+    let create = ["backup", "create", &backup, "--backup-key", SECRET];
+    let error = unrelated.cluster.kaiwa(1, &create).await.unwrap_err();
+    assert!(format!("{error:#}").contains("of another cluster"), "{error:#}");
+    assert_eq!(files_in(&backup), before);
+    drop(unrelated);
 
     let all = restored(&mut nodes, &backup, &[1, 2, 3], &[]).await;
     assert!(all.contains("kept") && all.contains("another"), "{all}");
     assert_eq!(texts(&nodes, &path, &ann).await, ["before the first", "after it"]);
     say(&nodes, &format!("{path}/messages"), "in the new cluster").await;
+    assert_create_refused(&nodes, SECRET, &[&backup], "of another cluster");
+    assert_create_refused(&nodes, SECRET, &[&backup, "--full"], "of another cluster");
 
     let (done, said) = kaiwa(&nodes, SECRET, &["tenant", "disk-usage"]);
     let largest = said.lines().next().unwrap_or_default();
@@ -101,9 +124,29 @@ async fn a_cluster_without_disks_comes_back_from_its_backup() {
         &nobody.map(|word| if word == "node.toml" { &config } else { word }),
     );
     assert!(!done && said.contains("it has `"), "{said}");
-    let alone = restored(&mut nodes, &backup, &[1], &["--tenant", "kept"]).await;
+    let alone = restored(&mut nodes, &rotated, &[1], &["--tenant", "kept"]).await;
     assert!(alone.contains("kept") && !alone.contains("another"), "{alone}");
-    assert_eq!(texts(&nodes, &path, &ann).await, ["before the first", "after it"]);
+    assert_eq!(
+        texts(&nodes, &path, &ann).await,
+        ["before the first", "after it", "after the second"]
+    );
+}
+
+/// Returns the content of each file of a backup.
+fn files_in(backup: &str) -> BTreeMap<PathBuf, Vec<u8>> {
+    let list = |folder: PathBuf| std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
+    let files = list(PathBuf::from(backup)).flat_map(list);
+    files.map(|path| (path.clone(), std::fs::read(path).unwrap())).collect()
+}
+
+/// Asserts that `backup create` fails with `expected`, and does not modify the location, which is the first argument.
+fn assert_create_refused(nodes: &Nodes, secret: &str, arguments: &[&str], expected: &str) {
+    let before = files_in(arguments[0]);
+    let mut command = vec!["backup", "create"];
+    command.extend_from_slice(arguments);
+    let (done, said) = kaiwa(nodes, secret, &command);
+    assert!(!done && said.contains(expected), "{said}");
+    assert_eq!(files_in(arguments[0]), before);
 }
 
 /// All nodes lose their disks, and these are made again from the backup; the tenants that there are then.

@@ -11,12 +11,12 @@ use std::sync::Arc;
 
 use ::cluster::backup::{BackupInfo, Part, RestoreError, Streams, restore as restore_node, state_of, verify};
 use ::cluster::state_machine::ShardId;
-use anyhow::{Context, anyhow};
+use anyhow::{Context, anyhow, ensure};
 use clap::{Args, Subcommand};
 use reqwest::Method;
 use routing::command::FORMAT;
 
-use self::store::{BackupFile, Store};
+use self::store::{BackupFile, PendingFile, Store};
 use super::admin::{Admin, AdminArgs, KeyArg, read};
 use super::cluster::node_at;
 use super::{CliError, block_on, print_line};
@@ -27,6 +27,10 @@ use protocol::status::StatusBody;
 use runtime::config::NodeConfig;
 
 const SECRET_MIN_BYTES: usize = 32;
+/// Before it adds to a backup, `create` reads the newest file of each shard if it is at most this large.
+const SMALL_FILE_BYTES: u64 = 4 << 20;
+/// How much it reads of a larger file: enough for the encryption header.
+const HEADER_BYTES: u64 = 4 << 10;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum BackupCommand {
@@ -52,7 +56,7 @@ pub(super) enum BackupCommand {
         #[command(flatten)]
         admin_key: KeyArg,
     },
-    /// Reads all of it, and says what is there
+    /// Reads every file that a restore needs, and says what is there
     Verify {
         /// The folder, or `s3://bucket/prefix`
         #[arg(value_name = "LOCATION")]
@@ -140,26 +144,64 @@ pub(super) fn run(command: BackupCommand) -> Result<(), CliError> {
 async fn verify_all(location: &str, key: &SecretArg) -> Result<(), CliError> {
     let (store, secret) = (Store::at(location)?, key.get()?);
     for (shard, files) in some_files(&store, location).await? {
-        let mut last = None;
-        for file in &files {
-            let about = check(store.open(file).await?, secret).with_context(|| file.to_string())?;
-            let before = last.as_ref().map_or(0, |last: &BackupInfo| last.index);
-            if about.shard != shard || about.after > before {
-                return Err(CliError::Failed(anyhow!(
-                    "{file}: what came after entry {before} is missing"
-                )));
-            }
-            last = Some(about);
-        }
-        if let Some(BackupInfo { index, at_ms, .. }) = last {
-            let bytes: u64 = files.iter().map(|file| file.bytes).sum();
-            let (count, megabytes, at) = (files.len(), bytes.div_ceil(1 << 20), when(at_ms));
+        let chain = verified_chain(&store, &files, secret, drop).await?;
+        if let Some((BackupInfo { index, at_ms, .. }, ())) = chain.last() {
+            let (older, needed) = files.split_at(files.len() - chain.len());
+            let bytes: u64 = needed.iter().map(|file| file.bytes).sum();
+            let (count, megabytes, at) = (needed.len(), bytes.div_ceil(1 << 20), when(*at_ms));
             print_line(&format!(
                 "shard {shard}: whole up to entry {index}, {at}; {count} files, {megabytes} MiB"
             ));
+            if !older.is_empty() {
+                let count = older.len();
+                print_line(&format!(
+                    "shard {shard}: {count} files before the last full backup were not checked"
+                ));
+            }
         }
     }
     Ok(())
+}
+
+/// Checks one shard's `files` from the last full backup on, and returns them oldest first. `keep` receives each file, rewound.
+///
+/// Fails if a file is unreadable or does not continue the previous one, by the rule of [`restore_node`].
+async fn verified_chain<T>(
+    store: &Store,
+    files: &[BackupFile],
+    secret: Option<&str>,
+    keep: fn(File) -> T,
+) -> anyhow::Result<Vec<(BackupInfo, T)>> {
+    let mut chain = Vec::new();
+    for file in files.iter().rev() {
+        let mut opened = store.open(file).await?;
+        let about = check(opened.try_clone()?, secret).with_context(|| file.to_string())?;
+        opened.rewind()?;
+        let is_full = about.after == 0;
+        chain.push((about, keep(opened)));
+        if is_full {
+            break;
+        }
+    }
+    chain.reverse();
+    let mut previous: Option<&BackupInfo> = None;
+    for (file, (about, _)) in files[files.len() - chain.len()..].iter().zip(&chain) {
+        let before = previous.map_or(0, |previous| previous.index);
+        ensure!(
+            about.shard == file.shard && about.after <= before,
+            "{file}: what came after entry {before} is missing"
+        );
+        ensure!(
+            previous.is_none_or(|previous| previous.cluster == about.cluster),
+            "{file} belongs to another cluster than the file before it: move it and all later files out of this location"
+        );
+        ensure!(
+            about.index >= before,
+            "{file} ends before entry {before}, where the file before it ends"
+        );
+        previous = Some(about);
+    }
+    Ok(chain)
 }
 
 /// Those of all shards.
@@ -216,30 +258,77 @@ async fn holders(admins: &[Admin]) -> Result<(BTreeMap<ShardId, &Admin>, String)
     }
 }
 
-/// Fails if `store` holds a backup with another data format. No build could restore a mix of two formats.
-async fn refuse_other_format(
+/// Returns whether `file` is encrypted, and the result of reading it with `secret`: `None` if only the header was read.
+///
+/// The outer error is a failure of the store.
+async fn inspect(
+    store: &Store,
+    file: &BackupFile,
+    secret: Option<&str>,
+) -> anyhow::Result<(bool, anyhow::Result<Option<BackupInfo>>)> {
+    // The metadata shard is always read, so that at least one file names the cluster and the format.
+    if file.shard == METADATA_SHARD || file.bytes <= SMALL_FILE_BYTES {
+        let mut opened = store.open(file).await?;
+        let mut header = Vec::new();
+        (&opened).take(HEADER_BYTES).read_to_end(&mut header)?;
+        opened.rewind()?;
+        return Ok((encryption::is_encrypted(&header), check(opened, secret).map(Some)));
+    }
+    let header = store.read_start(file, HEADER_BYTES).await?;
+    let is_encrypted = encryption::is_encrypted(&header);
+    let decrypted = encryption::decrypt(io::Cursor::new(header), secret);
+    Ok((is_encrypted, decrypted.map(|_| None)))
+}
+
+/// Fails if the newest file of a shard rules out a new backup with `secret`. Returns the clusters that the readable ones name.
+async fn check_location(
     store: &Store,
     files: &BTreeMap<ShardId, Vec<BackupFile>>,
     secret: Option<&str>,
-) -> anyhow::Result<()> {
-    let Some(newest) = files.get(&METADATA_SHARD).and_then(|files| files.last()) else {
-        return Ok(());
-    };
+    full: bool,
+) -> anyhow::Result<BTreeSet<String>> {
     let is_other_format = |error: &io::Error| error.kind() == io::ErrorKind::Unsupported;
-    match check(store.open(newest).await?, secret) {
-        Err(error) if error.downcast_ref::<io::Error>().is_some_and(is_other_format) => {
-            Err(error.context(format!("{newest} cannot be continued; back up to another place")))
+    let mut clusters = BTreeSet::new();
+    for newest in files.values().filter_map(|files| files.last()) {
+        let (is_encrypted, content) = inspect(store, newest, secret).await?;
+        match content {
+            Ok(about) => {
+                ensure!(
+                    full || is_encrypted == secret.is_some(),
+                    "{newest} is not encrypted: unset KAIWA_BACKUP_KEY, or start an encrypted backup with --full"
+                );
+                clusters.extend(about.map(|about| about.cluster.to_string()));
+            }
+            // No build could restore a mix of two formats.
+            Err(error) if error.downcast_ref::<io::Error>().is_some_and(is_other_format) => {
+                return Err(error.context(format!("{newest} cannot be continued; back up to an empty location")));
+            }
+            // Damage or a lost key must not prevent a new full backup.
+            Err(_) if full => {}
+            Err(error) => {
+                return Err(error.context(format!(
+                    "{newest} cannot be continued; use the key that it was written with, or start over with --full"
+                )));
+            }
         }
-        // Damage or a lost key must not prevent a new full backup.
-        _ => Ok(()),
     }
+    Ok(clusters)
 }
 
 async fn create(location: &str, full: bool, key: &SecretArg, admins: &[Admin]) -> Result<(), CliError> {
     let (store, secret) = (Store::at(location)?, key.get()?);
     let files = store.files().await?;
-    refuse_other_format(&store, &files, secret).await?;
+    let owners = check_location(&store, &files, secret, full).await?;
     let (holders, cluster) = holders(admins).await?;
+    if let Some(owner) = owners.iter().find(|owner| **owner != cluster) {
+        return Err(CliError::Failed(anyhow!(
+            "{location} holds a backup of another cluster ({owner}; this is {cluster}): back up to an empty location. \
+             A restored cluster is a new cluster"
+        )));
+    }
+    // If no existing file is readable, only the indexes can reveal another cluster, so all are compared before any file is added.
+    let is_owner_unknown = owners.is_empty() && !files.is_empty();
+    let mut pending: Vec<(PendingFile, BackupFile, u64)> = Vec::new();
     for (shard, admin) in holders {
         let newest = files.get(&shard).and_then(|files| files.last());
         let after = newest.filter(|_| !full).map_or(0, |file| file.index);
@@ -267,13 +356,35 @@ async fn create(location: &str, full: bool, key: &SecretArg, admins: &[Admin]) -
             index: about.index,
             bytes: written.metadata().map_err(anyhow::Error::from)?.len(),
         };
+        // It would sort before the existing files, so a restore would never use it.
+        if let Some(newest) = newest.filter(|newest| newest.index > file.index) {
+            for draft in pending.iter().map(|(draft, ..)| draft).chain([&draft]) {
+                fs::remove_file(&draft.path).map_err(anyhow::Error::from)?;
+            }
+            return Err(CliError::Failed(anyhow!(
+                "{newest} is ahead of this cluster, which is at entry {}: back up to an empty location",
+                file.index
+            )));
+        }
         // Nothing has come since: the one that is there says as much, or more.
         if !full && newest.is_some_and(|newest| newest.index == file.index) {
             fs::remove_file(&draft.path).map_err(anyhow::Error::from)?;
             print_line(&format!("shard {shard}: nothing new since entry {after}"));
             continue;
         }
+        pending.push((draft, file, after));
+        if !is_owner_unknown {
+            commit_all(&store, std::mem::take(&mut pending)).await?;
+        }
+    }
+    commit_all(&store, pending).await
+}
+
+/// Adds each draft to `store` as the given file, which starts after the given index.
+async fn commit_all(store: &Store, pending: Vec<(PendingFile, BackupFile, u64)>) -> Result<(), CliError> {
+    for (draft, file, after) in pending {
         store.commit(draft, &file).await?;
+        let shard = file.shard;
         let kibibytes = file.bytes.div_ceil(1 << 10);
         print_line(&format!(
             "shard {shard}: entries {after} to {}, {kibibytes} KiB",
@@ -335,19 +446,9 @@ async fn streams(location: &str, secret: Option<&str>) -> Result<Streams, CliErr
     let store = Store::at(location)?;
     let mut streams: Streams = BTreeMap::new();
     for (shard, files) in some_files(&store, location).await? {
-        let mut needed = Vec::new();
-        for file in files.iter().rev() {
-            let mut opened = store.open(file).await?;
-            let again = opened.try_clone().map_err(anyhow::Error::from)?;
-            let about = check(again, secret).with_context(|| file.to_string())?;
-            opened.rewind().map_err(anyhow::Error::from)?;
-            needed.push(open(opened, secret)?);
-            if about.after == 0 {
-                break;
-            }
-        }
-        needed.reverse();
-        streams.insert(shard, needed);
+        let chain = verified_chain(&store, &files, secret, std::convert::identity).await?;
+        let needed = chain.into_iter().map(|(_, file)| open(file, secret));
+        streams.insert(shard, needed.collect::<anyhow::Result<Vec<_>>>()?);
     }
     Ok(streams)
 }

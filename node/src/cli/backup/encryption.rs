@@ -6,7 +6,7 @@ use std::iter;
 use age::secrecy::SecretString;
 use age::stream::StreamWriter;
 use age::{DecryptError, Decryptor, Encryptor, scrypt};
-use anyhow::{Context, Result, anyhow, bail};
+use anyhow::{Context, Result, anyhow};
 
 /// The first bytes of an age file.
 const AGE_MAGIC: &[u8; 8] = b"age-encr";
@@ -27,18 +27,23 @@ pub(super) fn encrypt<W: Write>(output: W, key: &str) -> Result<StreamWriter<W>>
     Ok(encryptor.wrap_output(output)?)
 }
 
+/// Returns whether a file that starts with `header` is an age file.
+pub(super) fn is_encrypted(header: &[u8]) -> bool {
+    header.starts_with(AGE_MAGIC)
+}
+
 /// Returns a reader of the content of `input`, which is decrypted if it is an age file. Reads fail if the file is damaged.
 ///
 /// # Errors
-/// Fails if the file is encrypted and `key` is missing or wrong, or if it has the pre-release encryption format.
+/// Fails if the file is encrypted and `key` is missing or wrong, or with [`io::ErrorKind::Unsupported`] if it has the pre-release
+/// encryption format.
 pub(super) fn decrypt(mut input: impl Read + Send + 'static, key: Option<&str>) -> Result<Box<dyn Read + Send>> {
     let mut magic = [0; 8];
     input.read_exact(&mut magic)?;
     let input = io::Cursor::new(magic).chain(input);
     if magic == *PRE_RELEASE_MAGIC {
-        bail!(
-            "it was encrypted by a pre-release build, and only that build can read it: take a new backup in an empty location"
-        );
+        let why = "it was encrypted by a pre-release build, and only that build can read it: take a new backup in an empty location";
+        return Err(io::Error::new(io::ErrorKind::Unsupported, why).into());
     }
     if magic != *AGE_MAGIC {
         return Ok(Box::new(input));

@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
-use std::io::{Seek, Write};
+use std::io::{Read, Seek, Write};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -114,6 +114,24 @@ impl Store {
             }
             Self::Bucket(bucket) => bucket.put_file(&file.to_string(), &draft.path).await,
         }
+    }
+
+    /// Returns the first `bytes` bytes of `file`, which must be at least that long, without downloading the rest.
+    pub(super) async fn read_start(&self, file: &BackupFile, bytes: u64) -> Result<Vec<u8>> {
+        let mut start = Vec::new();
+        match self {
+            Self::Folder(_) => {
+                self.open(file).await?.take(bytes).read_to_end(&mut start)?;
+            }
+            Self::Bucket(bucket) => {
+                let answer = bucket.get(&file.to_string(), Some((0, bytes))).await?;
+                let mut answer = answer.with_context(|| format!("{file}: the store has no such object"))?;
+                while let Some(chunk) = answer.chunk().await? {
+                    start.extend_from_slice(&chunk);
+                }
+            }
+        }
+        Ok(start)
     }
 
     /// To be read from its beginning.

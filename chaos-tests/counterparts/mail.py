@@ -261,7 +261,7 @@ def story(cluster, servers, say):
 
 def late(cluster, servers, conversation):
     resources = servers.resources(cluster)
-    cluster.load(document.replace('channel = "email"', 'channel = "email"\npaused = true'))
+    cluster.load(resources.replace('channel = "email"', 'channel = "email"\npaused = true'))
     time.sleep(1)  # the account finishes what it has begun
     before = len(servers.raw())
     cluster.say(conversation, "Nobody is nobody.")

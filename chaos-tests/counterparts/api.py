@@ -49,6 +49,8 @@ RULES = [
     "bad_cursor",
     "customers have no field",
     "replay_failed",
+    "unknown_driver",
+    "a higher priority must not earn less than a lower one",
 ]
 
 # Resources have constraints that their schemas do not express: URLs, CEL expressions, time zones, and fields that depend on each other.

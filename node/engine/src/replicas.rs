@@ -99,6 +99,9 @@ impl Replicas {
 
     /// Starts a supervisor for each replica, as they open.
     pub async fn supervise(self, shards: Shards, subscriptions: Subscriptions, sinks: Sinks, opened: OpenedReplicas) {
+        for sink in sinks.iter() {
+            runtime::metrics::register_effects(sink.kind());
+        }
         let mut opened = opened.0.lock().await;
         while let Some(shard) = opened.recv().await {
             let Some(replica) = self.inner.parts.read().get(&shard).cloned() else {

@@ -392,6 +392,12 @@ pub fn actor_mailbox_rejected(actor_type: &'static str) {
     counter!("kaiwa_actor_mailbox_rejected_total", "actor_type" => actor_type).increment(1);
 }
 
+/// Creates the effect series of one kind of sink, so that dashboards show zero and alerts see the first panic.
+pub fn register_effects(kind: &'static str) {
+    effects_pending(kind, 0.0);
+    counter!("kaiwa_effect_panics_total", "kind" => kind).increment(0);
+}
+
 /// Changes the number of effects that wait for a conversation actor or are running.
 pub fn effects_pending(kind: &'static str, change: f64) {
     gauge!("kaiwa_effects_pending", "kind" => kind).increment(change);

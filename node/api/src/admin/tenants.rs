@@ -165,7 +165,8 @@ pub async fn disk(
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct TenantBody {
-    /// Its name, at most 64 bytes.
+    /// The tenant's display name, 1 to 64 bytes.
+    #[schema(min_length = 1, max_length = 64)]
     pub name: String,
 }
 

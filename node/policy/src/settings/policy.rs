@@ -41,7 +41,7 @@ pub struct CalendarBody {
     #[schema(min_length = 1, max_length = 64)]
     pub name: String,
     /// IANA name of the time zone.
-    #[schema(example = "Asia/Tokyo")]
+    #[schema(min_length = 1, example = "Asia/Tokyo")]
     pub time_zone: String,
     /// Every week.
     #[serde(default)]

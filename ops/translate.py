@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Puts a translation below what customers write in another language, as a note for agents. docs/feed.md tells how.
+"""Puts a translation below what customers write in another language, as a note for agents. docs/developers/event-feed.md tells how.
 
     translate.py LANGUAGE COMMAND…        translate.py es apertium -u spa-eng
 

@@ -1,4 +1,4 @@
-// `docs/first-chat.md`, as it is printed, in a shell; then a customer writes on the page that it makes, and Mia answers at her desk.
+// `docs/getting-started/first-chat.md`, as it is printed, in a shell; then a customer writes on the page that it makes, and Mia answers at her desk.
 // README.md beside this file says how to run it.
 
 import { spawn } from "node:child_process";
@@ -12,7 +12,7 @@ import { options } from "./scene.mjs";
 const folder = mkdtempSync(join(tmpdir(), "kaiwa-first-"));
 const first = await freePorts();
 const [cluster, api, admin, shop] = [first, first + 1, first + 2, first + 3];
-const printed = readFileSync(resolve(import.meta.dirname, "../../docs/first-chat.md"), "utf8");
+const printed = readFileSync(resolve(import.meta.dirname, "../../docs/getting-started/first-chat.md"), "utf8");
 const blocks = [...printed.matchAll(/^```sh\n(.*?)^```$/gms)].map(([, block]) => block);
 const script = ["set -euo pipefail; trap 'kill $(jobs -p); wait' EXIT", ...blocks, "echo done; read"].join("\n");
 const shell = spawn("bash", ["-c", script.replaceAll(":7000", `:${cluster}`).replaceAll(":8000", `:${api}`).replaceAll(/\b8080\b/g, shop)], {
@@ -64,7 +64,7 @@ try {
   await shown(ann, "we: We do, until noon.");
   await ann.look(options.shots && join(options.shots, "first-chat"));
   await mia.look(options.shots && join(options.shots, "first-desk"));
-  console.log("the page of docs/first-chat.md works, and so does its chat");
+  console.log("the page of docs/getting-started/first-chat.md works, and so does its chat");
 } catch (error) {
   console.error(`FAULT  ${error.stack}\n${said}`);
   process.exitCode = 1;

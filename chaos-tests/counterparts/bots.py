@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The bot of docs/bots.md as it is printed, the flows of ops/bots, and `kaiwa mcp` with the protocol's own client.
+"""The bot of docs/administrators/bots.md as it is printed, the flows of ops/bots, and `kaiwa mcp` with the protocol's own client.
 
 Needs standardwebhooks and mcp from PyPI. `cargo xtask suite channels bots` builds the nodes and runs it.
 """
@@ -21,7 +21,7 @@ from cluster import RICH, until
 from node import ROOT, free_ports
 from story import run
 
-PAGE = (ROOT / "docs/bots.md").read_text()
+PAGE = (ROOT / "docs/administrators/bots.md").read_text()
 FLOWS = ["answers", "opening hours", "order status", "lead", "satisfaction"]
 BOT = """
 [[queue]]

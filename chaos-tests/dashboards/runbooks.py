@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Walks the runbooks: breaks a cluster of three until an alert of ops/prometheus/alerts.yml fires, does what docs/runbooks.md says, and waits
+"""Walks the runbooks: breaks a cluster of three until an alert of ops/prometheus/alerts.yml fires, does what docs/operators/runbooks.md says, and waits
 until it is over.
 
     cargo xtask suite ops runbooks [-- ALERT …]
@@ -97,7 +97,7 @@ class Cluster:
         for node in self.nodes:
             node.environment["SECRET"] = "a secret for this cluster alone, of more than 32 bytes"
             node.environment |= {"LD_PRELOAD": f"{folder}/disk.so", "KAIWA_TEST_DISK": f"{folder}/disk-{node.number}"}
-            # One walk slows every flush to 300 ms, and an election needs two flushes within its timeout (docs/storage.md).
+            # One walk slows every flush to 300 ms, and an election needs two flushes within its timeout (docs/operators/storage.md).
             node.environment |= {"KAIWA_CLUSTER__ELECTION_MIN_MS": "1000", "KAIWA_CLUSTER__ELECTION_MAX_MS": "1400"}
             node.start()
         members = [word for node in self.nodes for word in ("--node", f"{node.number}=127.0.0.1:{node.cluster}")]

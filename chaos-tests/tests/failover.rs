@@ -8,7 +8,7 @@ use chaos_tests::oracle;
 use chaos_tests::world::World;
 
 /// Every metric, and whether it is there before anything happens.
-const METRICS: &str = include_str!("../../docs/metrics.md");
+const METRICS: &str = include_str!("../../docs/reference/metrics.md");
 
 const CUSTOMERS: usize = 200;
 const AGENTS: usize = 45;
@@ -78,7 +78,7 @@ async fn everything_described_is_told(world: &World) -> Result<()> {
         .filter(|row| !row.contains("| from the start |"))
         .filter_map(|row| row.split('`').nth(1))
         .collect();
-    anyhow::ensure!(names.len() > 50, "docs/metrics.md is read wrongly");
+    anyhow::ensure!(names.len() > 50, "docs/reference/metrics.md is read wrongly");
     let missing: Vec<&str> = names
         .into_iter()
         // A gauge of which there is nothing to tell is left out: it takes a while until waits can be estimated, and nobody has a webhook here.

@@ -1,8 +1,8 @@
-//! `docs/first-chat.md`, as it is printed: its blocks are pasted into one shell, which must get what the page promises.
+//! `docs/getting-started/first-chat.md`, as it is printed: its blocks are pasted into one shell, which must get what the page promises.
 
 use std::process::{Command, Stdio};
 
-const PAGE: &str = include_str!("../../docs/first-chat.md");
+const PAGE: &str = include_str!("../../docs/getting-started/first-chat.md");
 
 /// What stands in the blocks of one language, one after the other.
 fn blocks(language: &str) -> String {

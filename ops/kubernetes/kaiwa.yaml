@@ -1,4 +1,4 @@
-# Three servers of kaiwa on Kubernetes 1.31 or newer; docs/kubernetes.md has the steps. Names, not addresses, say where a server is: pods may come
+# Three servers of kaiwa on Kubernetes 1.31 or newer; docs/operators/kubernetes.md has the steps. Names, not addresses, say where a server is: pods may come
 # back anywhere.
 apiVersion: v1
 kind: Service

@@ -17,7 +17,7 @@ tests:
           - exp_labels: { shard: "1", severity: page }
             exp_annotations:
               summary: Shard 1 has no leader
-              runbook: docs/runbooks.md#kaiwashardwithoutleader
+              runbook: docs/operators/runbooks.md#kaiwashardwithoutleader
       - { eval_time: 6m, alertname: KaiwaShardWithoutLeader }
 
   - name: what never happened before has no series, and is heard of all the same
@@ -33,14 +33,14 @@ tests:
           - exp_labels: { instance: a, op: append, kind: other, severity: page }
             exp_annotations:
               summary: Storage errors on a
-              runbook: docs/runbooks.md#kaiwastorageerrors
+              runbook: docs/operators/runbooks.md#kaiwastorageerrors
       - eval_time: 3m
         alertname: KaiwaActorsRestarting
         exp_alerts:
           - exp_labels: { instance: a, actor_type: agent, severity: ticket }
             exp_annotations:
               summary: agent actors keep restarting on a
-              runbook: docs/runbooks.md#kaiwaactorsrestarting
+              runbook: docs/operators/runbooks.md#kaiwaactorsrestarting
       - { eval_time: 9m, alertname: KaiwaStorageErrors }
 
   - name: a worker keeps failing, quickly or slowly, and a single restart is no alert
@@ -57,7 +57,7 @@ tests:
           - exp_labels: { instance: a, worker: placement, severity: page }
             exp_annotations:
               summary: Worker placement keeps failing on a
-              runbook: docs/runbooks.md#kaiwaworkerfailing
+              runbook: docs/operators/runbooks.md#kaiwaworkerfailing
       - { eval_time: 15m, alertname: KaiwaWorkerFailing }
       - eval_time: 55m
         alertname: KaiwaWorkerFailing
@@ -65,7 +65,7 @@ tests:
           - exp_labels: { instance: a, worker: imap, severity: page }
             exp_annotations:
               summary: Worker imap keeps failing on a
-              runbook: docs/runbooks.md#kaiwaworkerfailing
+              runbook: docs/operators/runbooks.md#kaiwaworkerfailing
 
   - name: a queue waits beside free agents
     interval: 30s
@@ -81,7 +81,7 @@ tests:
           - exp_labels: { tenant: shop, queue: sales, severity: page }
             exp_annotations:
               summary: Customers are waiting in sales although agents are available
-              runbook: docs/runbooks.md#kaiwaqueuestuck
+              runbook: docs/operators/runbooks.md#kaiwaqueuestuck
 
   - name: a certificate ends in ten days, another in a year
     interval: 1m
@@ -95,7 +95,7 @@ tests:
           - exp_labels: { instance: a, severity: ticket }
             exp_annotations:
               summary: The certificate of a expires in 9d 22h 40m 0s
-              runbook: docs/runbooks.md#kaiwacertificateexpiring
+              runbook: docs/operators/runbooks.md#kaiwacertificateexpiring
 
   - name: slow decisions count when they are many and still happen
     interval: 1m
@@ -109,7 +109,7 @@ tests:
           - exp_labels: { severity: ticket }
             exp_annotations:
               summary: More than 1% of routing decisions take longer than 10 ms
-              runbook: docs/runbooks.md#kaiwaroutinglatencyhigh
+              runbook: docs/operators/runbooks.md#kaiwaroutinglatencyhigh
       - { eval_time: 85m, alertname: KaiwaRoutingLatencyHigh }
 
   - name: requests that fail for an hour cost too much of the month, and for two minutes they do not
@@ -126,5 +126,5 @@ tests:
           - exp_labels: { severity: page }
             exp_annotations:
               summary: Failed requests are exhausting the monthly error budget
-              runbook: docs/runbooks.md#kaiwaerrorbudgetburn
+              runbook: docs/operators/runbooks.md#kaiwaerrorbudgetburn
       - { eval_time: 89m, alertname: KaiwaLatencyBudgetBurn }

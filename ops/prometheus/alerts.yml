@@ -1,5 +1,5 @@
 # Alerts on what `/metrics` of each server says, scraped under the job `kaiwa`. `page`: somebody is hurt now; `ticket`: by tomorrow.
-# What to do is in docs/runbooks.md, under the alert's name.
+# What to do is in docs/operators/runbooks.md, under the alert's name.
 #
 # `increase` does not see a series that begins with its first event, or with the start of a server: what happens seldom is therefore also compared
 # with what there was before (`unless … offset`).
@@ -12,102 +12,102 @@ groups:
         labels: { severity: page }
         annotations:
           summary: 'Shard {{ $labels.shard }} has no leader'
-          runbook: docs/runbooks.md#kaiwashardwithoutleader
+          runbook: docs/operators/runbooks.md#kaiwashardwithoutleader
       - alert: KaiwaNodeDown
         expr: 'up{job="kaiwa"} == 0'
         for: 2m
         labels: { severity: ticket }
         annotations:
           summary: '{{ $labels.instance }} is down'
-          runbook: docs/runbooks.md#kaiwanodedown
+          runbook: docs/operators/runbooks.md#kaiwanodedown
       - alert: KaiwaNodeNotReady
         expr: 'kaiwa_ready == 0 and on (instance) kaiwa_draining == 0'
         for: 5m
         labels: { severity: ticket }
         annotations:
           summary: '{{ $labels.instance }} is not ready'
-          runbook: docs/runbooks.md#kaiwanodenotready
+          runbook: docs/operators/runbooks.md#kaiwanodenotready
       - alert: KaiwaReplicaClosed
         expr: 'kaiwa_raft_closed_replicas > 0'
         for: 1m
         labels: { severity: page }
         annotations:
           summary: 'A replica on {{ $labels.instance }} is closed: {{ $labels.reason }}'
-          runbook: docs/runbooks.md#kaiwareplicaclosed
+          runbook: docs/operators/runbooks.md#kaiwareplicaclosed
       - alert: KaiwaReplicasDiverged
         expr: 'increase(kaiwa_raft_divergences_total[10m]) > 0 or (kaiwa_raft_divergences_total unless kaiwa_raft_divergences_total offset 10m) > 0'
         labels: { severity: page }
         annotations:
           summary: 'Replicas of shard {{ $labels.shard }} have diverged'
-          runbook: docs/runbooks.md#kaiwareplicasdiverged
+          runbook: docs/operators/runbooks.md#kaiwareplicasdiverged
       - alert: KaiwaFrequentLeaderChanges
         expr: 'increase(kaiwa_raft_leader_changes_total[15m]) >= 6'
         for: 5m
         labels: { severity: ticket }
         annotations:
           summary: 'The leader of shard {{ $labels.shard }} changes frequently'
-          runbook: docs/runbooks.md#kaiwafrequentleaderchanges
+          runbook: docs/operators/runbooks.md#kaiwafrequentleaderchanges
       - alert: KaiwaReplicationLagHigh
         expr: 'kaiwa_raft_replication_lag_entries > 10000'
         for: 5m
         labels: { severity: ticket }
         annotations:
           summary: 'Node {{ $labels.peer }} lags behind on shard {{ $labels.shard }}'
-          runbook: docs/runbooks.md#kaiwareplicationlaghigh
+          runbook: docs/operators/runbooks.md#kaiwareplicationlaghigh
       - alert: KaiwaCommitLatencyHigh
         expr: 'histogram_quantile(0.99, sum by (instance, le) (rate(kaiwa_raft_commit_duration_seconds_bucket[5m]))) > 0.25'
         for: 10m
         labels: { severity: ticket }
         annotations:
           summary: 'Commit latency on {{ $labels.instance }} is high'
-          runbook: docs/runbooks.md#kaiwacommitlatencyhigh
+          runbook: docs/operators/runbooks.md#kaiwacommitlatencyhigh
       - alert: KaiwaRequestsFailing
         expr: 'sum by (instance, reason) (rate(kaiwa_requests_failed_total[5m])) > 0.1'
         for: 5m
         labels: { severity: page }
         annotations:
           summary: 'Valid requests are failing on {{ $labels.instance }}: {{ $labels.reason }}'
-          runbook: docs/runbooks.md#kaiwarequestsfailing
+          runbook: docs/operators/runbooks.md#kaiwarequestsfailing
       - alert: KaiwaClockSkew
         expr: 'abs(kaiwa_raft_clock_skew_seconds) > 0.5'
         for: 2m
         labels: { severity: ticket }
         annotations:
           summary: 'The clock of {{ $labels.instance }} is skewed'
-          runbook: docs/runbooks.md#kaiwaclockskew
+          runbook: docs/operators/runbooks.md#kaiwaclockskew
       - alert: KaiwaStorageErrors
         expr: 'increase(kaiwa_storage_errors_total[5m]) > 0 or (kaiwa_storage_errors_total unless kaiwa_storage_errors_total offset 5m) > 0'
         labels: { severity: page }
         annotations:
           summary: 'Storage errors on {{ $labels.instance }}'
-          runbook: docs/runbooks.md#kaiwastorageerrors
+          runbook: docs/operators/runbooks.md#kaiwastorageerrors
       - alert: KaiwaDataCorruption
         expr: 'increase(kaiwa_storage_corruptions_total[5m]) > 0 or (kaiwa_storage_corruptions_total unless kaiwa_storage_corruptions_total offset 5m) > 0'
         labels: { severity: page }
         annotations:
           summary: 'Corrupt data files on {{ $labels.instance }}'
-          runbook: docs/runbooks.md#kaiwadatacorruption
+          runbook: docs/operators/runbooks.md#kaiwadatacorruption
       - alert: KaiwaDiskFillingUp
         expr: 'predict_linear(kaiwa_storage_free_bytes[1h], 4 * 3600) < 0'
         for: 10m
         labels: { severity: ticket }
         annotations:
           summary: 'The disk of {{ $labels.instance }} will be full within four hours'
-          runbook: docs/runbooks.md#kaiwadiskfillingup
+          runbook: docs/operators/runbooks.md#kaiwadiskfillingup
       - alert: KaiwaCertificateExpiring
         expr: 'kaiwa_tls_cert_not_after_timestamp_seconds - time() < 30 * 86400'
         for: 1h
         labels: { severity: ticket }
         annotations:
           summary: 'The certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}'
-          runbook: docs/runbooks.md#kaiwacertificateexpiring
+          runbook: docs/operators/runbooks.md#kaiwacertificateexpiring
       - alert: KaiwaVersionMismatch
         expr: 'count(count by (version, commit) (kaiwa_build_info)) > 1'
         for: 4h
         labels: { severity: ticket }
         annotations:
           summary: 'Nodes are running different builds'
-          runbook: docs/runbooks.md#kaiwaversionmismatch
+          runbook: docs/operators/runbooks.md#kaiwaversionmismatch
   - name: kaiwa-routing
     rules:
       - alert: KaiwaQueueStuck
@@ -116,67 +116,67 @@ groups:
         labels: { severity: page }
         annotations:
           summary: 'Customers are waiting in {{ $labels.queue }} although agents are available'
-          runbook: docs/runbooks.md#kaiwaqueuestuck
+          runbook: docs/operators/runbooks.md#kaiwaqueuestuck
       - alert: KaiwaQueueWithoutAgents
         expr: 'sum by (tenant, queue) (kaiwa_queue_depth) > 0 and on (tenant, queue) kaiwa_queue_agents{state="available"} == 0'
         for: 5m
         labels: { severity: ticket }
         annotations:
           summary: 'No agents are available for {{ $labels.queue }}'
-          runbook: docs/runbooks.md#kaiwaqueuewithoutagents
+          runbook: docs/operators/runbooks.md#kaiwaqueuewithoutagents
       - alert: KaiwaInvariantViolated
         expr: 'increase(kaiwa_invariant_violations_total[10m]) > 0 or (kaiwa_invariant_violations_total unless kaiwa_invariant_violations_total offset 10m) > 0'
         labels: { severity: page }
         annotations:
           summary: 'An agent exceeded their capacity, or a conversation had two assignees'
-          runbook: docs/runbooks.md#kaiwainvariantviolated
+          runbook: docs/operators/runbooks.md#kaiwainvariantviolated
       - alert: KaiwaActorsRestarting
         expr: 'sum by (instance, actor_type) (increase(kaiwa_actor_restarts_total[5m])) > 5 or sum by (instance, actor_type) (kaiwa_actor_restarts_total unless kaiwa_actor_restarts_total offset 5m) > 5'
         labels: { severity: ticket }
         annotations:
           summary: '{{ $labels.actor_type }} actors keep restarting on {{ $labels.instance }}'
-          runbook: docs/runbooks.md#kaiwaactorsrestarting
+          runbook: docs/operators/runbooks.md#kaiwaactorsrestarting
       - alert: KaiwaWorkerFailing
         expr: 'sum by (instance, worker) (kaiwa_workers_failing) > 0 or sum by (instance, worker) (increase(kaiwa_worker_restarts_total[1h])) > 4'
         for: 1m
         labels: { severity: page }
         annotations:
           summary: 'Worker {{ $labels.worker }} keeps failing on {{ $labels.instance }}'
-          runbook: docs/runbooks.md#kaiwaworkerfailing
+          runbook: docs/operators/runbooks.md#kaiwaworkerfailing
       - alert: KaiwaSlowConsumers
         expr: 'sum by (instance) (rate(kaiwa_slow_consumer_disconnects_total[5m])) > 1'
         for: 5m
         labels: { severity: ticket }
         annotations:
           summary: '{{ $labels.instance }} is disconnecting slow clients'
-          runbook: docs/runbooks.md#kaiwaslowconsumers
+          runbook: docs/operators/runbooks.md#kaiwaslowconsumers
       - alert: KaiwaAuthFailuresHigh
         expr: 'sum by (reason) (rate(kaiwa_auth_failures_total[5m])) > 10'
         for: 5m
         labels: { severity: ticket }
         annotations:
           summary: 'High rate of authentication failures: {{ $labels.reason }}'
-          runbook: docs/runbooks.md#kaiwaauthfailureshigh
+          runbook: docs/operators/runbooks.md#kaiwaauthfailureshigh
       - alert: KaiwaFileDescriptorsLow
         expr: 'process_open_fds{job="kaiwa"} / process_max_fds{job="kaiwa"} > 0.8'
         for: 10m
         labels: { severity: ticket }
         annotations:
           summary: '{{ $labels.instance }} is running out of file descriptors'
-          runbook: docs/runbooks.md#kaiwafiledescriptorslow
+          runbook: docs/operators/runbooks.md#kaiwafiledescriptorslow
       - alert: KaiwaRoutingLatencyHigh
         expr: '1 - sum(rate(kaiwa_assign_duration_seconds_bucket{le="0.01"}[1h])) / sum(rate(kaiwa_assign_duration_seconds_count[1h])) > 0.01 and 1 - sum(rate(kaiwa_assign_duration_seconds_bucket{le="0.01"}[5m])) / sum(rate(kaiwa_assign_duration_seconds_count[5m])) > 0.01'
         labels: { severity: ticket }
         annotations:
           summary: 'More than 1% of routing decisions take longer than 10 ms'
-          runbook: docs/runbooks.md#kaiwaroutinglatencyhigh
+          runbook: docs/operators/runbooks.md#kaiwaroutinglatencyhigh
       - alert: KaiwaWebhookLagHigh
         expr: 'kaiwa_webhook_lag_seconds > 3600'
         for: 5m
         labels: { severity: ticket }
         annotations:
           summary: 'A webhook of {{ $labels.tenant }} is more than an hour behind'
-          runbook: docs/runbooks.md#kaiwawebhooklaghigh
+          runbook: docs/operators/runbooks.md#kaiwawebhooklaghigh
   # Objectives: of a month's requests 99.9 % are answered, and of what people write 99.9 % is kept within a quarter of a second. An alert comes
   # when the month's tenth of a percent would be gone in two days (by the last hour) or in five (by the last six), and still goes (by the last minutes).
   - name: kaiwa-objectives
@@ -202,10 +202,10 @@ groups:
         labels: { severity: page }
         annotations:
           summary: 'Failed requests are exhausting the monthly error budget'
-          runbook: docs/runbooks.md#kaiwaerrorbudgetburn
+          runbook: docs/operators/runbooks.md#kaiwaerrorbudgetburn
       - alert: KaiwaLatencyBudgetBurn
         expr: '(kaiwa:commits_slow:ratio_rate1h > 0.0144 and kaiwa:commits_slow:ratio_rate5m > 0.0144) or (kaiwa:commits_slow:ratio_rate6h > 0.006 and kaiwa:commits_slow:ratio_rate30m > 0.006)'
         labels: { severity: page }
         annotations:
           summary: 'Slow commits are exhausting the monthly latency budget'
-          runbook: docs/runbooks.md#kaiwalatencybudgetburn
+          runbook: docs/operators/runbooks.md#kaiwalatencybudgetburn

@@ -371,11 +371,12 @@ fn every_crate_takes_the_shared_lints() {
     }
 }
 
-/// `docs/routing-capabilities.md` names every row R1–R44 once, in order, and only scripts that exist; every script is named or
+/// `docs/reference/routing-capabilities.md` names every row R1–R44 once, in order, and only scripts that exist; every script is named or
 /// stands for more than one row.
 #[test]
 fn every_capability_has_its_script() {
-    let page = fs::read_to_string(root().join("docs/routing-capabilities.md")).expect("the page of capabilities");
+    let page =
+        fs::read_to_string(root().join("docs/reference/routing-capabilities.md")).expect("the page of capabilities");
     let rows: Vec<Vec<&str>> = page
         .lines()
         .filter(|line| line.starts_with("| R"))

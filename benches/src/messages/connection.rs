@@ -22,7 +22,7 @@ use super::fixture::SharedRecorders;
 use super::recorder::MessageId;
 
 /// The cluster remembers 64 answers of a connection: between its oldest number without an answer and its newest there may be
-/// at most so many (`docs/protocol.md`).
+/// at most so many (`docs/reference/websocket-protocol.md`).
 const NUMBERS_OUT_MAX: u64 = 48;
 /// Orders taken, or frames read, before the other side has its turn.
 const AT_ONCE: usize = 256;

@@ -37,7 +37,7 @@ pub struct ErasureResponse {
 }
 
 /// Forgets a customer for good: all that was said in their conversations, the files in these, and all that is known of them, under every id
-/// that stands for them. Nobody can read it from now on; what that means for disks and backups is in `docs/privacy.md`. For supervisors.
+/// that stands for them. Nobody can read it from now on; what that means for disks and backups is in `docs/administrators/privacy.md`. For supervisors.
 /// Refused with `conversation_open` while they have an open conversation.
 #[utoipa::path(
     delete, path = "/v1/contacts/{customer}", tag = "contacts",

@@ -1,4 +1,4 @@
-//! The interface of a channel driver. See `docs/adding-a-channel.md` for a complete example.
+//! The interface of a channel driver. See `docs/developers/adding-a-channel.md` for a complete example.
 //!
 //! A driver implements two traits. [`ChannelConfig`] is its deserialized options, and answers what can be known without secrets.
 //! [`Channel`] is built from it, and talks to the provider. Deduplication, ordering, retries and failover are the caller's job.

@@ -196,7 +196,7 @@ impl Index {
 mod tests {
     use super::*;
 
-    /// The scores are those in docs/articles.md.
+    /// The scores are those in docs/administrators/knowledge-base.md.
     #[test]
     fn questions_with_known_answers() {
         let mut file: BTreeMap<String, Vec<toml::Table>> =

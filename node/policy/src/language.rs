@@ -225,7 +225,7 @@ mod tests {
         }
     }
 
-    /// The scores are those in docs/models.md.
+    /// The scores are those in docs/administrators/ai.md.
     #[test]
     fn five_hundred_short_messages() {
         let (mut right, mut unknown, mut wrong) = (0, Vec::new(), Vec::new());

@@ -1,4 +1,4 @@
-//! The WebSocket protocol: JSON text frames, `{v, type, id, …}`, snake_case. For people: `docs/protocol.md`.
+//! The WebSocket protocol: JSON text frames, `{v, type, id, …}`, snake_case. For people: `docs/reference/websocket-protocol.md`.
 //!
 //! Frames from clients are read strictly: an unknown field or type is refused with an `error` frame. Frames to clients may
 //! grow: a client ignores what it does not know.

@@ -1,7 +1,7 @@
 //! Configuration of a node: one TOML file, with environment variables over it.
 //!
 //! Each setting is declared once, with its doc, kind and default, in [`settings`]; the file that `kaiwa config default`
-//! prints, the reference in `docs/configuration.md` and the reading itself all come from that table. `[cluster]` is what
+//! prints, the reference in `docs/reference/configuration.md` and the reading itself all come from that table. `[cluster]` is what
 //! all nodes of a cluster must share; the rest is the node's own. A mistake never hides another: all are reported at
 //! once, each with what was given, where, and what would be right.
 

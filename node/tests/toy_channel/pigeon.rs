@@ -1,4 +1,4 @@
-//! A channel driver for an imaginary provider. `docs/adding-a-channel.md` shows this file.
+//! A channel driver for an imaginary provider. `docs/developers/adding-a-channel.md` shows this file.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Message templates: a subset of Jinja with variables, filters and conditions. `docs/templates.md` is the reference.
+//! Message templates: a subset of Jinja with variables, filters and conditions. `docs/administrators/templates.md` is the reference.
 //!
 //! The output is plain text. Values are inserted as they are and are never evaluated, so they may come from customers.
 

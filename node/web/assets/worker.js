@@ -1,4 +1,4 @@
-// For the service worker of a site with the widget, which names this file (docs/widget.md): shows what is answered when the customer has left the page.
+// For the service worker of a site with the widget, which names this file (docs/administrators/widget.md): shows what is answered when the customer has left the page.
 
 self.addEventListener("push", (event) => {
   const { title, body, url, tag } = event.data.json();

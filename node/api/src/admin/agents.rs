@@ -191,7 +191,7 @@ pub async fn get_access(
     Ok(axum::Json(AccessBody { disabled }))
 }
 
-/// Takes everything from an agent at once, or gives it back. The company's directory may do the same (`docs/login.md`).
+/// Takes everything from an agent at once, or gives it back. The company's directory may do the same (`docs/administrators/sso.md`).
 #[utoipa::path(
     put, path = "/v1/admin/tenants/{tenant}/agents/{agent}/access", tag = "settings", request_body = AccessBody,
     params(("tenant" = String, Path, description = "`ten_…`"), ("agent" = String, Path, description = "`agt_…`")),

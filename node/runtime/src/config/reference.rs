@@ -26,7 +26,7 @@ pub fn default_file() -> String {
     text
 }
 
-/// `docs/configuration.md`.
+/// `docs/reference/configuration.md`.
 pub fn document() -> String {
     let mut text = String::from(
         "# Configuration\n\n\

@@ -214,13 +214,13 @@ fn the_secret_of_the_store_is_never_shown() {
 
 #[test]
 fn the_reference_document_is_up_to_date() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/configuration.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/configuration.md");
     if std::env::var_os("KAIWA_UPDATE").is_some() {
         std::fs::write(&path, reference::document()).unwrap();
     }
     let written = std::fs::read_to_string(&path).unwrap_or_default();
     assert!(
         written == reference::document(),
-        "docs/configuration.md is out of date: run the test with KAIWA_UPDATE=1"
+        "docs/reference/configuration.md is out of date: run the test with KAIWA_UPDATE=1"
     );
 }

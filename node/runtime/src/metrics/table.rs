@@ -511,7 +511,7 @@ pub const INITIAL_COUNTERS: &[(&str, &[(&str, &str)])] = &[
     ("kaiwa_link_rejected_total", &[("reason", "connections")]),
 ];
 
-/// `docs/metrics.md`.
+/// `docs/reference/metrics.md`.
 #[cfg(test)]
 pub(super) fn document() -> String {
     let mut text = String::from(

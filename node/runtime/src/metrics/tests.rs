@@ -265,14 +265,14 @@ fn the_exposition_ends_its_lines() {
 
 #[test]
 fn the_list_of_metrics_is_up_to_date() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/metrics.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference/metrics.md");
     if std::env::var_os("KAIWA_UPDATE").is_some() {
         std::fs::write(&path, table::document()).unwrap();
     }
     let written = std::fs::read_to_string(&path).unwrap_or_default();
     assert!(
         written == table::document(),
-        "docs/metrics.md is out of date: run the test with KAIWA_UPDATE=1"
+        "docs/reference/metrics.md is out of date: run the test with KAIWA_UPDATE=1"
     );
 }
 
@@ -281,7 +281,7 @@ fn the_list_of_metrics_is_up_to_date() {
 fn alerts_name_metrics_that_exist_and_have_runbooks() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
     let read = |path: &str| std::fs::read_to_string(root.join(path)).unwrap();
-    let (alerts, runbooks) = (read("ops/prometheus/alerts.yml"), read("docs/runbooks.md"));
+    let (alerts, runbooks) = (read("ops/prometheus/alerts.yml"), read("docs/operators/runbooks.md"));
     let after = |text: &str, mark: &str| -> BTreeSet<String> {
         let lines = text.lines().filter_map(|line| line.trim().strip_prefix(mark));
         lines.map(str::to_owned).collect()

@@ -85,7 +85,7 @@ async function showOne(view, policy) {
 export const agents = {
   title: t("Agents"),
   about: t("Who serves which queues, with which skills, and how many conversations at once."),
-  doc: "routing-guide.md#capacity",
+  doc: "administrators/routing.md#capacity",
   async show(view) {
     view.command(loading());
     const { policy } = await get("/policy", {}, { quiet: true });

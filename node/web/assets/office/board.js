@@ -100,6 +100,6 @@ export const board = {
   title: t("Wallboard"),
   about: t("Who waits, and who is there, every second. A wait that is past its queue's target is marked: click it to learn why."),
   means: ["WallboardCounts", "ReportRow"],
-  doc: "office.md",
+  doc: "supervisors/dashboard.md",
   show,
 };

@@ -83,14 +83,14 @@ function unanswered() {
 export const BOT_KINDS = {
   article: {
     title: t("Articles"),
-    doc: "articles.md",
+    doc: "administrators/knowledge-base.md",
     first: ["title", "text", "keywords", "internal"],
     fresh: () => ({ title: { [language]: "" }, text: { [language]: "" } }),
     beside: besideArticle,
     below: unanswered,
   },
-  flow: { title: t("Flows"), doc: "bots.md", first: ["steps"], fresh: () => ({ steps: [{ say: { [language]: "" } }] }), beside: trial },
-  bot: { title: t("Bots"), doc: "bots.md", naming: { flow: "flow", secret: "secret" } },
-  llm_provider: { title: t("LLM providers"), doc: "models.md", naming: { key: "secret" } },
-  assistant: { title: t("Assistant"), doc: "models.md", naming: { llm_provider: "llm_provider" } },
+  flow: { title: t("Flows"), doc: "administrators/bots.md", first: ["steps"], fresh: () => ({ steps: [{ say: { [language]: "" } }] }), beside: trial },
+  bot: { title: t("Bots"), doc: "administrators/bots.md", naming: { flow: "flow", secret: "secret" } },
+  llm_provider: { title: t("LLM providers"), doc: "administrators/ai.md", naming: { key: "secret" } },
+  assistant: { title: t("Assistant"), doc: "administrators/ai.md", naming: { llm_provider: "llm_provider" } },
 };

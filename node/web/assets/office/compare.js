@@ -68,6 +68,6 @@ export const compare = {
   title: t("Compare policies"),
   about: t("Runs the conversations of a period again through the real router, with the shifts that there were. Nothing is changed. Compare A with B: agents of a replay accept after two seconds, and real ones do not."),
   means: ["ReplayRun"],
-  doc: "routing-guide.md#changing-a-policy",
+  doc: "administrators/routing.md#changing-a-policy",
   show,
 };

@@ -72,6 +72,6 @@ export const day = {
   title: t("A day again"),
   about: t("The conversations that began on one day, as a wallboard would have shown them. It opens at the minute in which most waited."),
   means: ["IntradayCounts", "IntradayReport"],
-  doc: "office.md",
+  doc: "supervisors/dashboard.md",
   show,
 };

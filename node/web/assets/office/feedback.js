@@ -62,6 +62,6 @@ export const feedback = {
   title: t("Voice of the customer"),
   about: t("Ratings, surveys and orders, counted for the day on which their conversation began, however late they came."),
   means: ["FeedbackMetrics"],
-  doc: "feedback.md",
+  doc: "supervisors/surveys.md",
   show,
 };

@@ -99,6 +99,6 @@ async function show(view) {
 export const guide = {
   title: t("Set up a contact centre"),
   about: t("Five answers make a tenant with a queue, agents and a chat for your site. All of it can be changed later."),
-  doc: "office.md",
+  doc: "supervisors/dashboard.md",
   show,
 };

@@ -130,7 +130,7 @@ const partsPage = ({ part, prefix, schema, first, fresh, columns, beside }) => a
 export const queues = {
   title: t("Queues"),
   about: t("Where customers wait. Rules say who comes into which, and each agent's settings say which they serve."),
-  doc: "routing-guide.md",
+  doc: "administrators/routing.md",
   show: partsPage({
     part: "queues",
     prefix: "que",
@@ -152,7 +152,7 @@ export const queues = {
 export const hours = {
   title: t("Hours"),
   about: t("When queues are open. A queue names its calendar; without one it is always open."),
-  doc: "routing-guide.md#hours",
+  doc: "administrators/routing.md#hours",
   show: partsPage({
     part: "calendars",
     prefix: "cal",
@@ -167,7 +167,7 @@ export const hours = {
 export const skills = {
   title: t("Skills"),
   about: t("What rules can ask for, and agents have at a level: each with its name and what it means."),
-  doc: "routing-guide.md#how-one-decision-is-made",
+  doc: "administrators/routing.md#how-one-decision-is-made",
   async show(view) {
     const { policy } = await begin(view);
     const schema = { type: "object", propertyNames: "SkillName", additionalProperties: { type: "string" } };
@@ -228,7 +228,7 @@ async function showRules(view) {
 export const rules = {
   title: t("Rules"),
   about: t("The first rule that matches says where a new conversation waits. The tester knows your changes before they are saved."),
-  doc: "routing-guide.md#attributes-and-numbers",
+  doc: "administrators/routing.md#attributes-and-numbers",
   show: showRules,
 };
 
@@ -257,6 +257,6 @@ export const versionColumns = (open) =>
 export const policy = {
   title: t("Policy"),
   about: t("Queues, skills, rules and hours together. Each change is a version, to which you can go back."),
-  doc: "routing-guide.md#changing-a-policy",
+  doc: "administrators/routing.md#changing-a-policy",
   show: showVersions,
 };

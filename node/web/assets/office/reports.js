@@ -43,6 +43,6 @@ export const reports = {
   title: t("Reports"),
   about: t("Waits count for the time at which the customer came, work for the time at which it was done. Times are minutes and seconds."),
   means: ["ReportRow"],
-  doc: "reports.md",
+  doc: "supervisors/reports.md",
   show,
 };

@@ -65,7 +65,7 @@ export async function resourcePages() {
     const [, kind] = /\/resources\/(\w+)\/\{name\}$/.exec(path) ?? [];
     if (!kind || !put) return [];
     const schema = put.requestBody.content["application/json"].schema.$ref.split("/").pop();
-    const own = { title: label(kind), about: components.schemas[schema].description?.replaceAll("`", ""), doc: "resources.md", schema, ...KINDS[kind] };
+    const own = { title: label(kind), about: components.schemas[schema].description?.replaceAll("`", ""), doc: "administrators/canned-responses.md", schema, ...KINDS[kind] };
     const show = (view) => {
       view.command(loading());
       return (view.params.id === undefined ? showAll : showOne)(view, kind, own);

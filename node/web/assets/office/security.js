@@ -31,7 +31,7 @@ async function showKeys({ root, go, command }) {
 export const keys = {
   title: t("Keys"),
   about: t("Your servers sign tokens with these, to say who a customer or an agent is. Those that end with the tenant's id are the cluster's own."),
-  doc: "security.md",
+  doc: "operators/security.md",
   show: showKeys,
 };
 
@@ -61,7 +61,7 @@ async function showRoles(view) {
       edited, buttons(button(t("Save"), save, "primary"), login ? end : "")));
 }
 
-export const roles = { title: t("Roles and login"), about: t("Who may do what, and how staff signs in."), means: ["Login"], doc: "login.md", show: showRoles };
+export const roles = { title: t("Roles and login"), about: t("Who may do what, and how staff signs in."), means: ["Login"], doc: "administrators/sso.md", show: showRoles };
 
 const RECORDS_AT_ONCE = 200;
 const records = async (after, limit, more) => (await get("/audit", { after, limit }, more)).split("\n").filter(Boolean).map((line) => JSON.parse(line));
@@ -104,6 +104,6 @@ async function showAudit({ root, command }) {
 export const audit = {
   title: t("Audit log"),
   about: t("Who changed a setting, and who looked at a conversation that was not theirs. The newest first."),
-  doc: "privacy.md",
+  doc: "administrators/privacy.md",
   show: showAudit,
 };

@@ -23,17 +23,17 @@ NOT_ASKED = r"^/v1/admin/(cluster/(init|nodes|shards|version)|node/drain|failpoi
 RULES = [
     "at most one of queue, agent and customer",
     "rules and request together ask for",
-    "one agent at a time is assigned without asking",
+    "must be 1 when `auto_accept` is enabled",
     "the period is empty",
     "on whose behalf?",
-    "has passed; it is",
-    "time until the schedule is",
+    "is not in the future (the current time is",
+    "snooze duration in milliseconds",
     "policy_rejected",
     "bad_rule",
     "a key for EdDSA is",
     "a secret for HS256 has at least",
     "two views of the same work",
-    "are not in order of time",
+    "must be ordered by their delay",
     "a rule needs at least one part",
     "no_channel_account",
     "cannot be combined with",
@@ -50,7 +50,7 @@ RULES = [
     "customers have no field",
     "replay_failed",
     "unknown_driver",
-    "a higher priority must not earn less than a lower one",
+    "a higher priority must not have a lower rate than a lower priority",
 ]
 
 # Resources have constraints that their schemas do not express: URLs, CEL expressions, time zones, and fields that depend on each other.

@@ -1,19 +1,21 @@
-//! The replicated state of one shard: many tenants, each with its queues, agents and conversations.
+//! The replicated state of one shard: its tenants, each with queues, agents and conversations.
 //!
-//! [`State::apply`] owns the control flow: stamp, idempotency window, the command itself on a [`draft::Draft`], commit. The
-//! data is in `rows`, and the commands are in `conversation`, `presence`, `config` and `platform`. None of them chooses an agent (see
-//! [`crate::queue_manager`]).
+//! [`State::apply`] advances the clock, checks the idempotency key, executes the command on a draft, and commits the
+//! draft. The data is in `rows`, and the commands are in `conversation`, `presence`, `config` and `platform`. The state
+//! only validates and records. Choosing an agent is the job of the [`crate::queue_manager`].
 //!
-//! Rules that the words of the commands leave open:
+//! These rules apply across commands:
 //!
-//! - An accepted offer keeps its epoch: the assignment is fenced by the number under which it was offered.
-//! - Only who is `available` has offers outstanding: going away, draining or suspect withdraws them.
-//! - An offer may be accepted until it has been expired by [`Timer::OfferDeadline`]: the log's order decides, not the clock.
-//! - A queue's length counts who waits and who is offered. Whoever was in it before (declined, lost agent, override) comes back
-//!   in beyond the cap; newcomers, transfers, reopened conversations and escalations obey it.
-//! - A customer's message to a paused conversation resumes it, at its owner or as the queue says (`conversation/resume.rs`). An agent's own
-//!   resume is refused when there is no room.
-//! - Escalation, abandonment and exclusions by time run while the conversation waits, not while it is offered.
+//! - An assignment keeps the epoch (fencing token) of the offer that was accepted.
+//! - Only available agents have pending offers. Going away, draining or disconnecting withdraws them.
+//! - An offer can be accepted until its `Timer::OfferDeadline` is applied. The order of the log decides, not the clock.
+//! - A queue's length includes waiting and offered conversations. The length limit applies to new, transferred,
+//!   reopened and escalated conversations. It does not apply after a declined offer, the loss of an agent, or a
+//!   supervisor's override.
+//! - A customer's message resumes a paused conversation, either with its assignee or as the queue's settings specify.
+//!   An agent who is at capacity cannot resume a conversation.
+//! - Timers for escalation, abandonment and agent exclusion fire only while a conversation is waiting, not while it is
+//!   offered.
 
 mod commit;
 mod config;
@@ -58,9 +60,12 @@ use crate::settings::Classification;
 use draft::{Changes, Draft, LogPosition};
 use idempotency::CommandFingerprint;
 
-/// One shard's state.
+/// The replicated state machine of one shard, which holds the queues, agents and conversations of the shard's tenants.
 ///
-/// A customer comes, and the queue manager that hears of it decides who is offered the conversation:
+/// # Examples
+///
+/// A customer starts a conversation. The queue manager observes the resulting events and decides to offer it to an
+/// agent:
 ///
 /// ```
 /// use std::collections::BTreeMap;
@@ -100,7 +105,7 @@ use idempotency::CommandFingerprint;
 ///     let envelope = Envelope { schema: COMMAND_SCHEMA, tenant: TenantId(1), key: None, command };
 ///     let mut events = Vec::new();
 ///     state.apply(index, now_ms, &envelope, &mut events)?;
-///     events.iter().for_each(|told| manager.observe(index, &told.event));
+///     events.iter().for_each(|emitted| manager.observe(index, &emitted.event));
 /// }
 /// let decisions = manager.decide(now_ms, 10);
 /// assert!(matches!(decisions[0].command, Command::Offer { agent, .. } if agent == mia));
@@ -109,16 +114,16 @@ use idempotency::CommandFingerprint;
 #[derive(Debug, Default)]
 pub struct State {
     tenants: BTreeMap<TenantId, Tenant>,
-    /// Index of the last entry that was applied.
+    /// The index of the last applied log entry.
     index: u64,
     at_ms: Millis,
     digest: u64,
-    /// In force; 0 stands for 1, the first.
+    /// The enabled log version. The default, 0, is treated as version 1.
     version: u16,
     scratch: ScratchBuffers,
 }
 
-/// Room for one command, kept for the next one: nothing in it outlives a command.
+/// Buffers that are reused between commands to avoid allocations. Their contents are valid only during one command.
 #[derive(Debug, Default)]
 struct ScratchBuffers {
     events: Vec<Event>,
@@ -126,16 +131,20 @@ struct ScratchBuffers {
 }
 
 impl State {
-    /// Of an empty log.
+    /// Creates an empty state with no tenants.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// Applies one command of the entry `index`, stamped `at_ms` (clamped to be monotonic). Its events are appended to `events`;
-    /// a repeat of an idempotency key gives the first answer again, and no events.
+    /// Applies one command from the log entry at `index` and appends the resulting events to `events`.
+    ///
+    /// `at_ms` is the entry's timestamp in Unix milliseconds. It is clamped so that the state's clock never goes
+    /// backward. A retry with the same idempotency key returns the original receipt and emits no events.
     ///
     /// # Errors
-    /// A deterministic refusal: nothing has changed but the clock and the digest, and nothing was appended.
+    ///
+    /// Returns a [`Rejection`] if the command is invalid or not allowed in the current state. All replicas return the
+    /// same rejection. No events are appended, and only the clock, the applied index and the digest change.
     pub fn apply(
         &mut self,
         index: u64,
@@ -145,10 +154,10 @@ impl State {
     ) -> Result<Receipt, Rejection> {
         self.at_ms = self.at_ms.max(at_ms);
         if known_bugs::put_in("routing::clock_unclamped") {
-            self.at_ms = at_ms; // a known bug, for the tests of the tests
+            self.at_ms = at_ms; // injected bug, used to verify the tests
         }
         if known_bugs::put_in("routing::diverges") && self.scratch.events.capacity() == 0 {
-            self.digest = 0; // a known bug, for the tests of the tests: what no snapshot holds decides
+            self.digest = 0; // injected bug: the result depends on data that is not in snapshots
         }
         self.index = self.index.max(index);
         let told = events.len();
@@ -173,7 +182,7 @@ impl State {
             .map(|key| tenant.answer(key, &envelope.command))
             .transpose()?
             .flatten()
-            // A known bug, for the tests of the tests.
+            // Injected bug, used to verify the tests.
             .filter(|_| !known_bugs::put_in("routing::repeat_done_again"))
         {
             return Ok(first);
@@ -191,7 +200,7 @@ impl State {
         Ok(receipt)
     }
 
-    /// A tenant's first command.
+    /// Creates a tenant from its first `PutTenant` command.
     fn found(&mut self, envelope: &Envelope, events: &mut Vec<TenantEvent>) -> Result<Receipt, Rejection> {
         let mut tenant = Tenant::default();
         let (receipt, changes) = decide(&tenant, self.moment(), envelope, Vec::new())?;
@@ -214,35 +223,37 @@ impl State {
         self.version = self.version.max(version);
     }
 
-    /// The version in force ([`crate::command::VERSION`]).
+    /// Returns the enabled log version, which is at least 1. See [`crate::command::VERSION`].
     pub fn version(&self) -> u16 {
         self.version.max(1)
     }
 
-    /// The log's time: that of the last command, never less than before.
+    /// Returns the latest timestamp of any applied command, in Unix milliseconds. It never decreases.
     pub fn at_ms(&self) -> Millis {
         self.at_ms
     }
 
-    /// Index of the last entry that was applied.
+    /// Returns the index of the last applied log entry.
     pub fn index(&self) -> u64 {
         self.index
     }
 
-    /// Chained over every command's index, stamp, answer and events, bodies included: equal for equal logs.
+    /// Returns a running hash of the index, timestamp, result and events of every applied command, including message
+    /// bodies. Replicas that applied the same log have the same digest.
     pub fn digest(&self) -> u64 {
         self.digest
     }
 
-    /// Over the encoded state; reads all of it.
+    /// Returns a hash of the entire serialized state. The cost is proportional to the size of the state.
     pub fn full_hash(&self) -> u64 {
         let mut hash = digest::HashWriter(xxhash_rust::xxh3::Xxh3::new());
-        // Writing to a hash does not fail; were it to, all replicas would agree on the prefix.
+        // Writing to a hasher cannot fail. If encoding failed, all replicas would still hash the same prefix.
         let _ = self.capture().write(&mut hash);
         hash.0.digest()
     }
 
-    /// Over the rows alone, without clock and digest: a refused command leaves it as it was.
+    /// Returns a hash of the state without its clock, applied index and digest. A rejected command does not change this
+    /// hash.
     pub fn rows_hash(&self) -> u64 {
         let mut hash = digest::HashWriter(xxhash_rust::xxh3::Xxh3::new());
         let _ = CapturedState {
@@ -255,7 +266,8 @@ impl State {
         hash.0.digest()
     }
 
-    /// The state as it is now, sharing its rows: about a millisecond for a million conversations.
+    /// Takes a point-in-time snapshot that shares its rows with the live state. This takes about a millisecond for a
+    /// million conversations.
     pub fn capture(&self) -> CapturedState {
         let tenants = self
             .tenants
@@ -271,10 +283,12 @@ impl State {
         }
     }
 
-    /// What [`CapturedState::write`] wrote.
+    /// Restores a state from a snapshot written by [`CapturedState::write`].
     ///
     /// # Errors
-    /// Whatever `from` fails with, and `InvalidData` for anything that is not a whole state of a known version.
+    ///
+    /// Returns any I/O error from the reader, or `InvalidData` if the input is not a complete snapshot of a supported
+    /// version.
     pub fn read(from: &mut dyn io::Read) -> io::Result<Self> {
         let CapturedState {
             tenants,
@@ -297,17 +311,18 @@ impl State {
         })
     }
 
-    /// Forgets all tenants but this one. For a copy: the digest stays that of the whole log.
+    /// Removes all tenants except `tenant`. Use this only on a copy of the state, because the digest still covers the
+    /// whole log.
     pub fn retain_only_tenant(&mut self, tenant: TenantId) {
         self.tenants.retain(|id, _| *id == tenant);
     }
 
-    /// All tenants, by id.
+    /// Returns all tenants in ID order.
     pub fn tenants(&self) -> impl Iterator<Item = (TenantId, &Tenant)> {
         self.tenants.iter().map(|(id, tenant)| (*id, tenant))
     }
 
-    /// One tenant.
+    /// Returns the tenant with the given ID, or `None` if it is not in this shard.
     pub fn tenant(&self, id: TenantId) -> Option<&Tenant> {
         self.tenants.get(&id)
     }
@@ -315,13 +330,14 @@ impl State {
 
 #[cfg(test)]
 impl State {
-    /// To be broken on purpose.
+    /// Returns a tenant mutably, so that tests can modify or corrupt it directly.
     pub(crate) fn tenant_mut(&mut self, id: TenantId) -> Option<&mut Tenant> {
         self.tenants.get_mut(&id)
     }
 }
 
-/// Remembers the answer, and hands the events on; gives back their room.
+/// Records the receipt under the idempotency key, updates the event feed and the audit log, and moves the command's
+/// events to `events`. Returns the emptied event buffer for reuse.
 fn finish(
     envelope: &Envelope,
     tenant: &mut Tenant,
@@ -347,7 +363,8 @@ fn finish(
     told
 }
 
-/// What the command does, or why it is refused; the tenant is as it was. `room`: for its events.
+/// Executes a command without modifying the tenant, and returns the receipt and the changes to commit. `room` is an
+/// empty buffer for the events.
 fn decide(
     tenant: &Tenant,
     moment: LogPosition,
@@ -696,7 +713,7 @@ fn decide(
 }
 
 impl Tenant {
-    /// The first answer to a command that was applied before.
+    /// Returns the original receipt if a command with this idempotency key was already applied.
     fn answer(&self, key: &IdempotencyKey, command: &Command) -> Result<Option<Receipt>, Rejection> {
         match self.stored.windows.get(&(key.principal.clone(), key.instance)) {
             Some(window) => window.answer(key.number, || CommandFingerprint::of(command)),
@@ -722,7 +739,8 @@ impl Tenant {
         }
     }
 
-    /// L: who makes ever new instances pushes out their own oldest windows, nobody else's.
+    /// Evicts the principal's least recently used idempotency window if the principal is at the limit. A client that
+    /// keeps creating instances therefore cannot evict the windows of other principals.
     fn evict_windows_of(&mut self, principal: &Principal) {
         let theirs = self.stored.windows_of(principal);
         let theirs: Vec<_> = theirs.map(|(key, window)| (window.last_used_ms, key.1)).collect();
@@ -733,7 +751,7 @@ impl Tenant {
         }
     }
 
-    /// From its rows alone.
+    /// Builds a tenant from its stored rows and rebuilds its indexes.
     fn of(mut stored: tenant::TenantRows) -> Self {
         let mut index = index::Index::default();
         let ids: Vec<_> = stored.conversations.iter().map(|(id, _)| *id).collect();
@@ -746,7 +764,7 @@ impl Tenant {
             row.rule = row.rule.map(|rule| index.rules.share(rule));
             row.attributes = index.attributes(row.attributes);
             row.needs = index.needs.share(row.needs);
-            // A known bug, for the tests of the tests.
+            // Injected bug, used to verify the tests.
             if row.stage != Stage::Waiting || !known_bugs::put_in("routing::index_not_rebuilt") {
                 index.conversation(None, Some(&row));
             }
@@ -764,5 +782,5 @@ impl Tenant {
 
 const _: () = assert!(
     limits::ESCALATIONS_MAX <= u8::BITS as usize,
-    "done steps are bits of one byte"
+    "completed escalation steps must fit in a u8 bit mask"
 );

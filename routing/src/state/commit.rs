@@ -1,7 +1,7 @@
-//! What a command has changed becomes part of the tenant.
+//! Commits a command's changes to its tenant.
 //!
-//! Each touched row is compared with what it replaces: indexes, timers and the queue manager's pictures follow from that alone, each at
-//! most once per command, and cannot be forgotten by the code of a command.
+//! Each changed row is compared with its previous version. Index updates, timer events and the queue manager's view
+//! events are all derived from this comparison, at most once per command, so command handlers cannot forget them.
 
 use std::sync::Arc;
 
@@ -18,7 +18,8 @@ use crate::ids::{AgentId, ConversationId, QueueId};
 use crate::view::QueueRates;
 
 impl Tenant {
-    /// Makes changes part of the tenant; gives their events: those for people first, in the order of the command's doing.
+    /// Applies `changes` to the tenant and returns the resulting events. The events that the command emitted come
+    /// first, in their original order, followed by those derived from the changed rows.
     pub(crate) fn commit(&mut self, mut changes: Changes) -> Vec<Event> {
         let mut events = std::mem::take(&mut changes.events);
         for item in events.iter().filter_map(|event| {
@@ -110,7 +111,8 @@ impl Tenant {
             self.expire_windows(&keys, &mut view_events);
         }
         if fired {
-            // Set anew, if there is still somebody: what was fired is not thought of again.
+            // The queue manager drops a timer once it has fired, so set it again if conversations still await
+            // admission.
             view_events.timers(&std::mem::take(&mut admit_deferred), &[]);
         }
         view_events.timers(&admit_deferred, &self.admission_timers());
@@ -221,10 +223,10 @@ impl Tenant {
     }
 }
 
-/// The queue manager's part of a command's events, in the order that suits it.
+/// The events that update the queue manager's view. Changes are emitted first, then removals, then timers.
 #[derive(Default)]
 struct ViewEvents {
-    /// Of queues and the whole tenant, then of conversations, then of agents: as they are committed.
+    /// Changes in commit order: queues, routing settings, conversations, then agents.
     changed: Vec<Event>,
     ended: Vec<Event>,
     timers: Vec<Event>,
@@ -242,7 +244,7 @@ impl ViewEvents {
     }
 }
 
-/// Tells which timers are gone, and which are new or due at another time.
+/// Emits `TimerCleared` for each removed timer, and `TimerSet` for each new or rescheduled timer.
 pub(super) fn emit_timer_changes(before: &[Due], after: &[Due], told: &mut Vec<Event>) {
     let stays = |timer: Timer| after.iter().any(|due| due.timer == timer);
     for due in before.iter().filter(|due| !stays(due.timer)) {

@@ -1,4 +1,4 @@
-//! What a change calls for, whichever command made it: asked once, when the command is done and not refused.
+//! Follow-up changes that run once after every successful command, based on the rows that it changed.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ use crate::ids::{AgentId, QueueId};
 use crate::rejection::Rejection;
 use crate::view::Presence;
 
-/// Ends the draft of a command that is not refused.
+/// Applies the follow-up changes to a successful command's draft, and returns all changes to commit.
 pub(crate) fn follow(mut draft: Draft<'_>) -> Result<Changes, Rejection> {
     let d = &mut draft;
     queues(d)?;
@@ -20,7 +20,7 @@ pub(crate) fn follow(mut draft: Draft<'_>) -> Result<Changes, Rejection> {
     for id in changed {
         start::release_futile_waits(d, id)?;
     }
-    // With those who were guests of what has just lost its owner.
+    // Collect the agents again, because the previous step may have removed participants from conversations.
     let touched: Vec<AgentId> = d.changes.agents.keys().copied().collect();
     for id in &touched {
         if d.agent(*id).is_ok_and(Agent::is_connected) {
@@ -36,7 +36,7 @@ pub(crate) fn follow(mut draft: Draft<'_>) -> Result<Changes, Rejection> {
     Ok(draft.changes)
 }
 
-/// Other settings hold for those who wait, too.
+/// Applies changed queue settings and business hours to the conversations already in those queues.
 fn queues(d: &mut Draft<'_>) -> Result<(), Rejection> {
     let changed: Vec<QueueId> = d.changes.queues.keys().copied().collect();
     for id in changed {
@@ -48,7 +48,7 @@ fn queues(d: &mut Draft<'_>) -> Result<(), Rejection> {
     Ok(())
 }
 
-/// Whether an agent has more than there is room for; who drains and has nothing left is away.
+/// Updates an agent's `over_capacity` flag, and sets a draining agent to away once they have no work left.
 fn check_capacity(d: &mut Draft<'_>, id: AgentId) -> Result<(), Rejection> {
     let before = d.stored().agents.get(&id);
     let Some(row) = d.changes.agents.get_mut(&id).and_then(Option::as_mut) else {

@@ -1,7 +1,7 @@
-//! What one command changes, before it is certain: copies of the rows it touches and the events for people, in order.
+//! The uncommitted changes of one command: copies of the rows that it modifies, and the events that it emits.
 //!
-//! A refused command's draft is dropped, so a refusal changes nothing by construction. One that is kept goes on to
-//! [`super::consequences`], and then to [`Tenant::commit`].
+//! A rejected command's draft is dropped, so a rejection cannot change the tenant. A successful command's draft passes
+//! through [`super::consequences`] and then to [`Tenant::commit`].
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -28,30 +28,31 @@ pub(crate) struct LogPosition {
     pub at_ms: Millis,
 }
 
-/// Changes that are not certain yet.
+/// A copy-on-write view of a tenant that collects one command's changes. Reads through the draft include these changes.
 pub(crate) struct Draft<'a> {
     base: &'a Tenant,
     pub index: u64,
     pub at_ms: Millis,
-    /// Who gave the command, if it says so.
+    /// The principal from the command's idempotency key, if it has one.
     by: Option<&'a Principal>,
-    /// Who changes the policy, and what for, in words of the command itself.
+    /// The author and the note to record with a new policy version, if the command supplies them.
     pub(super) said: Option<(Principal, String)>,
-    /// Whether the command delivers a message from an asynchronous channel (email, SMS, messaging). Admission never refuses one.
+    /// Whether the command delivers a message from an asynchronous channel (email, SMS, messaging). Admission never
+    /// rejects one.
     pub(super) asynchronous: bool,
     pub(super) changes: Changes,
 }
 
-/// Changes that are certain.
+/// The changes that one command makes to a tenant. In the maps of rows, `None` means that the row is removed.
 #[derive(Default)]
 pub(crate) struct Changes {
     pub at_ms: Millis,
     pub conversations: BTreeMap<ConversationId, Option<Arc<Conversation>>>,
     pub agents: BTreeMap<AgentId, Option<Arc<Agent>>>,
     pub queues: BTreeMap<QueueId, Option<Arc<Queue>>>,
-    /// Of the KPIs.
+    /// Whether the command ended a 15-minute reporting interval.
     pub interval_ended: bool,
-    /// A queue's [`Timer::AdmitDeferred`] was fired.
+    /// Whether the command fired a queue's `Timer::AdmitDeferred`.
     pub(super) admit_deferred: bool,
     pub(super) name: Option<Arc<str>>,
     pub(super) skills: Option<Arc<BTreeMap<SkillName, String>>>,
@@ -60,9 +61,9 @@ pub(crate) struct Changes {
     pub(super) calendars: BTreeMap<CalendarId, Option<Arc<CalendarRow>>>,
     pub(super) resources: BTreeMap<ResourceId, Option<Arc<Resource>>>,
     pub(super) checkpoint: Option<(ResourceId, Checkpoint)>,
-    /// Files that are being uploaded; `None`: no longer.
+    /// Changes to uploads in progress. `None` means that the upload has finished or was removed.
     pub(super) uploads: Vec<(FileId, Option<Upload>)>,
-    /// What all files have together, in bytes, where that changes.
+    /// The new total size of the tenant's files in bytes, if it changed.
     pub(super) files_bytes: Option<u64>,
     pub(super) keys: Vec<KeyChange>,
     pub(super) mentions: Vec<super::platform::mentions::Change>,
@@ -75,7 +76,7 @@ pub(crate) struct Changes {
 }
 
 impl<'a> Draft<'a> {
-    /// `room`: empty, for the events.
+    /// Creates an empty draft on top of `base`. `room` is an empty buffer to reuse for the events.
     pub(super) fn new(base: &'a Tenant, moment: LogPosition, by: Option<&'a Principal>, room: Vec<Event>) -> Self {
         let LogPosition { index, at_ms } = moment;
         let changes = Changes {
@@ -95,12 +96,12 @@ impl<'a> Draft<'a> {
         }
     }
 
-    /// Who gave the command, if it says so.
+    /// Returns the principal that sent the command, if the command has an idempotency key.
     pub(super) fn by(&self) -> Option<&'a Principal> {
         self.by
     }
 
-    /// The tenant before the command: for what no single row says.
+    /// Returns the tenant as it was before the command. Its indexes and counts do not include the draft's changes.
     pub(super) fn base(&self) -> &'a Tenant {
         self.base
     }
@@ -137,7 +138,7 @@ impl<'a> Draft<'a> {
         let stored = &self.base.stored.conversations;
         let row = self.changes.conversations.entry(id);
         let row = row.or_insert_with(|| stored.get(&id).cloned());
-        // Copied the first time, when the tenant has it, too.
+        // `make_mut` copies the row on the first write, while the tenant still shares it.
         row.as_mut()
             .map(Arc::make_mut)
             .ok_or(Rejection::UnknownConversation(id))
@@ -223,12 +224,12 @@ impl<'a> Draft<'a> {
         .ok_or(Rejection::UnknownCalendar(id))
     }
 
-    /// As they would be, by id.
+    /// Returns all calendars in ID order, including the draft's changes.
     pub(super) fn calendars(&self) -> Vec<(CalendarId, Arc<CalendarRow>)> {
         merged(&self.base.stored.calendars, &self.changes.calendars)
     }
 
-    /// As they would be, by id.
+    /// Returns all queues in ID order, including the draft's changes.
     pub(super) fn queues(&self) -> Vec<(QueueId, Arc<Queue>)> {
         merged(&self.base.stored.queues, &self.changes.queues)
     }
@@ -244,7 +245,7 @@ impl<'a> Draft<'a> {
         }
     }
 
-    /// As they would be.
+    /// Returns all configuration resources, including the draft's changes.
     pub(super) fn resources(&self) -> impl Iterator<Item = (&ResourceId, &Resource)> {
         let stored = self.base.stored.resources.iter().map(|(id, row)| (id, &**row));
         let unchanged = stored.filter(|(id, _)| !self.changes.resources.contains_key(id));
@@ -256,7 +257,7 @@ impl<'a> Draft<'a> {
         self.changes.resources.insert(id.clone(), row.map(Arc::new));
     }
 
-    /// Who changes the policy, and what for.
+    /// Sets the author and the note for the policy version that this command creates.
     pub(super) fn note(&mut self, by: &Principal, note: &str) {
         self.said = Some((by.clone(), note.to_owned()));
     }
@@ -265,17 +266,17 @@ impl<'a> Draft<'a> {
         self.changes.forget = Some(keys);
     }
 
-    /// A quarter hour of the KPIs.
+    /// Marks the current 15-minute reporting interval as ended.
     pub(super) fn end_interval(&mut self) {
         self.changes.interval_ended = true;
     }
 
-    /// A queue has let in whoever fits.
+    /// Records that a queue's deferred admission timer has fired.
     pub(super) fn mark_deferred_admitted(&mut self) {
         self.changes.admit_deferred = true;
     }
 
-    /// An offer that came of itself: what later choices ask of it.
+    /// Records an offer's position in round-robin or weighted scheduling, for later routing decisions.
     pub(super) fn record_offer_turn(&mut self, turn: OfferTurn) {
         self.changes.turn = Some(turn);
     }
@@ -287,11 +288,12 @@ impl<'a> Draft<'a> {
 
     // ---- deadlines
 
-    /// Refused while the deadline is ahead, or when there is none.
+    /// Returns the deadline if it has been reached. Rejects with `NotDue` if it is in the future, and with
+    /// `NothingOutstanding` if it is `None`.
     pub(super) fn must_be_due(&self, due_ms: Option<Millis>) -> Result<Millis, Rejection> {
         match due_ms {
             None => Err(Rejection::NothingOutstanding),
-            // A known bug, for the tests of the tests.
+            // Injected bug, used to verify the tests.
             Some(due_ms) if known_bugs::put_in("routing::deadline_unchecked") => Ok(due_ms),
             Some(due_ms) if due_ms > self.at_ms => Err(Rejection::NotDue {
                 due_ms,
@@ -301,7 +303,8 @@ impl<'a> Draft<'a> {
         }
     }
 
-    /// The same for a conversation's alarm, and for the epoch that it was set in.
+    /// Returns the deadline of a conversation's timer if it has been reached. If `epoch` is given, it must be the
+    /// conversation's current epoch.
     pub(super) fn must_be_alarm_due(
         &self,
         id: ConversationId,
@@ -313,14 +316,14 @@ impl<'a> Draft<'a> {
         self.must_be_due(row.alarm(alarm).filter(|_| current))
     }
 
-    // ---- what more than one command does
+    // ---- operations shared by several commands
 
-    /// An event for people.
+    /// Queues an event to be emitted when the draft is committed.
     pub(super) fn emit(&mut self, event: Event) {
         self.changes.events.push(event);
     }
 
-    /// A durable entry.
+    /// Appends an entry to a conversation's transcript and returns its sequence number.
     pub(super) fn entry(&mut self, id: ConversationId, kind: EntryKind) -> Result<Seq, Rejection> {
         let at_ms = self.at_ms;
         let entry = self.conversation_mut(id)?.append(kind, at_ms);
@@ -329,7 +332,7 @@ impl<'a> Draft<'a> {
         Ok(seq)
     }
 
-    /// An item of an agent's own stream.
+    /// Appends an item to an agent's notification stream.
     pub(super) fn agent_item(&mut self, agent: AgentId, kind: AgentItemKind) -> Result<(), Rejection> {
         let at_ms = self.at_ms;
         let row = self.agent_mut(agent)?;
@@ -344,7 +347,8 @@ impl<'a> Draft<'a> {
         Ok(())
     }
 
-    /// The only way from one stage to another: moves the load, and clears the alarms that do not belong there.
+    /// Moves a conversation to `stage`, updates its agents' load, and clears the timers that do not apply in that
+    /// stage. All stage changes must use this method.
     pub(super) fn enter(&mut self, id: ConversationId, stage: Stage) -> Result<&mut Conversation, Rejection> {
         if self.conversation(id)?.stage == Stage::Scheduled && stage != Stage::Scheduled {
             self.emit(Event::Scheduled {
@@ -383,7 +387,7 @@ impl<'a> Draft<'a> {
         self.conversation_mut(id)
     }
 
-    /// Changes a conversation, and moves the load of those whose capacity it takes before, after, or both.
+    /// Applies `change` to a conversation, and updates the load of the agents whose capacity it starts or stops using.
     pub(super) fn occupying(
         &mut self,
         id: ConversationId,
@@ -402,7 +406,8 @@ impl<'a> Draft<'a> {
         Ok(())
     }
 
-    /// A fence for what begins now.
+    /// Increments and returns a conversation's epoch (fencing token), which invalidates commands that carry an older
+    /// one.
     pub(super) fn next_epoch(&mut self, id: ConversationId) -> Result<Epoch, Rejection> {
         let row = self.conversation_mut(id)?;
         row.epoch = Epoch(row.epoch.0 + 1);
@@ -429,7 +434,7 @@ fn track_snoozed_time(row: &mut Conversation, next: &Stage, at_ms: Millis) {
         }
     });
     if was && !matches!(next, Stage::Closed { .. }) {
-        // Whoever takes it up: the customer was told that they need not stay.
+        // The customer was told that they need not stay connected, so the conversation is served without them.
         row.waiting_since_ms = at_ms;
         row.extras_mut().promised = true;
     }
@@ -444,7 +449,7 @@ fn merged<K: Ord + Copy, V: Clone>(stored: &BTreeMap<K, V>, changed: &BTreeMap<K
     all
 }
 
-/// What an agent must be to be given work by hand or by choice: signed in, and not suspect.
+/// Checks that an agent is signed in and connected, as required for manual assignment and self-assignment.
 pub(crate) fn must_be_connected(row: &Agent) -> Result<(), Rejection> {
     if row.is_connected() {
         return Ok(());

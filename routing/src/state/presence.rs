@@ -1,4 +1,4 @@
-//! Agents come, go and are lost.
+//! Agent presence: signing in and out, status changes, disconnection and lease expiry.
 
 use super::conversation::{close, offer, participants, resume, snooze, start};
 use super::draft::Draft;
@@ -11,12 +11,13 @@ use crate::ids::{AgentId, ConversationId, Millis};
 use crate::rejection::Rejection;
 use crate::view::Presence;
 
-/// Why an agent is away who was draining and has finished.
+/// The away reason for a draining agent who has finished all their conversations.
 pub(crate) const DRAINED: &str = "drained";
-/// Why an agent is away who let too many offers time out in a row.
+/// The away reason for an agent who let too many consecutive offers time out.
 pub(crate) const OFFER_TIMEOUTS: &str = "offer_timeouts";
 
-/// The only way from one presence to another. Only who is available has offers outstanding.
+/// Sets an agent's presence, and withdraws their offers unless they are available. All presence changes must use this
+/// function.
 pub(crate) fn set(d: &mut Draft<'_>, agent: AgentId, presence: Presence) -> Result<(), Rejection> {
     let row = d.agent_mut(agent)?;
     if row.presence == presence {
@@ -85,7 +86,8 @@ pub(crate) fn change(d: &mut Draft<'_>, agent: AgentId, change: &PresenceChange)
                 needs: "signed in".to_owned(),
             });
         }
-        // Said on the way out, or through another door: it holds once the connections are back.
+        // The request raced with the disconnection or came through another API. It takes effect when the agent
+        // reconnects.
         Presence::Disconnected { until_ms, .. } => {
             let until_ms = *until_ms;
             set(
@@ -144,7 +146,7 @@ pub(crate) fn back(d: &mut Draft<'_>, agent: AgentId) -> Result<Receipt, Rejecti
     Ok(d.receipt())
 }
 
-/// The hold is over.
+/// Takes a disconnected agent offline when their grace period ends.
 pub(crate) fn lease_end(d: &mut Draft<'_>, agent: AgentId) -> Result<Receipt, Rejection> {
     let row = d.agent(agent).map_err(|_| Rejection::NothingOutstanding)?;
     let due: Option<Millis> = row.lease_timer(agent).map(|due| due.at_ms);
@@ -162,8 +164,11 @@ fn lose(d: &mut Draft<'_>, id: ConversationId, reason: &UnassignReason) -> Resul
     start::requeue(d, id)
 }
 
-/// What is assigned goes back with its age, before everything else, or to who confers there; wrap-ups end, and parts in
-/// others' conversations; paused conversations keep their owner.
+/// Takes an agent offline and releases their work.
+///
+/// Each assigned conversation goes to a conference participant or to the front of its queue, keeping its age. The
+/// agent's wrap-ups, invitations and participant roles end. Paused conversations keep their assignee, unless they are
+/// waiting to resume.
 fn go_offline(d: &mut Draft<'_>, agent: AgentId, reason: UnassignReason) -> Result<(), Rejection> {
     set(d, agent, Presence::Offline)?;
     resume::without_owner(d, agent, &reason)?;

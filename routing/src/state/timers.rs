@@ -1,4 +1,4 @@
-//! Deadlines that have passed: the state checks that they have, and does what they call for.
+//! Dispatches fired timers to their handlers. Each handler checks that its timer is due.
 
 use super::config::calendar;
 use super::conversation::{

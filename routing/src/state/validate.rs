@@ -11,7 +11,7 @@ use crate::limits;
 use crate::rejection::Rejection;
 use crate::settings::{Classification, Requirement, Selector, SelectorTest};
 
-/// What settings may name.
+/// Checks that the skills, queues and calendars that settings refer to exist.
 pub(crate) trait KnownIds {
     fn skill(&self, skill: &SkillName) -> Result<(), Rejection>;
     fn queue(&self, queue: QueueId) -> Result<(), Rejection>;
@@ -35,7 +35,7 @@ impl KnownIds for Draft<'_> {
     }
 }
 
-/// Whatever is named is there: for settings that are looked at by themselves.
+/// A [`KnownIds`] implementation that accepts every reference, for validating settings without a tenant.
 pub(crate) struct AnyIds;
 
 impl KnownIds for AnyIds {
@@ -68,7 +68,7 @@ pub(crate) fn wrong_state(row: &Conversation, needs: &str) -> Rejection {
 
 pub(crate) fn not_yours() -> Rejection {
     Rejection::NotPermitted {
-        why: "the conversation is not the agent's".to_owned(),
+        why: "the caller is not assigned to this conversation".to_owned(),
     }
 }
 
@@ -80,7 +80,7 @@ pub(crate) fn editable(row: &Conversation) -> Result<(), Rejection> {
     }
 }
 
-/// Of lengths and numbers of things.
+/// Checks that a length or a count does not exceed `max`. `what` names the value in the rejection.
 pub(crate) fn at_most(what: &str, is: usize, max: usize) -> Result<(), Rejection> {
     within(what, is as u64, max as u64)
 }
@@ -96,15 +96,15 @@ pub(crate) fn within(what: &str, is: u64, max: u64) -> Result<(), Rejection> {
     })
 }
 
-/// Something short that is not empty.
+/// Checks that a name is not empty and is at most [`limits::NAME_MAX_BYTES`] long.
 pub(crate) fn name(what: &str, text: &str) -> Result<(), Rejection> {
     if text.is_empty() {
-        return Err(invalid(what, "empty"));
+        return Err(invalid(what, "must not be empty"));
     }
     self::text(what, text)
 }
 
-/// Something short.
+/// Checks that a string, which may be empty, is at most [`limits::NAME_MAX_BYTES`] long.
 pub(crate) fn text(what: &str, text: &str) -> Result<(), Rejection> {
     at_most(what, text.len(), limits::NAME_MAX_BYTES)
 }
@@ -121,12 +121,12 @@ pub(crate) fn level(level: u8) -> Result<(), Rejection> {
     if limits::SKILL_LEVELS.contains(&level) {
         return Ok(());
     }
-    Err(invalid("level", format!("{level} is not from 1 to 10")))
+    Err(invalid("level", format!("skill level {level} is not between 1 and 10")))
 }
 
 pub(crate) fn customer(customer: &CustomerId) -> Result<(), Rejection> {
     if customer.0.is_empty() {
-        return Err(invalid("customer", "empty"));
+        return Err(invalid("customer", "must not be empty"));
     }
     at_most("customer", customer.0.len(), limits::CUSTOMER_MAX_BYTES)
 }
@@ -140,7 +140,7 @@ pub(crate) fn body(body: &Body) -> Result<(), Rejection> {
     at_most("body", body.text.len(), limits::BODY_MAX_BYTES)
 }
 
-/// Checks the limits on all of a conversation's attributes, whoever set them.
+/// Checks the limits on the number and size of a conversation's attributes, regardless of their source.
 pub(crate) fn attributes(attributes: &BTreeMap<String, Value>) -> Result<(), Rejection> {
     at_most("number of attributes", attributes.len(), limits::ALL_ATTRIBUTES_MAX)?;
     attributes
@@ -183,12 +183,12 @@ fn attribute_bytes((key, value): (&String, &Value)) -> usize {
 
 pub(crate) fn explanation(why: &Explanation) -> Result<(), Rejection> {
     at_most(
-        "candidates in the explanation",
+        "number of candidates in the routing explanation",
         why.best.len(),
         limits::EXPLAINED_CANDIDATES,
     )?;
     at_most(
-        "predicates in the explanation",
+        "number of predicates in the routing explanation",
         why.removed.len(),
         limits::EXPLAINED_PREDICATES,
     )?;
@@ -198,15 +198,15 @@ pub(crate) fn explanation(why: &Explanation) -> Result<(), Rejection> {
     at_most("tie-break", why.tie_break.len(), limits::EXPLANATION_TEXT_MAX_BYTES)
 }
 
-/// The parts that hold whenever it is used; whether its queues exist is asked by the caller.
+/// Validates a classification's priority, skills, selectors and limits. The caller checks that its queues exist.
 pub(crate) fn classification(d: &Draft<'_>, given: &Classification) -> Result<(), Rejection> {
     if given.queues.is_empty() {
-        return Err(invalid("queues", "none is named"));
+        return Err(invalid("queues", "at least one queue is required"));
     }
     at_most("number of queues", given.queues.len(), limits::ADMISSION_QUEUES_MAX)?;
     priority(given.priority)?;
     at_most(
-        "number of skills asked for",
+        "number of requested skills",
         given.required.len() + given.preferred.len(),
         limits::REQUIREMENTS_MAX,
     )?;
@@ -222,7 +222,7 @@ pub(crate) fn classification(d: &Draft<'_>, given: &Classification) -> Result<()
     Ok(())
 }
 
-/// Those that may be asked for.
+/// Checks the number of agent selectors and the size of their attributes and values.
 fn selectors(given: &[Selector]) -> Result<(), Rejection> {
     at_most("number of selectors", given.len(), limits::SELECTORS_MAX)?;
     for selector in given {
@@ -235,7 +235,7 @@ fn selectors(given: &[Selector]) -> Result<(), Rejection> {
                 &[]
             }
         };
-        at_most("values of a selector", values.len(), limits::SELECTORS_MAX)?;
+        at_most("number of values in a selector", values.len(), limits::SELECTORS_MAX)?;
         attribute(&selector.attribute, None)?;
         values
             .iter()
@@ -246,19 +246,20 @@ fn selectors(given: &[Selector]) -> Result<(), Rejection> {
 
 pub(crate) fn attribute(key: &str, value: Option<&Value>) -> Result<(), Rejection> {
     if key.is_empty() {
-        return Err(invalid("attribute key", "empty"));
+        return Err(invalid("attribute key", "must not be empty"));
     }
     at_most("attribute key", key.len(), limits::ATTRIBUTE_KEY_MAX_BYTES)?;
     match value {
         Some(Value::Text(text)) => at_most("attribute value", text.len(), limits::ATTRIBUTE_VALUE_MAX_BYTES),
-        Some(Value::Decimal(decimal)) if !decimal.is_normal() => {
-            Err(invalid("attribute value", "a decimal in no form that this log has"))
-        }
+        Some(Value::Decimal(decimal)) if !decimal.is_normal() => Err(invalid(
+            "attribute value",
+            "the decimal is not normalized: it has trailing zeros or an unsupported number of decimal places",
+        )),
         _ => Ok(()),
     }
 }
 
-/// An agent's own.
+/// Checks the number and size of an agent's attributes.
 pub(crate) fn agent_attributes(attributes: &BTreeMap<String, Value>) -> Result<(), Rejection> {
     at_most("number of attributes", attributes.len(), limits::AGENT_ATTRIBUTES_MAX)?;
     attributes
@@ -266,10 +267,10 @@ pub(crate) fn agent_attributes(attributes: &BTreeMap<String, Value>) -> Result<(
         .try_for_each(|(key, value)| attribute(key, Some(value)))
 }
 
-/// Skills that a conversation is to ask for, by hand or as it waits.
+/// Validates the required and preferred skills that an override or an escalation step sets.
 pub(crate) fn asked(d: &impl KnownIds, required: &[Requirement], preferred: &[Requirement]) -> Result<(), Rejection> {
     let number = required.len() + preferred.len();
-    at_most("number of skills asked for", number, limits::REQUIREMENTS_MAX)?;
+    at_most("number of requested skills", number, limits::REQUIREMENTS_MAX)?;
     requirements(d, required)?;
     requirements(d, preferred)
 }
@@ -279,26 +280,29 @@ pub(crate) fn requirements(d: &impl KnownIds, asked: &[Requirement]) -> Result<(
         level(one.level)?;
         d.skill(&one.skill)?;
         if asked[..at].iter().any(|earlier| earlier.skill == one.skill) {
-            return Err(invalid("skill asked for", format!("{} is named twice", one.skill.0)));
+            return Err(invalid(
+                "requested skill",
+                format!("skill `{}` is listed more than once", one.skill.0),
+            ));
         }
     }
     Ok(())
 }
 
-/// A supervisor, or an administrator.
+/// Checks that `by` is a supervisor or an administrator.
 pub(crate) fn supervisor(d: &Draft<'_>, by: &Principal) -> Result<(), Rejection> {
     match by {
         Principal::Admin(_) => Ok(()),
         Principal::Agent(agent) if d.agent(*agent)?.settings.supervisor => Ok(()),
         Principal::Agent(_) | Principal::Customer(_) => Err(Rejection::NotPermitted {
-            why: "only a supervisor or an administrator may".to_owned(),
+            why: "this action requires a supervisor or an administrator".to_owned(),
         }),
     }
 }
 
-/// What acts under an old epoch is refused.
+/// Checks that `epoch` is the conversation's current epoch.
 pub(crate) fn current(row: &Conversation, epoch: Epoch) -> Result<(), Rejection> {
-    // A known bug, for the tests of the tests.
+    // Injected bug, used to verify the tests.
     if epoch == row.epoch || known_bugs::put_in("routing::epoch_unchecked") {
         return Ok(());
     }
@@ -308,7 +312,8 @@ pub(crate) fn current(row: &Conversation, epoch: Epoch) -> Result<(), Rejection>
     })
 }
 
-/// The agent owns it (assigned or paused), under this epoch.
+/// Checks that `agent` is the conversation's assignee under `epoch`, and returns the stage, which is assigned or
+/// paused.
 pub(crate) fn owner(d: &Draft<'_>, id: ConversationId, agent: AgentId, epoch: Epoch) -> Result<Stage, Rejection> {
     d.agent(agent)?;
     let row = d.conversation(id)?;

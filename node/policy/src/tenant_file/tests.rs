@@ -309,23 +309,23 @@ fn what_can_be_read_and_makes_no_sense_is_refused_too() {
     let cases = [
         (
             "credit = { 0 = 4, 9 = 1 }",
-            "`queue[0].credit`: a higher priority must not earn less than a lower one",
+            "`queue[0].credit`: a higher priority must not have a lower rate than a lower priority",
         ),
         (
             "relaxations = [{ after = \"2m\", drop = true }, { after = \"1m\", drop = true }]",
-            "`queue[0].relaxations`: the steps are not in order of time",
+            "`queue[0].relaxations`: relaxation steps must be ordered by their delay, shortest first",
         ),
         (
             "offer_timeout = \"0s\"",
-            "`queue[0].offer_timeout`: an offer needs time to be answered",
+            "`queue[0].offer_timeout`: must be greater than 0 unless `auto_accept` is enabled",
         ),
         (
             "auto_accept = true\nparallel_offers = 2",
-            "`queue[0].parallel_offers`: one agent at a time is assigned without asking",
+            "`queue[0].parallel_offers`: must be 1 when `auto_accept` is enabled",
         ),
         (
             "when_closed = \"move\"\nclosed_move_to = \"q\"",
-            "`queue[0].when_closed`: moves to the queue that it leaves",
+            "`queue[0].when_closed`: a queue cannot move conversations to itself",
         ),
         (
             "[[agent]]\nname = \"a\"\nchannels = { voice = { concurrent_max = 1, exclusive = true, interruptible = true } }",

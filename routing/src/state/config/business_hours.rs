@@ -17,7 +17,8 @@ use crate::state::draft::Draft;
 use crate::state::rows::conversation::{Alarm, Conversation, Stage};
 use crate::state::rows::queue::Queue;
 
-/// A queue has changed: by its calendar, by another calendar, or otherwise.
+/// Updates a changed queue's conversations if the queue has just opened or closed. `before` is the queue before the
+/// command.
 pub(crate) fn follow(d: &mut Draft<'_>, id: QueueId, before: &Queue) -> Result<(), Rejection> {
     let open = d.queue(id)?.open;
     if before.open == open {
@@ -41,7 +42,8 @@ pub(crate) fn follow(d: &mut Draft<'_>, id: QueueId, before: &Queue) -> Result<(
     Ok(())
 }
 
-/// As old as at closing time.
+/// Restarts a conversation's wait when its queue opens. Its timestamps are shifted so that the closed period does not
+/// count toward its age.
 fn begins_to_count(
     d: &mut Draft<'_>,
     id: ConversationId,
@@ -81,7 +83,8 @@ fn closes(d: &mut Draft<'_>, id: ConversationId, queue: QueueId) -> Result<(), R
     match at_closing.then {
         ClosingAction::Serve => Ok(()),
         ClosingAction::Snooze => deferred_admission::defer(d, id, queue),
-        // The other queue lets in whom it has room for: all at once would be counted as none.
+        // Use deferred admission, because moves within one command would not count against the target queue's length
+        // limit.
         ClosingAction::MoveQueue(to) => {
             d.conversation_mut(id)?
                 .update_queueing(|queueing| queueing.pending_queue = Some(to));
@@ -91,13 +94,13 @@ fn closes(d: &mut Draft<'_>, id: ConversationId, queue: QueueId) -> Result<(), R
 }
 
 impl Conversation {
-    /// Nobody is offered it before its queue opens.
+    /// Returns whether the conversation joined a closed queue, and so cannot be offered until the queue opens.
     pub(crate) fn awaits_opening(&self) -> bool {
         self.queueing().awaits_opening
     }
 }
 
-/// Who waits in a queue that is closed, or is offered there, is served whether they are here or not.
+/// Marks a waiting or offered conversation in a closed queue to be served even if its customer disconnects.
 pub(crate) fn is_served_when_absent(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
     let row = d.conversation(id)?;
     if let (true, Some(queue)) = (row.in_queue(), row.queue)
@@ -108,7 +111,8 @@ pub(crate) fn is_served_when_absent(d: &mut Draft<'_>, id: ConversationId) -> Re
     Ok(())
 }
 
-/// Steps by time stand still while nobody is meant to serve.
+/// Rejects a timed step with `NotDue` while the queue is closed. The step is next due when the queue opens, and in one
+/// second at the earliest.
 pub(crate) fn must_be_open(d: &Draft<'_>, queue: QueueId) -> Result<(), Rejection> {
     let row = d.queue(queue)?;
     if row.open {
@@ -119,7 +123,8 @@ pub(crate) fn must_be_open(d: &Draft<'_>, queue: QueueId) -> Result<(), Rejectio
     Err(Rejection::NotDue { due_ms, at_ms: d.at_ms })
 }
 
-/// Nothing is put off to a moment at which nobody is meant to be there.
+/// Rejects with `QueueClosed` if the queue will be closed at `at_ms`. This prevents snoozing until a time outside
+/// business hours.
 pub(crate) fn must_be_open_at(d: &Draft<'_>, queue: QueueId, at_ms: Millis) -> Result<(), Rejection> {
     let calendar = d.queue(queue)?.settings.calendar;
     match calendar.and_then(|id| d.calendar(id).ok()) {

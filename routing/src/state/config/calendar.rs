@@ -1,6 +1,7 @@
-//! Calendars: opening intervals, computed before they enter the log, and the timers at their edges.
+//! Business hours calendars, and the timers that fire when they open or close.
 //!
-//! A calendar's row records whether it is open as of its last edge, and each queue copies that flag. Only the edge timer changes it, so all
+//! Open intervals are computed before they enter the log. A calendar's row records whether it is open as of its last
+//! transition (edge), and each queue copies that flag. The flag changes only through commands in the log, so all
 //! replicas agree on which commands found a queue open.
 
 use std::collections::BTreeSet;
@@ -17,7 +18,6 @@ use crate::state::rows::queue::Queue;
 use crate::state::rows::tenant::CalendarRow;
 use crate::state::validate;
 
-/// Minutes of a day.
 const DAY_MINUTES: u16 = 24 * 60;
 
 impl CalendarRow {
@@ -33,7 +33,7 @@ impl CalendarRow {
         }
     }
 
-    /// When it opens or closes next.
+    /// Returns the timer for the calendar's next opening or closing, if one is known.
     pub(crate) fn timer(&self, calendar: CalendarId) -> Option<Due> {
         self.edge_ms.map(|at_ms| Due {
             at_ms,
@@ -42,7 +42,7 @@ impl CalendarRow {
     }
 }
 
-/// The first hours that have not ended at `at_ms`.
+/// Returns the first open interval that ends after `at_ms`.
 fn not_ended(given: &Calendar, at_ms: Millis) -> Option<&OpenHours> {
     given
         .hours
@@ -53,37 +53,41 @@ pub(crate) fn open_at(given: &Calendar, at_ms: Millis) -> bool {
     at_ms >= given.covered_until_ms || not_ended(given, at_ms).is_some_and(|hours| hours.from_ms <= at_ms)
 }
 
-/// The first moment after `at_ms` at which it is what it is not then.
+/// Returns the first time after `at_ms` at which the calendar opens or closes. Times from `covered_until_ms` onward
+/// count as open.
 pub(crate) fn next_edge(given: &Calendar, at_ms: Millis) -> Option<Millis> {
     let covered_ms = given.covered_until_ms;
     if at_ms >= covered_ms {
         return None;
     }
     match not_ended(given, at_ms) {
-        // Hours are apart: what ends is closed then, unless nothing is known of that moment.
+        // Intervals never touch, so the calendar closes when this one ends, unless the computed range ends there too.
         Some(hours) if hours.from_ms <= at_ms => Some(hours.to_ms).filter(|to_ms| *to_ms < covered_ms),
         Some(hours) => Some(hours.from_ms.min(covered_ms)),
         None => Some(covered_ms),
     }
 }
 
-/// What a queue that has it is now.
+/// Returns whether a queue with this calendar is open now. A queue without a calendar is always open.
 pub(crate) fn is_open(d: &Draft<'_>, calendar: Option<CalendarId>) -> bool {
     calendar.is_none_or(|id| d.calendar(id).is_ok_and(|row| row.open))
 }
 
-/// When a closed queue opens, as far as is known.
+/// Returns the calendar's next opening time, or `None` if it is open or the time is unknown.
 pub(crate) fn opens_ms(d: &Draft<'_>, calendar: Option<CalendarId>) -> Option<Millis> {
     let row = d.calendar(calendar?).ok()?;
     row.edge_ms.filter(|_| !row.open)
 }
 
-/// Since when a queue that has it is closed, as far as is known.
+/// Returns the time at which the calendar closed, or `None` if it is open or does not exist.
 pub(crate) fn closed_since_ms(d: &Draft<'_>, calendar: Option<CalendarId>) -> Option<Millis> {
     d.calendar(calendar?).ok()?.closed_since_ms
 }
 
-/// Hours that say by which rules of time zones they were made are hours of what is there: made anew, and nothing else changes.
+/// Creates or replaces a calendar.
+///
+/// A non-empty `zones_release` marks a recomputation of the open intervals with that release of the time zone database.
+/// In that case the calendar must exist and its settings must be unchanged.
 pub(crate) fn put(d: &mut Draft<'_>, id: CalendarId, given: &Calendar) -> Result<Receipt, Rejection> {
     if !given.zones_release.is_empty() && d.calendar(id)?.given.settings != given.settings {
         return Err(changed_concurrently("calendar"));
@@ -96,11 +100,11 @@ pub(crate) fn put(d: &mut Draft<'_>, id: CalendarId, given: &Calendar) -> Result
 pub(crate) fn changed_concurrently(what: &str) -> Rejection {
     validate::invalid(
         "zones_release",
-        format!("the {what} is not the one that this was made for any more"),
+        format!("the {what} settings changed while their times were being recomputed"),
     )
 }
 
-/// Makes or replaces it; whether its name is taken is asked by the caller, once all are placed.
+/// Validates and stores a calendar. The caller checks that names are unique after storing all calendars.
 pub(crate) fn place(d: &mut Draft<'_>, id: CalendarId, given: &Calendar) -> Result<(), Rejection> {
     check(given)?;
     let before = d.calendar(id).ok();
@@ -117,7 +121,7 @@ pub(crate) fn place(d: &mut Draft<'_>, id: CalendarId, given: &Calendar) -> Resu
     Ok(())
 }
 
-/// Names are unique within the tenant.
+/// Checks that the tenant's calendars have unique names.
 pub(crate) fn names_differ(d: &Draft<'_>) -> Result<(), Rejection> {
     let mut names = BTreeSet::new();
     for (_, row) in d.calendars() {
@@ -142,7 +146,7 @@ pub(crate) fn remove(d: &mut Draft<'_>, id: CalendarId) -> Result<Receipt, Rejec
     Ok(d.receipt())
 }
 
-/// More of the future; what is over is forgotten.
+/// Appends future open intervals to a calendar and drops those that have ended.
 pub(crate) fn extend(
     d: &mut Draft<'_>,
     id: CalendarId,
@@ -159,18 +163,22 @@ pub(crate) fn extend(
     }
     let known_ms = row.given.covered_until_ms;
     if covered_until_ms <= known_ms {
-        let why = format!("{covered_until_ms}: the hours are known until {known_ms} already");
+        let why =
+            format!("{covered_until_ms} must be later than {known_ms}, the end of the period that the calendar covers");
         return Err(validate::invalid("covered_until_ms", why));
     }
     if let Some(first) = hours.first().filter(|first| first.from_ms < known_ms) {
-        let why = format!("{} is before {known_ms}, until when they are known", first.from_ms);
+        let why = format!(
+            "new hours start at {}, but the calendar already covers the period until {known_ms}",
+            first.from_ms
+        );
         return Err(validate::invalid("hours", why));
     }
     let mut given = row.given.clone();
     given.covered_until_ms = covered_until_ms;
     given.hours.retain(|hours| hours.to_ms > d.at_ms);
     let mut more = hours.iter();
-    // What was cut off where the knowledge ended goes on.
+    // Rejoin an interval that was split at the end of the previously computed range.
     if let (Some(last), Some(first)) = (given.hours.last_mut(), hours.first())
         && last.to_ms == first.from_ms
     {
@@ -183,7 +191,7 @@ pub(crate) fn extend(
     Ok(d.receipt())
 }
 
-/// It opens or closes.
+/// Opens or closes a calendar when its timer fires.
 pub(crate) fn edge(d: &mut Draft<'_>, id: CalendarId) -> Result<Receipt, Rejection> {
     let row = d.calendar(id).map_err(|_| Rejection::NothingOutstanding)?;
     d.must_be_due(row.edge_ms)?;
@@ -191,7 +199,7 @@ pub(crate) fn edge(d: &mut Draft<'_>, id: CalendarId) -> Result<Receipt, Rejecti
     Ok(d.receipt())
 }
 
-/// The calendar, and what its queues are by it.
+/// Stores a calendar and copies its open flag to the queues that use it.
 fn put_row(d: &mut Draft<'_>, id: CalendarId, mut row: CalendarRow) {
     if !row.open {
         let before = d.calendar(id).ok().and_then(|before| before.closed_since_ms);
@@ -216,22 +224,21 @@ fn check(given: &Calendar) -> Result<(), Rejection> {
     validate::name("name", &s.name)?;
     validate::name("time_zone", &s.time_zone)?;
     validate::text("zones_release", &given.zones_release)?;
-    validate::at_most("number of weekly hours", s.weekly.len(), limits::WEEKLY_HOURS_MAX)?;
+    validate::at_most("number of weekly intervals", s.weekly.len(), limits::WEEKLY_HOURS_MAX)?;
     s.weekly.iter().try_for_each(weekly)?;
     validate::at_most("number of exceptions", s.exceptions.len(), limits::EXCEPTIONS_MAX)?;
     s.exceptions.iter().try_for_each(exception)?;
-    validate::at_most("number of open hours", given.hours.len(), limits::OPEN_HOURS_MAX)?;
+    validate::at_most("number of open intervals", given.hours.len(), limits::OPEN_HOURS_MAX)?;
     let mut last_ms = None;
     for OpenHours { from_ms, to_ms } in &given.hours {
         if from_ms >= to_ms {
             return Err(validate::invalid(
                 "hours",
-                format!("{from_ms}–{to_ms} end before they begin"),
+                format!("interval {from_ms}–{to_ms} must end after it starts"),
             ));
         }
         if last_ms.is_some_and(|last_ms| last_ms >= *from_ms) {
-            let why =
-                format!("{from_ms}–{to_ms} begin before those ahead of them have ended: they ascend, and are apart");
+            let why = format!("interval {from_ms}–{to_ms} must start after the previous interval ends");
             return Err(validate::invalid("hours", why));
         }
         last_ms = Some(*to_ms);
@@ -240,7 +247,7 @@ fn check(given: &Calendar) -> Result<(), Rejection> {
         None => Ok(()),
         Some(last_ms) => {
             let why = format!(
-                "{} is before {last_ms}, when the last hours end",
+                "{} must not be earlier than {last_ms}, the end of the last open interval",
                 given.covered_until_ms
             );
             Err(validate::invalid("covered_until_ms", why))
@@ -250,7 +257,7 @@ fn check(given: &Calendar) -> Result<(), Rejection> {
 
 fn weekly(hours: &WeeklyHours) -> Result<(), Rejection> {
     if !(1..=7).contains(&hours.weekday) {
-        let why = format!("{} is not from 1 (Monday) to 7 (Sunday)", hours.weekday);
+        let why = format!("{} is not between 1 (Monday) and 7 (Sunday)", hours.weekday);
         return Err(validate::invalid("weekday", why));
     }
     minutes("weekly hours", hours.from_minute, hours.to_minute)
@@ -260,13 +267,17 @@ fn minutes(what: &str, from: u16, to: u16) -> Result<(), Rejection> {
     if from < to && to <= DAY_MINUTES {
         return Ok(());
     }
-    let why = format!("{from}–{to} are not minutes of one day, 0–{DAY_MINUTES}");
+    let why = format!("{from}–{to} must be an increasing range of minutes within one day (0–{DAY_MINUTES})");
     Err(validate::invalid(what, why))
 }
 
 fn exception(day: &CalendarException) -> Result<(), Rejection> {
-    validate::text("name of an exception", &day.name)?;
-    validate::at_most("hours of an exception", day.hours.len(), limits::WEEKLY_HOURS_MAX)?;
+    validate::text("exception name", &day.name)?;
+    validate::at_most(
+        "number of intervals in an exception",
+        day.hours.len(),
+        limits::WEEKLY_HOURS_MAX,
+    )?;
     let parts: Vec<&str> = day.date.split('-').collect();
     let number = |text: &str, digits: usize| {
         let plain = text.len() == digits && text.bytes().all(|byte| byte.is_ascii_digit());
@@ -280,12 +291,12 @@ fn exception(day: &CalendarException) -> Result<(), Rejection> {
     let is_date = matches!(month_day, (Some(1..=12), Some(1..=31)));
     if !(year && is_date) {
         let date: String = day.date.chars().take(limits::NAME_MAX_BYTES).collect();
-        let why = format!("`{date}` is neither YYYY-MM-DD nor MM-DD");
+        let why = format!("`{date}` is not a date in the format YYYY-MM-DD or MM-DD");
         return Err(validate::invalid("exception", why));
     }
     day.hours
         .iter()
-        .try_for_each(|(from, to)| minutes("hours of an exception", *from, *to))
+        .try_for_each(|(from, to)| minutes("exception hours", *from, *to))
 }
 
 #[cfg(test)]
@@ -303,9 +314,9 @@ mod tests {
         }
     }
 
-    /// The next edge is where a walk over every millisecond finds it.
+    /// Compares `next_edge` with a brute-force scan of every millisecond.
     #[test]
-    fn edges_are_where_it_changes() {
+    fn next_edge_matches_a_brute_force_scan() {
         let some = [
             calendar(&[], 0),
             calendar(&[], 10),
@@ -324,7 +335,7 @@ mod tests {
     }
 
     #[test]
-    fn dates_are_days() {
+    fn exception_dates_are_validated() {
         let on = |date: &str| {
             exception(&CalendarException {
                 date: date.to_owned(),

@@ -17,8 +17,11 @@ use crate::state::draft::{Changes, Draft};
 use crate::state::rows::tenant::{Tenant, TenantRows};
 use crate::state::validate;
 
-/// Every part is checked as it would be alone, but against the whole: what it names must be in the policy. Open hours and days
-/// need not come with calendars and a zone that are written as before.
+/// Replaces the tenant's whole routing policy.
+///
+/// Each part is validated as in its own command, and may refer only to queues, skills and calendars in the new policy.
+/// Calendars with unchanged settings keep their computed open intervals. The computed day boundaries can be omitted if
+/// the time zone is unchanged.
 pub(crate) fn activate(
     d: &mut Draft<'_>,
     policy: &Policy,
@@ -34,7 +37,7 @@ pub(crate) fn activate(
     }
     skills(d, policy)?;
     for (id, given) in &policy.calendars {
-        // One that is written as before keeps its open hours.
+        // An unchanged calendar keeps its computed open intervals.
         if d.calendar(*id)
             .ok()
             .is_none_or(|row| row.given.settings != given.settings)
@@ -43,7 +46,7 @@ pub(crate) fn activate(
         }
     }
     queues(d, policy)?;
-    // Only now: no queue has them any more.
+    // Remove calendars after updating the queues, so that no queue still refers to them.
     let gone: Vec<_> = d.stored().calendars.keys().copied().collect();
     for id in gone.into_iter().filter(|id| !policy.calendars.contains_key(id)) {
         calendar::remove(d, id)?;
@@ -103,7 +106,7 @@ fn queues(d: &mut Draft<'_>, policy: &Policy) -> Result<(), Rejection> {
         put::queue_is_empty(d, id)?;
         d.put_queue(id, None);
     }
-    // Those that stay as they are may name what has gone.
+    // Validate unchanged queues too, because they may refer to something that was removed.
     policy
         .queues
         .iter()
@@ -123,7 +126,7 @@ pub(crate) fn put_routing(d: &mut Draft<'_>, settings: &RoutingSettings) -> Resu
     let now = d.routing();
     let mut settings = settings.clone();
     if settings.zones_release.is_empty() {
-        // The same days were made by the same rules.
+        // The day boundaries are unchanged, so keep the time zone database release that produced them.
         if settings.time_zone == now.time_zone && settings.day_starts_ms == now.day_starts_ms {
             settings.zones_release.clone_from(&now.zones_release);
         }
@@ -139,13 +142,18 @@ pub(crate) fn put_routing(d: &mut Draft<'_>, settings: &RoutingSettings) -> Resu
 fn days(starts_ms: &[Millis]) -> Result<(), Rejection> {
     validate::at_most("number of days", starts_ms.len(), limits::OPEN_HOURS_MAX)?;
     if starts_ms.windows(2).any(|pair| pair[0] >= pair[1]) {
-        return Err(validate::invalid("day_starts_ms", "they do not ascend"));
+        return Err(validate::invalid(
+            "day_starts_ms",
+            "day start times must be in strictly ascending order",
+        ));
     }
     Ok(())
 }
 
-/// `starts_ms` begins with the last day that is known, so that days of another zone are not taken for more of this one's.
-/// Days that are over are forgotten.
+/// Appends future day boundaries and drops the days that have ended.
+///
+/// `starts_ms` must begin with the last stored boundary. This detects boundaries that were computed for a different
+/// time zone.
 pub(crate) fn extend_days(d: &mut Draft<'_>, starts_ms: &[Millis]) -> Result<Receipt, Rejection> {
     days(starts_ms)?;
     let now = d.routing();
@@ -153,11 +161,11 @@ pub(crate) fn extend_days(d: &mut Draft<'_>, starts_ms: &[Millis]) -> Result<Rec
     let (Some(last), Some(first)) = (known.last(), starts_ms.first()) else {
         return Err(validate::invalid(
             "starts_ms",
-            "there are no days to follow, or none that follow",
+            "cannot extend the day start times, because the stored list or the new list is empty",
         ));
     };
     if last != first {
-        let why = format!("{last} is the last day known, not {first}");
+        let why = format!("the list must begin with the last stored day start, {last}, but begins with {first}");
         return Err(validate::invalid("starts_ms", why));
     }
     let today = known.iter().rposition(|start| *start <= d.at_ms).unwrap_or(0);
@@ -173,7 +181,7 @@ pub(crate) fn extend_days(d: &mut Draft<'_>, starts_ms: &[Millis]) -> Result<Rec
     Ok(d.receipt())
 }
 
-/// Each change of the policy is a version, whichever command made it.
+/// Records a new policy version if the current command changed any part of the policy.
 pub(crate) fn note_version(d: &mut Draft<'_>) {
     let replaced = replaced(d.stored(), &d.changes);
     if replaced == Replaced::default() {
@@ -198,7 +206,8 @@ pub(crate) fn note_version(d: &mut Draft<'_>) {
     d.emit(Event::PolicyActivated { version });
 }
 
-/// What the changes take the place of; nothing when they are none of the policy.
+/// Returns the previous values of the policy parts that `changes` modifies. The result is empty if the policy is
+/// unchanged.
 fn replaced(stored: &TenantRows, changes: &Changes) -> Replaced {
     let mut replaced = Replaced::default();
     if let Some(after) = &changes.skills {
@@ -247,28 +256,32 @@ fn without_days(settings: &RoutingSettings) -> RoutingSettings {
 }
 
 impl Tenant {
-    /// The last versions of the policy, oldest first.
+    /// Returns the retained versions of the routing policy, oldest first.
     pub fn policies(&self) -> &[PolicyVersion] {
         &self.stored.policies
     }
 
-    /// The policy in force.
+    /// Returns the active routing policy: the tenant's skills, queues, rules, calendars and routing settings.
     pub fn policy(&self) -> Policy {
         in_force(&self.stored)
     }
 
-    /// The version of the policy that is in force; 0: none was ever given.
+    /// Returns the version number of the active routing policy, or 0 if no policy has been configured.
     pub fn policy_version(&self) -> u64 {
         self.stored.policies.last().map_or(0, |last| last.version)
     }
 
-    /// A version of the policy whole, if it is one of [`Tenant::policies`]. Calendars that have changed since have no open hours.
+    /// Reconstructs the routing policy as of `version`, or returns `None` if that version is not in
+    /// [`Tenant::policies`].
+    ///
+    /// Calendars that have changed since that version are returned with their settings but without computed open
+    /// intervals.
     pub fn policy_of(&self, version: u64) -> Option<Policy> {
         of_version(&self.stored, version)
     }
 }
 
-/// As the rows have it.
+/// Assembles the active policy from the stored rows.
 fn in_force(stored: &TenantRows) -> Policy {
     Policy {
         skills: BTreeMap::clone(&stored.skills),

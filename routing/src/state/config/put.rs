@@ -41,7 +41,7 @@ pub(crate) fn queue(d: &mut Draft<'_>, id: QueueId, settings: &QueueSettings) ->
     Ok(d.receipt())
 }
 
-/// The row of a queue with these settings, whether they are right or not.
+/// Creates or updates a queue's row without validating the settings.
 pub(crate) fn queue_row(d: &mut Draft<'_>, id: QueueId, settings: &QueueSettings) {
     let before = d.queue(id).ok();
     if before.as_ref().is_some_and(|row| *row.settings == *settings) {
@@ -76,10 +76,10 @@ pub(crate) fn remove_queue(d: &mut Draft<'_>, id: QueueId) -> Result<Receipt, Re
         .iter()
         .any(|(other, queue)| *other != id && moves_here(queue))
     {
-        return in_use("escalations");
+        return in_use("another queue's escalation, overflow or handoff settings");
     }
     if classifications(&d.stored().rules).any(|given| given.queues.contains(&id)) {
-        return in_use("rules");
+        return in_use("routing rules");
     }
     d.put_queue(id, None);
     Ok(d.receipt())
@@ -92,7 +92,7 @@ fn queue_in_use(id: QueueId, by: &str) -> Rejection {
     }
 }
 
-/// Nothing is in it, nobody serves it, and no resource names it.
+/// Checks that a queue has no open conversations, no member agents and no resources that refer to it.
 pub(crate) fn queue_is_empty(d: &Draft<'_>, id: QueueId) -> Result<(), Rejection> {
     if d.base().queue_counts(id).open() > 0 {
         return Err(queue_in_use(id, "conversations"));
@@ -133,7 +133,7 @@ pub(crate) fn remove_skill(d: &mut Draft<'_>, skill: &SkillName) -> Result<Recei
     }
     skill_is_unused(d, skill)?;
     if classifications(&d.stored().rules).any(|given| asked_for(given).any(|one| one.skill == *skill)) {
-        return Err(skill_in_use(skill, "rules"));
+        return Err(skill_in_use(skill, "routing rules"));
     }
     let mut queues = d.stored().queues.values();
     if queues.any(|queue| queue_settings::skills(&queue.settings).any(|named| named == skill)) {
@@ -154,7 +154,7 @@ fn skill_in_use(skill: &SkillName, by: &str) -> Rejection {
     }
 }
 
-/// No agent has it and no conversation asks for it.
+/// Checks that no agent has the skill and no conversation requests it.
 pub(crate) fn skill_is_unused(d: &Draft<'_>, skill: &SkillName) -> Result<(), Rejection> {
     let mut agents = d.stored().agents.iter();
     if agents.any(|(_, agent)| agent.settings.skills.contains_key(skill)) {
@@ -208,7 +208,7 @@ fn agent_settings(d: &Draft<'_>, id: AgentId, s: &AgentSettings) -> Result<(), R
         d.queue(*queue)?;
         validate::at_most("tier", usize::from(membership.tier), limits::RINGS_MAX)?;
         if membership.weight == 0 {
-            return Err(validate::invalid("weight", "0: the least is 1"));
+            return Err(validate::invalid("weight", "must be at least 1"));
         }
     }
     validate::agent_attributes(&s.attributes)?;
@@ -216,7 +216,7 @@ fn agent_settings(d: &Draft<'_>, id: AgentId, s: &AgentSettings) -> Result<(), R
     for (channel, limits) in &s.capacity.channels {
         validate::channel(channel)?;
         if limits.exclusive && limits.interruptible {
-            let why = format!("{} cannot be exclusive and interruptible", channel.0);
+            let why = format!("`{}` cannot be both exclusive and interruptible", channel.0);
             return Err(validate::invalid("channel", why));
         }
     }
@@ -224,7 +224,7 @@ fn agent_settings(d: &Draft<'_>, id: AgentId, s: &AgentSettings) -> Result<(), R
         if rate.max == 0 || rate.window_ms == 0 {
             return Err(validate::invalid(
                 "rate",
-                "at least 1 within at least 1 ms; none at all: no rate",
+                "the maximum and the window must both be greater than 0; omit the rate to disable the limit",
             ));
         }
         validate::at_most("rate", usize::from(rate.max), usize::from(limits::RATE_MAX))?;
@@ -263,14 +263,21 @@ pub(crate) fn rules(
     for rule in rules {
         validate::name("rule", &rule.name)?;
         if !names.insert(&rule.name) {
-            return Err(validate::invalid("rule", format!("`{}` is named twice", rule.name)));
+            return Err(validate::invalid(
+                "rule",
+                format!("more than one rule is named `{}`", rule.name),
+            ));
         }
-        validate::at_most("rule's expression", rule.when.len(), limits::RULE_MAX_BYTES)?;
-        validate::at_most("parts of a rule", rule.parts.len(), limits::RULE_PARTS_MAX)?;
+        validate::at_most(
+            "length of the rule's expression",
+            rule.when.len(),
+            limits::RULE_MAX_BYTES,
+        )?;
+        validate::at_most("number of parts in a rule", rule.parts.len(), limits::RULE_PARTS_MAX)?;
         if rule.parts.iter().all(|(weight, _)| *weight == 0) {
             return Err(validate::invalid(
                 "rule",
-                format!("`{}` has no part with a weight", rule.name),
+                format!("`{}` needs at least one part with a weight greater than 0", rule.name),
             ));
         }
     }
@@ -290,7 +297,7 @@ pub(crate) fn rules(
     Ok(d.receipt())
 }
 
-/// Changes nothing but the audit log.
+/// Validates a command that only adds a record to the audit log.
 pub(crate) fn note_change(d: &Draft<'_>, did: &str, to: &str, by: &Principal) -> Result<Receipt, Rejection> {
     validate::supervisor(d, by)?;
     validate::name("did", did)?;

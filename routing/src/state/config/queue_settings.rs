@@ -9,25 +9,26 @@ use crate::settings::{
 };
 use crate::state::validate::{self, AnyIds, KnownIds};
 
-/// Queues, skills and calendars that it names must be in the draft. Whether its name is taken is asked by the caller.
+/// Validates a queue's settings, including its references to other queues, skills and calendars. The caller checks that
+/// the name is unique.
 pub(crate) fn check(d: &impl KnownIds, id: QueueId, s: &QueueSettings) -> Result<(), Rejection> {
     validate::name("name", &s.name)?;
     durations(s)?;
     if s.offer_timeout_ms == 0 && !s.auto_accept {
         return Err(validate::invalid(
             "offer_timeout_ms",
-            "an offer needs time to be answered",
+            "must be greater than 0 unless `auto_accept` is enabled",
         ));
     }
     let at_once = usize::from(s.parallel_offers);
     if at_once == 0 {
-        return Err(validate::invalid("parallel_offers", "0: the least is 1"));
+        return Err(validate::invalid("parallel_offers", "must be at least 1"));
     }
     validate::at_most("parallel_offers", at_once, limits::PARALLEL_OFFERS_MAX)?;
     if at_once > 1 && s.auto_accept {
         return Err(validate::invalid(
             "parallel_offers",
-            "one agent at a time is assigned without asking",
+            "must be 1 when `auto_accept` is enabled",
         ));
     }
     order(&s.order)?;
@@ -52,16 +53,18 @@ pub(crate) fn check(d: &impl KnownIds, id: QueueId, s: &QueueSettings) -> Result
 }
 
 impl QueueSettings {
-    /// Whether a queue of this id could have them, if all that they name is there.
+    /// Validates these settings for the queue `id`, without checking that the queues, skills and calendars that they
+    /// refer to exist.
     ///
     /// # Errors
-    /// The first thing that is wrong: what it is called, and what would be right.
+    ///
+    /// Returns [`Rejection::Invalid`] or [`Rejection::TooLarge`] for the first invalid setting.
     pub fn check(&self, id: QueueId) -> Result<(), Rejection> {
         check(&AnyIds, id, self)
     }
 }
 
-/// Queues that it may move conversations to.
+/// Returns the queues to which these settings can move conversations.
 pub(crate) fn leads_to(s: &QueueSettings) -> impl Iterator<Item = QueueId> {
     let escalations = s.escalations.iter().filter_map(|step| match step.action {
         EscalateAction::MoveQueue(to) => Some(to),
@@ -78,7 +81,7 @@ pub(crate) fn leads_to(s: &QueueSettings) -> impl Iterator<Item = QueueId> {
     escalations.chain(closed).chain(closing).chain(s.handoff_queue)
 }
 
-/// Skills that it names.
+/// Returns the skills that the queue's relaxation and escalation steps refer to.
 pub(crate) fn skills(s: &QueueSettings) -> impl Iterator<Item = &SkillName> {
     let relaxed = s.relaxations.iter().filter_map(|step| step.skill.as_ref());
     let asked = s.escalations.iter().filter_map(|step| match &step.action {
@@ -114,7 +117,10 @@ fn durations(s: &QueueSettings) -> Result<(), Rejection> {
     if let Some(no_reply) = &s.no_reply {
         all.extend([("after_ms", no_reply.after_ms), ("exclude_ms", no_reply.exclude_ms)]);
         if no_reply.after_ms == 0 {
-            return Err(validate::invalid("after_ms", "an answer needs time"));
+            return Err(validate::invalid(
+                "after_ms",
+                "the no-reply timeout must be greater than 0",
+            ));
         }
     }
     all.into_iter().try_for_each(|(what, ms)| validate::duration(what, ms))
@@ -126,12 +132,12 @@ fn order(order: &Order) -> Result<(), Rejection> {
         Order::LinearAging { step_ms } => validate::duration("step_ms", *step_ms),
         Order::AccumulatingPriority { rates } => {
             if rates.iter().all(|rate| *rate == 0) {
-                return Err(validate::invalid("rates", "at least one must be above 0"));
+                return Err(validate::invalid("rates", "at least one rate must be greater than 0"));
             }
             if rates.windows(2).any(|pair| pair[0] > pair[1]) {
                 return Err(validate::invalid(
                     "rates",
-                    "a higher priority must not earn less than a lower one",
+                    "a higher priority must not have a lower rate than a lower priority",
                 ));
             }
             Ok(())
@@ -144,13 +150,17 @@ fn order(order: &Order) -> Result<(), Rejection> {
 
 fn texts(s: &QueueSettings) -> Result<(), Rejection> {
     if let WhenFull::Offline { text } = &s.when_full {
-        validate::at_most("offline text", text.len(), limits::BODY_MAX_BYTES)?;
+        validate::at_most("length of the `when_full` text", text.len(), limits::BODY_MAX_BYTES)?;
     }
     if let WhenClosed::Offline { text } = &s.when_closed {
-        validate::at_most("text when closed", text.len(), limits::BODY_MAX_BYTES)?;
+        validate::at_most("length of the `when_closed` text", text.len(), limits::BODY_MAX_BYTES)?;
     }
-    validate::at_most("text at closing", s.at_closing.text.len(), limits::BODY_MAX_BYTES)?;
-    validate::at_most("greeting", s.greeting.len(), limits::BODY_MAX_BYTES)?;
+    validate::at_most(
+        "length of the `at_closing` text",
+        s.at_closing.text.len(),
+        limits::BODY_MAX_BYTES,
+    )?;
+    validate::at_most("length of the greeting", s.greeting.len(), limits::BODY_MAX_BYTES)?;
     Ok(())
 }
 
@@ -160,7 +170,10 @@ fn relaxations(d: &impl KnownIds, s: &QueueSettings) -> Result<(), Rejection> {
     for step in &s.relaxations {
         validate::duration("after_ms", step.after_ms)?;
         if step.after_ms < earlier_ms {
-            return Err(validate::invalid("relaxations", "the steps are not in order of time"));
+            return Err(validate::invalid(
+                "relaxations",
+                "relaxation steps must be ordered by their delay, shortest first",
+            ));
         }
         earlier_ms = step.after_ms;
         step.skill.as_ref().map(|skill| d.skill(skill)).transpose()?;
@@ -187,7 +200,7 @@ fn ring(ring: &Ring) -> Result<(), Rejection> {
 fn cross_queue(s: &QueueSettings) -> Result<(), Rejection> {
     for (what, is) in [("weight", s.cross_queue.weight), ("cost", s.cross_queue.cost)] {
         if is == 0 {
-            return Err(validate::invalid(what, "0: the least is 1"));
+            return Err(validate::invalid(what, "must be at least 1"));
         }
     }
     Ok(())
@@ -195,7 +208,7 @@ fn cross_queue(s: &QueueSettings) -> Result<(), Rejection> {
 
 fn moves(d: &impl KnownIds, id: QueueId, what: &str, to: QueueId) -> Result<(), Rejection> {
     if to == id {
-        return Err(validate::invalid(what, "moves to the queue that it leaves"));
+        return Err(validate::invalid(what, "a queue cannot move conversations to itself"));
     }
     d.queue(to)
 }
@@ -208,7 +221,7 @@ fn escalations(d: &impl KnownIds, id: QueueId, s: &QueueSettings) -> Result<(), 
             if ms == 0 {
                 return Err(validate::invalid(
                     "waited_ms",
-                    "0: name the other queue or priority to begin with",
+                    "must be greater than 0; use a routing rule to set the initial queue or priority",
                 ));
             }
         }
@@ -216,7 +229,7 @@ fn escalations(d: &impl KnownIds, id: QueueId, s: &QueueSettings) -> Result<(), 
             EscalateAction::RaisePriority(to) => validate::priority(*to)?,
             EscalateAction::MoveQueue(to) => moves(d, id, "escalation", *to)?,
             EscalateAction::Close { text } => {
-                validate::at_most("escalation's text", text.len(), limits::BODY_MAX_BYTES)?;
+                validate::at_most("length of the escalation's text", text.len(), limits::BODY_MAX_BYTES)?;
             }
             EscalateAction::Reclassify { required, preferred } => {
                 validate::asked(d, required, preferred)?;

@@ -14,23 +14,24 @@ use crate::settings::{WhenClosed, WhenFull};
 use crate::state::config::calendar;
 use crate::state::draft::Draft;
 
-/// What becomes of who comes.
+/// The outcome of admitting a conversation.
 pub(crate) enum Admission {
-    /// Waits there.
+    /// The conversation waits in this queue.
     Queue(QueueId),
-    /// Is told this, and kept for so long. It is served by this queue once that opens or has room, unless its
-    /// settings say otherwise.
+    /// The queue is closed or full, and the customer receives `text`. The conversation joins `queue` once it is open
+    /// and has space. If the queue has `close_when_offline` set, the conversation is closed instead and can be reopened
+    /// for `kept_ms`.
     Offline { queue: QueueId, text: String, kept_ms: u64 },
 }
 
-/// Whether the queue takes one more newcomer now.
+/// Returns whether the queue is open and within its admission limits.
 pub(crate) fn admits(d: &Draft<'_>, queue: QueueId) -> bool {
     d.queue(queue).is_ok_and(|row| row.open) && has_capacity(d, queue)
 }
 
 fn has_capacity(d: &Draft<'_>, queue: QueueId) -> bool {
     let Ok(row) = d.queue(queue) else { return false };
-    // While it is closed nobody gets older there.
+    // Waiting time does not accumulate while the queue is closed.
     let closed_ms = match row.open {
         true => None,
         false => calendar::closed_since_ms(d, row.settings.calendar),
@@ -38,7 +39,7 @@ fn has_capacity(d: &Draft<'_>, queue: QueueId) -> bool {
     row.admits(d.base().index.queues.get(&queue), closed_ms.unwrap_or(d.at_ms))
 }
 
-/// For a newcomer with these queues to go to.
+/// Decides how a new conversation is admitted, given its candidate queues in order of preference.
 pub(crate) fn admit(d: &Draft<'_>, queues: &[QueueId]) -> Result<Admission, Rejection> {
     if let Some(queue) = queues.iter().find(|queue| admits(d, **queue)) {
         return Ok(Admission::Queue(*queue));
@@ -50,11 +51,14 @@ pub(crate) fn admit(d: &Draft<'_>, queues: &[QueueId]) -> Result<Admission, Reje
     }
     match queues.first() {
         Some(first) => not_admitted(d, *first),
-        None => Err(crate::state::validate::invalid("queues", "none is named")),
+        None => Err(crate::state::validate::invalid(
+            "queues",
+            "at least one queue is required",
+        )),
     }
 }
 
-/// For who has been somewhere, and is to go there: the queue itself, or the one that stands in while it is closed.
+/// Returns the queue that receives a transfer to `queue`: that queue itself, or its overflow queue while it is closed.
 pub(crate) fn substitute_queue(d: &Draft<'_>, queue: QueueId) -> Result<QueueId, Rejection> {
     match at(d, queue, limits::ADMISSION_QUEUES_MAX)? {
         Some(Admission::Queue(queue)) => Ok(queue),
@@ -62,7 +66,8 @@ pub(crate) fn substitute_queue(d: &Draft<'_>, queue: QueueId) -> Result<QueueId,
     }
 }
 
-/// The same for a customer who comes back to it: they are taken offline like others.
+/// Decides how a reopened conversation is admitted to `queue`. Like a new one, it can be accepted as an offline
+/// message, unless that would close it again.
 pub(crate) fn again(d: &Draft<'_>, queue: QueueId) -> Result<Admission, Rejection> {
     match at(d, queue, limits::ADMISSION_QUEUES_MAX)? {
         Some(Admission::Offline { queue: of, .. }) if d.queue(of)?.settings.close_when_offline => {
@@ -73,7 +78,7 @@ pub(crate) fn again(d: &Draft<'_>, queue: QueueId) -> Result<Admission, Rejectio
     }
 }
 
-/// Refuses a live conversation. An asynchronous one waits in `queue` anyway.
+/// Rejects a live conversation. An asynchronous one waits in `queue` anyway.
 fn not_admitted(d: &Draft<'_>, queue: QueueId) -> Result<Admission, Rejection> {
     match d.asynchronous {
         true => Ok(Admission::Queue(queue)),
@@ -81,7 +86,8 @@ fn not_admitted(d: &Draft<'_>, queue: QueueId) -> Result<Admission, Rejection> {
     }
 }
 
-/// What one queue has to say; nothing when it refuses, or when queues send each other in circles.
+/// Applies one queue's admission settings, following at most `hops` moves to other queues. Returns `None` if the
+/// conversation is rejected or the hops run out.
 fn at(d: &Draft<'_>, queue: QueueId, hops: usize) -> Result<Option<Admission>, Rejection> {
     let row = d.queue(queue)?;
     let offline = |text: &str| {

@@ -8,21 +8,25 @@ use crate::state::State;
 use crate::state::config::calendar;
 use crate::state::draft::{Draft, LogPosition};
 
-/// What somebody who came now would find.
+/// A prediction of how a new conversation would be admitted, given the current queue lengths and business hours.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AdmissionPreview {
-    /// Where they would wait; `None`: nowhere.
+    /// The queue that would serve the conversation, or `None` if the conversation would be rejected or closed
+    /// immediately.
     pub queue: Option<QueueId>,
-    /// Whether that queue, or else the first that they were meant for, is open.
+    /// Whether `queue` is within business hours. If `queue` is `None`, this refers to the first candidate queue.
     pub open: bool,
-    /// When it opens, if it is closed and that is known.
+    /// The queue's next opening time in Unix milliseconds, or `None` if it is open or the time is unknown.
     pub opens_ms: Option<Millis>,
-    /// What they would be told at once, as long as nobody can serve them.
+    /// The automatic reply that the customer would receive because the queue is closed or full, if any.
     pub text: Option<String>,
 }
 
 impl State {
-    /// For a newcomer with these queues to go to; `None`: there is no such tenant. `at_ms` is now, or the log's time if that is later.
+    /// Predicts how a conversation with the given candidate queues would be admitted at `at_ms`, without changing the
+    /// state.
+    ///
+    /// `at_ms` is raised to the state's own clock if that is later. Returns `None` if the tenant does not exist.
     pub fn preview_admission(&self, tenant: TenantId, queues: &[QueueId], at_ms: Millis) -> Option<AdmissionPreview> {
         let moment = LogPosition {
             index: self.index(),

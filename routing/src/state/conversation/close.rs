@@ -47,8 +47,11 @@ pub(crate) fn close(
     })
 }
 
-/// How it counts, and whether the customer was helped: nobody has answered, and no agent has solved anything, without a
-/// word to the customer; and who goes while they wait for one has given up.
+/// Returns a closing conversation's outcome and whether it counts as resolved. `said` is the resolution that the
+/// command specified.
+///
+/// Without an agent's reply, the conversation is not answered and an agent cannot mark it as resolved. It is abandoned
+/// if the customer leaves while waiting for the first reply.
 fn classify_outcome(
     d: &Draft<'_>,
     id: ConversationId,
@@ -65,7 +68,7 @@ fn classify_outcome(
     let by_agent = matches!(by, Author::Agent { .. });
     let resolved = match said {
         Some(said) => said && (row.has_agent_reply() || !by_agent),
-        // Who had an answer and waits again was not helped by it.
+        // A customer who leaves after being requeued is not considered helped by the earlier reply.
         None => outcome == CloseOutcome::Answered && !(gave_up && row.in_queue()),
     };
     Ok((outcome, resolved))
@@ -78,7 +81,7 @@ fn note_disposition(d: &mut Draft<'_>, id: ConversationId, text: Option<&str>) -
     Ok(())
 }
 
-/// How it counts when the customer stops waiting, or has stopped when they left.
+/// Returns the outcome for a customer who stopped waiting: answered, abandoned or short-abandoned.
 pub(crate) fn outcome_without_answer(d: &Draft<'_>, id: ConversationId) -> Result<CloseOutcome, Rejection> {
     let row = d.conversation(id)?;
     let waited_ms = unserved_wait_ms(d, row)?;
@@ -104,7 +107,8 @@ fn unserved_wait_ms(d: &Draft<'_>, row: &Conversation) -> Result<u64, Rejection>
     Ok(row.unserved_wait_ms(d.at_ms, calendar::closed_since_ms(d, calendar)))
 }
 
-/// Ends an open conversation: an outstanding offer is withdrawn, its owner goes into wrap-up where the queue has one.
+/// Closes an open conversation. A pending offer is withdrawn, and the assignee enters wrap-up if the queue has it
+/// enabled.
 pub(crate) fn end(d: &mut Draft<'_>, id: ConversationId, outcome: CloseOutcome) -> Result<(), Rejection> {
     if matches!(d.conversation(id)?.stage, Stage::Offered { .. }) {
         offer::end(
@@ -185,8 +189,11 @@ pub(crate) fn end(d: &mut Draft<'_>, id: ConversationId, outcome: CloseOutcome) 
     }
 }
 
-/// It can be opened again until then. Only the state knows where people of channels are reached, and which of their messages have come: so it stays
-/// as long as an answer may still be tried, or a provider repeat itself.
+/// Moves a conversation to the closed stage, from which it can be reopened until `until_ms`, and schedules its
+/// archival.
+///
+/// Archival is delayed for conversations on external channels, because delivery retries need the customer's address and
+/// redelivered messages must be deduplicated. It is also delayed for calls, whose recordings arrive later.
 fn rest(d: &mut Draft<'_>, id: ConversationId, until_ms: u64) -> Result<(), Rejection> {
     let recorded_until_ms = match d.conversation(id)?.is_call() {
         true => d.at_ms.saturating_add(limits::CALL_RETENTION_MS),
@@ -201,7 +208,7 @@ fn rest(d: &mut Draft<'_>, id: ConversationId, until_ms: u64) -> Result<(), Reje
     Ok(())
 }
 
-/// Closed at once, kept for so long.
+/// Closes a conversation without wrap-up. It can be reopened for `kept_ms` milliseconds.
 pub(crate) fn close_immediately(
     d: &mut Draft<'_>,
     id: ConversationId,
@@ -232,7 +239,7 @@ fn announce_close(d: &mut Draft<'_>, id: ConversationId, outcome: CloseOutcome) 
     Ok(())
 }
 
-/// The agent is done with it.
+/// Ends a conversation's wrap-up and frees the agent. Does nothing if the conversation is not in wrap-up.
 pub(crate) fn end_wrap_up(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
     let row = d.conversation(id)?;
     let (epoch, queue) = (row.epoch, row.queue);
@@ -264,14 +271,14 @@ pub(crate) fn end_wrap_up(d: &mut Draft<'_>, id: ConversationId) -> Result<(), R
     rest(d, id, until_ms)
 }
 
-/// By its deadline.
+/// Ends wrap-up when its timer fires.
 pub(crate) fn wrap_up_end(d: &mut Draft<'_>, id: ConversationId, epoch: Epoch) -> Result<Receipt, Rejection> {
     d.must_be_alarm_due(id, Some(epoch), Alarm::WrapUpEnd)?;
     end_wrap_up(d, id)?;
     Ok(d.receipt_for(id))
 }
 
-/// By hand.
+/// Ends wrap-up at the agent's request and records the optional disposition.
 pub(crate) fn finish_wrap_up(
     d: &mut Draft<'_>,
     id: ConversationId,
@@ -301,7 +308,8 @@ fn in_wrap_up(d: &Draft<'_>, id: ConversationId, agent: AgentId, epoch: Epoch) -
     }
 }
 
-/// More time, up to what the queue allows in all. A manual wrap-up has its longest length from the start.
+/// Extends a timed wrap-up by `by_ms`, up to a total of the queue's `extension_max_ms`. A manual wrap-up cannot be
+/// extended, because it starts with its maximum duration.
 pub(crate) fn extend_wrap_up(
     d: &mut Draft<'_>,
     id: ConversationId,
@@ -327,7 +335,7 @@ pub(crate) fn extend_wrap_up(
     let extended_ms = extended_ms.saturating_add(by_ms);
     if extended_ms > max {
         return Err(Rejection::TooLarge {
-            what: "extension".to_owned(),
+            what: "total wrap-up extension in milliseconds".to_owned(),
             is: extended_ms,
             max,
         });
@@ -355,7 +363,8 @@ pub(crate) fn extend_wrap_up(
     })
 }
 
-/// Whether a word of the customer could still belong to it.
+/// Returns whether a new customer message can be added to this conversation, because it is open or can still be
+/// reopened.
 pub(crate) fn may_continue(d: &Draft<'_>, row: &Conversation) -> bool {
     match row.stage {
         Stage::Closed { until_ms } | Stage::WrapUp { until_ms, .. } => {
@@ -365,7 +374,7 @@ pub(crate) fn may_continue(d: &Draft<'_>, row: &Conversation) -> bool {
     }
 }
 
-/// Waits again, as one who has just come, for the last agent alone for a short while.
+/// Reopens a closed conversation and queues it as a new arrival. It is briefly reserved for its last agent.
 pub(crate) fn reopen(d: &mut Draft<'_>, id: ConversationId, by: &Author) -> Result<Receipt, Rejection> {
     let row = d.conversation(id)?;
     let (Stage::Closed { until_ms } | Stage::WrapUp { until_ms, .. }) = row.stage else {
@@ -379,7 +388,7 @@ pub(crate) fn reopen(d: &mut Draft<'_>, id: ConversationId, by: &Author) -> Resu
         }
         Author::Supervisor(principal) => validate::supervisor(d, principal)?,
     }
-    // A telephone call has no line any more.
+    // A call cannot be reopened, because the caller has hung up.
     if let Some(until_ms) = row.service.ended_at_ms.filter(|_| row.is_call()) {
         return Err(Rejection::TooLateToReopen { until_ms });
     }
@@ -388,7 +397,7 @@ pub(crate) fn reopen(d: &mut Draft<'_>, id: ConversationId, by: &Author) -> Resu
     }
     let Some(queue) = row.queue else {
         return Err(Rejection::NotEligible {
-            why: "it was never admitted to a queue".to_owned(),
+            why: "the conversation cannot be reopened because it was never admitted to a queue".to_owned(),
         });
     };
     if reroute::is_needed(d, row) {
@@ -423,7 +432,7 @@ pub(crate) fn reopen(d: &mut Draft<'_>, id: ConversationId, by: &Author) -> Resu
         row.left_at_ms = None;
     }
     let last = row.offers.last_agent;
-    // Stale, from here on, is whatever was in flight for the life before.
+    // Invalidate commands that are still in flight from before the conversation was closed.
     d.next_epoch(id)?;
     d.entry(id, EntryKind::Reopened)?;
     let queue = match place {
@@ -452,7 +461,7 @@ pub(crate) fn reopen(d: &mut Draft<'_>, id: ConversationId, by: &Author) -> Resu
     })
 }
 
-/// The window to reopen is over: it leaves the state.
+/// Removes a closed conversation from the state when its archive timer fires.
 pub(crate) fn archive(d: &mut Draft<'_>, id: ConversationId) -> Result<Receipt, Rejection> {
     d.must_be_alarm_due(id, None, Alarm::Archive)?;
     outbox::expire_all(d, id)?;
@@ -467,7 +476,10 @@ pub(crate) fn leave(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejecti
     Ok(())
 }
 
-/// CSAT: what the customer says of whoever had it last; once, also while it is reopened, and after its end until it is archived.
+/// Records the customer's satisfaction (CSAT) rating for the conversation's last agent.
+///
+/// A conversation can be rated once, from its first assignment until it is archived. A reopened conversation can be
+/// rated again after its next assignment.
 pub(crate) fn rate(
     d: &mut Draft<'_>,
     id: ConversationId,
@@ -475,7 +487,7 @@ pub(crate) fn rate(
     comment: Option<&str>,
 ) -> Result<Receipt, Rejection> {
     if !(1..=limits::RATING_MAX).contains(&rating) {
-        let why = format!("{rating} is none; a rating is 1 to {}", limits::RATING_MAX);
+        let why = format!("{rating} is not between 1 and {}", limits::RATING_MAX);
         return Err(validate::invalid("rating", why));
     }
     if let Some(comment) = comment {

@@ -39,7 +39,7 @@ impl World {
         self.number += 1;
         let key = by.map(|principal| IdempotencyKey {
             principal,
-            instance: self.number, // a tab of its own
+            instance: self.number, // each command comes from a new client instance
             number: 1,
         });
         let envelope = Envelope {
@@ -52,7 +52,7 @@ impl World {
         let receipt = self
             .state
             .apply(self.number, self.number, &envelope, &mut events)
-            .expect("done");
+            .expect("the command succeeds");
         for TenantEvent { event, .. } in events {
             if let Event::Entry(entry) = event
                 && let EntryKind::Message { body, .. } = entry.kind
@@ -63,7 +63,7 @@ impl World {
         receipt
     }
 
-    /// The conversation that a start ends up in.
+    /// Starts a conversation and returns the ID of the conversation that received the message.
     fn start(&mut self, by: Principal, channel: &str, text: &str) -> ConversationId {
         self.start_at(by, channel, text, None)
     }
@@ -90,11 +90,11 @@ impl World {
             callback: None,
         };
         let receipt = self.apply(Some(by), command);
-        let conversation = receipt.conversation.expect("which");
+        let conversation = receipt.conversation.expect("the receipt has a conversation ID");
         assert_eq!(
             self.said.last(),
             Some(&(conversation, text.to_owned())),
-            "its words are in it"
+            "the message is added to the returned conversation"
         );
         conversation
     }
@@ -105,7 +105,7 @@ fn ann() -> Principal {
 }
 
 #[test]
-fn a_second_start_goes_on_with_the_open_conversation() {
+fn second_start_continues_the_open_conversation() {
     let mut world = World::new();
     let first = world.start(ann(), "web_chat", "hello");
     assert_eq!(world.start(ann(), "web_chat", "hello?"), first);
@@ -114,7 +114,7 @@ fn a_second_start_goes_on_with_the_open_conversation() {
     assert_ne!(
         world.start(staff, "web_chat", "for ann"),
         first,
-        "staff begins what they like"
+        "staff always start a new conversation"
     );
     let close = |conversation| Command::Close {
         conversation,
@@ -123,17 +123,20 @@ fn a_second_start_goes_on_with_the_open_conversation() {
         resolved: None,
     };
     let second = world.start(ann(), "web_chat", "and now?");
-    assert_ne!(second, first, "the newest of those that are open");
+    assert_ne!(second, first, "the newest open conversation is continued");
     for conversation in [first, second] {
         world.apply(Some(ann()), close(conversation));
     }
     let third = world.start(ann(), "web_chat", "me again");
-    assert!(![first, second].contains(&third), "what has ended is over");
+    assert!(
+        ![first, second].contains(&third),
+        "a closed conversation is not continued"
+    );
 }
 
-/// An appointment for tomorrow stays for tomorrow.
+/// A new chat must not wake a conversation that is scheduled for later.
 #[test]
-fn what_is_put_off_keeps_its_time() {
+fn scheduled_conversation_is_not_continued() {
     let mut world = World::new();
     let later = world.start_at(ann(), "web_chat", "tomorrow", Some(1_000_000));
     let now = world.start(ann(), "web_chat", "something else");
@@ -141,13 +144,16 @@ fn what_is_put_off_keeps_its_time() {
     assert_eq!(world.start(ann(), "web_chat", "hello?"), now);
     let tenant = world.state.tenant(TenantId(1)).expect("the tenant");
     assert_eq!(
-        tenant.conversation(later).expect("the later one").phase,
+        tenant
+            .conversation(later)
+            .expect("the scheduled conversation exists")
+            .phase,
         Phase::Scheduled
     );
 }
 
 #[test]
-fn a_tenant_may_want_more_than_one() {
+fn open_per_channel_allows_several_conversations() {
     let mut world = World::new();
     let settings = RoutingSettings {
         open_per_channel: 2,

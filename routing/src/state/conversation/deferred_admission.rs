@@ -15,14 +15,16 @@ use crate::state::rows::index::WaitingKey;
 use crate::state::rows::queue::Queue;
 use crate::state::rows::tenant::Tenant;
 
-/// How long a queue whose oldest has waited for too long is left alone.
+/// The delay before admission is retried for a queue whose oldest conversation has waited longer than `wait_max_ms`.
 const RETRY_MS: u64 = 1_000;
 
-/// The others come with the next command: it is due at once, too.
+/// The maximum number of conversations admitted by one command. If more remain, the timer fires again immediately.
 const ADMIT_BATCH_MAX: usize = 1_000;
 
 impl Conversation {
-    /// Its place among those who want into a queue. Who is offered somewhere may be served there: nobody takes them away from that.
+    /// Returns the queue that the conversation is waiting to enter, and its sort key for admission.
+    ///
+    /// Returns `None` while the conversation is offered, so that a move never interrupts an offer.
     pub(crate) fn deferred(&self) -> Option<(QueueId, WaitingKey)> {
         let queue = self.queueing().pending_queue?;
         if !matches!(self.stage, Stage::Waiting | Stage::Scheduled) {
@@ -33,7 +35,7 @@ impl Conversation {
 }
 
 impl Tenant {
-    /// Somebody wants into the queue, and it is open and has room.
+    /// Returns whether conversations are waiting to enter the queue, and the queue is open and below its length limit.
     fn can_admit(&self, id: QueueId, row: &Queue) -> bool {
         let length_max = row.settings.length_max;
         self.index.deferred.contains_key(&id)
@@ -41,7 +43,7 @@ impl Tenant {
             && (length_max == 0 || self.queue_counts(id).in_queue() < length_max)
     }
 
-    /// Deadlines of all queues that somebody may come into.
+    /// Returns an immediately due timer for each queue that can admit deferred conversations.
     pub(crate) fn admission_timers(&self) -> Vec<Due> {
         let wanted = self.index.deferred.keys();
         let rows = wanted.filter_map(|id| Some((*id, self.stored.queues.get(id)?)));
@@ -54,7 +56,7 @@ impl Tenant {
     }
 }
 
-/// Put off until the queue takes it.
+/// Snoozes a conversation until `queue` can admit it.
 pub(crate) fn defer(d: &mut Draft<'_>, id: ConversationId, queue: QueueId) -> Result<(), Rejection> {
     let row = d.queue(queue)?;
     let opens_ms = crate::state::config::calendar::opens_ms(d, row.settings.calendar);
@@ -73,7 +75,7 @@ pub(crate) fn defer(d: &mut Draft<'_>, id: ConversationId, queue: QueueId) -> Re
     Ok(())
 }
 
-/// The queue has room: whoever wants in comes, as many as fit.
+/// Admits as many deferred conversations as the queue has space for, oldest first.
 pub(crate) fn admit_deferred(d: &mut Draft<'_>, queue: QueueId) -> Result<Receipt, Rejection> {
     let row = d.queue(queue).map_err(|_| Rejection::NothingOutstanding)?;
     if !d.base().can_admit(queue, &row) {

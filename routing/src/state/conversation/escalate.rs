@@ -21,7 +21,8 @@ use crate::state::draft::Draft;
 use crate::state::rows::conversation::RoutingRequirements;
 use crate::state::rows::conversation::{Alarm, Stage};
 
-/// Steps by length, of a conversation that joins the queue now: to which queue it goes on, if to another.
+/// Runs the escalation steps that depend on queue length for a conversation that is joining `queue`. Returns the next
+/// queue if a step moves the conversation immediately.
 pub(crate) fn by_length(d: &mut Draft<'_>, id: ConversationId, queue: QueueId) -> Result<Option<QueueId>, Rejection> {
     let length = d.base().queue_counts(queue).in_queue();
     for (step, escalation) in d.queue(queue)?.settings.escalations.iter().enumerate() {
@@ -51,8 +52,10 @@ pub(crate) fn by_length(d: &mut Draft<'_>, id: ConversationId, queue: QueueId) -
     Ok(None)
 }
 
-/// A step by time. Steps that were due before it are taken first, so that they compose in the order of their deadlines whatever the
-/// order in which those were noticed: after an outage many are noticed at once.
+/// Runs a timed escalation step when its timer fires.
+///
+/// Steps with earlier deadlines run first. This keeps the result independent of the order in which timers fire, for
+/// example when many are overdue after an outage.
 pub(crate) fn by_time(d: &mut Draft<'_>, id: ConversationId, step: u8) -> Result<Receipt, Rejection> {
     let due_ms = d.must_be_alarm_due(id, None, Alarm::Escalation(step))?;
     let row = d.conversation(id)?;
@@ -69,7 +72,7 @@ pub(crate) fn by_time(d: &mut Draft<'_>, id: ConversationId, step: u8) -> Result
     due.sort_unstable();
     for (_, step) in due {
         let row = d.conversation_mut(id)?;
-        // Moved or closed: what is left was for who still waits here.
+        // The remaining steps do not apply once the conversation has been moved or closed.
         if row.stage != Stage::Waiting || row.queue != Some(queue) {
             break;
         }
@@ -111,7 +114,7 @@ fn close(d: &mut Draft<'_>, id: ConversationId, text: &str) -> Result<(), Reject
     close::end(d, id, outcome)
 }
 
-/// Who waits asks for something else from now on; relaxations begin anew.
+/// Replaces a conversation's required and preferred skills, and restarts its relaxation steps.
 pub(crate) fn change_requirements(
     d: &mut Draft<'_>,
     id: ConversationId,
@@ -142,7 +145,7 @@ fn reclassify(
     Ok(())
 }
 
-/// The deadlines of the steps by time that have not been taken, of a conversation that waits.
+/// Sets a waiting conversation's timers for the timed escalation steps that have not run yet.
 pub(crate) fn set_alarms(row: &mut crate::state::rows::conversation::Conversation, settings: &QueueSettings) {
     row.alarms.retain(|(alarm, _)| !matches!(alarm, Alarm::Escalation(_)));
     let (since_ms, done) = (row.queue_since_ms, row.escalated);
@@ -155,7 +158,7 @@ pub(crate) fn set_alarms(row: &mut crate::state::rows::conversation::Conversatio
     }
 }
 
-/// The settings of a queue changed: what has to do with waiting in it begins anew, for those who are there.
+/// Restarts escalation or relaxation for a queue's conversations if the corresponding settings differ from `before`.
 pub(crate) fn rearm(d: &mut Draft<'_>, queue: QueueId, before: &QueueSettings) -> Result<(), Rejection> {
     let settings = d.queue(queue)?.settings.clone();
     let escalates = settings.escalations != before.escalations;
@@ -173,7 +176,7 @@ pub(crate) fn rearm(d: &mut Draft<'_>, queue: QueueId, before: &QueueSettings) -
         if relaxes {
             relax::start_over(row);
         }
-        // Offered: when it waits again.
+        // An offered conversation gets its timers when it returns to waiting.
         if row.stage == Stage::Waiting && row.queue == Some(queue) {
             set_alarms(row, &settings);
             relax::set_alarms(row, &settings);

@@ -13,7 +13,8 @@ use crate::state::rows::tenant::Tenant;
 use crate::state::validate;
 
 impl Tenant {
-    /// Applies the command if it is the usual one. `None`: it is not, and nothing has changed.
+    /// Applies the command if it is an ordinary message in an active chat. Otherwise returns `None` and changes
+    /// nothing.
     pub(crate) fn apply_fast_path(
         &mut self,
         command: &Command,
@@ -61,7 +62,8 @@ impl Tenant {
     }
 }
 
-/// Customer and owner have both spoken before, one of them speaks, and there is no external participant.
+/// Returns whether a message can take the fast path. Its author must be the customer or the assignee, both must have
+/// written before, and no external channel or external participant may be involved.
 fn is_eligible(row: &Conversation, author: &Author) -> bool {
     let Stage::Assigned { agent: owner, .. } = row.stage else {
         return false;

@@ -20,7 +20,7 @@ use crate::rejection::Rejection;
 use crate::state::draft::Draft;
 use crate::state::rows::conversation::{Alarm, Stage};
 
-/// Something was said, or it was assigned just now: the time until it is idle begins anew.
+/// Restarts the idle pause timer after a message or an assignment.
 pub(crate) fn broken(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
     let row = d.conversation(id)?;
     let (Stage::Assigned { .. }, Some(queue)) = (row.stage, row.queue) else {
@@ -36,7 +36,8 @@ pub(crate) fn broken(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Reject
     Ok(())
 }
 
-/// An agent has said something to the customer.
+/// Starts the silent abandonment timer after an agent's message, unless it is already running or the customer has
+/// written since the assignment.
 pub(crate) fn asked(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
     let row = d.conversation(id)?;
     let (Stage::Assigned { .. }, Some(queue)) = (row.stage, row.queue) else {
@@ -51,7 +52,7 @@ pub(crate) fn asked(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejecti
     Ok(())
 }
 
-/// The customer has said something.
+/// Records that the customer has written since the assignment, and cancels the silent abandonment timer.
 pub(crate) fn answered(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
     let row = d.conversation_mut(id)?;
     if matches!(row.stage, Stage::Assigned { .. } | Stage::Paused { .. }) {
@@ -61,7 +62,8 @@ pub(crate) fn answered(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Reje
     Ok(())
 }
 
-/// Nobody has said anything for long.
+/// Pauses a conversation when its idle timer fires. The timer restarts instead during a call, or if a disconnected
+/// assignee still owes a reply.
 pub(crate) fn idle(d: &mut Draft<'_>, id: ConversationId, epoch: Epoch) -> Result<Receipt, Rejection> {
     d.must_be_alarm_due(id, Some(epoch), Alarm::IdlePause)?;
     let speak = d.conversation(id)?.attributes.get(IN_CALL) == Some(&Value::Number(epoch.0.cast_signed()));
@@ -76,7 +78,7 @@ pub(crate) fn idle(d: &mut Draft<'_>, id: ConversationId, epoch: Epoch) -> Resul
     Ok(d.receipt_for(id))
 }
 
-/// The customer has not answered.
+/// Closes a conversation as silently abandoned when the customer has not replied in time.
 pub(crate) fn abandoned(d: &mut Draft<'_>, id: ConversationId, epoch: Epoch) -> Result<Receipt, Rejection> {
     d.must_be_alarm_due(id, Some(epoch), Alarm::SilentAbandon)?;
     d.conversation_mut(id)?.resolved = false;

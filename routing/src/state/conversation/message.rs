@@ -24,14 +24,15 @@ pub(crate) fn message(
     let is_back = author == Author::Customer && d.conversation(id)?.delivery().reach.is_some();
     let receipt = post(d, id, EntryKind::Message { author, body })?;
     if is_back {
-        // On a page again, after some mails: answers go there.
+        // The customer has returned to web chat from another channel, such as email, so stop sending replies to that
+        // channel.
         d.conversation_mut(id)?
             .update_delivery(|delivery| (delivery.reach, delivery.outbox.tracked_from) = (None, None));
     }
     Ok(receipt)
 }
 
-/// Whether somebody could say something now.
+/// Checks that `author` is allowed to post to the conversation now.
 pub(crate) fn may_post(d: &Draft<'_>, id: ConversationId, author: &Author) -> Result<(), Rejection> {
     let row = d.conversation(id)?;
     match author {
@@ -46,7 +47,7 @@ pub(crate) fn may_post(d: &Draft<'_>, id: ConversationId, author: &Author) -> Re
     Ok(())
 }
 
-/// Somebody says something, in words or with a file.
+/// Appends a message or a file to the transcript, and updates the reply and idle timers.
 pub(crate) fn post(d: &mut Draft<'_>, id: ConversationId, said: EntryKind) -> Result<Receipt, Rejection> {
     let author = match &said {
         EntryKind::Message { author, .. } | EntryKind::File { author, .. } => author.clone(),
@@ -59,7 +60,7 @@ pub(crate) fn post(d: &mut Draft<'_>, id: ConversationId, said: EntryKind) -> Re
         if author != Author::Customer {
             return Err(validate::wrong_state(row, "open"));
         }
-        // Who writes on wants to go on with it.
+        // A customer's message reopens a closed conversation.
         close::reopen(d, id, &author)?;
     }
     let answers = match &author {
@@ -88,7 +89,7 @@ pub(crate) fn post(d: &mut Draft<'_>, id: ConversationId, said: EntryKind) -> Re
     })
 }
 
-/// The customer writes: they are here, they want an answer, and what was paused or put off goes on.
+/// Records a customer's message, and resumes the conversation if it is paused or snoozed.
 fn post_from_customer(d: &mut Draft<'_>, id: ConversationId, said: EntryKind) -> Result<Seq, Rejection> {
     let seq = record_customer_message(d, id, said)?;
     match d.conversation(id)?.stage {
@@ -99,7 +100,8 @@ fn post_from_customer(d: &mut Draft<'_>, id: ConversationId, said: EntryKind) ->
     Ok(seq)
 }
 
-/// The customer's words, also their first ones.
+/// Appends a customer's message, marks the customer as present and awaiting a reply, and starts the no-reply timer if
+/// one applies.
 pub(crate) fn record_customer_message(
     d: &mut Draft<'_>,
     id: ConversationId,
@@ -176,7 +178,7 @@ pub(crate) fn read(d: &mut Draft<'_>, id: ConversationId, reader: Reader, seq: S
     if seq > last {
         return Err(Rejection::Invalid {
             what: "seq".to_owned(),
-            why: format!("the last entry is {last}"),
+            why: format!("cannot mark entries as read beyond the last one, which is {last}"),
         });
     }
     let place = row.notes.read.binary_search_by_key(&reader, |(who, _)| *who);
@@ -216,16 +218,16 @@ pub(crate) fn attributes(
     Ok(d.receipt_for(id))
 }
 
-/// Where a change to attributes comes from.
+/// The origin of a change to a conversation's attributes, which determines the size limits that apply.
 #[derive(Clone, Copy)]
 pub(crate) enum AttributeSource {
     /// A client or an inbound message. Keys without the staff prefix count against the customer's budget.
     Client,
-    /// A bot's or a model's turn, which the customer's budget does not limit.
+    /// A bot or an LLM. The customer's budget does not apply.
     Automation,
 }
 
-/// Changes attributes, whatever the conversation's state.
+/// Sets or removes (`None`) a conversation's attributes, regardless of its stage.
 pub(crate) fn update_attributes(
     d: &mut Draft<'_>,
     id: ConversationId,
@@ -249,7 +251,7 @@ pub(crate) fn update_attributes(
     Ok(())
 }
 
-/// Words of the settings, in plain text.
+/// Posts a plain-text system message, such as a queue's greeting.
 pub(crate) fn post_system_text(d: &mut Draft<'_>, id: ConversationId, text: String) -> Result<(), Rejection> {
     let media_type = "text/plain".to_owned();
     post_system_message(d, id, Body { media_type, text })

@@ -38,8 +38,10 @@ pub(crate) fn offer(
     make(d, id, &[agent], explanation)
 }
 
-/// To those of them who may have it still; refused, for the cause of the first, when that is nobody. Under one epoch and
-/// one deadline: each takes capacity until the offer to them ends, the first to accept has it.
+/// Offers a conversation to several agents at once, skipping those who are no longer eligible.
+///
+/// The offers share one epoch and one deadline. Each uses its agent's capacity until it ends, and the first agent to
+/// accept is assigned. If no agent is eligible, the first agent's rejection is returned.
 pub(crate) fn offer_to_many(
     d: &mut Draft<'_>,
     id: ConversationId,
@@ -50,7 +52,10 @@ pub(crate) fn offer_to_many(
     validate::at_most("number of agents", agents.len(), limits::PARALLEL_OFFERS_MAX)?;
     let twice = |(at, agent): (usize, &AgentId)| agents[..at].contains(agent);
     if agents.is_empty() || agents.iter().enumerate().any(twice) {
-        return Err(validate::invalid("agents", "name at least one, and each once"));
+        return Err(validate::invalid(
+            "agents",
+            "must list at least one agent, without duplicates",
+        ));
     }
     let (row, serving) = waiting(d, id)?;
     let (mut able, mut refusal) = (Vec::with_capacity(agents.len()), None);
@@ -78,7 +83,8 @@ fn waiting<'d>(d: &'d Draft<'_>, id: ConversationId) -> Result<(&'d Conversation
     }
 }
 
-/// The offer to one or several who may have it, the best first; where the queue does not ask, it is the best one's.
+/// Creates offers for `agents`, who must be eligible and ordered best first. If the queue has `auto_accept` enabled,
+/// the first agent is assigned immediately.
 fn make(
     d: &mut Draft<'_>,
     id: ConversationId,
@@ -144,7 +150,8 @@ fn make(
     Ok(receipt)
 }
 
-/// What the next choice will ask of this one, so that a new leader's goes on from here; the turn has gone round to `last`.
+/// Records the round-robin and weighted scheduling position, so that a new leader can continue from it. `last` is the
+/// last agent who received the offer.
 fn record_offer_turn(
     d: &mut Draft<'_>,
     id: ConversationId,
@@ -165,8 +172,8 @@ fn record_offer_turn(
     Ok(())
 }
 
-/// Whether this agent may be offered this conversation now; the same question that the queue manager asked, asked again where
-/// the answer binds.
+/// Checks that the agent can be offered the conversation now. This repeats the queue manager's check, whose view may be
+/// stale.
 fn may_be_assigned(
     who: &Agent,
     agent: AgentId,
@@ -184,23 +191,23 @@ fn may_be_assigned(
     }
     if row.held() {
         return Err(Rejection::WrongState {
-            is: "held".to_owned(),
+            is: "on hold for a disconnected customer".to_owned(),
             needs: "waiting".to_owned(),
         });
     }
     if row.awaits_opening() {
-        return no("the queue is closed, and it came after that");
+        return no("the conversation arrived outside business hours and must wait until the queue opens");
     }
     if row.excludes(agent) {
-        return no("excluded");
+        return no("they are temporarily excluded from this conversation");
     }
     match row.offers.only {
-        Some(only) if only != agent => return no("another agent is waited for"),
-        // Named in person: neither queue nor skills are asked of them.
+        Some(only) if only != agent => return no("the conversation is reserved for another agent"),
+        // An agent who was requested by name needs neither queue membership nor skills.
         Some(_) => {}
         None => must_qualify(who, row, queue)?,
     }
-    // The rate is for what comes of itself.
+    // The rate limit and warm-up do not apply to an agent who was requested by name.
     match row.offers.only {
         Some(_) => must_have_capacity(who, agent, &row.channel),
         None => no_capacity(who.supply(agent).no_capacity_at(&row.channel, at_ms)),
@@ -211,10 +218,13 @@ fn may_be_assigned(
 pub(crate) fn must_qualify(who: &Agent, row: &Conversation, queue: &Queue) -> Result<(), Rejection> {
     let no = |why: &str| Err(Rejection::NotEligible { why: why.to_owned() });
     let Some(membership) = row.queue.and_then(|queue| who.settings.queues.get(&queue)) else {
-        return no("does not serve the queue");
+        return no("they are not a member of the queue");
     };
     if !queue.rings_serving(row.rings).serve(membership.tier) {
-        return no(&format!("ring {} is not open", membership.tier));
+        return no(&format!(
+            "their tier (ring {}) is not open for this conversation",
+            membership.tier
+        ));
     }
     let able = |asked: &crate::settings::Requirement| {
         who.settings
@@ -224,15 +234,21 @@ pub(crate) fn must_qualify(who: &Agent, row: &Conversation, queue: &Queue) -> Re
     };
     let attributes = &who.settings.attributes;
     if let Some(failed) = row.needs.selectors.iter().find(|selector| !selector.holds(attributes)) {
-        return no(&format!("fails the selector on attribute {}", failed.attribute));
+        return no(&format!(
+            "they do not match the selector on attribute `{}`",
+            failed.attribute
+        ));
     }
     if let Some(lacking) = row.needs.required.iter().find(|asked| !able(asked)) {
-        return no(&format!("lacks skill {} at level {}", lacking.skill.0, lacking.level));
+        return no(&format!(
+            "they do not have skill `{}` at level {} or higher",
+            lacking.skill.0, lacking.level
+        ));
     }
     Ok(())
 }
 
-/// No command raises a load above its capacity.
+/// Checks that the agent has capacity for one more conversation on `channel`.
 pub(crate) fn must_have_capacity(who: &Agent, agent: AgentId, channel: &Channel) -> Result<(), Rejection> {
     no_capacity(who.supply(agent).no_capacity_for(channel))
 }
@@ -240,21 +256,21 @@ pub(crate) fn must_have_capacity(who: &Agent, agent: AgentId, channel: &Channel)
 fn no_capacity(why: Option<NoCapacity>) -> Result<(), Rejection> {
     let why = match why {
         None => return Ok(()),
-        // A known bug, for the tests of the tests.
+        // Injected bug, used to verify the tests.
         Some(_) if known_bugs::put_in("routing::capacity_unchecked") => return Ok(()),
-        Some(NoCapacity::InterruptibleFull) => "capacity for interruptible work is used up",
-        Some(NoCapacity::RateReached) => "has been offered as much as the rate allows",
-        Some(NoCapacity::WarmingUp) => "has signed in a short while ago and is warming up",
-        Some(NoCapacity::ChannelNotServed) => "does not serve the channel",
-        Some(NoCapacity::ChannelFull) => "has as many of this channel as allowed",
-        Some(NoCapacity::TotalFull) => "capacity is used up",
-        Some(NoCapacity::ExclusiveNeedsAll) => "it is exclusive and the agent has other work",
-        Some(NoCapacity::ExclusiveHeld) => "has exclusive work",
+        Some(NoCapacity::InterruptibleFull) => "their capacity for interruptible work is fully used",
+        Some(NoCapacity::RateReached) => "they have reached their offer rate limit",
+        Some(NoCapacity::WarmingUp) => "they signed in recently and are still in their warm-up period",
+        Some(NoCapacity::ChannelNotServed) => "they do not handle this channel",
+        Some(NoCapacity::ChannelFull) => "they have reached their conversation limit for this channel",
+        Some(NoCapacity::TotalFull) => "their total capacity is fully used",
+        Some(NoCapacity::ExclusiveNeedsAll) => "the channel is exclusive and they have other work",
+        Some(NoCapacity::ExclusiveHeld) => "they are handling a conversation on an exclusive channel",
     };
     Err(Rejection::NoCapacity { why: why.to_owned() })
 }
 
-/// Records how the conversation came to an agent whom the queue manager did not choose.
+/// Records the routing explanation for an assignment that the queue manager did not decide.
 pub(crate) fn explain(d: &mut Draft<'_>, id: ConversationId, agent: AgentId, how: String) -> Result<(), Rejection> {
     let policy_version = d.base().policy_version();
     let row = d.conversation_mut(id)?;
@@ -269,7 +285,8 @@ pub(crate) fn explain(d: &mut Draft<'_>, id: ConversationId, agent: AgentId, how
     Ok(())
 }
 
-/// The same, of an offer to several that one of them took: the choice stands, and who was quickest decided.
+/// Adds to the routing explanation that `agent` was the first to accept an offer made to `of` agents. Does nothing for
+/// a single offer.
 fn explain_first(d: &mut Draft<'_>, id: ConversationId, agent: AgentId, of: usize) -> Result<(), Rejection> {
     if of < 2 {
         return Ok(());
@@ -285,13 +302,13 @@ fn explain_first(d: &mut Draft<'_>, id: ConversationId, agent: AgentId, of: usiz
     Ok(())
 }
 
-/// What an agent is called, in explanations.
+/// Returns an agent's name for routing explanations, or the ID if the agent does not exist.
 pub(crate) fn name_of(d: &Draft<'_>, agent: AgentId) -> String {
     d.agent(agent)
         .map_or_else(|_| agent.to_string(), |row| row.settings.name.clone())
 }
 
-/// It is the agent's, under the current epoch.
+/// Assigns the conversation to `agent` under its current epoch.
 pub(crate) fn assign(d: &mut Draft<'_>, id: ConversationId, agent: AgentId) -> Result<(), Rejection> {
     let announcement = participants::becomes_owner(d, id, agent)?;
     let at_ms = d.at_ms;
@@ -303,7 +320,7 @@ pub(crate) fn assign(d: &mut Draft<'_>, id: ConversationId, agent: AgentId) -> R
         },
     )?;
     let first = !row.answered;
-    // Who was put off did not wait meanwhile, whatever their age.
+    // Time spent snoozed does not count as waiting, even if the conversation kept its age.
     let since_the_start = first && !row.promised();
     let waited_ms = at_ms.saturating_sub(if since_the_start {
         row.since_ms
@@ -311,7 +328,7 @@ pub(crate) fn assign(d: &mut Draft<'_>, id: ConversationId, agent: AgentId) -> R
         row.waiting_since_ms
     });
     if first {
-        // Of the life before, if it was reopened: this one has a first reply and a rating of its own.
+        // A reopened conversation gets a new first reply and a new rating.
         row.replied = false;
         row.extras_mut().rating = None;
         row.compact();
@@ -354,8 +371,8 @@ pub(crate) fn assign(d: &mut Draft<'_>, id: ConversationId, agent: AgentId) -> R
     )
 }
 
-/// An offer is over for everybody, and the conversation waits again in its old place. Exclusion and counting are the
-/// caller's.
+/// Ends all offers of a conversation and returns it to its previous position in the queue. The caller handles
+/// exclusions and timeout counts.
 pub(crate) fn end(d: &mut Draft<'_>, id: ConversationId, outcome: OfferOutcome) -> Result<(), Rejection> {
     for agent in d.conversation(id)?.offered_to() {
         announce_end(d, id, agent, outcome.clone())?;
@@ -363,7 +380,7 @@ pub(crate) fn end(d: &mut Draft<'_>, id: ConversationId, outcome: OfferOutcome) 
     start::wait(d, id)
 }
 
-/// An offer is over for one agent. The others' stand; when it was the last, the conversation waits again in its old place.
+/// Ends one agent's offer. If it was the last offer, the conversation returns to its previous position in the queue.
 pub(crate) fn end_for(
     d: &mut Draft<'_>,
     id: ConversationId,
@@ -409,30 +426,30 @@ fn announce_end(d: &mut Draft<'_>, id: ConversationId, agent: AgentId, outcome: 
     Ok(())
 }
 
-/// The offer that (agent, epoch) names is outstanding; or why not.
+/// Checks that the agent has a pending offer for the conversation under `epoch`.
 fn outstanding(d: &Draft<'_>, id: ConversationId, agent: AgentId, epoch: Epoch) -> Result<(), Rejection> {
     d.agent(agent)?;
     let row = d.conversation(id)?;
     let over = |why: &str| Err(Rejection::OfferOver { why: why.to_owned() });
     match row.stage {
         Stage::Offered { .. } if epoch == row.epoch && row.is_offered_to(agent) => Ok(()),
-        // A known bug, for the tests of the tests.
+        // Injected bug, used to verify the tests.
         Stage::Offered { .. } if known_bugs::put_in("routing::offer_unchecked") => Ok(()),
         _ if epoch > row.epoch => Err(Rejection::NothingOutstanding),
-        Stage::Offered { .. } if epoch == row.epoch => over("it is offered to others"),
-        Stage::Offered { .. } => over("another one has taken its place"),
+        Stage::Offered { .. } if epoch == row.epoch => over("the conversation is currently offered to other agents"),
+        Stage::Offered { .. } => over("it was replaced by a newer offer"),
         Stage::Waiting => over("it was declined, expired or withdrawn"),
         Stage::Assigned { agent: whose, .. }
         | Stage::Paused { agent: whose, .. }
         | Stage::WrapUp { agent: whose, .. } => {
             if whose == agent {
-                over("the conversation is yours already")
+                over("the conversation is already assigned to you")
             } else {
                 Err(Rejection::OfferTaken)
             }
         }
         Stage::Closed { .. } => over("the conversation is closed"),
-        Stage::Scheduled => over("the conversation was put off"),
+        Stage::Scheduled => over("the conversation was snoozed"),
     }
 }
 
@@ -489,7 +506,7 @@ pub(crate) fn decline(
     })
 }
 
-/// Not offered to them again for so long.
+/// Prevents the conversation from being offered to `agent` for `for_ms` milliseconds.
 pub(crate) fn exclude_agent(
     d: &mut Draft<'_>,
     id: ConversationId,
@@ -501,7 +518,7 @@ pub(crate) fn exclude_agent(
     if for_ms > 0 {
         row.exclude(agent, until_ms);
     }
-    // Who was waited for alone has said no: waiting on for them would wait for nobody.
+    // End a reservation for this agent, or no agent could be offered the conversation.
     if row.offers.only == Some(agent) {
         row.offers.only = None;
         row.clear_alarm(Alarm::PreferenceEnd);
@@ -509,7 +526,7 @@ pub(crate) fn exclude_agent(
     Ok(())
 }
 
-/// No answer in time.
+/// Expires a conversation's offers at their deadline. Agents who miss too many offers in a row are set to away.
 pub(crate) fn expire(d: &mut Draft<'_>, id: ConversationId, epoch: Epoch) -> Result<Receipt, Rejection> {
     d.must_be_alarm_due(id, Some(epoch), Alarm::OfferDeadline)?;
     let row = d.conversation(id)?;
@@ -528,14 +545,14 @@ pub(crate) fn expire(d: &mut Draft<'_>, id: ConversationId, epoch: Epoch) -> Res
     Ok(d.receipt_for(id))
 }
 
-/// The agent takes it.
+/// Assigns a waiting or snoozed conversation to an agent at their own request.
 pub(crate) fn pull(d: &mut Draft<'_>, id: ConversationId, agent: AgentId) -> Result<Receipt, Rejection> {
     let row = d.conversation(id)?;
     let who = d.agent(agent)?;
     must_be_connected(who)?;
     if !(who.settings.can_self_assign || who.settings.supervisor) {
         return Err(Rejection::NotPermitted {
-            why: "the agent may not pull".to_owned(),
+            why: "self-assignment requires the agent's `can_self_assign` setting or the supervisor role".to_owned(),
         });
     }
     let defer = row.stage == Stage::Scheduled;
@@ -544,7 +561,7 @@ pub(crate) fn pull(d: &mut Draft<'_>, id: ConversationId, agent: AgentId) -> Res
     }
     if row.queue.is_none_or(|queue| !who.settings.queues.contains_key(&queue)) && !who.settings.supervisor {
         return Err(Rejection::NotEligible {
-            why: "does not serve the queue".to_owned(),
+            why: "they are not a member of the queue".to_owned(),
         });
     }
     must_have_capacity(who, agent, &row.channel)?;
@@ -557,7 +574,7 @@ pub(crate) fn pull(d: &mut Draft<'_>, id: ConversationId, agent: AgentId) -> Res
     })
 }
 
-/// Given by hand, also when somebody else has it or is offered it.
+/// Assigns a conversation at a supervisor's request, replacing any pending offer or current assignee.
 pub(crate) fn assign_manually(
     d: &mut Draft<'_>,
     id: ConversationId,
@@ -591,7 +608,8 @@ pub(crate) fn assign_manually(
         }
         _ => {}
     }
-    // Asked after the offer's end: it may have been to them. An agent in the conference already holds a slot for it.
+    // Check capacity after withdrawing the offer, which may have been to this agent. An agent in the conference already
+    // holds a slot.
     if !stays {
         let channel = d.conversation(id)?.channel.clone();
         must_have_capacity(d.agent(agent)?, agent, &channel)?;

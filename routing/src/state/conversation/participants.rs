@@ -24,20 +24,20 @@ use crate::state::rows::conversation::{Alarm, Conversation, Stage};
 use crate::state::validate;
 
 impl Conversation {
-    /// As what an agent takes part beside the owner.
+    /// Returns the agent's role if they are a participant other than the assignee.
     pub(crate) fn role_of(&self, agent: AgentId) -> Option<Role> {
         let all = &self.extras.as_ref()?.participants;
         all.iter().find(|(who, _)| *who == agent).map(|(_, role)| *role)
     }
 
-    /// As what an agent is asked in, and until when.
+    /// Returns the role and the deadline of the agent's pending invitation, if any.
     pub(crate) fn invitation_of(&self, agent: AgentId) -> Option<(Role, Millis)> {
         let all = &self.extras.as_ref()?.invited;
         let found = all.iter().find(|(who, _, _)| *who == agent);
         found.map(|&(_, role, until_ms)| (role, until_ms))
     }
 
-    /// In order of joining.
+    /// Returns the participants in the order in which they joined.
     fn participants(&self) -> Vec<(AgentId, Role)> {
         self.extras
             .as_ref()
@@ -45,7 +45,7 @@ impl Conversation {
             .unwrap_or_default()
     }
 
-    /// Who owns it: assigned or paused.
+    /// Returns the assignee if the conversation is assigned or paused.
     pub(crate) fn owner(&self) -> Option<AgentId> {
         match self.stage {
             Stage::Assigned { agent, .. } | Stage::Paused { agent, .. } => Some(agent),
@@ -66,7 +66,7 @@ fn not_eligible(why: impl Into<String>) -> Rejection {
     Rejection::NotEligible { why: why.into() }
 }
 
-// ---- agents, at the owner's wish
+// ---- invited agents
 
 pub(crate) fn invite(
     d: &mut Draft<'_>,
@@ -77,21 +77,24 @@ pub(crate) fn invite(
 ) -> Result<Receipt, Rejection> {
     if role.supervises() {
         let why = format!(
-            "{} is a supervisor's; an invitation is to consult or to confer",
+            "`{}` is a supervisor role; agents can be invited only as `consult` or `conference`",
             role.as_str()
         );
         return Err(validate::invalid("role", why));
     }
     validate::owner(d, id, by, epoch)?;
     if agent == by {
-        return Err(not_eligible("the agent owns the conversation"));
+        return Err(not_eligible("they are already the assignee"));
     }
     let who = d.agent(agent)?;
     must_be_connected(who)?;
     let row = d.conversation(id)?;
     let deadline_ms = match (row.role_of(agent), row.invitation_of(agent)) {
         (Some(is), _) if is == role || is.supervises() => {
-            return Err(not_eligible(format!("the agent takes part already: {}", is.as_str())));
+            return Err(not_eligible(format!(
+                "they are already a participant with the role `{}`",
+                is.as_str()
+            )));
         }
         (Some(_), _) => {
             change_role(d, id, agent, role)?;
@@ -101,7 +104,10 @@ pub(crate) fn invite(
             });
         }
         (None, Some((is, until_ms))) => {
-            let why = format!("the agent is asked in already: {}, until {until_ms}", is.as_str());
+            let why = format!(
+                "they already have an invitation for the role `{}`, which expires at {until_ms}",
+                is.as_str()
+            );
             return Err(not_eligible(why));
         }
         (None, None) => {
@@ -145,10 +151,10 @@ pub(crate) fn answer(
     let row = d.conversation(id)?;
     let Some((role, _)) = row.invitation_of(agent) else {
         return match row.role_of(agent) {
-            // Said twice.
+            // Accepting twice is idempotent.
             Some(role) if accept && !role.supervises() => Ok(d.receipt_for(id)),
             _ => Err(Rejection::OfferOver {
-                why: "the agent is not asked in, or not any more".to_owned(),
+                why: "the agent has no pending invitation to this conversation".to_owned(),
             }),
         };
     };
@@ -170,7 +176,7 @@ pub(crate) fn answer(
     })
 }
 
-/// No answer in time.
+/// Expires an invitation that was not answered in time.
 pub(crate) fn invitation_end(d: &mut Draft<'_>, id: ConversationId, agent: AgentId) -> Result<Receipt, Rejection> {
     d.must_be_alarm_due(id, None, Alarm::InvitationEnd(agent))?;
     end_invitation(d, id, agent, OfferOutcome::Expired)?;
@@ -188,7 +194,7 @@ pub(crate) fn remove(
     match (row.role_of(agent), row.invitation_of(agent)) {
         (Some(role), _) if role.supervises() => {
             return Err(Rejection::NotPermitted {
-                why: "a supervisor goes of themself".to_owned(),
+                why: "the assignee cannot remove a supervisor from the conversation".to_owned(),
             });
         }
         (Some(_), _) => go(d, id, agent, "removed")?,
@@ -204,7 +210,8 @@ pub(crate) fn remove(
     })
 }
 
-/// Warm transfer: whoever was asked in has it now, under a new epoch, in its old age. Their load stays what it is.
+/// Completes a warm transfer by assigning the conversation to an invited participant. The conversation gets a new epoch
+/// and keeps its age.
 pub(crate) fn complete_transfer(
     d: &mut Draft<'_>,
     id: ConversationId,
@@ -216,7 +223,7 @@ pub(crate) fn complete_transfer(
         None => return Err(Rejection::NotAParticipant),
         Some(role) if role.supervises() => {
             let why = format!(
-                "the agent takes part as {}; a warm transfer goes to who was invited",
+                "they joined with the supervisor role `{}`, and a warm transfer requires an invited agent",
                 role.as_str()
             );
             return Err(not_eligible(why));
@@ -234,7 +241,7 @@ pub(crate) fn complete_transfer(
     })
 }
 
-/// From its owner to one who takes part.
+/// Reassigns a conversation from its assignee to the participant `to`, and withdraws pending invitations.
 pub(crate) fn transfer_ownership(
     d: &mut Draft<'_>,
     id: ConversationId,
@@ -253,7 +260,7 @@ pub(crate) fn transfer_ownership(
 pub(crate) fn join_as(d: &mut Draft<'_>, id: ConversationId, agent: AgentId, role: Role) -> Result<Receipt, Rejection> {
     if !role.supervises() {
         let why = format!(
-            "{} is by invitation; a supervisor joins to monitor, whisper or barge",
+            "`{}` requires an invitation; a supervisor can join as `monitor`, `whisper` or `barge`",
             role.as_str()
         );
         return Err(validate::invalid("role", why));
@@ -270,15 +277,20 @@ pub(crate) fn join_as(d: &mut Draft<'_>, id: ConversationId, agent: AgentId, rol
         return Err(validate::wrong_state(row, "open"));
     }
     if row.owner() == Some(agent) {
-        return Err(not_eligible("the agent owns the conversation"));
+        return Err(not_eligible("they are already the assignee"));
     }
     if row.invitation_of(agent).is_some() {
-        return Err(not_eligible("the agent is asked in: that is to be answered first"));
+        return Err(not_eligible(
+            "they must first accept or decline their pending invitation",
+        ));
     }
     match row.role_of(agent) {
         Some(is) if is == role => return Ok(d.receipt_for(id)),
         Some(is) if !is.supervises() => {
-            let why = format!("the agent takes part as {}: to be left first", is.as_str());
+            let why = format!(
+                "they are a participant with the role `{}` and must leave the conversation first",
+                is.as_str()
+            );
             return Err(not_eligible(why));
         }
         Some(_) => change_role(d, id, agent, role)?,
@@ -293,14 +305,14 @@ pub(crate) fn join_as(d: &mut Draft<'_>, id: ConversationId, agent: AgentId, rol
     })
 }
 
-// ---- all of them
+// ---- all participants
 
 pub(crate) fn leave(d: &mut Draft<'_>, id: ConversationId, agent: AgentId) -> Result<Receipt, Rejection> {
     d.agent(agent)?;
     let row = d.conversation(id)?;
     if row.owner() == Some(agent) {
         return Err(not_eligible(
-            "the agent owns the conversation: it is closed, transferred or put off",
+            "the assignee cannot leave a conversation; close, transfer or snooze it instead",
         ));
     }
     if row.role_of(agent).is_none() {
@@ -331,7 +343,8 @@ pub(crate) fn whisper(
         Some(role) if role.whispers() => {}
         Some(_) => {
             return Err(Rejection::NotPermitted {
-                why: "who monitors writes nothing: to whisper or barge comes first".to_owned(),
+                why: "a monitoring supervisor cannot send whispers; switch to the `whisper` or `barge` role first"
+                    .to_owned(),
             });
         }
     }
@@ -343,7 +356,8 @@ pub(crate) fn whisper(
     })
 }
 
-/// Whether this participant may write to the customer; and whether that answers for the agents.
+/// Checks that a participant may write to the customer. Returns whether their message counts as an agent's reply, which
+/// a supervisor's does not.
 pub(crate) fn may_speak(d: &Draft<'_>, id: ConversationId, agent: AgentId) -> Result<bool, Rejection> {
     d.agent(agent)?;
     match d.conversation(id)?.role_of(agent) {
@@ -351,16 +365,16 @@ pub(crate) fn may_speak(d: &Draft<'_>, id: ConversationId, agent: AgentId) -> Re
         Some(role) if role.speaks() => Ok(!role.supervises()),
         Some(role) => Err(Rejection::NotPermitted {
             why: format!(
-                "who takes part as {} does not write to the customer: conference and barge do",
+                "a participant with the role `{}` cannot write to the customer; this requires `conference` or `barge`",
                 role.as_str()
             ),
         }),
     }
 }
 
-// ---- when something happens to the conversation or to them
+// ---- reactions to changes in the conversation or its agents
 
-/// The owner's guests leave with the owner, except for `next_owner`.
+/// Withdraws all invitations and removes the invited participants, except `next_owner`. Supervisors stay.
 pub(crate) fn remove_guests(
     d: &mut Draft<'_>,
     id: ConversationId,
@@ -377,7 +391,7 @@ pub(crate) fn remove_guests(
     Ok(())
 }
 
-/// It is closed.
+/// Withdraws all invitations and removes all participants when a conversation closes.
 pub(crate) fn remove_all_participants(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
     end_invitations(d, id, "closed")?;
     for (agent, _) in d.conversation(id)?.participants() {
@@ -386,7 +400,8 @@ pub(crate) fn remove_all_participants(d: &mut Draft<'_>, id: ConversationId) -> 
     Ok(())
 }
 
-/// The owner is lost: whoever has conferred for longest and is here has it now. Whether there was one.
+/// Replaces a departed assignee with the connected agent who has been in the conference longest. Returns `false` if
+/// there is no such agent.
 pub(crate) fn succeed(d: &mut Draft<'_>, id: ConversationId, reason: &UnassignReason) -> Result<bool, Rejection> {
     let conferring = d.conversation(id)?.participants();
     let next = conferring
@@ -421,7 +436,7 @@ pub(crate) fn becomes_owner(d: &mut Draft<'_>, id: ConversationId, agent: AgentI
     }
 }
 
-/// They are gone, by their own wish or not: from a part, or from an invitation.
+/// Withdraws an offline agent's invitation to the conversation, and removes them as a participant.
 pub(crate) fn is_offline(d: &mut Draft<'_>, id: ConversationId, agent: AgentId) -> Result<(), Rejection> {
     let is = presence_name(&d.agent(agent)?.presence);
     if d.conversation(id)?.invitation_of(agent).is_some() {
@@ -431,7 +446,7 @@ pub(crate) fn is_offline(d: &mut Draft<'_>, id: ConversationId, agent: AgentId) 
     go(d, id, agent, is)
 }
 
-/// Is a supervisor no more.
+/// Ends an agent's monitor, whisper and barge roles when they are no longer a supervisor.
 pub(crate) fn loses_rights(d: &mut Draft<'_>, agent: AgentId) -> Result<(), Rejection> {
     let theirs: Vec<_> = d.base().conversations_of_agent(agent).collect();
     for id in theirs {
@@ -442,14 +457,15 @@ pub(crate) fn loses_rights(d: &mut Draft<'_>, agent: AgentId) -> Result<(), Reje
     Ok(())
 }
 
-// ---- steps
+// ---- helpers
 
 fn add_participant(d: &mut Draft<'_>, id: ConversationId, agent: AgentId, role: Role) -> Result<(), Rejection> {
     d.occupying(id, |row| row.extras_mut().participants.push((agent, role)))?;
     announce(d, id, agent, role)
 }
 
-/// At the end of the order: who came to confer last is the last to follow the owner.
+/// Changes a participant's role and moves them to the end of the list, which determines who takes over from a departed
+/// assignee.
 fn change_role(d: &mut Draft<'_>, id: ConversationId, agent: AgentId, role: Role) -> Result<(), Rejection> {
     let before = d.conversation(id)?.role_of(agent);
     d.occupying(id, |row| {
@@ -457,7 +473,7 @@ fn change_role(d: &mut Draft<'_>, id: ConversationId, agent: AgentId, role: Role
         all.retain(|(who, _)| *who != agent);
         all.push((agent, role));
     })?;
-    // The customer saw them come, and would never see them go.
+    // If the new role is hidden from the customer, show the customer that the participant left.
     if let Some(before) = before.filter(|before| before.for_customer() && !role.for_customer()) {
         d.entry(id, EntryKind::ParticipantLeft { agent, role: before })?;
     }
@@ -475,7 +491,7 @@ fn announce(d: &mut Draft<'_>, id: ConversationId, agent: AgentId, role: Role) -
     d.agent_item(agent, AgentItemKind::Joined { conversation: id, role })
 }
 
-/// Takes part no longer; nothing when they do not.
+/// Removes a participant and records this in the transcript. Does nothing if the agent is not a participant.
 fn go(d: &mut Draft<'_>, id: ConversationId, agent: AgentId, why: &str) -> Result<(), Rejection> {
     let Some(role) = d.conversation(id)?.role_of(agent) else {
         return Ok(());
@@ -550,7 +566,7 @@ fn reason_name(reason: &UnassignReason) -> &'static str {
     }
 }
 
-/// Changes nothing but the audit log. The conversation may have left the state long ago.
+/// Validates a command that only records a view in the audit log. The conversation may already be archived.
 pub(crate) fn record_view(
     d: &mut Draft<'_>,
     conversation: ConversationId,
@@ -559,7 +575,12 @@ pub(crate) fn record_view(
     match by {
         Principal::Agent(agent) => _ = d.agent(*agent)?,
         Principal::Admin(_) => {}
-        Principal::Customer(_) => return Err(validate::invalid("by", "only what staff looks at is noted")),
+        Principal::Customer(_) => {
+            return Err(validate::invalid(
+                "by",
+                "only views by agents and administrators can be recorded in the audit log",
+            ));
+        }
     }
     Ok(d.receipt_for(conversation))
 }

@@ -16,7 +16,7 @@ use crate::state::rows::conversation::{Alarm, Conversation};
 use crate::state::rows::queue::Queue;
 use crate::state::validate;
 
-/// The skills that one conversation asks for, while steps are taken on them.
+/// A working copy of a conversation's required and preferred skills, to which relaxation steps are applied.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct SkillRequest {
     required: Vec<Requirement>,
@@ -24,8 +24,8 @@ struct SkillRequest {
 }
 
 impl SkillRequest {
-    /// One step. What an earlier step made preferred is still what was required, so a later one may drop it; what was only ever
-    /// preferred (`asked_preferred`) is left alone.
+    /// Applies one relaxation step. A step can drop a required skill that an earlier step made preferred, but never a
+    /// skill that was preferred from the start (`asked_preferred`).
     fn take(&mut self, step: &Relaxation, asked_preferred: &[Requirement]) {
         let concerns = |one: &Requirement| step.skill.as_ref().is_none_or(|skill| *skill == one.skill);
         match step.change {
@@ -61,7 +61,7 @@ fn asks(row: &Conversation) -> SkillRequest {
     }
 }
 
-/// A new stay in a queue: what was asked for, and tier 0 alone.
+/// Restores a conversation's original skill requirements and limits it to tier 0 again.
 pub(crate) fn start_over(row: &mut Conversation) {
     row.relaxed = 0;
     row.rings = 0;
@@ -71,8 +71,8 @@ pub(crate) fn start_over(row: &mut Conversation) {
     }
 }
 
-/// The deadlines of steps and rings that are still ahead of a conversation that waits. A step that would change nothing has none: who
-/// asks for nothing costs nothing.
+/// Sets a waiting conversation's timers for its remaining relaxation steps and rings. Steps that would change nothing
+/// get no timer.
 pub(crate) fn set_alarms(row: &mut Conversation, settings: &QueueSettings) {
     row.alarms
         .retain(|(alarm, _)| !matches!(alarm, Alarm::Relaxation(_) | Alarm::RingOpens(_)));
@@ -100,14 +100,14 @@ pub(crate) fn set_alarms(row: &mut Conversation, settings: &QueueSettings) {
     }
 }
 
-/// Rings by tier, from 1.
+/// Returns each ring's tier, starting at 1, and its opening condition.
 fn rings(settings: &QueueSettings) -> impl Iterator<Item = (u8, RingOpens)> + '_ {
     let numbered = settings.rings.iter().take(limits::RINGS_MAX).zip(1..);
     numbered.map(|(ring, tier)| (tier, ring.opens))
 }
 
-/// A step is due. Steps before it that are due as well are taken first, so that they compose in their order whatever the order in
-/// which their deadlines were noticed.
+/// Runs a relaxation step when its timer fires. Earlier steps that are also due run first, so the result does not
+/// depend on the order in which timers fire.
 pub(crate) fn relax(d: &mut Draft<'_>, id: ConversationId, step: u8) -> Result<Receipt, Rejection> {
     d.must_be_alarm_due(id, None, Alarm::Relaxation(step))?;
     let at_ms = d.at_ms;
@@ -127,7 +127,7 @@ pub(crate) fn relax(d: &mut Draft<'_>, id: ConversationId, step: u8) -> Result<R
         let row = d.conversation_mut(id)?;
         row.relaxed |= 1 << step;
         row.clear_alarm(Alarm::Relaxation(step));
-        // The settings may have changed since the alarm was set: what is done is what they say now.
+        // Use the current settings, which may have changed since the timer was set.
         let Some(relaxation) = settings.relaxations.get(usize::from(step)) else {
             continue;
         };
@@ -144,7 +144,7 @@ pub(crate) fn relax(d: &mut Draft<'_>, id: ConversationId, step: u8) -> Result<R
     Ok(d.receipt_for(id))
 }
 
-/// A ring opens for a conversation.
+/// Makes the agents of another tier eligible for a conversation when the ring's timer fires.
 pub(crate) fn ring_opens(d: &mut Draft<'_>, id: ConversationId, ring: u8) -> Result<Receipt, Rejection> {
     d.must_be_alarm_due(id, None, Alarm::RingOpens(ring))?;
     let queue = d.conversation(id)?.queue.ok_or(Rejection::NothingOutstanding)?;
@@ -162,7 +162,7 @@ pub(crate) fn ring_opens(d: &mut Draft<'_>, id: ConversationId, ring: u8) -> Res
     Ok(d.receipt_for(id))
 }
 
-/// The queue manager found that a ring's rule holds, or no longer.
+/// Opens or closes a conditional ring for a whole queue, after the queue manager has found that its condition changed.
 pub(crate) fn share_ring(
     d: &mut Draft<'_>,
     id: QueueId,
@@ -177,12 +177,15 @@ pub(crate) fn share_ring(
         Some((_, RingOpens::AfterMs(_))) => {
             return Err(validate::invalid(
                 "ring",
-                format!("{ring} opens by time and is not shared"),
+                format!("ring {ring} opens after a fixed wait and cannot be opened by a queue condition"),
             ));
         }
         None => {
             let last = row.settings.rings.len();
-            return Err(validate::invalid("ring", format!("{ring} is not one of 1 to {last}")));
+            return Err(validate::invalid(
+                "ring",
+                format!("{ring} is not between 1 and {last}, the queue's number of rings"),
+            ));
         }
     }
     let bits = match shared {
@@ -207,7 +210,7 @@ pub(crate) fn share_ring(
     Ok(d.receipt())
 }
 
-/// What is still shared once the settings are these.
+/// Returns the bit mask `shared` without the rings that are no longer conditional under `settings`.
 pub(crate) fn still_shared(settings: &QueueSettings, shared: u8) -> u8 {
     let may_be = rings(settings).filter(|(_, opens)| matches!(opens, RingOpens::While(_)));
     may_be.fold(0, |bits, (tier, _)| bits | 1 << tier) & shared
@@ -245,7 +248,7 @@ mod tests {
     }
 
     #[test]
-    fn a_level_falls_to_one_and_no_further() {
+    fn skill_level_is_not_lowered_below_one() {
         let left = after(
             &[("billing", 5), ("ja", 3)],
             &[("wine", 9)],
@@ -259,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn preferred_after_lowered_has_the_lowered_level_and_its_place() {
+    fn skill_made_preferred_keeps_its_lowered_level() {
         let left = after(
             &[("billing", 5), ("ja", 3)],
             &[("apples", 1), ("wine", 9)],
@@ -273,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn what_became_preferred_can_still_be_dropped_and_wishes_stay() {
+    fn drop_keeps_only_originally_preferred_skills() {
         let left = after(
             &[("billing", 5), ("ja", 3)],
             &[("ja", 9), ("wine", 9)],

@@ -48,7 +48,7 @@ pub(crate) fn continue_conversation(d: &mut Draft<'_>, id: ConversationId) -> Re
     start::requeue(d, id)
 }
 
-/// Available or finishing what is theirs; a suspect as before.
+/// Returns whether the agent is available or draining. A disconnected agent's previous presence is used.
 fn at_work(owner: &Agent) -> bool {
     matches!(
         snooze::behind(&owner.presence),
@@ -60,7 +60,8 @@ fn can_ever_fit(owner: &Agent, channel: &Channel) -> bool {
     at_work(owner) && owner.serves(channel)
 }
 
-/// Nothing goes on waiting for the room of an owner who will never have any for it.
+/// Reassigns or requeues paused conversations that are waiting for this agent's capacity, if the agent is no longer
+/// working or no longer handles their channel.
 pub(crate) fn abandon_futile_return(d: &mut Draft<'_>, agent: AgentId) -> Result<(), Rejection> {
     for id in returning(d, agent) {
         let row = d.conversation(id)?;
@@ -112,7 +113,8 @@ fn return_to_owner(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejectio
     )
 }
 
-/// Something of the agent has changed: those that wait for their room, the oldest first.
+/// Resumes the paused conversations that are waiting for this agent's capacity, oldest first, as far as capacity
+/// allows.
 pub(crate) fn resume_when_capacity_frees(d: &mut Draft<'_>, agent: AgentId) -> Result<(), Rejection> {
     for id in returning(d, agent) {
         let row = d.conversation(id)?;
@@ -124,11 +126,12 @@ pub(crate) fn resume_when_capacity_frees(d: &mut Draft<'_>, agent: AgentId) -> R
     Ok(())
 }
 
-/// The owner has gone: those that wait for their room wait in their queue, before everything else.
+/// Releases the paused conversations that were waiting for an agent who has gone offline. Each goes to a conference
+/// participant or to the front of its queue.
 pub(crate) fn without_owner(d: &mut Draft<'_>, agent: AgentId, reason: &UnassignReason) -> Result<(), Rejection> {
     for id in returning(d, agent) {
         if !d.conversation(id)?.returns {
-            continue; // done already, by this command
+            continue; // already handled by this command
         }
         lose_owner(d, id, reason)?;
     }

@@ -27,7 +27,8 @@ impl Conversation {
         self.extras.as_ref().is_some_and(|extras| extras.promised)
     }
 
-    /// Keeps its place and is not offered, because the customer is gone and is neither to be called back nor promised.
+    /// Returns whether the conversation is on hold because its customer is absent. It keeps its position but is not
+    /// offered. Callbacks and conversations with guaranteed service are never held.
     pub(crate) fn held(&self) -> bool {
         !self.customer_present() && self.callback().is_none() && !self.promised()
     }
@@ -38,7 +39,7 @@ impl Conversation {
 }
 
 impl Schedule {
-    /// When it ends at the latest.
+    /// Returns the latest time at which the snooze ends.
     fn latest_ms(&self) -> Millis {
         match self.until {
             ScheduleUntil::At { at_ms } => at_ms,
@@ -47,16 +48,16 @@ impl Schedule {
     }
 }
 
-/// A moment ahead, not too far, and an agent who is known.
+/// Checks that a schedule ends in the future and within the maximum snooze duration, and that its agent exists.
 pub(crate) fn valid(d: &Draft<'_>, schedule: &Schedule) -> Result<(), Rejection> {
     let (latest_ms, at_ms) = (schedule.latest_ms(), d.at_ms);
     if latest_ms <= at_ms {
-        let why = format!("{latest_ms} has passed; it is {at_ms} now");
+        let why = format!("{latest_ms} is not in the future (the current time is {at_ms})");
         return Err(validate::invalid("schedule", why));
     }
     if latest_ms - at_ms > limits::SCHEDULE_MAX_MS {
         return Err(Rejection::TooLarge {
-            what: "time until the schedule".to_owned(),
+            what: "snooze duration in milliseconds".to_owned(),
             is: latest_ms - at_ms,
             max: limits::SCHEDULE_MAX_MS,
         });
@@ -67,7 +68,8 @@ pub(crate) fn valid(d: &Draft<'_>, schedule: &Schedule) -> Result<(), Rejection>
     }
 }
 
-/// The agent whose return is waited for is available now: who, and for how long alone.
+/// Returns the agent that the schedule waits for, if they are already available, and how long to reserve the
+/// conversation for them in milliseconds.
 pub(crate) fn already_available(d: &Draft<'_>, schedule: &Schedule) -> Option<(AgentId, u64)> {
     let ScheduleUntil::AgentReturns { agent, latest_ms } = schedule.until else {
         return None;
@@ -121,13 +123,13 @@ pub(crate) fn snooze_until(
     })
 }
 
-/// From wherever it is; gives the entry.
+/// Snoozes a conversation from any stage, and returns the sequence number of the transcript entry.
 pub(crate) fn enter(d: &mut Draft<'_>, id: ConversationId, schedule: &Schedule) -> Result<u64, Rejection> {
     let schedule = *schedule;
     let seq = d.entry(id, EntryKind::Scheduled { schedule })?;
     let row = d.enter(id, Stage::Scheduled)?;
     row.extras_mut().schedule = Some(schedule);
-    row.update_queueing(|queueing| queueing.pending_queue = None); // whatever has room before then: it has a time of its own now
+    row.update_queueing(|queueing| queueing.pending_queue = None); // the schedule replaces deferred admission
     row.set_alarm(Alarm::Scheduled, schedule.latest_ms());
     d.emit(Event::Scheduled {
         conversation: id,
@@ -146,7 +148,7 @@ pub(crate) fn cancel(d: &mut Draft<'_>, id: ConversationId, by: &Author) -> Resu
         Author::System => {}
         Author::Customer => start::is_present(d, id)?,
         Author::Supervisor(principal) => validate::supervisor(d, principal)?,
-        // Whoever had it last, or is waited for, wants it themself.
+        // Only the last agent or the awaited agent may cancel the snooze. The conversation is then reserved for them.
         Author::Agent { agent, .. } | Author::Participant { agent } => {
             let waited_for =
                 matches!(schedule.until, ScheduleUntil::AgentReturns { agent: whom, .. } if whom == *agent);
@@ -161,15 +163,16 @@ pub(crate) fn cancel(d: &mut Draft<'_>, id: ConversationId, by: &Author) -> Resu
     Ok(d.receipt_for(id))
 }
 
-/// The time has come: for anybody.
+/// Wakes a snoozed conversation when its timer fires, without reserving it for an agent.
 pub(crate) fn due(d: &mut Draft<'_>, id: ConversationId) -> Result<Receipt, Rejection> {
     d.must_be_alarm_due(id, None, Alarm::Scheduled)?;
     begin(d, id, None)?;
     Ok(d.receipt_for(id))
 }
 
-/// The customer has written: it waits again, in its old place, for whoever had it last first. What waits for its queue has a place in
-/// that one's order.
+/// Wakes a snoozed conversation when its customer writes. It keeps its age and is briefly reserved for its last agent.
+///
+/// A conversation that awaits deferred admission is not woken.
 pub(crate) fn wake_on_message(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
     let row = d.conversation(id)?;
     if row.queueing().pending_queue.is_some() {
@@ -182,7 +185,8 @@ pub(crate) fn wake_on_message(d: &mut Draft<'_>, id: ConversationId) -> Result<(
     begin(d, id, first)
 }
 
-/// An agent's presence has become another: what was put off until their return goes on, for them first.
+/// Wakes the conversations that were snoozed until this agent's return, if the agent has just become available. They
+/// are reserved for the agent first.
 pub(crate) fn presence_changed(
     d: &mut Draft<'_>,
     agent: AgentId,
@@ -206,7 +210,7 @@ pub(crate) fn presence_changed(
     Ok(())
 }
 
-/// A suspect is what they were.
+/// Returns a disconnected agent's previous presence, or any other presence unchanged.
 pub(crate) fn behind(presence: &Presence) -> &Presence {
     match presence {
         Presence::Disconnected { was, .. } => was,
@@ -214,7 +218,8 @@ pub(crate) fn behind(presence: &Presence) -> &Presence {
     }
 }
 
-/// What was put off waits.
+/// Returns a snoozed conversation to its queue. `first` optionally reserves it for an agent for a number of
+/// milliseconds.
 pub(crate) fn begin(d: &mut Draft<'_>, id: ConversationId, first: Option<(AgentId, u64)>) -> Result<(), Rejection> {
     let (at_ms, row) = (d.at_ms, d.conversation(id)?);
     let (Some(queue), Some(schedule)) = (row.queue, row.schedule()) else {
@@ -239,7 +244,7 @@ pub(crate) fn begin(d: &mut Draft<'_>, id: ConversationId, first: Option<(AgentI
     start::wait(d, id)
 }
 
-/// A callback is asked for: with its first words, or while it waits.
+/// Records a callback request and cancels the abandonment timer. Returns the sequence number of the transcript entry.
 pub(crate) fn note_callback(d: &mut Draft<'_>, id: ConversationId, contact: &str) -> Result<u64, Rejection> {
     let row = d.conversation_mut(id)?;
     row.extras_mut().callback = Some(Arc::from(contact));
@@ -256,7 +261,7 @@ pub(crate) fn valid_contact(contact: &str) -> Result<(), Rejection> {
     if contact.is_empty() {
         return Err(validate::invalid(
             "contact",
-            "empty: a number or an address to call back at",
+            "a callback requires a phone number or an address",
         ));
     }
     validate::at_most("contact", contact.len(), limits::REMARK_MAX_BYTES)

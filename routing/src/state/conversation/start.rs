@@ -24,7 +24,7 @@ use crate::state::rows::sparse_box::SparseBox;
 use crate::state::validate;
 use crate::view::Presence;
 
-/// Who comes.
+/// The parameters of a conversation that is being started.
 pub(crate) struct NewConversation<'a> {
     pub id: ConversationId,
     pub channel: &'a Channel,
@@ -71,7 +71,8 @@ pub(crate) fn start(d: &mut Draft<'_>, who: NewConversation<'_>, message: Option
     begin(d, who, message)
 }
 
-/// A conversation of its own, whatever else the customer has. Newcomer and message are valid.
+/// Creates a conversation, even if the customer already has an open one. The caller must have validated `who` and
+/// `message`.
 pub(crate) fn begin(d: &mut Draft<'_>, who: NewConversation<'_>, message: Option<&Body>) -> Result<Receipt, Rejection> {
     // `receive` adds an asynchronous message to an open conversation of a customer who is at the limit.
     if !d.asynchronous {
@@ -163,13 +164,16 @@ pub(crate) fn begin(d: &mut Draft<'_>, who: NewConversation<'_>, message: Option
     })
 }
 
-/// A customer who has a conversation open on the channel goes on with that, unless the tenant lets them have more; two tabs that
-/// start at once get the same. What staff begins for a customer, and what is put off, is a conversation of its own.
+/// Returns the customer's newest open conversation on the channel if they have reached the tenant's `open_per_channel`
+/// limit.
+///
+/// Two browser tabs that start a chat at once therefore share a conversation. Conversations that are started by staff
+/// or with a schedule are always new.
 fn existing_conversation(d: &Draft<'_>, who: &NewConversation<'_>) -> Option<ConversationId> {
     if !is_customer_initiated(d, who) || who.schedule.is_some() {
         return None;
     }
-    // Put off on purpose, and not until the queue has room for it.
+    // Explicitly snoozed, as opposed to awaiting deferred admission.
     let has_its_time = |row: &Conversation| row.stage == Stage::Scheduled && row.queueing().pending_queue.is_none();
     let is_open = |row: &Conversation| row.open() && !has_its_time(row) && *row.channel == *who.channel;
     let theirs = d.base().conversations_of_customer(who.customer);
@@ -183,7 +187,8 @@ fn is_customer_initiated(d: &Draft<'_>, who: &NewConversation<'_>) -> bool {
     matches!(d.by(), Some(Principal::Customer(customer)) if customer == who.customer)
 }
 
-/// What belongs to all is not for one customer to fill: queues, reports by channel, the memory of every node.
+/// Checks the channel name and the number of open conversations, so that one customer cannot exhaust queues, reports or
+/// memory.
 pub(crate) fn check_customer_limits(d: &Draft<'_>, who: &NewConversation<'_>) -> Result<(), Rejection> {
     if !is_customer_initiated(d, who) {
         return Ok(());
@@ -191,7 +196,11 @@ pub(crate) fn check_customer_limits(d: &Draft<'_>, who: &NewConversation<'_>) ->
     if !d.asynchronous && !may_choose(d, who.channel) {
         let served = &d.base().index.served;
         let known: Vec<&str> = served.keys().take(16).map(|channel| channel.0.as_str()).collect();
-        let why = format!("nobody serves `{}`; there are {}", who.channel.0, known.join(", "));
+        let why = format!(
+            "no agent handles the channel `{}`; available channels: {}",
+            who.channel.0,
+            known.join(", ")
+        );
         return Err(validate::invalid("channel", why));
     }
     let theirs = d.base().conversations_of_customer(who.customer);
@@ -215,7 +224,8 @@ fn may_choose(d: &Draft<'_>, channel: &Channel) -> bool {
         && (in_use().count() < limits::CHANNELS_MAX || in_use().any(|known| **known == *channel))
 }
 
-/// It belongs to the first of its queues from now on, and joins it when its time comes.
+/// Starts a conversation as snoozed. It belongs to its first candidate queue, and begins waiting there when the snooze
+/// ends.
 fn start_later(
     d: &mut Draft<'_>,
     who: &NewConversation<'_>,
@@ -244,7 +254,8 @@ fn start_later(
     })
 }
 
-/// The author of the first message is whoever starts the conversation: the customer or staff.
+/// Posts the optional first message, attributed to the customer or staff member who started the conversation. Returns
+/// its sequence number.
 fn take_message(d: &mut Draft<'_>, id: ConversationId, message: Option<&Body>) -> Result<Option<u64>, Rejection> {
     let Some(body) = message else { return Ok(None) };
     let author = match d.by() {
@@ -339,15 +350,17 @@ pub(crate) fn prefer(
     Ok(())
 }
 
-/// Whether somebody could be offered something of the channel once they are idle: they are available, or were when their connections went.
+/// Returns whether the agent handles `channel` and is available, or was available before disconnecting. Their current
+/// load is ignored.
 fn can_become_available(d: &Draft<'_>, agent: AgentId, channel: &Channel) -> bool {
     let who = d.agent(agent);
     who.is_ok_and(|who| snooze::behind(&who.presence) == &Presence::Available && who.serves(channel))
 }
 
-/// An agent has changed: who waits for them alone, and in vain, waits for anybody from now on.
+/// Ends the reservations for an agent who can no longer take those conversations, so that other agents can be offered
+/// them.
 pub(crate) fn release_futile_waits(d: &mut Draft<'_>, agent: AgentId) -> Result<(), Rejection> {
-    // Whether they can come is a matter of presence and settings: offers and assignments, the usual changes, need no look at all who wait.
+    // Only presence and settings matter, so skip the scan for the common changes, which are offers and assignments.
     let before = d.stored().agents.get(&agent);
     let as_before = |now: &Agent| {
         before.is_some_and(|before| before.presence == now.presence && Arc::ptr_eq(&before.settings, &now.settings))
@@ -369,8 +382,9 @@ pub(crate) fn release_futile_waits(d: &mut Draft<'_>, agent: AgentId) -> Result<
     resume::abandon_futile_return(d, agent)
 }
 
-/// Goes to another queue. Whom the first one preferred is not waited for there. Who is in it already begins a new stay, and has not come
-/// after closing time.
+/// Moves a conversation to `queue` and ends any reservation for an agent.
+///
+/// If it is already in that queue, its timed steps restart, but it is not treated as an arrival outside business hours.
 pub(crate) fn move_to(d: &mut Draft<'_>, id: ConversationId, queue: QueueId) -> Result<(), Rejection> {
     d.entry(id, EntryKind::Moved { queue })?;
     prefer(d, id, None)?;
@@ -384,7 +398,7 @@ pub(crate) fn move_to(d: &mut Draft<'_>, id: ConversationId, queue: QueueId) -> 
     wait(d, id)
 }
 
-/// The same, now or as soon as that queue admits it.
+/// Moves a conversation to `queue` now if the queue admits it, or otherwise as soon as it does.
 pub(crate) fn move_when_admitted(d: &mut Draft<'_>, id: ConversationId, queue: QueueId) -> Result<(), Rejection> {
     if admission::admits(d, queue) {
         return move_to(d, id, queue);
@@ -394,7 +408,7 @@ pub(crate) fn move_when_admitted(d: &mut Draft<'_>, id: ConversationId, queue: Q
     Ok(())
 }
 
-/// A new wait: the priority that an earlier one had raised it to is over.
+/// Restores the priority that a conversation had before it was escalated.
 pub(crate) fn reset_priority(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
     let row = d.conversation_mut(id)?;
     if let Some(asked) = row.queueing().requested_priority {
@@ -404,11 +418,12 @@ pub(crate) fn reset_priority(d: &mut Draft<'_>, id: ConversationId) -> Result<()
     Ok(())
 }
 
-/// Takes a place in a queue: a new stay there, the age kept. Steps on the queue's length are taken here.
+/// Adds a conversation to a queue, keeping its age. Resets its escalation and relaxation, and runs the escalation steps
+/// that depend on queue length.
 pub(crate) fn join(d: &mut Draft<'_>, id: ConversationId, queue: QueueId) -> Result<(), Rejection> {
     let at_ms = d.at_ms;
     let mut next = Some(queue);
-    // Each hop is one move by length; a ring of full queues ends where it has gone around.
+    // Each iteration is one overflow move. The bound ends cycles of long queues.
     for hops in 0..=limits::ESCALATIONS_MAX {
         let Some(queue) = next.take() else { break };
         let awaits_opening = !d.queue(queue)?.open;
@@ -427,7 +442,8 @@ pub(crate) fn join(d: &mut Draft<'_>, id: ConversationId, queue: QueueId) -> Res
     Ok(())
 }
 
-/// Waits, where it is: for the first time, or again after an offer that came to nothing. Unless joining the queue has closed it.
+/// Sets a conversation to waiting in its current queue, and sets its timers. Does nothing if an escalation step closed
+/// it when it joined the queue.
 pub(crate) fn wait(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
     let at_ms = d.at_ms;
     if matches!(d.conversation(id)?.stage, Stage::Closed { .. }) {
@@ -442,7 +458,7 @@ pub(crate) fn wait(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejectio
     let row = d.conversation_mut(id)?;
     let held = row.held();
     if known_bugs::put_in("routing::age_lost") {
-        row.since_ms = at_ms; // a known bug, for the tests of the tests
+        row.since_ms = at_ms; // injected bug, used to verify the tests
     }
     escalate::set_alarms(row, &settings);
     relax::set_alarms(row, &settings);
@@ -453,7 +469,8 @@ pub(crate) fn wait(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejectio
     Ok(())
 }
 
-/// Waits again in its queue after it had an agent: the age is kept, the stay in the queue and the wait for an agent are new.
+/// Returns a previously assigned conversation to its queue. It keeps its age, but its waiting time and timed steps
+/// restart.
 pub(crate) fn requeue(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
     reset_priority(d, id)?;
     d.conversation_mut(id)?.waiting_since_ms = d.at_ms;
@@ -461,7 +478,7 @@ pub(crate) fn requeue(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejec
     wait(d, id)
 }
 
-/// A new stay in its queue: steps by time begin anew.
+/// Resets a conversation's time in its queue and its escalation and relaxation progress.
 fn restart_queue_segment(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
     let at_ms = d.at_ms;
     let row = d.conversation_mut(id)?;
@@ -471,13 +488,14 @@ fn restart_queue_segment(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Re
     Ok(())
 }
 
-/// An owner loses it (assigned or paused), and their guests leave; where it goes next is the caller's.
+/// Removes a conversation's assignee and the participants whom they invited. The caller must requeue, reassign or
+/// snooze it.
 pub(crate) fn unassign(d: &mut Draft<'_>, id: ConversationId, reason: UnassignReason) -> Result<(), Rejection> {
     participants::remove_guests(d, id, &reason, None)?;
     lose_owner(d, id, reason)
 }
 
-/// The same, when one of the guests gets it.
+/// Removes a conversation's assignee and increments its epoch. Other participants stay.
 pub(crate) fn lose_owner(d: &mut Draft<'_>, id: ConversationId, reason: UnassignReason) -> Result<(), Rejection> {
     let row = d.conversation(id)?;
     let (Some(agent), Some(queue), epoch) = (row.stage.agent(), row.queue, row.epoch) else {
@@ -505,18 +523,18 @@ pub(crate) fn lose_owner(d: &mut Draft<'_>, id: ConversationId, reason: Unassign
             reason,
         },
     )?;
-    // From here on the old epoch is stale, whatever comes next.
+    // Invalidate the previous assignee's commands that are still in flight.
     d.next_epoch(id)?;
     d.enter(id, Stage::Waiting)?;
     Ok(())
 }
 
-/// The preferred agent's time is over.
+/// Ends a conversation's reservation for its preferred agent when the timer fires.
 pub(crate) fn preference_end(d: &mut Draft<'_>, id: ConversationId) -> Result<Receipt, Rejection> {
     d.must_be_alarm_due(id, None, Alarm::PreferenceEnd)?;
     let row = d.conversation(id)?;
     if let (Some(queue), true) = (row.queue, row.awaits_opening()) {
-        business_hours::must_be_open(d, queue)?; // nobody could have had it yet
+        business_hours::must_be_open(d, queue)?; // the agent has had no chance to take it yet
     }
     let row = d.conversation_mut(id)?;
     row.offers.only = None;
@@ -524,7 +542,7 @@ pub(crate) fn preference_end(d: &mut Draft<'_>, id: ConversationId) -> Result<Re
     Ok(d.receipt_for(id))
 }
 
-/// Exclusions that have ended are forgotten.
+/// Removes a conversation's expired agent exclusions when the timer fires.
 pub(crate) fn exclusion_end(d: &mut Draft<'_>, id: ConversationId) -> Result<Receipt, Rejection> {
     d.must_be_alarm_due(id, None, Alarm::ExclusionEnd)?;
     let at_ms = d.at_ms;
@@ -543,7 +561,7 @@ pub(crate) fn customer_left(d: &mut Draft<'_>, id: ConversationId) -> Result<Rec
     keep_if_unanswered(d, id)?;
     let row = d.conversation(id)?;
     match row.stage {
-        // They need not stay.
+        // The conversation is served even without the customer.
         _ if !row.held() => {}
         Stage::Offered { .. } => offer::end(
             d,
@@ -579,7 +597,7 @@ pub(crate) fn customer_returned(d: &mut Draft<'_>, id: ConversationId) -> Result
     Ok(d.receipt_for(id))
 }
 
-/// The customer is here: by connection, or because they act.
+/// Marks the customer as present, after a reconnection or any action of theirs, and cancels the abandonment timer.
 pub(crate) fn is_present(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
     let row = d.conversation_mut(id)?;
     if !row.customer_present() && row.open() {
@@ -589,7 +607,8 @@ pub(crate) fn is_present(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Re
     Ok(())
 }
 
-/// Who left has not come back.
+/// Closes a conversation whose customer did not return before the abandonment timer fired, unless it is no longer on
+/// hold.
 pub(crate) fn abandon(d: &mut Draft<'_>, id: ConversationId) -> Result<Receipt, Rejection> {
     d.must_be_alarm_due(id, None, Alarm::AbandonHold)?;
     // The customer or the last agent may have changed since the hold started.
@@ -603,7 +622,7 @@ pub(crate) fn abandon(d: &mut Draft<'_>, id: ConversationId) -> Result<Receipt, 
     Ok(d.receipt_for(id))
 }
 
-/// Whether an agent may be waited for alone: they exist and are not gone.
+/// Returns whether a conversation can be reserved for the agent, who must exist and not be offline.
 pub(crate) fn may_be_awaited(d: &Draft<'_>, agent: AgentId) -> bool {
     d.agent(agent).is_ok_and(|row| row.presence != Presence::Offline)
 }

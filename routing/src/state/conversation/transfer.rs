@@ -21,7 +21,7 @@ pub(crate) fn pause(d: &mut Draft<'_>, id: ConversationId, agent: AgentId, epoch
     })
 }
 
-/// It keeps its owner and frees their capacity.
+/// Pauses an assigned conversation. It keeps its assignee but no longer uses their capacity.
 pub(crate) fn rests(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
     let Stage::Assigned { agent, assigned_at_ms } = d.conversation(id)?.stage else {
         return Err(Rejection::NothingOutstanding);
@@ -86,13 +86,13 @@ pub(crate) fn transfer(
             validate::duration("wait_ms", wait_ms)?;
             if agent == from {
                 return Err(Rejection::NotEligible {
-                    why: "it is theirs already".to_owned(),
+                    why: "they are already the assignee".to_owned(),
                 });
             }
             start::unassign(d, id, UnassignReason::Transferred)?;
             transfer_exclusion::begin(d, id, from, exclude_ms)?;
             start::prefer(d, id, Some((agent, wait_ms)))?;
-            // A decline of long ago does not stand against being asked for by name.
+            // A transfer to a specific agent overrides their exclusion, such as one from an earlier decline.
             let row = d.conversation_mut(id)?;
             row.readmit(agent);
             start::requeue(d, id)?;
@@ -119,7 +119,7 @@ pub(crate) fn transfer(
     })
 }
 
-/// A supervisor corrects what a conversation asks for, or where it is.
+/// Applies a supervisor's override, which changes a conversation's priority, skills or queue, or expedites it.
 pub(crate) fn change(
     d: &mut Draft<'_>,
     id: ConversationId,
@@ -168,7 +168,7 @@ pub(crate) fn change(
     Ok(d.receipt_for(id))
 }
 
-/// The agent has not answered: back to the queue, in the old place.
+/// Returns a conversation to its previous position in the queue when its assignee has not replied in time.
 pub(crate) fn no_reply(d: &mut Draft<'_>, id: ConversationId, epoch: Epoch) -> Result<Receipt, Rejection> {
     d.must_be_alarm_due(id, Some(epoch), Alarm::NoReply)?;
     let row = d.conversation(id)?;

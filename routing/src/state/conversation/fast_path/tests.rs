@@ -41,7 +41,7 @@ fn classification() -> Classification {
     }
 }
 
-/// The lowest bit says which, the others what it has.
+/// Builds a `PutQueue` command. Bit 0 selects the queue, and bits 1 to 3 enable its timeouts.
 fn queue(bits: u8) -> Command {
     let if_set = |bit: u8, ms| u64::from(bits >> bit & 1) * ms;
     let settings = QueueSettings {
@@ -91,12 +91,14 @@ fn begun() -> State {
     });
     let mut state = State::new();
     for command in log {
-        state.apply(1, 1, &envelope(command), &mut Vec::new()).expect("allowed");
+        state
+            .apply(1, 1, &envelope(command), &mut Vec::new())
+            .expect("the setup command succeeds");
     }
     state
 }
 
-/// Mostly messages, and whatever makes one unusual.
+/// Generates a command: usually a message, and sometimes one that affects eligibility for the fast path.
 fn command(state: &State, kind: u8, bits: u8) -> Option<Command> {
     let row = state.tenant(TENANT)?.stored.conversations.get(&CHAT)?;
     let (conversation, epoch, any) = (CHAT, row.epoch, AgentId((bits & 1).into()));
@@ -177,13 +179,13 @@ fn command(state: &State, kind: u8, bits: u8) -> Option<Command> {
 fn long_way(state: &mut State, command: &Command, at_ms: Millis) -> Result<(Receipt, Vec<Event>), Rejection> {
     state.at_ms = at_ms;
     let moment = state.moment();
-    let tenant = state.tenant_mut(TENANT).expect("it was made");
+    let tenant = state.tenant_mut(TENANT).expect("the tenant exists");
     let (receipt, changes) = decide(tenant, moment, &envelope(command.clone()), Vec::new())?;
     Ok((receipt, tenant.commit(changes)))
 }
 
 #[test]
-fn both_ways_give_the_same_answers_events_and_bytes() {
+fn fast_path_matches_the_general_path() {
     let steps = prop::collection::vec((0..44u8, any::<u8>(), 0..4u64), 100);
     let taken = Cell::new(0);
     let tried = TestRunner::new(Config::with_cases(300)).run(&steps, |steps| {
@@ -214,5 +216,9 @@ fn both_ways_give_the_same_answers_events_and_bytes() {
         Ok(())
     });
     tried.unwrap();
-    assert!(taken.get() > 3_000, "the short way was taken {} times", taken.get());
+    assert!(
+        taken.get() > 3_000,
+        "the fast path was taken only {} times",
+        taken.get()
+    );
 }

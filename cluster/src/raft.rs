@@ -1,12 +1,12 @@
-//! Everything that touches openraft. No type of it leaves this crate, and few leave this module.
+//! The adapter for openraft. No openraft type leaves this crate, and few leave this module.
 //!
-//! What the rest of the crate relies on, and which this module pins down:
-//! * one leader per term (openraft's standard leader id);
-//! * a leader that restarts does **not** resume its term (`enable_leader_restore: Some(false)`): openraft replicates
-//!   before its own flush, so a resumed term could give one log id to two entries;
-//! * reads go by the ReadIndex of `shards/read_index.rs` only: a follower that sees a dead leader's process refuse a connection
-//!   drops that leader's lease early, so nothing may ever answer a read from a lease; and openraft's own ReadIndex can
-//!   count what was answered before the read.
+//! The rest of the crate relies on these guarantees:
+//!
+//! * There is at most one leader per term (openraft's standard leader ID).
+//! * A restarted leader does **not** resume its term (`enable_leader_restore: Some(false)`). openraft replicates entries
+//!   before it flushes them locally, so a resumed term could assign one log ID to two entries.
+//! * Reads use only the ReadIndex implementation in `shards/read_index.rs`. Lease reads would be unsafe, because followers
+//!   drop a dead leader's lease early. openraft's own ReadIndex can count responses that were sent before the read began.
 
 pub(crate) mod commits;
 pub(crate) mod digests;
@@ -31,7 +31,7 @@ use crate::error::StartError;
 use crate::transport::{NodeId, PeerAddress};
 
 openraft::declare_raft_types!(
-    /// The types that openraft is used with.
+    /// The type configuration for openraft.
     pub(crate) TypeConfig:
         D = entry::CommandBatch,
         R = entry::Replies,
@@ -53,26 +53,27 @@ pub(crate) type SnapshotMeta = openraft::SnapshotMeta<CommittedLeaderId, u64, op
 pub(crate) type Snapshot = openraft::Snapshot<CommittedLeaderId, u64, openraft::BasicNode, machine::SnapshotFile>;
 pub(crate) type Raft = openraft::Raft<TypeConfig, machine::Machine>;
 
-/// Where a member is, as openraft has it.
+/// Converts a peer address to openraft's node record.
 pub(crate) fn node_at(address: &PeerAddress) -> BasicNode {
     BasicNode {
         addr: address.to_string(),
     }
 }
 
-/// The same for all of them.
+/// Converts a map of peer addresses to openraft's node records, keyed by node ID.
 pub(crate) fn members_at(nodes: &BTreeMap<NodeId, PeerAddress>) -> BTreeMap<u64, BasicNode> {
     nodes.iter().map(|(node, at)| (node.0, node_at(at))).collect()
 }
 
-/// A membership in which each of these nodes has a vote.
+/// Builds a Raft membership in which all of `nodes` are voters.
 pub(crate) fn all_voters(nodes: &BTreeMap<NodeId, PeerAddress>) -> io::Result<Membership<u64, BasicNode>> {
     let voters = nodes.keys().map(|node| node.0).collect();
     Membership::new(vec![voters], members_at(nodes)).map_err(io::Error::other)
 }
 
-/// The settings of every shard. `leader_restore` exists so that the simulation can show that it catches the bug; no
-/// other caller passes anything but `Some(false)`.
+/// Builds and validates the openraft configuration that all shards share.
+///
+/// `leader_restore` is always `Some(false)`, except in the simulation test that injects the leader restore bug.
 pub(crate) fn settings(config: &Config, leader_restore: Option<bool>) -> Result<Arc<RaftConfig>, StartError> {
     let times = &config.raft;
     let settings = RaftConfig {
@@ -80,7 +81,7 @@ pub(crate) fn settings(config: &Config, leader_restore: Option<bool>) -> Result<
         heartbeat_interval: times.heartbeat_ms,
         election_timeout_min: times.election_min_ms,
         election_timeout_max: times.election_max_ms,
-        // The transfer gives every chunk a deadline of its own; this bounds openraft's view of the whole.
+        // Each snapshot chunk has its own timeout. This one applies to the whole transfer.
         install_snapshot_timeout: 60_000,
         max_payload_entries: 64,
         max_append_entries: Some(256),
@@ -89,7 +90,7 @@ pub(crate) fn settings(config: &Config, leader_restore: Option<bool>) -> Result<
             .saturating_mul(2)
             .saturating_add(config.retained_log_entries),
         snapshot_policy: SnapshotPolicy::LogsSinceLast(config.snapshot_entries),
-        // Back to the snapshot before the newest, which is kept in case the newest turns out to be damaged.
+        // Retain the log back to the previous snapshot, which is the fallback if the newest one is corrupt.
         max_in_snapshot_log_to_keep: config.retained_log_entries.saturating_add(config.snapshot_entries),
         purge_batch_size: 64,
         enable_pre_vote: Some(true),

@@ -1,4 +1,4 @@
-//! All shards of one node: opening them, proposing to them, reading from them, moving them.
+//! Manages the Raft shards of one node: startup, proposals, linearizable reads and membership changes.
 
 mod bootstrap;
 mod bundles;
@@ -52,27 +52,33 @@ use crate::transport::tls::TlsError;
 use crate::transport::{CallError, NodeId, PeerAddress, Purpose, Transport};
 use crate::version::Versions;
 
-/// Between two attempts while a shard has no leader.
+/// The delay between retries, for example while a shard has no leader.
 const RETRY: Duration = Duration::from_millis(20);
-/// For all steps of one shard's membership change, the learner's catching up included.
+/// The timeout for a membership change in one shard, including the time that a learner needs to catch up.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(120);
-/// For the storage of replicas that were stopped.
+/// The maximum time to wait for stopped replicas to release their storage.
 const STORAGE_RELEASE_TIMEOUT: Duration = Duration::from_secs(10);
-/// For handing over one leadership.
+/// The timeout for transferring the leadership of one shard.
 const LEADERSHIP_TRANSFER_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Takes the user's own frames from other nodes (and from this one). Kinds are 1000 and above.
+/// A handler for application-defined messages between nodes, including those that a node sends to itself.
+///
+/// Application message kinds start at 1000. Lower values are reserved for this crate.
 #[async_trait]
 pub trait Service: Send + Sync + 'static {
-    /// Answers a call; runs on a task of its own, so it may wait.
+    /// Handles a request from node `from` and returns the response body. Requests run concurrently, so this method may
+    /// wait.
     async fn call(&self, from: NodeId, kind: u16, body: Bytes) -> Bytes;
-    /// Takes a frame that wants no answer. Called in the order of the link; must return at once.
+    /// Handles a one-way message from node `from`. Messages arrive in the order of their connection, so this method
+    /// must not block.
     fn deliver(&self, from: NodeId, kind: u16, body: Bytes);
 }
 
-/// All shards of one node. A cheap clone.
+/// A handle to all Raft shards of one node, used to propose commands, read and manage the cluster. It is cheap to clone.
 ///
-/// A cluster of one node that counts:
+/// # Examples
+///
+/// A single-node cluster that replicates a counter:
 ///
 /// ```
 /// use std::collections::BTreeMap;
@@ -114,7 +120,7 @@ pub trait Service: Send + Sync + 'static {
 ///     }
 /// }
 ///
-/// /// Of calls between nodes that are no commands.
+/// /// A service that ignores all application messages between nodes.
 /// struct Nothing;
 ///
 /// #[async_trait]
@@ -127,11 +133,11 @@ pub trait Service: Send + Sync + 'static {
 ///
 /// # #[tokio::main]
 /// # async fn main() -> Result<(), Box<dyn std::error::Error>> {
-/// let folder = tempfile::tempdir()?;
+/// let dir = tempfile::tempdir()?;
 /// # let free = cluster::ports::reserve()?;
 /// let config = Config {
 ///     node: NodeId(1),
-///     data_dir: folder.path().to_owned(),
+///     data_dir: dir.path().to_owned(),
 ///     listen: free,
 ///     advertise: free.into(),
 ///     peer_addresses: BTreeMap::new(),
@@ -147,7 +153,7 @@ pub trait Service: Send + Sync + 'static {
 /// };
 /// let shards = Shards::start(config, Arc::new(|_| Box::new(Counter::default())), Arc::new(Nothing)).await?;
 /// shards.init(BTreeMap::from([(NodeId(1), free.into())]), 1).await?;
-/// // Answered when it is on disk at a majority, and applied.
+/// // Returns once the command is durable on a quorum and has been applied.
 /// let done = shards.propose(ShardId(1), 0, Lane::Client, Bytes::from("one more"), Duration::from_secs(10)).await?;
 /// assert_eq!(done.reply, "1");
 /// shards.stop().await;
@@ -171,9 +177,9 @@ pub(crate) struct Inner {
     clock: NodeClock,
     blocking: Blocking,
     replicas: RwLock<BTreeMap<ShardId, Arc<Replica>>>,
-    /// Leaders as they are known here; they outlive a replica that is opened again.
+    /// The known leader of each shard. The channels persist when a replica is closed and reopened.
     leaderships: Mutex<BTreeMap<ShardId, watch::Sender<Leadership>>>,
-    /// Replicas that are closed, as they stood last; each says why.
+    /// The last status of each closed replica, including the reason for closing it.
     closed: Mutex<BTreeMap<ShardId, ShardStatus>>,
     resyncs: Resyncs,
     bundles: bundles::Bundles,
@@ -183,31 +189,31 @@ pub(crate) struct Inner {
     versions: KnownVersions,
     /// See [`Config::consistency_check_interval`].
     consistency_check_interval: Option<Duration>,
-    /// Why this node must stop.
+    /// The storage failure that requires this node to stop, if any.
     broken: watch::Sender<Option<String>>,
-    /// The disk is nearly full.
+    /// Whether the disk is nearly full.
     pub(crate) disk_low: AtomicBool,
-    /// This node hands over what it leads, and takes nothing any more.
+    /// Whether this node is draining, that is, transferring its leaderships and declining new ones.
     leaves: AtomicBool,
-    /// When this node handed a leadership over because its disk was slow.
+    /// The time at which this node last gave up leadership of each shard because of a slow disk.
     slow_disk_step_downs: Mutex<BTreeMap<ShardId, Instant>>,
-    /// Nodes that are being added and are in no membership yet.
+    /// Nodes that are being added and are not yet a member of any shard.
     joining: Mutex<BTreeMap<NodeId, PeerAddress>>,
     addresses: Addresses,
     stop: CancellationToken,
 }
 
-/// What every replica of this node is opened with.
+/// The settings and resources needed to open a replica on this node.
 struct Opening {
     settings: Arc<openraft::Config>,
     factory: StateMachineFactory,
     log: OpenLog,
     snapshots: OpenSnapshots,
-    /// Told when a raft core ends by itself.
+    /// Notified when a Raft core stops unexpectedly.
     ended: Arc<Notify>,
-    /// Told when a shard has other members.
+    /// Notified when a shard's membership changes.
     members_changed: Arc<Notify>,
-    /// Numbers of the snapshots that are sent.
+    /// A counter that numbers outgoing append streams and snapshot transfers.
     streams: Arc<AtomicU64>,
     open_lock: tokio::sync::Mutex<()>,
 }
@@ -217,7 +223,7 @@ impl Inner {
         self.replicas.read().values().cloned().collect()
     }
 
-    /// Runs a task until it ends or this node stops, whatever it waits for then.
+    /// Spawns a background task that is canceled when this node stops.
     fn spawn_maintenance(&self, task: impl Future<Output = ()> + Send + 'static) {
         let stop = self.stop.child_token();
         self.tasks.spawn(async move {
@@ -229,7 +235,7 @@ impl Inner {
         });
     }
 
-    /// This node leads, and knows what its predecessors did.
+    /// Returns whether this node leads the replica's shard and has applied all entries from earlier terms.
     fn leads(&self, replica: &Replica) -> bool {
         let now = *replica.leadership.borrow();
         now.leader == Some(self.node) && now.ready
@@ -239,15 +245,17 @@ impl Inner {
         self.replicas.read().get(&shard).cloned()
     }
 
-    /// Opens a replica of `shard` on this node, unless it is open. One that must be filled anew first, or that a newer build wrote, is
-    /// closed.
+    /// Opens the local replica of `shard`, unless it is already open.
+    ///
+    /// A replica that needs a resync, or whose data this build cannot decode, is marked as closed instead of causing an
+    /// error.
     async fn open_or_close(self: &Arc<Self>, shard: ShardId) -> Result<(), StartError> {
         let why = match self.open(shard).await {
             Err(StartError::Unreadable(unreadable)) => Closed::Unreadable(unreadable),
             Err(StartError::ResyncPending) => Closed::Resync,
             opened => return opened,
         };
-        tracing::error!(%shard, %why, "the replica stays closed");
+        tracing::error!(%shard, %why, "cannot open the replica");
         self.leaderships.lock().entry(shard).or_default();
         let status = ShardStatus::closed(shard, why.clone());
         self.closed.lock().insert(shard, status);
@@ -257,7 +265,7 @@ impl Inner {
         Ok(())
     }
 
-    /// Opens a replica of `shard` on this node, unless it is open.
+    /// Opens the local replica of `shard`, unless it is already open.
     async fn open(&self, shard: ShardId) -> Result<(), StartError> {
         let _one_at_a_time = self.opening.open_lock.lock().await;
         if self.stop.is_cancelled() || self.replicas.read().contains_key(&shard) {
@@ -296,14 +304,14 @@ impl Inner {
         Ok(())
     }
 
-    /// Of the replicas here, those that wait for room included.
+    /// Returns the status of every local replica, including closed ones.
     fn statuses(&self) -> Vec<ShardStatus> {
         let mut statuses: BTreeMap<ShardId, ShardStatus> = self.closed.lock().clone();
         statuses.extend(self.replicas().iter().map(|replica| (replica.shard, replica.status())));
         statuses.into_values().collect()
     }
 
-    /// A membership step, if this node leads the shard.
+    /// Performs one membership change step locally. Returns `NotLeader` if this node does not lead the shard.
     async fn change_here(&self, shard: ShardId, step: ChangeFrame) -> ChangeResponse {
         let Some(replica) = self.replica(shard) else {
             return ChangeResponse::NotLeader(None);
@@ -316,7 +324,7 @@ impl Inner {
         };
         let may = match &step {
             ChangeFrame::AddLearner(new, address) => {
-                // The link must be there before openraft replicates over it.
+                // openraft needs a connection to the new node before it can replicate to it.
                 self.joining.lock().insert(*new, address.clone());
                 self.refresh_peers();
                 let may = self.may_join(&replica, *new).await;
@@ -336,14 +344,22 @@ impl Inner {
 }
 
 impl Shards {
-    /// Opens storage, links and every local replica.
+    /// Starts this node's shards by opening its storage, peer connections and local replicas.
+    ///
+    /// `factory` creates each replica's state machine, and `service` handles application messages from other nodes.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the configuration is invalid, the data directory belongs to another node or has an
+    /// incompatible format, or the storage, the peer listener or a replica cannot be opened.
     pub async fn start(
         config: Config,
         factory: StateMachineFactory,
         service: Arc<dyn Service>,
     ) -> Result<Self, StartError> {
         let (environment, data) = (Environment::open(&config)?, config.data_dir.clone());
-        // A leader that resumes its term after a restart loses acknowledged commands (see the simulation).
+        // A leader that resumes its term after a restart can lose acknowledged commands. See
+        // `cluster/tests/known_bugs.rs`.
         assert_eq!(
             environment.leader_restore,
             Some(false),
@@ -367,7 +383,15 @@ impl Shards {
         Ok(shards)
     }
 
-    /// Like [`Self::start`], on the disk, links and clocks of `environment`.
+    /// Starts this node's shards on the storage, network and clock of `environment`, for example in a simulation.
+    ///
+    /// Unlike [`Self::start`], it omits some background tasks, such as disk space monitoring, consistency checks and
+    /// leader rebalancing.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the configuration is invalid, the stored identity belongs to another node, or the storage,
+    /// the network or a replica cannot be opened.
     pub async fn start_in(
         config: Config,
         factory: StateMachineFactory,
@@ -380,7 +404,7 @@ impl Shards {
         if let Some(known) = known.as_ref().filter(|known| known.node != config.node) {
             let (node, disk) = (config.node, known.node);
             return Err(StartError::Config(format!(
-                "this is node {node}, but the data folder belongs to node {disk}"
+                "this is node {node}, but the data directory belongs to node {disk}"
             )));
         }
         let router = Arc::new(Router::default());
@@ -423,7 +447,7 @@ impl Shards {
             stop: CancellationToken::new(),
         });
         router.bind(&inner);
-        // Before the first link comes up, so that every peer's first incarnation is seen.
+        // Subscribe before any connection is established, so that every peer's first incarnation is seen.
         let link_events = inner.transport.watch();
         let shards = Self { inner };
         if let Some(known) = known
@@ -455,23 +479,32 @@ impl Shards {
         Ok(shards)
     }
 
-    /// This node.
+    /// Returns this node's ID.
     pub fn node(&self) -> NodeId {
         self.inner.node
     }
 
-    /// The cluster that this node belongs to; `None` before `init` or joining.
+    /// Returns the ID of this node's cluster, or `None` if the node has not created or joined one yet.
     pub fn cluster_id(&self) -> Option<ClusterId> {
         self.inner.identity.get().map(|known| known.cluster)
     }
 
-    /// The node's rows.
+    /// Returns the key-value row store that all replicas on this node share.
     pub fn rows(&self) -> Arc<dyn RowStore> {
         self.inner.rows.clone()
     }
 
-    /// Makes a cluster of `nodes` (this one included) with shards `0..=shard_count`, and waits until each has a
-    /// leader. Idempotent: a call that was cut short may be repeated, with the same nodes.
+    /// Creates a cluster of `nodes` with shards `0..=shard_count`, waits until each shard has a leader, and returns the
+    /// cluster ID.
+    ///
+    /// `nodes` must include this node. The call is idempotent, so an interrupted call can be retried with the same
+    /// arguments.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if this node is not in `nodes`, or if a node is unreachable, runs an incompatible build or
+    /// already belongs to a different cluster. Also fails if a replica cannot be opened or a shard does not elect a
+    /// leader within 30 seconds.
     pub async fn init(&self, nodes: BTreeMap<NodeId, PeerAddress>, shard_count: u32) -> Result<ClusterId, InitError> {
         self.inner.bootstrap(nodes, shard_count).await
     }
@@ -484,25 +517,33 @@ impl Shards {
         self.inner.format
     }
 
-    /// All shards of the cluster; none before it is made or joined.
+    /// Returns the IDs of all shards in the cluster. The set is empty until this node has created or joined a cluster.
     pub fn all_shards(&self) -> BTreeSet<ShardId> {
         self.inner.identity.get().map(|known| known.shards).unwrap_or_default()
     }
 
-    /// Who votes in each shard, as its leader has it; those without a leader are not in it.
+    /// Returns the voters of each shard, as reported by its leader. Shards without a reachable leader are omitted.
     pub async fn voters(&self) -> BTreeMap<ShardId, BTreeSet<NodeId>> {
         let led = placement::led(&self.inner.all_hosted().await);
         led.into_iter().map(|(shard, (_, led))| (shard, led.voters)).collect()
     }
 
-    /// Shards with an open replica on this node that takes part.
+    /// Returns the shards for which this node has an open replica and is a member.
     pub fn local_shards(&self) -> Vec<ShardId> {
         let members = self.inner.replicas().into_iter().filter(|replica| replica.is_member());
         members.map(|replica| replica.shard).collect()
     }
 
-    /// Proposes a command and waits until it is applied. Any node takes it and forwards it to the leader, one hop.
-    /// `group` is what the proposer is fair between (a tenant's number).
+    /// Proposes a command to a shard and waits until it is committed and applied.
+    ///
+    /// Any node can call this method. A node that is not the leader forwards the command. The leader shares its queue
+    /// fairly among values of `group`, typically one per tenant. `deadline` is the timeout for the whole call.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`ProposeError::OutcomeUnknown`] if the command may or may not have been applied. With any other error,
+    /// the command was not proposed: no leader was reachable, the leader is overloaded or low on disk space, the
+    /// command is too large or invalid, or this node is stopping.
     pub async fn propose(
         &self,
         shard: ShardId,
@@ -542,17 +583,25 @@ impl Shards {
                 ProposeResponse::TooLarge => return Err(ProposeError::TooLarge),
                 ProposeResponse::DiskFull => return Err(ProposeError::DiskFull),
                 ProposeResponse::Invalid(why) => return Err(ProposeError::Invalid(why)),
-                // Certainly not proposed: try again where the leader is, or when there is one.
+                // The command was definitely not proposed, so it is safe to retry.
                 ProposeResponse::NotLeader(leader) => hint = leader,
             }
-            // Boxed: it is seldom needed, and would be copied with every command.
+            // Boxed because it is rarely needed and would otherwise enlarge the future of every proposal.
             Box::pin(self.inner.wait_for_leader(shard, deadline)).await;
         }
         Err(ProposeError::NoLeader(shard))
     }
 
-    /// Waits until the local replica has applied everything acknowledged before this call, by the leader's
-    /// ReadIndex (see `shards/read_index.rs`); returns that index. What is then read from the local state is linearizable.
+    /// Waits until the local replica has applied every command that was acknowledged before this call, and returns the
+    /// read index.
+    ///
+    /// Subsequent reads of the local state are linearizable. This uses Raft's ReadIndex protocol (Ongaro's thesis,
+    /// section 6.4).
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if this node has no open replica of the shard or is stopping. Also fails if, within the
+    /// `deadline` timeout, no leader confirms the read index or the replica does not catch up.
     pub async fn read_barrier(&self, shard: ShardId, deadline: Duration) -> Result<u64, ReadError> {
         let deadline = Instant::now() + deadline;
         let replica = self.inner.replica(shard).ok_or(ReadError::NoReplica(shard))?;
@@ -587,28 +636,42 @@ impl Shards {
         Some(applied.index)
     }
 
-    /// Changes with every leader or term; `None` when there is no such shard. Goes on while no replica is open here: who leads is then
-    /// learned from the others.
+    /// Subscribes to changes of a shard's leader and term. Returns `None` if the shard does not exist.
+    ///
+    /// Updates continue while this node has no open replica of the shard, because it then polls other nodes for the
+    /// leader.
     pub fn leadership(&self, shard: ShardId) -> Option<watch::Receiver<Leadership>> {
         let leaderships = self.inner.leaderships.lock();
         leaderships.get(&shard).map(watch::Sender::subscribe)
     }
 
-    /// The stamp that the shard would give now, Unix milliseconds; meaningful on its leader.
+    /// Returns the timestamp that a log entry of `shard` would get now, in Unix milliseconds. It is only authoritative
+    /// on the shard's leader.
     pub fn now_ms(&self, shard: ShardId) -> u64 {
         self.inner
             .replica(shard)
             .map_or_else(|| self.inner.clock.corrected()(), |replica| replica.clock.now_ms())
     }
 
-    /// The time of day that the nodes agreed on last, Unix milliseconds, and when that was; `None` as long as too few nodes
-    /// were there to say whose clock is wrong. Who goes on from it does not follow a clock that jumps between two looks.
+    /// Returns the wall-clock time that the cluster last agreed on, in Unix milliseconds, and the instant at which it
+    /// was measured.
+    ///
+    /// Adding the time elapsed since that instant gives a clock that is unaffected by jumps of the local wall clock.
+    /// Returns `None` until enough nodes have responded to detect a wrong clock.
     pub fn cluster_time(&self) -> Option<(u64, std::time::Instant)> {
         let agreed = self.inner.clock.agreed();
         agreed.map(|(ms, at)| (ms, at.into_std()))
     }
 
-    /// Calls the [`Service`] of a node (kinds from 1000). A call to this node does not leave it.
+    /// Sends a request to the [`Service`] of node `to` and returns its response. A request to this node bypasses the
+    /// network.
+    ///
+    /// `kind` must be at least 1000.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`CallError::OutcomeUnknown`] if the connection breaks or the `deadline` timeout expires after the
+    /// request was queued. Any other error means that the request was not delivered.
     pub fn call(
         &self,
         to: NodeId,
@@ -622,12 +685,17 @@ impl Shards {
         let service = self.inner.service.clone();
         async move {
             let answer = tokio::time::timeout(deadline, service.call(to, kind, body)).await;
-            answer.map_err(|_| CallError::OutcomeUnknown(to, "deadline passed".into()))
+            answer.map_err(|_| CallError::OutcomeUnknown(to, "request timed out".into()))
         }
         .boxed()
     }
 
-    /// Sends a frame to the [`Service`] of a node, on the link for fan-out.
+    /// Queues a one-way message for the [`Service`] of node `to` on the fan-out connection. Delivery is not guaranteed.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if there is no connection to the node, the connection's queue is full, or the message is too
+    /// large.
     pub fn send(&self, to: NodeId, kind: u16, body: Bytes) -> Result<(), CallError> {
         if to == self.inner.node {
             self.inner.service.deliver(to, kind, body);
@@ -636,7 +704,7 @@ impl Shards {
         self.inner.transport.send(to, Purpose::FanOut, kind, body)
     }
 
-    /// What this node knows about itself and its replicas.
+    /// Returns this node's view of the cluster and the status of its local replicas.
     pub fn status(&self) -> ClusterStatus {
         let known = self.inner.identity.get();
         ClusterStatus {
@@ -650,7 +718,7 @@ impl Shards {
         }
     }
 
-    /// Replicas that are closed, and why.
+    /// Returns the shards whose local replica is closed, each with the reason.
     pub fn closed_shards(&self) -> BTreeMap<ShardId, Closed> {
         let closed = self.inner.closed.lock();
         closed
@@ -659,82 +727,113 @@ impl Shards {
             .collect()
     }
 
-    /// The version in force in a shard, as far as is applied here. While its replica is closed, that of the others: versions are
-    /// switched on in all shards together.
+    /// Returns the log version that is enabled in a shard, as applied on this node.
+    ///
+    /// If the shard has no open replica here, returns the highest version among the local replicas, because all shards
+    /// are upgraded together.
     pub fn version(&self, shard: ShardId) -> u16 {
         self.inner.version(shard)
     }
 
-    /// What the build of a node reads; `None`: it has not said so lately.
+    /// Returns the log versions that a node's build supports, or `None` if the node did not respond to the latest poll.
     pub fn reads(&self, node: NodeId) -> Option<Versions> {
         self.inner.versions.told().remove(&node)
     }
 
-    /// Switches a version on in all shards: the newest that this build reads, if none is given. Refused when another node does not
-    /// read it. Gives what is on then; there is no way back. May be repeated when it was cut short.
+    /// Enables log version `to` in all shards and returns the version that is then enabled. `None` selects the newest
+    /// version that this build supports.
+    ///
+    /// The upgrade cannot be rolled back. An interrupted call can be retried.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`MembershipError::TooOld`] if a node does not support the version. Also fails if a node or a shard's
+    /// leader does not respond in time, or if this node is stopping or is not in a cluster.
     pub async fn enable_version(&self, to: Option<u16>) -> Result<u16, MembershipError> {
         let to = to.unwrap_or(self.inner.versions.reads.newest);
         self.inner.enable_version(to).await?;
         let here: Vec<_> = self.inner.replicas().iter().map(|replica| replica.shard).collect();
         for &shard in &here {
-            // A replica that follows may not have it yet. What it then does not say is said by `to`.
+            // A local follower may not have applied the upgrade yet. If the barrier fails, the result falls back to
+            // `to`.
             let _ = self.read_barrier(shard, versions::UPGRADE_TIMEOUT).await;
         }
         let on = here.into_iter().map(|shard| self.version(shard)).min();
         Ok(on.unwrap_or(to).max(to))
     }
 
-    /// Whether this node has an open replica of the shard that takes part. Others have, when it has none.
+    /// Returns whether this node is a member of the shard and has an open replica of it.
     pub fn is_here(&self, shard: ShardId) -> bool {
         self.inner.is_here(shard)
     }
 
-    /// The disk of the data folder is nearly full: this node leads only when nobody else can.
+    /// Returns whether the data directory's disk is nearly full. In that case, this node leads a shard only if no other
+    /// node can.
     pub fn disk_low(&self) -> bool {
         self.inner.disk_low.load(Ordering::Relaxed)
     }
 
-    /// Waits until storage has failed in a way that room does not mend, and says how. The node must stop then: it does not
-    /// know what is on its disk before everything is read again.
+    /// Waits for a storage failure that freeing disk space cannot fix, and returns its description.
+    ///
+    /// The caller must then stop the node, because the state on disk is unknown until a restart reloads it.
     pub async fn broken(&self) -> String {
         let mut broken = self.inner.broken.subscribe();
         match broken.wait_for(Option::is_some).await {
             Ok(why) => why.clone().unwrap_or_default(),
-            // Not while `self` is there.
+            // Unreachable, because `self` owns the sender.
             Err(_) => std::future::pending().await,
         }
     }
 
-    /// Reads this node's certificates again, for new links.
+    /// Reloads this node's TLS certificates from disk. New peer connections use the reloaded certificates.
     ///
     /// # Errors
-    /// The files do not do; the certificates of before stay in force.
+    ///
+    /// Returns an error if the files cannot be read or are invalid. The previous certificates then remain in use.
     pub fn renew_certificates(&self) -> Result<(), TlsError> {
         self.inner.links.renew_certificates()
     }
 
-    /// When this node's certificate ends, seconds since 1970; `None` with plaintext links.
+    /// Returns the expiry time of this node's TLS certificate in Unix seconds, or `None` if peer connections do not use
+    /// TLS.
     pub fn certificate_expiry_unix(&self) -> Option<i64> {
         self.inner.links.certificate_expiry_unix()
     }
 
-    /// Refreshes the gauges of the shards; call it now and then, and before a scrape.
+    /// Updates the shards' gauge metrics. Call it periodically and before each scrape.
     pub fn report_metrics(&self) {
         gauges::report(&self.inner);
     }
 
-    /// Makes `node` a voter of every shard: learner, caught up, voter, one shard and one step at a time. Any node may
-    /// be asked. The new node must run with an empty disk (or with this cluster's id).
+    /// Adds `node` as a voter of every shard, one shard at a time. It joins as a learner and is promoted once it has
+    /// caught up.
+    ///
+    /// Any member can call this method. The new node must be running, with a data directory that is empty or belongs to
+    /// this cluster.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the new node is unreachable, runs an incompatible or outdated build, or belongs to another
+    /// cluster. Also fails if a shard has no leader, a step times out, or this node is stopping or is not in a cluster.
     pub async fn add_node(&self, node: NodeId, address: PeerAddress) -> Result<(), MembershipError> {
         self.inner.add_node(node, address, |_| true).await
     }
 
-    /// The same for a cluster whose shards are placed ([`Placer`]): a voter of shard 0, and of others as they are placed there.
+    /// Adds `node` as a voter of shard 0 only, for clusters in which a [`Placer`] assigns the other shards.
+    ///
+    /// # Errors
+    ///
+    /// Fails under the same conditions as [`Self::add_node`].
     pub async fn add_node_for_placement(&self, node: NodeId, address: PeerAddress) -> Result<(), MembershipError> {
         self.inner.add_node(node, address, |shard| shard == ShardId(0)).await
     }
 
-    /// Takes `node` out of every shard, after handing over its leaderships. Refuses what puts a quorum at risk.
+    /// Removes `node` from every shard, after transferring its leaderships to other voters.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`MembershipError::QuorumAtRisk`] if too few voters, or too few responsive voters, would remain. Also
+    /// fails if a shard has no leader, a step times out, or this node is stopping or is not in a cluster.
     pub async fn remove_node(&self, node: NodeId) -> Result<(), MembershipError> {
         let known = self.inner.identity.get().ok_or(MembershipError::Stopped)?;
         for shard in known.shards {
@@ -743,12 +842,22 @@ impl Shards {
         Ok(())
     }
 
-    /// Hands a shard's leadership to another voter.
+    /// Transfers the leadership of a shard to the voter `to`.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if `to` is not a voter or does not take over in time, if the shard has no leader, or if this
+    /// node is stopping.
     pub async fn transfer_leader(&self, shard: ShardId, to: NodeId) -> Result<(), MembershipError> {
         self.inner.change(shard, ChangeFrame::Transfer(to)).await
     }
 
-    /// Hands over every leadership that this node has, for a drain. Tries every shard; the last failure is told.
+    /// Drains this node by transferring the leadership of every shard that it leads to another voter.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`MembershipError::Timeout`] for the last shard that no other voter took over. All shards are attempted
+    /// regardless.
     pub async fn transfer_all_leaderships(&self) -> Result<(), MembershipError> {
         self.inner.leaves.store(true, Ordering::Relaxed);
         let mut result = Ok(());
@@ -761,14 +870,18 @@ impl Shards {
                 .transfer_leadership_to_any(TransferReason::Drain, deadline)
                 .await;
             if !done {
-                result = Err(MembershipError::Timeout(replica.shard, "nobody took over".into()));
+                result = Err(MembershipError::Timeout(
+                    replica.shard,
+                    "no other voter took over leadership".into(),
+                ));
             }
         }
         result
     }
 
-    /// Stops: says goodbye on the links, stops the shards, flushes, closes. Everything can be opened again once the
-    /// last clone of this value is dropped.
+    /// Shuts down gracefully by closing the peer connections, stopping the replicas and flushing their rows.
+    ///
+    /// The data directory can be reopened once the last clone of this handle is dropped.
     pub async fn stop(&self) {
         let inner = &self.inner;
         inner.stop.cancel();
@@ -784,22 +897,22 @@ impl Shards {
                 .await
                 .and_then(|flushed| flushed);
             if let Err(error) = flushed {
-                tracing::warn!(%shard, %error, "rows were not flushed; they will be made again from the log");
+                tracing::warn!(%shard, %error, "failed to flush rows; they will be rebuilt from the log");
             }
         }
         let in_use: Vec<_> = replicas.values().map(|replica| replica.in_use()).collect();
         drop(replicas);
-        // Who watches them ends.
+        // Dropping the senders ends the tasks that watch them.
         inner.leaderships.lock().clear();
         inner.tasks.close();
         if tokio::time::timeout(Duration::from_secs(5), inner.tasks.wait())
             .await
             .is_err()
         {
-            tracing::warn!("some tasks did not end in time");
+            tracing::warn!("timed out waiting for background tasks to stop");
         }
-        // openraft lets go of the storage in its own time: of the state machine's, and of the rows that its links to peers send
-        // in snapshots. Whoever opens the folder next must find it free. A simulation opens nothing again at once.
+        // openraft releases the state machine's storage and the row store asynchronously. Wait for that, so that the
+        // data directory can be reopened. Simulations never reopen it immediately and skip the wait.
         let until = Instant::now() + STORAGE_RELEASE_TIMEOUT;
         let is_held = || in_use.iter().any(|in_use| in_use.strong_count() > 0) || Arc::strong_count(&inner.rows) > 1;
         while inner.blocking == Blocking::Threads && is_held() && Instant::now() < until {

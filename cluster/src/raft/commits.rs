@@ -1,8 +1,9 @@
-//! Telling followers what is committed, without a call of its own while entries flow.
+//! Piggybacks commit notifications on log entries under load.
 //!
-//! openraft follows each commit with an append without entries: half of all that a busy leader and its followers say to each other. The
-//! next entries tell the same. So while they come close after each other, such an append is held back for them: for [`COMMIT_NOTIFY_DELAY`] at
-//! most, and not at all when a read waits for it. No acknowledgement depends on it.
+//! openraft follows each commit with an empty append, which accounts for half of the messages between a busy leader and
+//! its followers. The next entries carry the same commit index. While entries arrive in quick succession, empty appends
+//! are therefore delayed for up to [`COMMIT_NOTIFY_DELAY`], unless a read is waiting for them. Client acknowledgments
+//! never depend on them.
 
 use std::collections::BTreeMap;
 
@@ -17,10 +18,11 @@ use crate::transport::NodeId;
 
 type Append = AppendEntriesRequest<TypeConfig>;
 
-/// Entries flow after so many appends in a row, each within [`COMMIT_NOTIFY_DELAY`] of the one before.
+/// The number of consecutive appends, each within [`COMMIT_NOTIFY_DELAY`] of the previous one, after which commit
+/// notifications are delayed.
 const FLOWING_FROM: u32 = 8;
 
-/// The highest index that a read waits for, by follower. Clones are the same.
+/// The highest log index that a read is waiting for on each follower. Clones share the same state.
 #[derive(Clone, Default)]
 pub(crate) struct Awaited(watch::Sender<BTreeMap<NodeId, u64>>);
 
@@ -37,14 +39,16 @@ struct CommitCoalescer<S> {
     appends: S,
     follower: NodeId,
     awaited: watch::Receiver<BTreeMap<NodeId, u64>>,
-    /// Committed, as the follower was told last.
+    /// The commit index that was last sent to the follower.
     told: u64,
     entries_at: Instant,
     consecutive: u32,
 }
 
-/// The appends of one stream to a follower, without those that a later one makes needless. openraft takes an answer for one to all
-/// appends that end at or before the same entry.
+/// Filters the append stream to one follower, dropping empty appends that a later append supersedes.
+///
+/// This is safe because openraft treats one response as the response to all appends that end at or before the same
+/// entry.
 pub(super) fn coalesced<S: Stream<Item = Append> + Unpin>(
     appends: S,
     follower: NodeId,
@@ -115,24 +119,28 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_commit_waits_only_while_entries_flow_and_nobody_reads() {
+    async fn commit_is_delayed_only_under_load_without_waiting_reads() {
         let (awaited, (to, appends)) = (Awaited::default(), unbounded());
         let mut sent = std::pin::pin!(coalesced(appends, NodeId(2), &awaited));
         let mut told = |append: Option<Append>| {
             append.into_iter().for_each(|append| to.unbounded_send(append).unwrap());
             Some(sent.next().now_or_never()??.leader_commit?.index)
         };
-        assert_eq!(told(Some(append(0, 1))), Some(1), "it is quiet");
+        assert_eq!(told(Some(append(0, 1))), Some(1), "an idle stream is not delayed");
         (0..FLOWING_FROM).for_each(|_| assert_eq!(told(Some(append(1, 1))), Some(1)));
         assert_eq!(told(Some(append(0, 2))), None);
-        assert_eq!(told(Some(append(1, 3))), Some(3), "with the next entries");
+        assert_eq!(
+            told(Some(append(1, 3))),
+            Some(3),
+            "the commit is sent with the next entries"
+        );
         assert_eq!(told(Some(append(0, 4))), None);
         awaited.note(NodeId(3), 4);
-        assert_eq!(told(None), None, "another's read");
+        assert_eq!(told(None), None, "the read is on another follower");
         awaited.note(NodeId(2), 4);
         assert_eq!(told(None), Some(4));
         assert_eq!(told(Some(append(0, 5))), None);
         sleep(2 * COMMIT_NOTIFY_DELAY).await;
-        assert_eq!(told(None), Some(5), "no entries came");
+        assert_eq!(told(None), Some(5), "the delay expired without new entries");
     }
 }

@@ -1,4 +1,4 @@
-//! What a replica remembers of its states, to be compared with the others'.
+//! A replica's recent state digests, which the leader compares across replicas to detect divergence.
 
 use std::collections::VecDeque;
 use std::io::{self, Write};
@@ -11,30 +11,31 @@ use xxhash_rust::xxh3::Xxh3;
 use crate::limits::DIGESTS_RETAINED;
 use crate::state_machine::SnapshotWriter;
 
-/// A digest, and the index at which it was taken.
+/// A state digest and the log index at which it was computed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct DigestAt {
     pub(crate) index: u64,
     pub(crate) digest: u64,
 }
 
-/// The digests of the last states of one replica, and the hash of the whole state at the last checkpoint. Clones are the same.
+/// One replica's recent per-entry digests and its full-state hash at the last checkpoint. Clones share the same
+/// history.
 #[derive(Clone, Default)]
 pub(crate) struct Digests(Arc<Mutex<DigestHistory>>);
 
 #[derive(Default)]
 struct DigestHistory {
-    /// Ascending.
+    /// The digests of recent entries, in ascending index order.
     recent: VecDeque<DigestAt>,
     whole: Option<DigestAt>,
 }
 
 impl Digests {
-    /// After each entry, and after a restore.
+    /// Records the state digest after an entry was applied or a snapshot was restored.
     pub(crate) fn note(&self, at: DigestAt) {
         let recent = &mut self.0.lock().recent;
         if recent.back().is_some_and(|last| last.index >= at.index) {
-            // Restored: what was noted is of another life.
+            // The index did not advance, so the state was restored and the history is obsolete.
             recent.clear();
         }
         if recent.len() == DIGESTS_RETAINED {
@@ -43,7 +44,7 @@ impl Digests {
         recent.push_back(at);
     }
 
-    /// Of the whole state at a checkpoint; an older one that took longer changes nothing.
+    /// Records the full-state hash of a checkpoint, unless a newer checkpoint is already recorded.
     pub(crate) fn record_full(&self, at: DigestAt) {
         let whole = &mut self.0.lock().whole;
         if whole.is_none_or(|known| known.index < at.index) {
@@ -51,20 +52,21 @@ impl Digests {
         }
     }
 
-    /// After the entry `index`, if that is remembered.
+    /// Returns the state digest after the entry at `index`, or `None` if it is not in the history.
     pub(crate) fn at(&self, index: u64) -> Option<u64> {
         let kept = self.0.lock();
         let found = kept.recent.binary_search_by_key(&index, |at| at.index).ok()?;
         Some(kept.recent[found].digest)
     }
 
-    /// Of the whole state at the last checkpoint.
+    /// Returns the full-state hash at the last checkpoint, or `None` if none has been computed yet.
     pub(crate) fn whole(&self) -> Option<DigestAt> {
         self.0.lock().whole
     }
 }
 
-/// The hash of a captured state, over the bytes that a snapshot of it would have. Takes as long as writing one, without the disk.
+/// Computes the XXH3 hash of a captured state's snapshot bytes. This costs as much as writing a snapshot, minus the
+/// disk I/O.
 pub(crate) fn hash_of(state: SnapshotWriter) -> io::Result<u64> {
     struct Hashed(Xxh3);
     impl Write for Hashed {
@@ -78,7 +80,7 @@ pub(crate) fn hash_of(state: SnapshotWriter) -> io::Result<u64> {
         }
     }
     let mut hash = Hashed(Xxh3::new());
-    // Rows are small, and the hash is fastest in larger pieces.
+    // The state is written in small pieces, and XXH3 is faster on large ones.
     let mut to = io::BufWriter::with_capacity(64 << 10, &mut hash);
     state(&mut to)?;
     to.flush()?;
@@ -91,17 +93,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_last_are_found_by_their_index() {
+    fn recent_digests_are_found_by_index() {
         let digests = Digests::default();
         let at = |index| DigestAt {
             index,
             digest: index * 7,
         };
-        // Entries of openraft's own leave no gap, a snapshot does.
+        // openraft's internal entries leave no gap in the indexes, but installing a snapshot does.
         (1..=10)
             .chain(50..=50 + DIGESTS_RETAINED as u64)
             .for_each(|index| digests.note(at(index)));
-        assert_eq!(digests.at(10), None, "forgotten");
+        assert_eq!(digests.at(10), None, "old digests are evicted");
         assert_eq!(digests.at(60), Some(420));
         assert_eq!(digests.at(u64::MAX), None);
         digests.note(at(30));
@@ -109,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn a_state_is_hashed_by_its_bytes_however_they_come() {
+    fn state_hash_is_independent_of_write_boundaries() {
         let hash = |pieces: &'static [&'static [u8]]| {
             hash_of(Box::new(move |to| {
                 pieces.iter().try_for_each(|piece| to.write_all(piece))

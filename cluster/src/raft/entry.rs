@@ -1,20 +1,20 @@
-//! What one log entry carries: a batch of commands under one stamp, of one version.
+//! The payload of a log entry: a batch of commands with one timestamp and one log version.
 //!
-//! An entry without commands is a checkpoint: every replica compares its whole state there (see
-//! `shards/maintenance/consistency_check.rs`). The entry that switches a version on is one.
+//! An entry without commands is a checkpoint, at which the replicas' full states are compared (see
+//! `shards/maintenance/consistency_check.rs`). The entry that enables a new log version is also a checkpoint.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use serde::{Deserialize, Serialize};
 
-/// Version, stamp, number of commands.
+/// The size of a batch header: log version (`u16`), timestamp (`u64`) and command count (`u32`).
 const HEADER_BYTES: usize = 2 + 8 + 4;
 
-/// Commands with their stamp, encoded once by the proposer and kept as bytes through log and links.
+/// A timestamped batch of commands. The proposer encodes it once, and it is stored and replicated as opaque bytes.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct CommandBatch(Bytes);
 
 impl CommandBatch {
-    /// Encodes `commands`, stamped with the leader's time, under the version that is in force.
+    /// Encodes `commands` with the enabled log `version` and the leader's timestamp `at_ms` in Unix milliseconds.
     pub(crate) fn new<'a>(
         version: u16,
         at_ms: u64,
@@ -32,13 +32,14 @@ impl CommandBatch {
         Self(out.freeze())
     }
 
-    /// The version that was in force when it was proposed: all of its bytes are of that version.
+    /// Returns the log version that the batch was encoded with, or `None` if the batch is too short to contain one.
     pub(crate) fn version(&self) -> Option<u16> {
         self.0.first_chunk().copied().map(u16::from_le_bytes)
     }
 
-    /// The stamp and the commands; the commands share the batch's memory. `None` when the bytes are no batch of a version that
-    /// this build reads.
+    /// Decodes the batch into its timestamp in Unix milliseconds and its commands, which share the batch's buffer.
+    ///
+    /// Returns `None` if the batch is truncated or has trailing bytes. The caller must check [`Self::version`] first.
     pub(crate) fn decode(&self) -> Option<(u64, Vec<Bytes>)> {
         let mut rest = self.0.clone();
         if rest.len() < HEADER_BYTES {
@@ -74,7 +75,7 @@ impl std::fmt::Display for CommandBatch {
     }
 }
 
-/// What applying an entry gave: one reply per command (none for entries of openraft's own).
+/// The result of applying a log entry: one reply per command. Empty for openraft's internal entries.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Replies(pub(crate) Vec<Bytes>);
 
@@ -83,7 +84,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_batch_reads_back_and_its_bytes_stay() {
+    fn batch_round_trips_with_a_stable_encoding() {
         let commands = [Bytes::from_static(b"a"), Bytes::new(), Bytes::from_static(b"bcd")];
         let batch = CommandBatch::new(1, 0x0102, commands.iter());
         assert_eq!(
@@ -97,11 +98,11 @@ mod tests {
     }
 
     #[test]
-    fn every_cut_and_an_extra_byte_are_refused() {
+    fn truncated_or_padded_batch_is_rejected() {
         let commands = [Bytes::from_static(b"abc"), Bytes::from_static(b"d")];
         let bytes = CommandBatch::new(2, 9, commands.iter()).0;
         for cut in 0..bytes.len() {
-            assert_eq!(CommandBatch(bytes.slice(..cut)).decode(), None, "cut at {cut}");
+            assert_eq!(CommandBatch(bytes.slice(..cut)).decode(), None, "truncated at {cut}");
         }
         let mut longer = bytes.to_vec();
         longer.push(0);

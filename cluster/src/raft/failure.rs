@@ -1,4 +1,4 @@
-//! Why a replica ended: what its storage told openraft, which keeps no kind of error.
+//! Records the error that stopped a replica, because openraft discards the kind of a storage error.
 
 use std::io;
 use std::sync::Arc;
@@ -8,30 +8,30 @@ use parking_lot::Mutex;
 use crate::storage::is_full;
 use crate::version::Unreadable;
 
-/// The first failure of a replica's storage. Clones are the same.
+/// A slot that holds the first failure of a replica's storage or state machine. Clones share the same slot.
 #[derive(Clone, Default)]
 pub(crate) struct FailureSlot(Arc<Mutex<Option<FailureCause>>>);
 
-/// What it was.
+/// The kind of failure that stopped a replica.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum FailureCause {
-    /// No room: as good as before once there is room again.
+    /// The disk is full. The replica can reopen once space is available.
     Full,
-    /// This build cannot read an entry or a snapshot. A build that can read it resumes from there.
+    /// This build cannot decode a log entry or a snapshot. A build that can decode it resumes from there.
     Unreadable(Unreadable),
-    /// A fault of this program, and none of the disk.
+    /// An internal error, such as a panic in the state machine. The storage is intact.
     Fault,
-    /// Anything else; what the system said.
+    /// Any other storage error, with its message.
     Broken(String),
 }
 
-/// The state machine panicked.
+/// The error that reports a panic in the state machine.
 #[derive(Debug, thiserror::Error)]
 #[error("the state machine panicked")]
 pub(crate) struct Panicked;
 
 impl FailureSlot {
-    /// Notes a failure on its way to openraft.
+    /// Records the error in `result` if it is the first one, and returns `result` unchanged.
     pub(crate) fn note<T>(&self, result: io::Result<T>) -> io::Result<T> {
         if let Err(error) = &result {
             self.0.lock().get_or_insert_with(|| FailureCause::of(error));
@@ -39,14 +39,14 @@ impl FailureSlot {
         result
     }
 
-    /// The first, if there was one.
+    /// Returns the first recorded failure, or `None` if there was none.
     pub(crate) fn cause(&self) -> Option<FailureCause> {
         self.0.lock().clone()
     }
 }
 
 impl FailureCause {
-    /// What an error stands for.
+    /// Classifies an I/O error.
     pub(crate) fn of(error: &io::Error) -> Self {
         match Unreadable::within(error) {
             Some(unreadable) => Self::Unreadable(unreadable),

@@ -1,4 +1,4 @@
-//! Frames that shards exchange, and their numbers.
+//! The messages (frames) that nodes exchange about shards, and their numeric kinds.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,189 +13,191 @@ use crate::state_machine::ShardId;
 use crate::status::ClusterId;
 use crate::transport::{NodeId, PeerAddress};
 
-/// Schema of every frame below.
+/// The schema version that begins every frame body.
 const SCHEMA: u16 = 1;
 
-/// Kinds of frames.
+/// The numeric kinds that identify frames on a peer connection.
 pub(crate) mod kind {
-    /// Entries, in the order of a shard's lane.
+    /// A Raft AppendEntries request, processed in order within the shard's append stream.
     pub(crate) const APPEND: u16 = 1;
-    /// A vote is asked for.
+    /// A Raft RequestVote request.
     pub(crate) const VOTE: u16 = 2;
-    /// Would a vote be given?
+    /// A Raft pre-vote request, which asks whether a vote would be granted.
     pub(crate) const PRE_VOTE: u16 = 3;
-    /// Leadership is handed over.
+    /// A request to transfer leadership to another voter.
     pub(crate) const TRANSFER_LEADER: u16 = 4;
-    /// An append without entries, outside of the lane.
+    /// An AppendEntries request without entries, processed outside the ordered append stream.
     pub(crate) const HEARTBEAT: u16 = 5;
-    /// A snapshot transfer, piece by piece.
+    /// One message of a chunked snapshot transfer.
     pub(crate) const SNAPSHOT: u16 = 6;
-    /// The leader's ReadIndex.
+    /// A request for the leader's read index.
     pub(crate) const READ_INDEX: u16 = 101;
-    /// Open replicas, join a cluster.
+    /// A request to join a cluster and open replicas.
     pub(crate) const OPEN: u16 = 102;
-    /// A step of a membership change, for the leader.
+    /// A request for the leader to perform one step of a membership change.
     pub(crate) const CHANGE: u16 = 103;
-    /// What time is it there?
+    /// A request for the peer's wall-clock time in Unix milliseconds.
     pub(crate) const TIME: u16 = 104;
-    /// Is there room on the disk there?
+    /// A query whether the peer has enough free disk space.
     pub(crate) const DISK_SPACE: u16 = 105;
-    /// How fast is the shard's log there, and may that node lead it?
+    /// A request for the peer's log flush latency and its eligibility to lead the shard.
     pub(crate) const FLUSHES: u16 = 106;
-    /// The newest term that the replica there has promised anybody.
+    /// A request for the highest term in which the peer's replica has voted or accepted a leader.
     pub(crate) const PROMISED: u16 = 107;
-    /// Which versions does that build read?
+    /// A request for the log versions that the peer's build supports.
     pub(crate) const VERSIONS: u16 = 108;
-    /// What was the state's digest after this entry, and the hash of the whole of it at the last checkpoint?
+    /// A request for the peer's state digest at a log index and its full-state hash at the last checkpoint.
     pub(crate) const DIGESTS: u16 = 109;
-    /// The replica there is in another state than the majority: it must be filled anew.
+    /// A notification that the peer's replica has diverged from the majority and must be rebuilt.
     pub(crate) const RESYNC: u16 = 110;
-    /// The leader sends its state, and says when all of it is there.
+    /// A request for the leader to send its state. The leader responds when the transfer is complete.
     pub(crate) const RESYNC_REQUEST: u16 = 111;
-    /// A piece of that.
+    /// One message of the state transfer that rebuilds a replica.
     pub(crate) const RESYNC_DATA: u16 = 112;
-    /// The node that asks has another address than it is known at.
+    /// A notification that the sender's address differs from the one in the membership.
     pub(crate) const ADDRESS_CHANGED: u16 = 113;
-    /// Which cluster does that node belong to?
+    /// A request for the ID of the cluster that the peer belongs to.
     pub(crate) const CLUSTER: u16 = 114;
-    /// Which shards does that node hold, and who are the members of those that it leads?
+    /// A request for the shards that the peer hosts and the members of those that it leads.
     pub(crate) const HOSTED_SHARDS: u16 = 115;
-    /// That node is to hold a shard, or to let it go.
+    /// A request for the peer to create or delete its replica of a shard.
     pub(crate) const PLACEMENT: u16 = 116;
-    /// Commands for the leader, answered together.
+    /// A bundle of commands forwarded to the leader, which sends one response for all of them.
     pub(crate) const PROPOSE_MANY: u16 = 117;
-    /// The leader's ReadIndex, for a replica that says which term it has promised.
+    /// A request for the leader's read index that includes the follower's current term, so that the follower counts
+    /// toward the quorum.
     pub(crate) const READ_INDEX_CONFIRMED: u16 = 118;
-    /// Does that node hear nothing of this leader, either?
+    /// A query whether the peer also considers the given leader unresponsive.
     pub(crate) const SILENT: u16 = 119;
-    /// The user's kinds begin here.
+    /// The first frame kind that is available to the application.
     pub(crate) const USER: u16 = 1000;
 }
 
-/// A frame's body: schema, shard, value.
+/// Encodes a frame body, which consists of the schema version, the shard ID and `value`.
 pub(crate) fn pack<T: Serialize>(shard: ShardId, value: &T) -> Bytes {
     codec::encode(&(SCHEMA, shard, value))
 }
 
-/// Reads what [`pack`] wrote; `None` when it is not that (the caller's call fails).
+/// Decodes a frame body that [`pack`] encoded. Logs a warning and returns `None` if it is malformed or has an unknown
+/// schema version.
 pub(crate) fn unpack<T: DeserializeOwned>(body: &[u8]) -> Option<(ShardId, T)> {
     match codec::decode::<(u16, ShardId, T)>(body, FRAME_MAX_BYTES) {
         Ok((SCHEMA, shard, value)) => Some((shard, value)),
         Ok((schema, shard, _)) => {
-            tracing::warn!(schema, %shard, "frame of an unknown schema");
+            tracing::warn!(schema, %shard, "dropping a frame with an unknown schema version");
             None
         }
         Err(error) => {
-            tracing::warn!(%error, "unreadable frame");
+            tracing::warn!(%error, "dropping a frame that cannot be decoded");
             None
         }
     }
 }
 
-/// Which share of a proposer's queue a command may use.
+/// The priority class of a command in the leader's proposal queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Lane {
-    /// Commands of clients: bounded, fair between groups.
+    /// Client commands. Their share of the queue is bounded and is divided fairly among groups, such as tenants.
     Client,
-    /// Decisions and timers: they have a share of their own and go first.
+    /// Routing decisions and timers. They have reserved queue capacity and are proposed before client commands.
     Decision,
 }
 
-/// A command that was committed and applied.
+/// The result of a command that was committed and applied.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Proposed {
-    /// Index of the entry that holds it.
+    /// The index of the log entry that contains the command.
     pub index: u64,
-    /// What the state machine answered.
+    /// The state machine's reply to the command.
     pub reply: Bytes,
 }
 
-/// A command on its way to the leader.
+/// A command that is forwarded to the leader.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct ProposeFrame {
     pub(crate) group: u64,
     pub(crate) lane: Lane,
     pub(crate) command: Bytes,
-    /// What is left of the caller's deadline.
+    /// The time remaining until the caller's deadline, in milliseconds.
     pub(crate) deadline_ms: u64,
 }
 
-/// The leader's answer to a command.
+/// The leader's response to a proposed command.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum ProposeResponse {
-    /// Applied.
+    /// The command was committed and applied.
     Done(Proposed),
-    /// Not proposed: this node does not lead (the node that it takes for the leader, if any).
+    /// The command was not proposed because this node is not the leader. Contains the leader, if known.
     NotLeader(Option<NodeId>),
-    /// Not proposed: no room.
+    /// The command was not proposed because the leader's queue is full.
     Overloaded { retry_after_ms: u64 },
-    /// May or may not be applied.
+    /// The command may or may not be applied.
     Unknown,
-    /// Not proposed: too large.
+    /// The command was not proposed because it exceeds the size limit.
     TooLarge,
-    /// Not proposed: the leader's disk is nearly full, and nobody else can lead.
+    /// The command was not proposed because the leader's disk is nearly full and no other node can lead.
     DiskFull,
-    /// Not proposed: the command failed validation.
+    /// The command was not proposed because it failed validation.
     Invalid(crate::error::InvalidCommand),
 }
 
-/// The leader's answer to a ReadIndex.
+/// The leader's response to a read index request.
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) enum ReadResponse {
-    /// Read at this index or later.
+    /// The log index that a replica must apply before it serves the read.
     Index(u64),
-    /// Not the leader, or it could not confirm that it is (the node that it takes for the leader, if any).
+    /// This node is not the leader, or could not confirm its leadership. Contains the leader, if known.
     NotLeader(Option<NodeId>),
 }
 
-/// Asks a node to join a cluster and open replicas.
+/// A request for a node to join a cluster and open replicas.
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) struct OpenFrame {
     pub(crate) cluster: ClusterId,
     pub(crate) shards: Vec<ShardId>,
     pub(crate) nodes: BTreeMap<NodeId, PeerAddress>,
-    /// The node is a member already, so its disk must not be empty.
+    /// Whether the receiver is already a cluster member, in which case its data directory must not be empty.
     pub(crate) is_member: bool,
 }
 
 /// A node's answer to [`OpenFrame`].
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) enum OpenResponse {
-    /// The replicas are open.
+    /// The node has opened its replicas.
     Open,
     /// The node belongs to another cluster.
     OtherCluster(ClusterId),
-    /// Refused, or a replica could not be opened.
+    /// The node rejected the request or could not open a replica. Contains the reason.
     Failed(String),
 }
 
-/// A step of a membership change.
+/// One step of a membership, leadership or log version change, performed by the shard's leader.
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) enum ChangeFrame {
-    /// Adds a learner, if it is not a member yet.
+    /// Adds the node as a learner, unless it is already a member.
     AddLearner(NodeId, PeerAddress),
-    /// Makes a learner that has caught up a voter.
+    /// Promotes a learner to voter once it has caught up.
     Promote(NodeId),
-    /// Removes a member altogether.
+    /// Removes a voter or learner from the shard.
     Remove(NodeId),
-    /// Hands leadership to a voter.
+    /// Transfers leadership to the given voter.
     Transfer(NodeId),
-    /// Switches a version on.
+    /// Enables the given log version.
     Switch(u16),
-    /// Writes down that a member has another address.
+    /// Updates a member's address in the membership.
     Move(NodeId, PeerAddress),
 }
 
-/// What a node says of its replicas.
+/// A node's report of the shards that it hosts and leads.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct HostedShardsResponse {
-    /// Shards that it holds, closed ones too.
+    /// The shards that the node hosts, including those whose replica is closed.
     pub(crate) shards: BTreeSet<ShardId>,
-    /// Shards that it leads.
+    /// The shards that the node leads, with their members.
     pub(crate) led: BTreeMap<ShardId, LedShard>,
 }
 
-/// A shard, as who leads it has it.
+/// A shard's term and members, as reported by its leader.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct LedShard {
     pub(crate) term: u64,
@@ -209,55 +211,60 @@ impl LedShard {
     }
 }
 
-/// Whether a node is to have a replica. Answered by `Result<(), String>`; who asks repeats it until it is done.
+/// A request for a node to create or delete its replica of a shard. The response is a `Result<(), String>`, and the
+/// sender retries until it is `Ok`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum PlacementFrame {
-    /// Done when it is open.
+    /// Creates the replica. Succeeds once the replica is open.
     Hold,
-    /// Done when it is closed. Refused by a member.
+    /// Deletes the replica. Succeeds once the replica is closed, and fails while the node is still a member of the
+    /// shard.
     Release,
 }
 
-/// The leader's answer to a [`ChangeFrame`].
+/// The leader's response to a [`ChangeFrame`].
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) enum ChangeResponse {
-    /// Done, or done before.
+    /// The change is complete, or was already in effect.
     Done,
-    /// Not yet: the learner lags by so many entries.
+    /// The learner cannot be promoted yet because it lags by this many log entries.
     Lagging(u64),
-    /// Not the leader.
+    /// This node is not the leader. Contains the leader, if known.
     NotLeader(Option<NodeId>),
-    /// The node is no member.
+    /// The node named in the request is not a member of the shard.
     Unknown,
-    /// Refused: too few voters would be left, or too few answer.
+    /// The change was rejected because too few voters would remain, or too few are responding.
     QuorumAtRisk(String),
-    /// Did not work this time.
+    /// The change failed for the given reason and may be retried.
     Failed(String),
-    /// Refused: the build of a node does not read what is on, or what is to be switched on.
+    /// The change was rejected because a node's build does not support the enabled or requested log version.
     TooOld(String),
 }
 
-/// An answer to [`kind::DIGESTS`].
+/// The response to a [`kind::DIGESTS`] request.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct DigestsResponse {
-    /// Of the entry that was asked for; `None` when it is not applied yet, or forgotten.
+    /// The state digest at the requested log index, or `None` if that entry is not applied yet or its digest was
+    /// evicted.
     pub(crate) at: Option<u64>,
-    /// Of the whole state, at the last checkpoint.
+    /// The full-state hash at the last checkpoint, if any.
     pub(crate) whole: Option<DigestAt>,
 }
 
-/// What a leader on a slow disk asks of those who might follow it.
+/// A voter's disk status, which the leader uses to choose the target of a leadership transfer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct FlushesResponse {
-    /// What a flush of the shard's log takes there; `None` when too little was flushed to tell.
+    /// The typical flush latency of the shard's log in milliseconds, or `None` if there are too few samples.
     pub(crate) took_ms: Option<u64>,
-    /// Whether there is room on the disk, and the node does not drain.
+    /// Whether the node has enough disk space and is not draining.
     pub(crate) has_disk_space: bool,
-    /// How long ago that node handed the shard's leadership over because its own disk was slow, if it did lately.
+    /// The milliseconds since the node last gave up leadership of the shard because of a slow disk, or `None` if it has
+    /// not.
     pub(crate) stepped_down_ms_ago: Option<u64>,
 }
 
-/// The shard that a frame is for, read without the rest: the codec writes the schema in one byte, then the shard.
+/// Reads the shard ID from a frame body without decoding the rest. The body starts with a one-byte schema version,
+/// followed by the shard ID as a varint.
 pub(crate) fn shard_of(body: &[u8]) -> Option<ShardId> {
     let (&schema, rest) = body.split_first()?;
     if u16::from(schema) != SCHEMA {
@@ -277,7 +284,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_shard_is_read_from_the_head() {
+    fn shard_is_read_from_the_frame_header() {
         for shard in [0, 1, 250, 251, 65_535, 65_536, u32::MAX].map(ShardId) {
             let body = pack(shard, &7_u64);
             assert_eq!(shard_of(&body), Some(shard));

@@ -1,8 +1,8 @@
-//! Frames of openraft's own from other nodes, for one shard.
+//! Handles incoming Raft requests for one shard.
 //!
-//! Appends go through one ordered lane per connection into openraft's pipelined `stream_append`. Its output ends on a
-//! conflict or a higher vote; the leader then begins a new stream, which carries a new number, and the lane with it.
-//! What is left of the old one is dropped, which fails those calls at the leader.
+//! Each connection has one ordered queue (lane) that feeds appends into openraft's pipelined `stream_append`. A log
+//! conflict or a higher vote ends the stream. The leader then starts a stream with a higher number, which gets a new
+//! lane. Appends left over from the old stream are dropped, which fails those calls on the leader.
 
 use std::collections::BTreeMap;
 use std::pin::pin;
@@ -30,7 +30,7 @@ struct Lane {
     appends: mpsc::Sender<Append>,
 }
 
-/// The receiving side of one shard.
+/// The handler of incoming Raft requests for one shard.
 pub(crate) struct Inbound {
     shard: ShardId,
     raft: Raft,
@@ -52,7 +52,7 @@ impl Inbound {
         }
     }
 
-    /// Takes a frame; returns at once. A frame that is dropped fails its caller's call.
+    /// Dispatches a frame without blocking. If the frame is dropped, the sender's call fails.
     pub(crate) fn take(&self, from: Caller, frame: u16, body: Bytes, reply: Reply) {
         match frame {
             kind::APPEND => self.append(from, &body, reply),
@@ -67,11 +67,11 @@ impl Inbound {
                     }
                 });
             }
-            _ => tracing::warn!(frame, shard = %self.shard, "unknown frame"),
+            _ => tracing::warn!(frame, shard = %self.shard, "dropping a Raft frame of an unknown kind"),
         }
     }
 
-    /// Ends the lane of a connection that ended.
+    /// Closes the append queue of a connection that has disconnected.
     pub(crate) fn disconnected(&self, from: Caller) {
         self.lanes.lock().remove(&from);
     }
@@ -91,8 +91,8 @@ impl Inbound {
                 lanes.insert(from, Lane { stream, appends });
             }
         }
-        let lane = lanes.get(&from).expect("the lane was found or made above");
-        // Full or ended: dropping the reply fails the call.
+        let lane = lanes.get(&from).expect("the lane was found or created above");
+        // If the lane is full or closed, the reply is dropped, which fails the call.
         let _ = lane.appends.try_send((request, reply));
     }
 
@@ -147,7 +147,7 @@ impl Inbound {
     }
 }
 
-/// Feeds one stream of appends to the raft core, answering in order, until it ends.
+/// Feeds one stream of appends to the Raft core and sends the responses in order, until the stream ends.
 async fn run_lane(shard: ShardId, raft: Raft, queue: mpsc::Receiver<Append>) {
     let (waiting, mut replies) = mpsc::channel::<Reply>(APPEND_LANE);
     let requests = stream::unfold((queue, waiting), |(mut queue, waiting)| async move {
@@ -163,7 +163,7 @@ async fn run_lane(shard: ShardId, raft: Raft, queue: mpsc::Receiver<Append>) {
         match result {
             Ok(result) => reply.send(pack(shard, &result)),
             Err(fatal) => {
-                tracing::debug!(%shard, %fatal, "append lane ends");
+                tracing::debug!(%shard, %fatal, "closing the append stream after a fatal Raft error");
                 return;
             }
         }

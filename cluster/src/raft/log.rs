@@ -20,18 +20,21 @@ use crate::limits::{FRAME_MAX_BYTES, READ_MAX_BYTES};
 use crate::storage::flush_times::FlushTimes;
 use crate::storage::{LogEngine, LogPosition, OnFlushed};
 
-/// Schema of the payloads and votes that are given to the engine.
+/// The schema version of the entry payloads and votes stored in the log engine.
 const SCHEMA: u16 = 1;
-/// Entries asked from the engine at a time while filling one append frame.
+/// The number of entries to read from the log engine at a time when filling an append request.
 const READ_STEP: u64 = 16;
 
-/// The newest term that this replica has promised a candidate or a leader, or is about to. Clones are the same.
+/// The highest term in which this replica has voted or accepted a leader, including a vote that is still being saved.
+/// Clones share the same value.
 #[derive(Clone, Default)]
 pub(crate) struct Promised(Arc<AtomicU64>);
 
 impl Promised {
-    /// It is never behind what was promised: it is raised before the vote goes to the disk, and nobody is answered before
-    /// it is there.
+    /// Returns the highest term in which this replica has voted or accepted a leader.
+    ///
+    /// The value is never stale, because it is raised before the vote is saved and no peer gets a response until the
+    /// vote is durable.
     pub(crate) fn term(&self) -> u64 {
         self.0.load(Ordering::SeqCst)
     }
@@ -44,7 +47,7 @@ impl Promised {
 #[derive(Clone)]
 pub(crate) struct LogStore {
     engine: Arc<dyn LogEngine>,
-    /// The vote as it is on disk; openraft asks for it before every read for replication.
+    /// A cached copy of the durable vote. openraft reads it before every log read for replication.
     vote: Arc<Mutex<Option<Vote>>>,
     promised: Promised,
     failure: FailureSlot,
@@ -97,17 +100,17 @@ fn log_id(position: LogPosition) -> LogId {
     }
 }
 
-/// As it is saved.
+/// Encodes a vote in its on-disk format.
 pub(crate) fn vote_bytes(vote: &Vote) -> Bytes {
     codec::encode(&(SCHEMA, vote))
 }
 
-/// The term of a saved vote.
+/// Decodes a stored vote and returns its term.
 pub(crate) fn term_of_vote(bytes: &[u8]) -> io::Result<u64> {
     Ok(decode_vote(bytes)?.leader_id.term)
 }
 
-/// As an entry is kept.
+/// Encodes the payload of a log entry in its on-disk format.
 pub(crate) fn entry_bytes(payload: &Payload) -> Bytes {
     codec::encode(&(SCHEMA, payload))
 }
@@ -115,7 +118,7 @@ pub(crate) fn entry_bytes(payload: &Payload) -> Bytes {
 fn decode_vote(bytes: &[u8]) -> io::Result<Vote> {
     match codec::decode::<(u16, Vote)>(bytes, 1024) {
         Ok((SCHEMA, vote)) => Ok(vote),
-        Ok((schema, _)) => Err(unreadable(format!("vote of schema {schema}"))),
+        Ok((schema, _)) => Err(unreadable(format!("vote with unknown schema version {schema}"))),
         Err(error) => Err(unreadable(format!("vote: {error}"))),
     }
 }
@@ -126,7 +129,10 @@ fn decode_entry((position, bytes): (LogPosition, Bytes)) -> io::Result<Entry> {
             log_id: log_id(position),
             payload,
         }),
-        Ok((schema, _)) => Err(unreadable(format!("entry {} of schema {schema}", position.index))),
+        Ok((schema, _)) => Err(unreadable(format!(
+            "entry {} with unknown schema version {schema}",
+            position.index
+        ))),
         Err(error) => Err(unreadable(format!("entry {}: {error}", position.index))),
     }
 }
@@ -138,12 +144,13 @@ fn stopped() -> io::Error {
 fn unreadable(what: String) -> io::Error {
     io::Error::new(
         io::ErrorKind::InvalidData,
-        format!("the log holds an unreadable {what}"),
+        format!("cannot decode the Raft log's {what}"),
     )
 }
 
-/// Reports errors of an operation whose success openraft need not wait for: the engine is fail-stop, so whatever
-/// comes after it fails as well.
+/// Returns a flush callback that records and logs errors, for operations that openraft does not wait for.
+///
+/// The log engine is fail-stop, so every later operation fails too.
 fn unawaited(what: &'static str, failure: FailureSlot) -> OnFlushed {
     Box::new(move |result| {
         if let Err(error) = failure.note(result) {
@@ -174,7 +181,8 @@ impl RaftLogReader<TypeConfig> for LogStore {
         Ok(*self.vote.lock())
     }
 
-    /// Stops at about [`READ_MAX_BYTES`], so that an append always fits a frame.
+    /// Reads the entries in `start..end`, stopping at about [`READ_MAX_BYTES`] so that an append always fits in a
+    /// frame.
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> Result<Vec<Entry>, io::Error> {
         let mut entries = Vec::new();
         let mut bytes = 0;
@@ -236,7 +244,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
 
     async fn read_committed(&mut self) -> Result<Option<LogId>, io::Error> {
         let state = self.failure.note(self.engine.state())?;
-        // Committed may run ahead of what was flushed here; beyond the last local entry there is nothing to apply.
+        // The commit index can be ahead of the locally flushed log, so cap it at the last local entry.
         Ok(state.committed.min(state.last).map(log_id))
     }
 

@@ -1,8 +1,13 @@
-//! openraft's state machine on top of the user's [`StateMachine`], the row store and the snapshot files.
+//! Implements openraft's state machine with the application's [`StateMachine`], the row store and the snapshot files.
 //!
-//! A snapshot at index S is published in this order: capture the state (on the apply path, quick), make the rows up to
-//! S durable, write and publish the file. Only a published snapshot lets openraft purge the log up to S, so whatever is
-//! purged is on disk as state or as rows.
+//! A snapshot at index S is created in three steps:
+//!
+//! 1. Capture the state. This runs on the apply path and must be fast.
+//! 2. Make the rows up to S durable.
+//! 3. Write and publish the snapshot file.
+//!
+//! openraft purges the log up to S only after that, so the effects of every purged entry are on disk, in the snapshot
+//! or in rows.
 
 use std::io::{self, Read, Write};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -27,29 +32,30 @@ use crate::state_machine::{Batch, ShardId, SnapshotWriter, StateMachine};
 use crate::storage::{LogPosition, RowStore};
 use crate::version::{self, Unreadable, Versions};
 
-/// A membership of some hundred nodes fits many times.
+/// The maximum size of a snapshot header, which is ample for a membership of several hundred nodes.
 const HEAD_MAX_BYTES: usize = 256 << 10;
 
-/// What a snapshot's content begins with, before the user's bytes: the version in force, where it stands, the last stamp.
+/// The header that precedes the application's data in a snapshot: the enabled log version, the Raft metadata and the
+/// last entry's timestamp in Unix milliseconds.
 pub(crate) type Head = (u16, SnapshotMeta, u64);
 
-/// Where a replica stands.
+/// A replica's progress as of its last applied log entry.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct AppliedMark {
-    /// Last applied index.
+    /// The index of the last applied entry.
     pub(crate) index: u64,
-    /// Its term.
+    /// The term of the last applied entry.
     pub(crate) term: u64,
-    /// The last stamp.
+    /// The timestamp of the last applied batch, in Unix milliseconds.
     pub(crate) at_ms: u64,
-    /// The state's digest there.
+    /// The state digest after the last applied entry.
     pub(crate) digest: u64,
-    /// The version in force there.
+    /// The log version that is enabled as of the last applied entry.
     pub(crate) version: u16,
 }
 
 impl Default for AppliedMark {
-    /// Before the first entry.
+    /// Returns the progress of a replica that has not applied any entry.
     fn default() -> Self {
         Self {
             index: 0,
@@ -61,18 +67,18 @@ impl Default for AppliedMark {
     }
 }
 
-/// A snapshot on its way through openraft.
+/// A handle to snapshot data that is passed through openraft.
 pub(crate) enum SnapshotFile {
-    /// Published on this node.
+    /// A snapshot that is published in this node's snapshot store.
     Stored {
-        /// Where it stands.
+        /// The position of the last log entry that the snapshot includes.
         position: LogPosition,
     },
-    /// Received in full and not yet published.
+    /// A snapshot that was fully received from a peer and is not published yet.
     Received(Box<dyn Spool>),
 }
 
-/// What a replica keeps its things in.
+/// The storage handles and shared state that a replica's state machine uses.
 #[derive(Clone)]
 pub(crate) struct Stores {
     pub(crate) shard: ShardId,
@@ -80,21 +86,23 @@ pub(crate) struct Stores {
     pub(crate) snapshots: Arc<dyn SnapshotFiles>,
     pub(crate) blocking: Blocking,
     pub(crate) failure: FailureSlot,
-    /// What this build reads.
+    /// The log versions that this build supports.
     pub(crate) reads: Versions,
     pub(crate) digests: Digests,
-    /// Held by whoever may still write.
+    /// A token held by everything that may still write to the replica's storage. The storage is released when the last
+    /// clone is dropped.
     pub(crate) in_use: Arc<()>,
 }
 
 pub(crate) struct Machine {
     stores: Stores,
-    /// Never locked, only reached through `&mut self`: the mutex makes it `Sync`, as openraft asks.
+    /// The application's state machine. It is only accessed through `&mut self`, and the mutex exists to make it `Sync`
+    /// for openraft.
     user: Mutex<Box<dyn StateMachine>>,
     last_applied: Option<LogId>,
     membership: StoredMembership,
     at_ms: u64,
-    /// In force; see [`crate::version`].
+    /// The enabled log version. See [`crate::version`].
     version: u16,
     mark: watch::Sender<AppliedMark>,
     instruments: Instruments,
@@ -116,7 +124,7 @@ impl Instruments {
 }
 
 impl Machine {
-    /// An empty replica; openraft restores it from the newest snapshot and the log.
+    /// Creates an empty state machine, which openraft then restores from the newest snapshot and the log.
     pub(crate) fn new(stores: Stores, mut user: Box<dyn StateMachine>, mark: watch::Sender<AppliedMark>) -> Self {
         user.restored_at(0);
         Self {
@@ -146,14 +154,19 @@ impl Machine {
     }
 
     fn apply_batch(&mut self, id: LogId, batch: &CommandBatch) -> io::Result<Replies> {
-        let no_batch = || io::Error::new(io::ErrorKind::InvalidData, format!("entry {} holds no batch", id.index));
+        let no_batch = || {
+            io::Error::new(
+                io::ErrorKind::InvalidData,
+                format!("log entry {} is not a valid command batch", id.index),
+            )
+        };
         let version = batch.version().ok_or_else(no_batch)?;
-        // Before anything else of it is looked at: a replica that cannot read an entry stops, and never guesses.
+        // Check the version before decoding, so that an unsupported entry stops the replica instead of being misread.
         self.stores.reads.must_include(version)?;
         let (at_ms, commands) = batch.decode().ok_or_else(no_batch)?;
-        // A new leader proposes before it has applied its predecessor's last entries.
+        // A new leader may propose under an older version before it has applied its predecessor's last entries.
         self.version = self.version.max(version);
-        // A new leader's clock may be behind its predecessor's: the log's time never goes back.
+        // A new leader's clock may be behind its predecessor's, and log time must never go backward.
         self.at_ms = self.at_ms.max(at_ms);
         let started = std::time::Instant::now();
         let batch = Batch {
@@ -163,7 +176,8 @@ impl Machine {
             version: self.version,
             commands: &commands,
         };
-        // openraft would go on without its state machine and tell nobody. What a panic leaves behind is never looked at again.
+        // Without `catch_unwind`, openraft would silently continue without its state machine. The state is never used
+        // after a panic.
         let user = self.user.get_mut();
         let applied = catch_unwind(AssertUnwindSafe(|| user.apply(batch))).map_err(|_| io::Error::other(Panicked))?;
         let applied = applied.map_err(|error| Unreadable::Entry {
@@ -174,7 +188,7 @@ impl Machine {
         self.instruments.batch_commands.record(commands.len() as f64);
         if applied.replies.len() != commands.len() {
             return Err(io::Error::other(format!(
-                "the state machine gave {} replies to {} commands",
+                "the state machine returned {} replies for {} commands",
                 applied.replies.len(),
                 commands.len()
             )));
@@ -188,7 +202,7 @@ impl Machine {
         Ok(Replies(applied.replies))
     }
 
-    /// At a checkpoint: hashes all of the state, behind everything else.
+    /// Hashes the full state in a low-priority background task and records the result for the checkpoint at `index`.
     fn hash_full_state(&mut self, index: u64) {
         let (state, digests) = (self.user.get_mut().snapshot(), self.stores.digests.clone());
         let (shard, blocking) = (self.stores.shard, self.stores.blocking);
@@ -199,7 +213,7 @@ impl Machine {
                 .and_then(|hash| hash);
             match hash {
                 Ok(digest) => digests.record_full(DigestAt { index, digest }),
-                Err(error) => tracing::warn!(%shard, index, %error, "the state was not hashed at this checkpoint"),
+                Err(error) => tracing::warn!(%shard, index, %error, "failed to hash the state at a checkpoint"),
             }
         });
     }
@@ -217,14 +231,14 @@ impl Machine {
         });
     }
 
-    /// Replaces the state by the one in `content`, which must be the snapshot that `meta` names.
+    /// Replaces the state with the snapshot in `content`, whose last log ID must match `meta`.
     fn restore(&mut self, meta: &SnapshotMeta, content: &mut dyn Read) -> io::Result<()> {
         let (version, found, at_ms) = read_head(content, self.stores.reads)?;
         if found.last_log_id != meta.last_log_id {
             return Err(io::Error::new(
                 io::ErrorKind::InvalidData,
                 format!(
-                    "the snapshot stands at {:?}, not at {:?}",
+                    "the snapshot's last log ID is {:?}, expected {:?}",
                     found.last_log_id, meta.last_log_id
                 ),
             ));
@@ -234,7 +248,8 @@ impl Machine {
             if source.failed {
                 return Err(error);
             }
-            // The checksum is verified at the end of the file. It tells a damaged snapshot from an unknown format.
+            // Read to the end, where the checksum is verified, to distinguish a corrupt snapshot from an unknown
+            // format.
             io::copy(&mut source, &mut io::sink())?;
             let (index, reason) = (index_of(meta), error.to_string());
             return Err(Unreadable::Snapshot { index, reason }.into());
@@ -257,7 +272,7 @@ pub(crate) fn index_of(meta: &SnapshotMeta) -> u64 {
     meta.last_log_id.map_or(0, |id| id.index)
 }
 
-/// Writes what has arrived as it came.
+/// Returns a snapshot writer that copies the received bytes in `spool` unchanged.
 pub(crate) fn copy_of(mut spool: Box<dyn Spool>) -> SnapshotWriter {
     Box::new(move |out| io::copy(&mut *spool.read()?, out).map(drop))
 }
@@ -269,16 +284,18 @@ pub(crate) fn write_head(head: &Head, out: &mut dyn Write) -> io::Result<()> {
 }
 
 pub(crate) fn read_head(content: &mut dyn Read, reads: Versions) -> io::Result<Head> {
-    let malformed = |what: String| io::Error::new(io::ErrorKind::InvalidData, format!("snapshot: {what}"));
+    let malformed =
+        |what: String| io::Error::new(io::ErrorKind::InvalidData, format!("invalid snapshot header: {what}"));
     let mut length = [0; 4];
     content.read_exact(&mut length)?;
     let length = u32::from_le_bytes(length) as usize;
     if length > HEAD_MAX_BYTES {
-        return Err(malformed(format!("head of {length} bytes")));
+        return Err(malformed(format!("{length} bytes exceeds the size limit")));
     }
     let mut bytes = vec![0; length];
     content.read_exact(&mut bytes)?;
-    // The codec writes a small number in one byte; what follows it is for a build that reads that version.
+    // The first byte is the log version, as a one-byte varint. Check it first, because the rest of the layout depends
+    // on it.
     reads.must_include(bytes.first().copied().unwrap_or_default().into())?;
     codec::decode(&bytes, HEAD_MAX_BYTES).map_err(|error| malformed(error.to_string()))
 }
@@ -296,7 +313,7 @@ impl Read for Source<'_> {
     }
 }
 
-/// Counts what is written.
+/// A writer that counts the bytes written through it.
 struct Counted<'a> {
     out: &'a mut dyn Write,
     bytes: u64,
@@ -314,7 +331,7 @@ impl Write for Counted<'_> {
     }
 }
 
-/// Writes one captured state as the newest snapshot.
+/// A single-use builder that writes a captured state as the newest snapshot.
 pub(crate) struct Builder {
     stores: Stores,
     meta: SnapshotMeta,
@@ -339,7 +356,7 @@ impl Builder {
             .state
             .get_mut()
             .take()
-            .ok_or_else(|| io::Error::other("a builder builds once"))?;
+            .ok_or_else(|| io::Error::other("the snapshot builder was already used"))?;
         let (stores, head) = (self.stores.clone(), (self.version, self.meta.clone(), self.at_ms));
         let (position, index, digest) = (position_of(&self.meta), index_of(&self.meta), self.digest);
         let started = std::time::Instant::now();
@@ -427,7 +444,7 @@ impl Machine {
                 if durable < index {
                     return Err(io::Error::new(
                         io::ErrorKind::InvalidData,
-                        format!("rows are durable up to {durable} only, the snapshot stands at {index}"),
+                        format!("rows are durable only up to index {durable}, but the snapshot is at index {index}"),
                     ));
                 }
                 let mut content = self.stores.snapshots.open(position)?;

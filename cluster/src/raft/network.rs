@@ -1,4 +1,4 @@
-//! openraft's network on top of the links: what this node sends to one peer for one shard.
+//! Implements openraft's network traits on the peer transport, for the outgoing requests of one shard.
 
 pub(crate) mod transfer;
 
@@ -30,7 +30,7 @@ use crate::state_machine::ShardId;
 use crate::storage::RowStore;
 use crate::transport::{CallError, NodeId, Purpose, Transport};
 
-/// Makes the connections of one shard.
+/// A factory for one shard's Raft clients, with the stores that snapshot transfers need.
 #[derive(Clone)]
 pub(crate) struct Links {
     pub(crate) shard: ShardId,
@@ -38,7 +38,8 @@ pub(crate) struct Links {
     pub(crate) rows: Arc<dyn RowStore>,
     pub(crate) snapshots: Arc<dyn SnapshotFiles>,
     pub(crate) blocking: Blocking,
-    /// Numbers the append streams, so that the follower tells a new one from the tail of a broken one.
+    /// A counter that numbers append streams, so that a follower can distinguish a new stream from the remainder of a
+    /// failed one.
     pub(crate) streams: Arc<AtomicU64>,
     pub(crate) awaited: Awaited,
 }
@@ -63,7 +64,7 @@ impl RaftNetworkFactory<TypeConfig> for Links {
     }
 }
 
-/// One peer, as one shard sees it.
+/// A Raft client for one peer of one shard.
 pub(crate) struct Peer {
     links: Links,
     target: NodeId,
@@ -118,7 +119,7 @@ fn rpc_name(kind: u16) -> (RPCTypes, &'static str) {
     }
 }
 
-/// Calls of this kind to a peer that failed.
+/// Returns the metric that counts failed Raft calls of the given frame kind to `peer`.
 pub(crate) fn failures(shard: ShardId, peer: NodeId, kind: u16) -> metrics::Counter {
     let (_, name) = rpc_name(kind);
     metrics::counter!(
@@ -142,13 +143,13 @@ fn decode_response<T: DeserializeOwned>(
     match answer {
         Ok(body) => match unpack(&body) {
             Some((_, value)) => Ok(value),
-            None => Err(NetworkError::from_string("unreadable answer").into()),
+            None => Err(NetworkError::from_string("cannot decode the peer's response").into()),
         },
         Err(error @ (CallError::Refused(_) | CallError::Unreachable(..) | CallError::Incompatible(..))) => {
             Err(Unreachable::from_string(error).into())
         }
         Err(CallError::OutcomeUnknown(_, reason)) => {
-            tracing::debug!(%shard, %target, name, reason, "no answer");
+            tracing::debug!(%shard, %target, name, reason, "no response to a Raft request");
             let (id, target) = (transport.node().0, target.0);
             Err(Timeout {
                 action,
@@ -162,8 +163,10 @@ fn decode_response<T: DeserializeOwned>(
     }
 }
 
-/// Appends may wait for a slow disk on the other side: openraft's own 3/4 of a heartbeat stalls replication for
-/// every longer fsync. A link that breaks fails its appends at once anyway.
+/// Returns the timeout for an append request, which allows for a slow disk on the follower.
+///
+/// openraft's default of 3/4 of the heartbeat interval would stall replication on every longer fsync. A broken
+/// connection still fails its appends immediately.
 fn append_deadline(option: &RPCOption) -> Duration {
     option.soft_ttl() * 4
 }
@@ -200,7 +203,8 @@ impl RaftNetworkV2<TypeConfig> for Peer {
             false => (kind::APPEND, append_deadline(&option)),
         };
         let heartbeat = self.heartbeat;
-        // `call` queues the frame at once, in the order of the requests; `buffered` keeps that order for the answers.
+        // `call` queues each frame immediately, in request order, and `buffered` yields the responses in the same
+        // order.
         let answers = Box::pin(coalesced(input, target, &self.links.awaited))
             .map(move |request| {
                 let body = if heartbeat {

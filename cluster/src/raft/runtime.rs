@@ -1,8 +1,7 @@
-//! The runtime that openraft spawns on: tokio, with randomness that a simulation can seed.
+//! The async runtime for openraft: tokio, with a random number generator that simulations can seed.
 //!
-//! openraft brings `DeterministicRng`, whose seed lives in a task-local, so every task that openraft is called from
-//! must be inside its scope or the process panics. A simulation runs on one thread of its own, where a thread-local
-//! seed is enough and has no such trap.
+//! openraft's `DeterministicRng` stores its seed in a task-local and panics in any task outside its scope. A simulation
+//! runs on a single dedicated thread, so a thread-local seed is sufficient and avoids that problem.
 
 use std::future::Future;
 use std::io;
@@ -14,7 +13,10 @@ use openraft::rt::{AsyncRuntime, OptionalSend};
 
 use crate::simulation::{GATE, next_seed};
 
-#[allow(deprecated, reason = "openraft's own crate for it is no dependency of ours")]
+#[allow(
+    deprecated,
+    reason = "the replacement is in an openraft crate that is not a direct dependency"
+)]
 type Tokio = openraft::impls::TokioRuntime;
 type Seeded = DeterministicRng<Tokio>;
 
@@ -70,7 +72,7 @@ impl AsyncRuntime for Runtime {
     fn thread_rng() -> Self::ThreadLocalRng {
         Seeded::scope(next_seed(), async { Seeded::thread_rng() })
             .now_or_never()
-            .expect("a future without await is ready")
+            .expect("a future that never awaits is immediately ready")
     }
 
     fn new(threads: usize) -> Self {

@@ -17,23 +17,23 @@ use crate::state_machine::ShardId;
 use crate::status::ClusterId;
 use crate::transport::{CallError, NodeId, PeerAddress, Purpose};
 
-/// For the other nodes to answer, and for every shard to have a leader.
+/// The time allowed for all nodes to respond and for every shard to elect a leader when a cluster is created.
 const BOOTSTRAP_TIMEOUT: Duration = Duration::from_secs(30);
-/// A shard that nobody serves for so long is not waited for.
+/// The time that a shard may be unavailable before a membership change gives up on it.
 const UNSERVED_MAX: Duration = Duration::from_secs(10);
-/// Between two attempts.
+/// The delay between retries.
 const RETRY: Duration = Duration::from_millis(100);
-/// For one attempt at opening replicas on another node.
+/// The timeout for one request to open replicas on another node.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Why a node did not answer a request to open replicas.
+/// The reason why a request to open replicas on another node got no response.
 enum PeerError {
     Unreachable(String),
     Incompatible(String),
 }
 
 impl Inner {
-    /// Belongs to a cluster from now on: saves that, connects, opens the replicas.
+    /// Joins a cluster by saving the membership, connecting to the peers and opening the local replicas.
     pub(super) async fn join(self: &Arc<Self>, known: Membership) -> Result<(), StartError> {
         self.links.joined(known.cluster);
         self.transport.set_peers(known.nodes.clone());
@@ -47,7 +47,7 @@ impl Inner {
         Ok(())
     }
 
-    /// Another node asks this one to join and to open replicas.
+    /// Handles another node's request to join its cluster and open replicas.
     pub(super) async fn opened_by_peer(self: &Arc<Self>, frame: OpenFrame) -> OpenResponse {
         let mut wanted = Membership {
             node: self.node,
@@ -58,9 +58,10 @@ impl Inner {
         };
         let known = self.identity.get();
         if known.is_none() && frame.is_member {
-            // Its votes and entries are gone: as the same member it could undo what it once promised.
+            // This node has lost its votes and log entries. Rejoining under the same ID could violate Raft's safety
+            // guarantees.
             return OpenResponse::Failed(format!(
-                "node {} is a member, but its disk is empty: remove it, and add it again under a new node id",
+                "node {} is a member, but its data directory is empty: remove it and add it again with a new node ID",
                 self.node
             ));
         }
@@ -80,7 +81,7 @@ impl Inner {
         }
     }
 
-    /// Asks `node` to open the replicas of `frame`, until it answers.
+    /// Asks `node` to open the replicas listed in `frame`, retrying until it responds or `deadline` passes.
     async fn request_open(
         &self,
         node: NodeId,
@@ -96,7 +97,7 @@ impl Inner {
             let reason = match called {
                 Ok(answer) => match unpack(&answer) {
                     Some((_, answer)) => return Ok(answer),
-                    None => "unreadable answer".to_string(),
+                    None => "cannot decode the peer's response".to_string(),
                 },
                 Err(CallError::Incompatible(_, reason)) => return Err(PeerError::Incompatible(reason)),
                 Err(error) => error.to_string(),
@@ -119,9 +120,10 @@ impl Inner {
         let shards: BTreeSet<ShardId> = (0..=shard_count).map(ShardId).collect();
         let deadline = Instant::now() + BOOTSTRAP_TIMEOUT;
         let known = match self.identity.get() {
-            // An earlier call was cut short: go on with it.
+            // Resume an earlier call that was interrupted.
             Some(known) if known.nodes == nodes && known.shards == shards => known,
-            // Nothing has begun yet: an address was mistyped, say.
+            // No shard is initialized yet, so the node list can still change, for example to correct a mistyped
+            // address.
             Some(known) if self.replicas().iter().all(|replica| replica.members().is_empty()) => {
                 Membership { shards, nodes, ..known }
             }
@@ -142,7 +144,7 @@ impl Inner {
             cluster: known.cluster,
             shards: known.shards.iter().copied().collect(),
             nodes: known.nodes.clone(),
-            // A shard is initialised only after every node has opened its replicas.
+            // A shard is initialized only after every node has opened its replicas.
             is_member: self.replicas().iter().any(|replica| !replica.members().is_empty()),
         };
         for &node in known.nodes.keys().filter(|node| **node != self.node) {
@@ -162,7 +164,10 @@ impl Inner {
         Ok(known.cluster)
     }
 
-    /// Before anything is written: a member that lost its disk must not begin a second cluster beside the one that runs.
+    /// Verifies that none of the other `nodes` belongs to a cluster yet.
+    ///
+    /// This runs before anything is written, so that a member that lost its disk cannot create a second cluster next to
+    /// the running one.
     async fn ensure_all_uninitialized(
         &self,
         nodes: &BTreeMap<NodeId, PeerAddress>,
@@ -199,8 +204,9 @@ impl Inner {
         }
     }
 
-    /// Initialises a shard until it has a leader: openraft's `initialize` returns before its entry is durable, so a
-    /// crash at once can undo it.
+    /// Initializes a shard's Raft group, retrying until it has a leader.
+    ///
+    /// openraft's `initialize` returns before its entry is durable, so an immediate crash can undo it.
     async fn initialize(
         &self,
         shard: ShardId,
@@ -213,9 +219,9 @@ impl Inner {
                 break;
             };
             if matches!(replica.raft.is_initialized().await, Ok(false)) {
-                // Refused when a peer got there first; then its leader shows up below.
+                // This fails if a peer initialized the shard first. The wait below then finds its leader.
                 if let Err(error) = replica.raft.initialize(members.clone()).await {
-                    tracing::debug!(%shard, %error, "initialize");
+                    tracing::debug!(%shard, %error, "failed to initialize the shard");
                 }
             }
             let mut leadership = replica.leadership.subscribe();
@@ -230,14 +236,14 @@ impl Inner {
         Err(InitError::NoLeader(shard))
     }
 
-    /// Gives every node its share of the leaderships, as far as that works now.
+    /// Distributes the shards' leaderships round-robin across the nodes, on a best-effort basis.
     async fn balance_leaders(&self, known: &Membership) {
         let nodes: Vec<NodeId> = known.nodes.keys().copied().collect();
         for &shard in &known.shards {
             let to = nodes[shard.0 as usize % nodes.len()];
             let deadline = Instant::now() + Duration::from_secs(3);
             if let Err(error) = self.change_by(shard, ChangeFrame::Transfer(to), deadline).await {
-                tracing::info!(%shard, %to, %error, "leadership stays where it is");
+                tracing::info!(%shard, %to, %error, "failed to transfer leadership while balancing the new cluster");
             }
         }
     }
@@ -246,7 +252,8 @@ impl Inner {
         self.change_by(shard, step, Instant::now() + CHANGE_TIMEOUT).await
     }
 
-    /// Has the shard's leader take one step, until it is done or refused.
+    /// Asks the shard's leader to perform one membership change step, retrying until it succeeds, is rejected or
+    /// `deadline` passes.
     pub(super) async fn change_by(
         &self,
         shard: ShardId,
@@ -290,7 +297,9 @@ impl Inner {
                 ChangeResponse::QuorumAtRisk(reason) => return Err(MembershipError::QuorumAtRisk { shard, reason }),
                 ChangeResponse::TooOld(reason) => return Err(MembershipError::TooOld { shard, reason }),
                 ChangeResponse::NotLeader(leader) => hint = leader,
-                ChangeResponse::Lagging(entries) => last = Some(format!("the new replica lacks {entries} entries")),
+                ChangeResponse::Lagging(entries) => {
+                    last = Some(format!("the new replica is {entries} log entries behind"))
+                }
                 ChangeResponse::Failed(reason) => last = Some(reason),
             }
             tokio::time::sleep(RETRY).await;
@@ -300,7 +309,7 @@ impl Inner {
         }))
     }
 
-    /// Makes a node a voter of these shards.
+    /// Adds `node` as a voter of every shard for which `of` returns `true`.
     pub(super) async fn add_node(
         self: &Arc<Self>,
         node: NodeId,

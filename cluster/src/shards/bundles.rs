@@ -1,7 +1,8 @@
-//! Commands that are on their way to the same leader at the same moment travel as one call: a call costs as much as a command does.
+//! Bundles concurrent commands for the same leader into one RPC, because an RPC costs as much as a command.
 //!
-//! Nobody waits for company. A bundle leaves when the tasks that were ready with its first command have had their turn. It is answered
-//! as a whole: while one of its commands is in doubt, the outcome of all is unknown.
+//! Bundling uses no timer. A bundle is sent once the tasks that were runnable when its first command arrived have been
+//! polled. A bundle gets a single response, so if that is delayed by one command, the outcome of all of them is
+//! unknown.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,10 +20,11 @@ use crate::scheduling::yield_now;
 use crate::state_machine::ShardId;
 use crate::transport::NodeId;
 
-/// Groups and lanes must not wait for each other, and have bundles of their own.
+/// The key that commands are bundled by: leader, shard, fairness group and lane. Separate bundles prevent groups and
+/// lanes from delaying each other.
 type Way = (NodeId, ShardId, u64, Lane);
 
-/// Commands that have not left yet.
+/// Bundles of forwarded commands that have not been sent yet.
 #[derive(Default)]
 pub(super) struct Bundles(Mutex<BTreeMap<Way, Vec<Bundle>>>);
 
@@ -34,7 +36,8 @@ struct Bundle {
 }
 
 impl Bundles {
-    /// `true`: it is the first on this way, and the caller sees to it that they leave.
+    /// Adds a command to a pending bundle. Returns `true` if it is the first for its key, in which case the caller must
+    /// schedule the send.
     fn add(&self, way: Way, frame: ProposeFrame, caller: (Instant, oneshot::Sender<ProposeResponse>)) -> bool {
         let mut ways = self.0.lock();
         let bundles = ways.entry(way).or_default();
@@ -51,7 +54,7 @@ impl Bundles {
 }
 
 impl Inner {
-    /// Has `to` propose a command, with whatever else goes there now.
+    /// Forwards a command to the leader `to`, bundled with concurrent commands, and waits for its response.
     pub(super) async fn propose_in_bundle(
         self: &Arc<Self>,
         to: NodeId,
@@ -85,7 +88,7 @@ impl Inner {
                 Ok(body) => unpack(&body).map(|(_, answers)| answers).unwrap_or_default(),
                 Err(error) => vec![not_answered(&error); bundle.callers.len()],
             };
-        // Who is told nothing reads "outcome unknown"; who stopped waiting is no error.
+        // A caller whose sender is dropped sees an unknown outcome. Callers that have stopped waiting are ignored.
         for ((_, caller), answer) in bundle.callers.into_iter().zip(answers) {
             let _ = caller.send(answer);
         }

@@ -1,16 +1,17 @@
-//! Failing over before the election timeout, when the leader's process is gone.
+//! Fast failover that skips the election timeout when the leader's process has died.
 //!
-//! The end of a leader's link is only a reason to look: this node connects anew at once. When its **own** connect is
-//! refused, or meets a new incarnation of the process, the old leader cannot be leading any more (a restarted leader
-//! does not resume its term), and this node drops that leader's lease. Then it stands for election, with pre-vote, after
-//! a delay by rank, so that the first survivor in the order of nodes usually wins without a split vote. On a busy
-//! machine an election can take longer than that delay, so whoever has just voted waits for its outcome.
+//! When the connection to a leader closes, this node reconnects immediately. If the connection is refused or reaches a
+//! new incarnation of the process, the old leader is gone, because a restarted leader does not resume its term. This
+//! node then drops the leader's lease and starts an election with a pre-vote. Elections are staggered by rank in node
+//! ID order, so the first survivor usually wins without a split vote. On a busy machine an election can outlast the
+//! stagger, so a node that has just voted waits for the result.
 //!
-//! Only this node's own lease is dropped: a follower that still hears the leader refuses its vote, so a single bad link
-//! deposes nobody. Silent deaths (power, partition) refuse no connection: `shards/maintenance/failure_detector.rs` finds those.
+//! A node drops only its own copy of the lease. Followers that still hear from the leader deny their votes, so one bad
+//! connection cannot depose a leader. Power failures and partitions do not cause refused connections.
+//! `shards/maintenance/failure_detector.rs` detects those.
 //!
-//! openraft has no call for dropping a lease as such. `handle_transfer_leader`, which a leader sends to all when it hands
-//! over, does it as its first half on every node that is not the one to take over; it is what is used here.
+//! openraft has no API for dropping a lease. This module uses `handle_transfer_leader`, which drops the lease on every
+//! node other than the transfer's target.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -27,28 +28,30 @@ use super::Inner;
 use crate::shard::Replica;
 use crate::transport::{CallError, LinkEvent, NodeId, Purpose};
 
-/// Between the ranks of two survivors: a bit more than two votes over the links and a flush take.
+/// The delay between the elections of two survivors with adjacent ranks. It is slightly longer than two vote round
+/// trips and a log flush.
 const RANK_DELAY: Duration = Duration::from_millis(25);
-/// A survivor whose disk is nearly full lets the others stand first for so long.
+/// The additional election delay for a node whose disk is nearly full, which lets other nodes win.
 const LOW_DELAY: Duration = Duration::from_secs(1);
-/// How often a survivor stands, or waits for an election, before it leaves the rest to the election timeout.
+/// The number of times that a follower starts or waits for an election before it falls back to the normal election
+/// timeout.
 const ATTEMPTS: u32 = 8;
 
-/// What is known of the peers' processes.
+/// The last known process incarnation of each peer, used to detect restarts.
 #[derive(Default)]
 struct Peers {
     incarnations: Mutex<BTreeMap<NodeId, u64>>,
 }
 
 impl Peers {
-    /// Notes an incarnation; true when there was another one before.
+    /// Records a peer's incarnation and returns whether it differs from a previously recorded one.
     fn is_new(&self, peer: NodeId, incarnation: u64) -> bool {
         let before = self.incarnations.lock().insert(peer, incarnation);
         before.is_some_and(|before| before != incarnation)
     }
 }
 
-/// Watches the links, until `stop`.
+/// Watches peer connection events and starts a failover when a leader's process is gone. Runs until `stop` is canceled.
 pub(crate) async fn watch(inner: Arc<Inner>, mut events: broadcast::Receiver<LinkEvent>, stop: CancellationToken) {
     let peers = Arc::new(Peers::default());
     loop {
@@ -98,7 +101,7 @@ fn leader_is_gone(inner: &Arc<Inner>, dead: NodeId) {
     }
 }
 
-/// Stands for election, if `dead` leads this shard.
+/// Starts an election in the background if the failed node `dead` is the replica's current leader.
 pub(crate) fn campaign_against(inner: &Inner, replica: Arc<Replica>, dead: NodeId) {
     if replica.leader() == Some(dead) && replica.is_member() {
         let low = inner.disk_low.load(Ordering::Relaxed);
@@ -106,7 +109,7 @@ pub(crate) fn campaign_against(inner: &Inner, replica: Arc<Replica>, dead: NodeI
     }
 }
 
-/// Drops the lease of a dead leader and stands for election until somebody else leads.
+/// Drops a dead leader's lease and starts elections until a new leader is elected or the attempts run out.
 async fn campaign(replica: Arc<Replica>, node: NodeId, dead: NodeId, low: bool) {
     let (vote, rank) = {
         let metrics = replica.raft.metrics();
@@ -120,16 +123,16 @@ async fn campaign(replica: Arc<Replica>, node: NodeId, dead: NodeId, low: bool) 
             .filter(|&voter| voter != dead.0 && voter < node.0);
         (metrics.vote, voters.count() as u32)
     };
-    // Several events tell of one death; one of them is enough.
+    // Several events can report the same failure. Campaign only once per term.
     if replica.campaigned_against.swap(vote.leader_id.term, Ordering::Relaxed) == vote.leader_id.term {
         return;
     }
-    // Not to this node: only the lease is dropped, and the votes of the others are asked for in the usual way.
+    // Naming the dead leader as the target only drops the lease. A normal election follows.
     let drop_lease = TransferLeaderRequest::new(vote, dead.0, None);
     if replica.raft.handle_transfer_leader(drop_lease).await.is_err() {
         return;
     }
-    tracing::info!(shard = %replica.shard, %dead, rank, "the leader is gone or silent, standing for election");
+    tracing::info!(shard = %replica.shard, %dead, rank, "the leader is down or unresponsive; starting an election");
     let mut leadership = replica.leadership.subscribe();
     let mut wait = RANK_DELAY * rank + if low { LOW_DELAY } else { Duration::ZERO };
     let (mut term, mut between) = (vote.leader_id.term, RANK_DELAY * (2 + rank));
@@ -141,13 +144,14 @@ async fn campaign(replica: Arc<Replica>, node: NodeId, dead: NodeId, low: bool) 
         wait = between;
         let promised = replica.promised.term();
         if std::mem::replace(&mut term, promised) != promised {
-            // An election is under way, and to stand would end it. If it comes to nothing, the next gets more time.
+            // Another election is in progress, and starting one would disrupt it. If it fails, the next one gets more
+            // time.
             between *= 2;
         } else if replica.raft.trigger().elect(true).await.is_err() {
             return;
         }
     }
-    // A leader that was silent may have woken in time, and die later in the same term.
+    // An unresponsive leader may have recovered. Allow another campaign if it fails later in the same term.
     let _ = replica
         .campaigned_against
         .compare_exchange(vote.leader_id.term, 0, Ordering::Relaxed, Ordering::Relaxed);

@@ -1,4 +1,4 @@
-//! Asking a shard's leader, wherever it is: one hop, with the deadline in the frame; and asking any one node.
+//! Forwards requests to a shard's leader in a single hop, and sends queries to individual peers.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,10 +15,10 @@ use crate::raft::frames::{ChangeFrame, ChangeResponse, ProposeFrame, ProposeResp
 use crate::state_machine::ShardId;
 use crate::transport::{CallError, NodeId, Purpose};
 
-/// A leader that hands over answers what it was asked before, and does so quickly.
+/// The time that a former leader is given to respond to outstanding requests after a new leader is known.
 const SUCCEEDED_GRACE: Duration = Duration::from_millis(200);
 
-/// What became of a command whose call failed.
+/// Maps the error of a failed forwarding call to the outcome of the command that it carried.
 pub(super) fn not_answered(error: &CallError) -> ProposeResponse {
     match error {
         CallError::OutcomeUnknown(..) if put_in("cluster::forward_repeated") => ProposeResponse::NotLeader(None),
@@ -31,12 +31,15 @@ pub(super) fn not_answered(error: &CallError) -> ProposeResponse {
 }
 
 impl Inner {
-    /// The node to ask for `shard`'s leader: the leader if it is known here, else any other node in turn.
+    /// Chooses the node to send a shard's request to.
+    ///
+    /// This is the known leader or `hint`. A node that is not a member of the shard also tries the other nodes in turn.
     pub(super) fn ask(&self, shard: ShardId, hint: Option<NodeId>, attempt: usize) -> Option<NodeId> {
         match self.replica(shard).filter(|replica| replica.is_member()) {
             Some(replica) => replica.leader().or(hint),
             None => hint.or_else(|| {
-                // Not twice in a row: it may be gone, and what is known here is half a second old.
+                // Try the cached leader only on every other attempt. It may be down, and the cache can be half a second
+                // old.
                 let known = self.leaderships.lock().get(&shard).and_then(|now| now.borrow().leader);
                 if let Some(leader) = known.filter(|_| attempt.is_multiple_of(2)) {
                     return Some(leader);
@@ -48,7 +51,8 @@ impl Inner {
         }
     }
 
-    /// Asks one node; `None` when no answer came. Most questions are all in their kind (`&()`).
+    /// Sends a query to one peer and returns its response, or `None` if there is no valid response in time. Most
+    /// queries have no payload (`&()`).
     pub(super) async fn ask_peer<T: DeserializeOwned>(
         &self,
         peer: NodeId,
@@ -62,7 +66,7 @@ impl Inner {
         Some(unpack::<T>(&answer.ok()?)?.1)
     }
 
-    /// Until the shard's leader changes, or a moment has passed.
+    /// Waits until the shard's leadership changes, the retry delay elapses or `deadline` passes.
     pub(super) async fn wait_for_leader(&self, shard: ShardId, deadline: Instant) {
         let until = deadline.min(Instant::now() + RETRY);
         match self.replica(shard) {
@@ -87,16 +91,16 @@ impl Inner {
                 None => ProposeResponse::NotLeader(None),
             };
         }
-        // One that is too large for a frame must not take others with it.
+        // Reject an oversized command here, so that it does not fail the other commands in its bundle.
         if frame.command.len() > COMMAND_MAX_BYTES {
             return ProposeResponse::TooLarge;
         }
         self.propose_in_bundle(to, shard, frame, deadline).await
     }
 
-    /// Calls the node that leads `shard` as far as is known here; the outcome is unknown when another has succeeded it
-    /// meanwhile. A process that stands still keeps its links, and everybody who asked it before would wait for their
-    /// deadline.
+    /// Calls `to`, the presumed leader of `shard`, and gives up with an unknown outcome if another node becomes leader.
+    ///
+    /// A paused process keeps its connections open, so callers would otherwise wait for their full timeout.
     pub(super) async fn call_leader(
         &self,
         to: NodeId,
@@ -108,11 +112,11 @@ impl Inner {
         tokio::select! {
             biased;
             answer = self.transport.call(to, Purpose::Commands, kind, body, left) => answer,
-            () = self.succeeded(shard, to) => Err(CallError::OutcomeUnknown(to, "another leads by now".into())),
+            () = self.succeeded(shard, to) => Err(CallError::OutcomeUnknown(to, "another node became the leader".into())),
         }
     }
 
-    /// Until `leader` has been succeeded for so long that it would have answered, were it alive.
+    /// Waits until another node has replaced `leader` and the grace period for outstanding responses has elapsed.
     async fn succeeded(&self, shard: ShardId, leader: NodeId) {
         let Some(replica) = self.replica(shard) else {
             return std::future::pending().await;

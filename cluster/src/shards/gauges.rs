@@ -1,4 +1,4 @@
-//! Gauges of the shards, and the watch over this node's clock.
+//! Reports shard metrics and monitors this node's clock skew.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,11 +16,11 @@ use crate::shard::TransferReason;
 use crate::state_machine::ShardId;
 use crate::status::{Closed, Role};
 
-/// Between two looks at the peers' clocks.
+/// The interval between clock comparisons with the peers.
 const SKEW_INTERVAL: Duration = Duration::from_secs(2);
-/// The same as long as too few of them answer.
+/// The interval between clock comparisons while too few peers respond.
 const SKEW_UNKNOWN_INTERVAL: Duration = Duration::from_millis(500);
-/// A node leads no more when it was off so many times in a row.
+/// The number of consecutive checks with excessive clock skew after which a node transfers its leaderships.
 const SKEW_STRIKES: u32 = 3;
 
 pub(super) fn report(inner: &Inner) {
@@ -50,7 +50,7 @@ pub(super) fn report(inner: &Inner) {
         set("kaiwa_raft_voters", status.voters.len() as u64);
         set("kaiwa_raft_learners", status.learners.len() as u64);
         set("kaiwa_raft_version", status.version.into());
-        // Told from the start: an alarm that watches for growth must see the zero before it.
+        // Initialize the counters, because an alert on their increase needs to see the initial zero.
         counter!("kaiwa_raft_divergences_total", "shard" => shard.clone()).increment(0);
         for result in RESULTS {
             counter!("kaiwa_raft_proposals_total", "shard" => shard.clone(), "result" => result).increment(0);
@@ -63,19 +63,22 @@ pub(super) fn report(inner: &Inner) {
     }
 }
 
-/// Compares this node's clock with the cluster's, until `stop`. One that is off from the median is corrected by as much for
-/// all that this node does, and when it stays off, leadership is handed over.
+/// Periodically compares this node's clock with the cluster's median, until `stop` is canceled.
+///
+/// If the skew exceeds the limit, the node corrects its time by that amount. If the skew persists, it also transfers
+/// its leaderships.
 pub(super) async fn watch_skew(inner: Arc<Inner>, stop: CancellationToken) {
     let mut strikes = 0;
     loop {
-        // The wall clocks are compared, not the stamps: a log that was stamped ahead must not depose every new leader.
+        // Compare wall clocks rather than log timestamps. Otherwise a log with future timestamps would depose every new
+        // leader.
         let others = peer_clocks(&inner).await;
-        // Read when they have answered: a peer that is silent is waited for.
+        // Read the local clock afterward, because an unresponsive peer delays the call above.
         let (wall, at) = (inner.clock.wall_ms(), Instant::now());
         let skew = skew_ms(wall, &others);
         gauge!("kaiwa_raft_clock_skew_seconds").set(skew.unwrap_or(0) as f64 / 1000.0);
         let off = skew.filter(|skew| skew.unsigned_abs() > CLOCK_SKEW_MAX_MS);
-        // Known no longer, it stays as it was: a clock does not mend because peers are away.
+        // If the skew is unknown because peers are unavailable, keep the previous correction.
         if let Some(skew) = skew {
             inner.clock.agree(wall, at, off.unwrap_or(0));
             strikes = if off.is_some() { strikes + 1 } else { 0 };
@@ -98,13 +101,14 @@ pub(super) async fn watch_skew(inner: Arc<Inner>, stop: CancellationToken) {
 }
 
 impl Inner {
-    /// Who follows takes over the time that the cluster agrees on, if it is known; everybody else goes towards it.
+    /// Sets the clocks of follower replicas to the cluster's time if `is_agreed`. All other replica clocks converge on
+    /// it gradually.
     fn sync_clocks(&self, is_agreed: bool) {
         for replica in self.replicas() {
             if is_agreed && replica.leader() != Some(self.node) {
                 replica.clock.adopt_wall();
             } else {
-                // Kept up to date: the rate is bounded over the time since the last look.
+                // Advance the clock regularly, because its adjustment is bounded by the time since it was last read.
                 replica.clock.now_ms();
             }
         }
@@ -116,7 +120,7 @@ async fn step_down_all(inner: &Inner, skew: i64) {
         if replica.leader() != Some(inner.node) {
             continue;
         }
-        tracing::error!(shard = %replica.shard, skew_ms = skew, "this node's clock is off: leadership is handed over");
+        tracing::error!(shard = %replica.shard, skew_ms = skew, "this node's clock skew exceeds the limit; transferring leadership");
         let deadline = Instant::now() + LEADERSHIP_TRANSFER_TIMEOUT;
         replica
             .transfer_leadership_to_any(TransferReason::Clock, deadline)
@@ -124,7 +128,8 @@ async fn step_down_all(inner: &Inner, skew: i64) {
     }
 }
 
-/// The wall clocks of the peers, each as of now.
+/// Returns the wall-clock time of each responding peer in Unix milliseconds, adjusted for network latency and the time
+/// since it responded.
 async fn peer_clocks(inner: &Inner) -> Vec<u64> {
     let peers = inner.identity.get().map(|known| known.nodes).unwrap_or_default();
     let asked = peers

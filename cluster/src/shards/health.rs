@@ -13,15 +13,15 @@ use super::Shards;
 use crate::state_machine::ShardId;
 use crate::transport::NodeId;
 
-/// Between two looks; longer with many shards.
+/// The minimum interval between availability checks. The interval grows with the number of shards.
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 const CHECK_INTERVAL_PER_SHARD: Duration = Duration::from_millis(10);
-/// The same while something stands still.
+/// The interval between availability checks while a shard is unavailable.
 const RECHECK_DELAY: Duration = Duration::from_millis(500);
-/// An election takes less.
+/// The timeout for the probing read. It is longer than an election takes.
 const RPC_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Looks until it is dropped; says once what changes.
+/// Periodically checks the availability of the local shards and logs each change.
 pub(super) async fn watch(shards: Shards) {
     let mut known = BTreeSet::new();
     loop {
@@ -39,7 +39,7 @@ pub(super) async fn watch(shards: Shards) {
 }
 
 impl Shards {
-    /// Shards that nobody serves at the moment.
+    /// Probes each local shard with a linearizable read and returns those for which it fails.
     async fn unavailable_shards(&self) -> BTreeSet<ShardId> {
         let members = self.inner.replicas().into_iter().filter(|replica| replica.is_member());
         let checks = members.map(|replica| async move {
@@ -58,7 +58,7 @@ fn listed<T: ToString>(all: impl IntoIterator<Item = T>) -> String {
 
 fn log_change(shards: &Shards, unavailable: &BTreeSet<ShardId>) {
     if unavailable.is_empty() {
-        return tracing::info!("all shards are served again");
+        return tracing::info!("all shards are available again");
     }
     let answering: BTreeMap<NodeId, _> = shards.inner.versions.told();
     let nodes = shards.status().nodes;
@@ -66,6 +66,6 @@ fn log_change(shards: &Shards, unavailable: &BTreeSet<ShardId>) {
     tracing::error!(
         shards = listed(unavailable),
         silent_nodes = silent,
-        "shards stand still: too few of their members answer. Nothing is lost, and nothing is taken there until they are back"
+        "shards are unavailable because they have no quorum; committed data is safe, but requests fail until enough nodes return"
     );
 }

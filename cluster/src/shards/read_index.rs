@@ -32,13 +32,13 @@ use crate::shard::Replica;
 use crate::state_machine::ShardId;
 use crate::transport::{NodeId, Purpose};
 
-/// Whether these are a majority of each set.
+/// Returns whether `nodes` include a majority of every voter set. There are two sets during a joint membership change.
 fn is_quorum(sets: &[BTreeSet<NodeId>], nodes: &BTreeSet<NodeId>) -> bool {
     sets.iter().all(|set| set.intersection(nodes).count() > set.len() / 2)
 }
 
 impl Inner {
-    /// The index that a read which begins now must see, as `leader` says it.
+    /// Obtains the read index from `leader` for a read that starts now, batched with concurrent reads.
     pub(super) async fn read_once(
         self: &Arc<Self>,
         leader: NodeId,
@@ -67,7 +67,8 @@ impl Inner {
         }
     }
 
-    /// Asks who leads by now, for all reads that began before.
+    /// Requests one read index from the current leader, or from `hint` if none is known, for all reads that started
+    /// before this call.
     async fn request_read_index(&self, replica: &Replica, hint: NodeId) -> ReadResponse {
         let (shard, leader) = (replica.shard, replica.leader().unwrap_or(hint));
         let question = pack(shard, &replica.promised.term());
@@ -75,7 +76,8 @@ impl Inner {
         let answer = tokio::select! {
             biased;
             answer = self.transport.call(leader, Purpose::Commands, kind::READ_INDEX_CONFIRMED, question, READ_INDEX_TIMEOUT) => answer.ok(),
-            // One that stands still keeps its links; a read can be asked for again at once.
+            // A paused leader keeps its connections open. Reads are safe to retry, so give up as soon as the leader
+            // changes.
             Ok(_) = leadership.wait_for(|now| now.leader.is_some_and(|now| now != leader)) => None,
         };
         answer
@@ -83,7 +85,7 @@ impl Inner {
             .map_or(ReadResponse::NotLeader(None), |(_, answer)| answer)
     }
 
-    /// Answers the question of a follower, which may have said what it has promised.
+    /// Handles a follower's read index request. `promised` is the follower's current term, if it sent one.
     pub(super) async fn read_index_for(
         self: &Arc<Self>,
         follower: NodeId,
@@ -104,17 +106,21 @@ impl Inner {
         answer
     }
 
-    /// One answer for all reads that began before. `vouched`: who has said since which term it has promised.
+    /// Confirms this node's leadership with a quorum and returns one read index for all reads that started before this
+    /// call.
+    ///
+    /// `vouched` is a follower and the term that it reported after those reads started.
     async fn round(&self, replica: &Replica, vouched: Option<(NodeId, u64)>) -> ReadResponse {
         let now = *replica.leadership.borrow();
         if now.leader != Some(self.node) {
             return ReadResponse::NotLeader(now.leader);
         }
-        // Before its first entry a leader may lack what its predecessors acknowledged.
+        // Until it has applied the first entry of its term, a leader may lack commands that its predecessors
+        // acknowledged.
         if !now.ready {
             return ReadResponse::NotLeader(None);
         }
-        // What this leader acknowledged is applied here.
+        // Every command that this leader acknowledged has been applied locally.
         let index = replica.mark.borrow().index;
         if put_in("cluster::lease_read") || self.is_followed(replica, now.term, vouched).await {
             return ReadResponse::Index(index);
@@ -122,7 +128,7 @@ impl Inner {
         ReadResponse::NotLeader(replica.leader().filter(|&leader| leader != self.node))
     }
 
-    /// Whether a majority has promised no term after `term`, at a moment after the reads began.
+    /// Returns whether a quorum confirms, after the reads started, that it has not voted in a term higher than `term`.
     async fn is_followed(&self, replica: &Replica, term: u64, vouched: Option<(NodeId, u64)>) -> bool {
         let follows = move |promised: u64| promised <= term;
         let mut follow = BTreeSet::from([self.node]);
@@ -133,7 +139,9 @@ impl Inner {
                 .await
     }
 
-    /// Whether those who `agree` become a majority when the other voters are asked. Nobody is asked if they are one already.
+    /// Queries the voters that are not yet in `agree`, and returns whether those that agree form a quorum.
+    ///
+    /// `is_yes` decides whether a response counts as agreement. No query is sent if `agree` is already a quorum.
     pub(super) async fn quorum_confirms<T: DeserializeOwned>(
         &self,
         replica: &Replica,
@@ -173,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn a_quorum_is_a_majority_of_every_set() {
+    fn quorum_is_a_majority_of_every_voter_set() {
         let sets = [nodes([1, 2, 3]), nodes([3, 4, 5, 6])];
         assert!(!is_quorum(&sets[..1], &nodes([1])));
         assert!(is_quorum(&sets[..1], &nodes([1, 3])));
@@ -181,12 +189,12 @@ mod tests {
         assert!(!is_quorum(&sets, &nodes([3, 4, 5])));
         assert!(is_quorum(&sets, &nodes([1, 3, 4, 5])));
         assert!(is_quorum(&[nodes([1])], &nodes([1])));
-        // Who is no voter does not count.
+        // Non-voters do not count.
         assert!(!is_quorum(&[nodes([1, 2])], &nodes([1, 9])));
     }
 
     #[test]
-    fn reads_that_come_during_a_round_wait_for_the_next() {
+    fn reads_arriving_during_a_round_wait_for_the_next() {
         let rounds = Rounds::default();
         let (mut early, must_run) = rounds.join();
         assert!(must_run);
@@ -200,11 +208,11 @@ mod tests {
         assert!(late.try_recv().is_err());
         assert_eq!(rounds.next().map(|reads| reads.len()), Some(1));
         assert!(rounds.next().is_none());
-        // And then somebody else must run them.
+        // Once the rounds have ended, the next reader must restart them.
         let (gone, must_run) = rounds.join();
         assert!(must_run);
         drop(gone);
-        assert!(rounds.next().is_none(), "nobody waits any more");
+        assert!(rounds.next().is_none(), "no read is waiting");
         assert!(rounds.join().1);
     }
 }

@@ -1,4 +1,4 @@
-//! Where frames go that arrive from other nodes.
+//! Dispatches frames from other nodes to their handlers, and keeps the peer connections in sync with the memberships.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
@@ -19,7 +19,7 @@ use crate::raft::frames::{
 use crate::state_machine::ShardId;
 use crate::transport::{Caller, Handler, NodeId, PeerAddress, Purpose, Reply};
 
-/// Takes frames; those that arrive before it is bound are let fall.
+/// The dispatcher of incoming frames. It drops frames that arrive before it is bound to the node.
 #[derive(Default)]
 pub(super) struct Router(OnceLock<Weak<Inner>>);
 
@@ -55,13 +55,13 @@ impl Handler for Router {
                     replica.inbound.take(from, kind, body, reply);
                 }
             }
-            // The most frequent calls by far: no task waits for them.
+            // Proposals are by far the most frequent calls, so they are handled without spawning a task.
             kind::PROPOSE_MANY => {
                 if let Some((shard, frames)) = unpack::<Vec<ProposeFrame>>(&body) {
                     propose(&inner, shard, Answer::of_bundle(shard, frames.len(), reply).zip(frames));
                 }
             }
-            // Nor for this one, which comes with every round of reads.
+            // This call accompanies every read round, so it is also handled inline.
             kind::PROMISED => {
                 if let Some(replica) = shard_of(&body).and_then(|shard| inner.replica(shard)) {
                     reply.send(pack(replica.shard, &replica.promised.term()));
@@ -190,15 +190,16 @@ async fn answer(inner: &Arc<Inner>, from: NodeId, kind: u16, body: &[u8]) -> Opt
             packed(shard, inner.resync_peer(shard, from).await)
         }
         _ => {
-            tracing::warn!(kind, "unknown call");
+            tracing::warn!(kind, "dropping a request of an unknown kind");
             None
         }
     }
 }
 
 impl Inner {
-    /// Every node that any replica's membership names, those that are being added, and those of the identity as long as
-    /// a replica knows no membership yet.
+    /// Returns the members of all local replicas, with their addresses.
+    ///
+    /// While any replica is closed or has no membership yet, the nodes in the stored identity are included too.
     fn desired_peers(&self) -> BTreeMap<NodeId, PeerAddress> {
         let known = self.identity.get();
         let mut all = BTreeMap::new();
@@ -219,11 +220,11 @@ impl Inner {
         all
     }
 
-    /// Brings links and identity in line with the memberships.
+    /// Updates the peer connections and the stored node list to match the shards' memberships.
     pub(super) fn refresh_peers(&self) {
         let wanted = self.desired_peers();
         if let Err(error) = self.identity.change(|known| known.nodes.clone_from(&wanted)) {
-            tracing::error!(%error, "the identity cannot be saved");
+            tracing::error!(%error, "failed to save the node identity");
         }
         let mut peers = wanted;
         let mut joining = self.joining.lock();
@@ -235,7 +236,7 @@ impl Inner {
     }
 }
 
-/// Follows the memberships, until `stop`.
+/// Refreshes the peer connections whenever a shard's membership changes, until `stop` is canceled.
 pub(super) async fn maintain_peers(inner: Arc<Inner>, stop: CancellationToken) {
     loop {
         tokio::select! {

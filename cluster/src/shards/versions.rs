@@ -1,8 +1,8 @@
-//! Which versions the nodes read, and when a newer one is switched on.
+//! Tracks the log versions that each node supports, and enables newer ones.
 //!
-//! Every node asks the others now and then. A shard's leader writes the first entry of a version when all members of the shard say
-//! that they read it: because an operator asked for it, or because all nodes have run such builds for a while
-//! ([`crate::config::Config::auto_upgrade_after`]). A new cluster starts at [`FIRST`].
+//! Every node polls its peers periodically. A shard's leader enables a version by writing its first entry, once all
+//! members confirm that they support it. This happens on an operator's request, or automatically after all nodes have
+//! supported the version for [`crate::config::Config::auto_upgrade_after`]. A new cluster starts at [`FIRST`].
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,22 +22,23 @@ use crate::status::Upgrade;
 use crate::transport::NodeId;
 use crate::version::{FIRST, Versions};
 
-/// For one node to answer.
+/// The timeout for a node to report its supported versions.
 const RPC_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Between two questions while one of them is silent: it may just be starting.
+/// The polling interval while a node is not responding. It is short because the node may be starting.
 const UNREACHABLE_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// For one shard's switch: a node that is silent is waited for.
+/// The timeout for enabling a version in one shard, including the wait for unresponsive nodes.
 pub(super) const UPGRADE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// What the builds of this cluster read.
+/// The log versions that the nodes of this cluster support.
 pub(super) struct KnownVersions {
-    /// This one.
+    /// The versions that this build supports.
     pub(super) reads: Versions,
     /// See [`crate::config::Config::auto_upgrade_after`].
     auto_upgrade_after: Option<Duration>,
-    /// What each node said last, and since when it says so. Who is silent is not in it.
+    /// The versions that each node last reported, and the time since which they are unchanged. Unresponsive nodes are
+    /// omitted.
     told: Mutex<BTreeMap<NodeId, (Versions, Instant)>>,
 }
 
@@ -55,24 +56,24 @@ impl KnownVersions {
         match versions {
             Some(versions) if all.get(&node).is_some_and(|(known, _)| *known == versions) => {}
             Some(versions) => _ = all.insert(node, (versions, Instant::now())),
-            // It may come back as another build.
+            // The node may restart with a different build.
             None => _ = all.remove(&node),
         }
     }
 
-    /// What the nodes said last.
+    /// Returns the supported versions of each node that responded to the latest poll.
     pub(super) fn told(&self) -> BTreeMap<NodeId, Versions> {
         let told = self.told.lock();
         told.iter().map(|(node, (versions, _))| (*node, *versions)).collect()
     }
 }
 
-/// The newest version that all of these read; `None` for nobody.
+/// Returns the newest version that all of the given ranges reach, or `None` if there are no ranges.
 fn common(all: impl IntoIterator<Item = Versions>) -> Option<u16> {
     all.into_iter().map(|versions| versions.newest).min()
 }
 
-/// Asks, and switches on what is due.
+/// Periodically polls the nodes' supported versions and performs an automatic upgrade when it is due.
 pub(super) async fn watch(inner: Arc<Inner>) {
     loop {
         inner.poll_versions().await;
@@ -81,7 +82,7 @@ pub(super) async fn watch(inner: Arc<Inner>) {
                 if replica.leader() == Some(inner.node) && replica.version() < to {
                     let answer = inner.change_here(replica.shard, ChangeFrame::Switch(to)).await;
                     if !matches!(answer, ChangeResponse::Done) {
-                        tracing::debug!(shard = %replica.shard, to, "the version is not switched on yet");
+                        tracing::debug!(shard = %replica.shard, to, "failed to enable the log version; will retry");
                     }
                 }
             }
@@ -122,7 +123,7 @@ impl Inner {
         nodes > 0 && self.versions.told.lock().len() >= nodes
     }
 
-    /// What a node reads; `None` when it does not answer.
+    /// Asks `node` for the log versions that it supports. Returns `None` if it does not respond.
     async fn versions_of(&self, node: NodeId) -> Option<Versions> {
         if node == self.node {
             return Some(self.versions.reads);
@@ -130,7 +131,9 @@ impl Inner {
         self.ask_peer(node, ShardId(0), kind::VERSIONS, &(), RPC_TIMEOUT).await
     }
 
-    /// What could be switched on, and when that happens by itself. `None` when nothing newer is common to all nodes.
+    /// Returns the newest version that can be enabled and the time until that happens automatically.
+    ///
+    /// Returns `None` unless all nodes have responded and support a newer version.
     pub(super) fn upgrade(&self) -> Option<Upgrade> {
         if !self.all_reported() {
             return None;
@@ -159,11 +162,12 @@ impl Inner {
         Ok(())
     }
 
-    /// On the shard's leader: every member must say now that it reads the version, for what was heard earlier may be of another
-    /// build.
+    /// Checks on the shard's leader that every member supports version `to`.
+    ///
+    /// Members are queried again, because a node may have restarted with a different build since the last poll.
     pub(super) async fn may_enable(&self, replica: &Replica, to: u16) -> Result<(), ChangeResponse> {
         if !self.leads(replica) {
-            // Before its first entry it may not know what is on.
+            // Until it has applied the first entry of its term, a leader may not know which version is enabled.
             return Err(ChangeResponse::NotLeader(
                 replica.leader().filter(|&leader| leader != self.node),
             ));
@@ -180,33 +184,34 @@ impl Inner {
             match versions {
                 Some(versions) if versions.include(to) => {}
                 Some(versions) => {
-                    let reason = format!("version {to} cannot be switched on: node {node} reads {versions}");
+                    let reason = format!("cannot enable version {to}: node {node} supports only {versions}");
                     return Err(ChangeResponse::TooOld(reason));
                 }
                 None => {
-                    let reason = format!("node {node} does not say whether it reads version {to}");
+                    let reason = format!("node {node} did not confirm that it supports version {to}");
                     return Err(ChangeResponse::Failed(reason));
                 }
             }
         }
-        tracing::info!(shard = %replica.shard, from = replica.version(), to, "a version is switched on");
+        tracing::info!(shard = %replica.shard, from = replica.version(), to, "enabling a new log version");
         Ok(())
     }
 
-    /// A node that does not read what is on would stop at once: it is not added.
+    /// Checks that a joining node supports the shard's enabled log version. Otherwise its replica would stop
+    /// immediately.
     pub(super) async fn may_join(&self, replica: &Replica, node: NodeId) -> Result<(), ChangeResponse> {
         let on = replica.version();
-        // Every build of this format reads the first version.
+        // Every build with this data format supports the first version.
         if on == FIRST {
             return Ok(());
         }
         match self.versions_of(node).await {
             Some(versions) if versions.include(on) => Ok(()),
             Some(versions) => Err(ChangeResponse::TooOld(format!(
-                "node {node} reads {versions}, and version {on} is on: run a newer build there"
+                "node {node} supports only {versions}, but version {on} is enabled: upgrade that node first"
             ))),
             None => Err(ChangeResponse::Failed(format!(
-                "node {node} does not say what it reads"
+                "node {node} did not report its supported versions"
             ))),
         }
     }
@@ -217,13 +222,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_newest_common_version_is_that_of_the_oldest_build() {
+    fn oldest_build_determines_the_common_version() {
         assert_eq!(common([3, 2, 4].map(Versions::up_to)), Some(2));
         assert_eq!(common([]), None);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn who_was_silent_or_changed_is_timed_anew() {
+    async fn upgrade_timer_restarts_after_a_node_was_unresponsive() {
         let told = KnownVersions::new(Versions::up_to(2), None);
         let since = |node| {
             told.told

@@ -52,7 +52,7 @@ async fn a_build_that_is_too_old_stops_at_what_it_cannot_read_and_goes_on_when_i
         let Err(MembershipError::TooOld { reason, .. }) = &refused else {
             panic!("{refused:?}");
         };
-        assert_eq!(reason, "version 2 cannot be switched on: node 3 reads 1");
+        assert_eq!(reason, "cannot enable version 2: node 3 supports only 1");
     }
     replace(&mut cluster, 3, Versions::up_to(2)).await;
     assert_eq!(cluster.shards(2).enable_version(None).await.unwrap(), 2);

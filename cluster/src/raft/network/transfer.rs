@@ -1,11 +1,13 @@
-//! Sending and receiving a snapshot: first the rows that the receiver lacks, then the file, in chunks, each with its own
-//! deadline, on the links for snapshots.
+//! Transfers a snapshot between nodes over the dedicated snapshot connections.
+//!
+//! The sender first sends the rows that the receiver lacks, then the snapshot file in chunks. Each message has its own timeout.
+//! Rows derive from committed entries, so importing them is always safe.
 //!
 //! ```text
-//!   sender: Begin{meta} ──► receiver: "my rows are durable up to D"
-//!           Rows(export D..S)* ──► import        (rows are facts of committed entries: importing them is always safe)
+//!   sender: Begin{index S} ──► receiver: rows are durable up to index D
+//!           Rows(export D..S)* ──► import
 //!           Chunk* ──► spool
-//!           Finish{vote} ──► Raft::install_full_snapshot ──► restore, rows barrier, publish
+//!           Finish{vote, meta} ──► Raft::install_full_snapshot ──► restore, rows barrier, publish
 //! ```
 
 use std::collections::BTreeMap;
@@ -30,12 +32,12 @@ use crate::raft::{Raft, Snapshot, SnapshotMeta, TypeConfig, Vote};
 use crate::storage::RowStore;
 use crate::transport::{CallError, NodeId, Purpose};
 
-/// For one chunk; the receiver may have to write it out.
+/// The timeout for one chunk, including the time that the receiver needs to write it.
 const CHUNK_TIMEOUT: Duration = Duration::from_secs(10);
-/// For the last step, in which the receiver restores its state and syncs its rows.
+/// The timeout for the final step, in which the receiver restores its state and syncs its rows.
 const FINISH_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// A piece of a transfer.
+/// A message from the sender of a snapshot. `number` identifies the transfer.
 #[derive(Serialize, Deserialize)]
 enum TransferFrame {
     Begin {
@@ -57,14 +59,15 @@ enum TransferFrame {
     },
 }
 
-/// The receiver's answer to a piece.
+/// The receiver's response to a snapshot transfer message.
 #[derive(Serialize, Deserialize)]
 enum TransferResponse {
-    /// Go on; to `Begin`: the rows are durable up to this index.
+    /// The message was accepted. In response to `Begin`, contains the index up to which the receiver's rows are
+    /// durable.
     Continue(u64),
-    /// To `Finish`: installed, or refused by a higher vote.
+    /// The response to `Finish`. The snapshot was installed, or was rejected because the receiver has a higher vote.
     Installed(SnapshotResponse<TypeConfig>),
-    /// Start again.
+    /// The transfer failed for the given reason and must be restarted.
     Failed(String),
 }
 
@@ -85,15 +88,16 @@ fn call_error(links: &Links, target: NodeId, error: CallError) -> StreamingError
 }
 
 fn local_error(error: io::Error) -> StreamingError<TypeConfig> {
-    // Unreachable makes openraft back off before it tries again.
-    Unreachable::from_string(format!("snapshot cannot be read: {error}")).into()
+    // `Unreachable` makes openraft back off before it retries.
+    Unreachable::from_string(format!("cannot read the snapshot: {error}")).into()
 }
 
-/// Where the pieces of one transfer go.
+/// The destination of a snapshot transfer.
 struct Route<'a> {
     links: &'a Links,
     target: NodeId,
-    /// [`kind::SNAPSHOT`] for a raft core, [`kind::RESYNC_DATA`] for a replica that is closed and filled anew.
+    /// The frame kind: [`kind::SNAPSHOT`] for a running replica, or [`kind::RESYNC_DATA`] for a closed replica that is
+    /// being rebuilt.
     kind: u16,
 }
 
@@ -113,7 +117,7 @@ async fn send_frame(route: &Route<'_>, piece: TransferFrame) -> Result<TransferR
     match unpack(&answer) {
         Some((_, TransferResponse::Failed(reason))) => Err(Unreachable::from_string(reason).into()),
         Some((_, answer)) => Ok(answer),
-        None => Err(NetworkError::from_string("unreadable answer").into()),
+        None => Err(NetworkError::from_string("cannot decode the peer's response").into()),
     }
 }
 
@@ -127,11 +131,11 @@ pub(crate) async fn send(
     let kind = kind::SNAPSHOT;
     match send_all(&Route { links, target, kind }, vote, snapshot).await? {
         TransferResponse::Installed(response) => Ok(response),
-        _ => Err(NetworkError::from_string("unexpected answer").into()),
+        _ => Err(NetworkError::from_string("unexpected response to the end of a snapshot transfer").into()),
     }
 }
 
-/// The same for a replica that is closed and filled anew.
+/// Sends a snapshot and the missing rows to a closed replica that is being rebuilt.
 pub(crate) async fn send_for_resync(
     links: &Links,
     target: NodeId,
@@ -149,15 +153,15 @@ async fn send_all(
 ) -> Result<TransferResponse, StreamingError<TypeConfig>> {
     let links = route.links;
     let SnapshotFile::Stored { position } = snapshot.snapshot else {
-        return Err(local_error(io::Error::other("only a published snapshot is sent")));
+        return Err(local_error(io::Error::other("only a published snapshot can be sent")));
     };
     let index = position.index;
     let started = tokio::time::Instant::now();
     let number = links.streams.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
-    // Opened before the rows are sent, so that a newer snapshot cannot take it away meanwhile.
+    // Open the file before sending the rows, so that it stays readable if a newer snapshot replaces it.
     let mut content = links.snapshots.open(position).map_err(local_error)?;
     let TransferResponse::Continue(durable) = send_frame(route, TransferFrame::Begin { number, index }).await? else {
-        return Err(NetworkError::from_string("unexpected answer").into());
+        return Err(NetworkError::from_string("unexpected response to the start of a snapshot transfer").into());
     };
     send_rows(route, number, durable, index).await?;
     loop {
@@ -230,14 +234,14 @@ async fn send_rows(route: &Route<'_>, number: u64, after: u64, up_to: u64) -> Re
     }
 }
 
-/// A transfer that is arriving; one per sender.
+/// An incoming snapshot transfer. Each sender has at most one in progress.
 struct IncomingSnapshot {
     number: u64,
     index: u64,
     spool: Box<dyn Spool>,
 }
 
-/// The receiving side of one shard.
+/// The receiver of snapshot transfers for one shard.
 pub(crate) struct Receiver {
     links: Links,
     arriving: Mutex<BTreeMap<NodeId, IncomingSnapshot>>,
@@ -251,7 +255,11 @@ impl Receiver {
         }
     }
 
-    /// Takes one piece; `None` when it is unreadable. All of it goes to `raft`; without one, into the files of a closed replica.
+    /// Handles one snapshot transfer message and returns the encoded response, or `None` if the message cannot be
+    /// decoded.
+    ///
+    /// The completed snapshot is installed in `raft`. If `raft` is `None`, the replica is closed and the snapshot is
+    /// only written to disk.
     pub(crate) async fn take(self: Arc<Self>, raft: Option<Raft>, from: NodeId, body: Bytes) -> Option<Bytes> {
         let (shard, piece) = unpack::<TransferFrame>(&body)?;
         let answer = match piece {
@@ -289,7 +297,7 @@ impl Receiver {
                     .get(&from)
                     .is_some_and(|arriving| arriving.number == number);
                 if !known {
-                    return Err(io::Error::other("no such transfer"));
+                    return Err(io::Error::other("unknown snapshot transfer"));
                 }
                 rows.import(shard, &bytes)?;
                 Ok(TransferResponse::Continue(0))
@@ -297,11 +305,11 @@ impl Receiver {
             TransferFrame::Chunk { number, bytes } => {
                 let mut all = self.arriving.lock();
                 let arriving = all.get_mut(&from).filter(|arriving| arriving.number == number);
-                let arriving = arriving.ok_or_else(|| io::Error::other("no such transfer"))?;
+                let arriving = arriving.ok_or_else(|| io::Error::other("unknown snapshot transfer"))?;
                 arriving.spool.write_all(&bytes)?;
                 Ok(TransferResponse::Continue(0))
             }
-            TransferFrame::Finish { .. } => Err(io::Error::other("the end is taken elsewhere")),
+            TransferFrame::Finish { .. } => Err(io::Error::other("unexpected final message in a snapshot transfer")),
         }
     }
 
@@ -315,7 +323,7 @@ impl Receiver {
     ) -> io::Result<TransferResponse> {
         let arrived = self.arriving.lock().remove(&from);
         let arrived = arrived.filter(|arrived| arrived.number == number && arrived.index == index_of(&meta));
-        let arrived = arrived.ok_or_else(|| io::Error::other("no such transfer"))?;
+        let arrived = arrived.ok_or_else(|| io::Error::other("unknown snapshot transfer"))?;
         let Some(raft) = raft else {
             self.store(&meta, arrived.spool).await?;
             return Ok(TransferResponse::Continue(arrived.index));
@@ -331,13 +339,13 @@ impl Receiver {
         Ok(TransferResponse::Installed(response))
     }
 
-    /// Makes rows and snapshot durable; they are read when the replica opens.
+    /// Makes the received rows and snapshot durable, so that the replica loads them when it opens.
     async fn store(&self, meta: &SnapshotMeta, spool: Box<dyn Spool>) -> io::Result<()> {
         let (rows, snapshots, shard) = (self.links.rows.clone(), self.links.snapshots.clone(), self.links.shard);
         let (position, index) = (position_of(meta), index_of(meta));
         let store = move || {
             rows.barrier(shard, index)?;
-            // Its digest is known when it is read.
+            // The digest is unknown until the snapshot is restored.
             snapshots.publish(position, 0, copy_of(spool))
         };
         self.links.blocking.run(store).await?

@@ -23,17 +23,17 @@ use crate::shards::Inner;
 use crate::state_machine::ShardId;
 use crate::transport::{CallError, NodeId, PeerAddress};
 
-/// Between two looks.
+/// The initial interval between address checks.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// The same when it helped nothing for a while.
+/// The maximum interval between address checks, reached by backoff while an address remains unresolved.
 const IDLE_CHECK_INTERVAL: Duration = Duration::from_secs(60);
-/// For a node to answer, which connects to this one first.
+/// The timeout for an address announcement, during which the peer connects back to verify the address.
 const RPC_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Where nodes are, when the shards have it otherwise.
+/// This node's advertised address, and new node addresses that are not yet in every shard's membership.
 pub(crate) struct Addresses {
     own: PeerAddress,
-    /// Nodes that answered there.
+    /// The new addresses of nodes that have moved, each verified by a connection.
     moved: Mutex<BTreeMap<NodeId, PeerAddress>>,
 }
 
@@ -45,7 +45,7 @@ impl Addresses {
         }
     }
 
-    /// In the place of what the shards have.
+    /// Replaces the addresses in `peers` with the new addresses of nodes that have moved.
     pub(crate) fn put_into(&self, peers: &mut BTreeMap<NodeId, PeerAddress>) {
         for (node, address) in &*self.moved.lock() {
             if let Some(known) = peers.get_mut(node) {
@@ -55,11 +55,12 @@ impl Addresses {
     }
 }
 
-/// Tells others where this node is, looks where others may be, and writes it down.
+/// Periodically announces this node's address if it has changed, probes the configured `peer_addresses`, and writes
+/// changes to the shards' memberships.
 pub(crate) async fn watch(inner: Arc<Inner>, mut peer_addresses: BTreeMap<NodeId, PeerAddress>) {
     let mut told_of = None;
     let mut pause = CHECK_INTERVAL;
-    // A name that leads here, and since when that is known.
+    // A host name that is known to resolve to this node, and the time at which that was verified.
     let mut right: Option<(PeerAddress, Instant)> = None;
     loop {
         let is_right = |known: &PeerAddress| {
@@ -78,9 +79,9 @@ pub(crate) async fn watch(inner: Arc<Inner>, mut peer_addresses: BTreeMap<NodeId
             let advertised = &inner.addresses.own;
             match &known_as {
                 Some(known_as) => {
-                    tracing::warn!(%known_as, %advertised, "the cluster knows this node at another address: it is told");
+                    tracing::warn!(%known_as, %advertised, "the cluster has a different address for this node; announcing the new one");
                 }
-                None => tracing::info!(%advertised, "the cluster knows where this node is"),
+                None => tracing::info!(%advertised, "the cluster has this node's current address"),
             }
             told_of.clone_from(&known_as);
             pause = CHECK_INTERVAL;
@@ -104,14 +105,14 @@ pub(crate) async fn watch(inner: Arc<Inner>, mut peer_addresses: BTreeMap<NodeId
 }
 
 impl Inner {
-    /// Where a shard has this node, if that is not where it says that it is.
+    /// Returns the address that a shard's membership lists for this node, if it differs from the advertised address.
     fn known_as(&self) -> Option<PeerAddress> {
         let is_other = |known: &PeerAddress| *known != self.addresses.own;
         let mut replicas = self.replicas().into_iter();
         replicas.find_map(|replica| replica.members().remove(&self.node).filter(is_other))
     }
 
-    /// Tells each node that answers; learns where others have moved to.
+    /// Announces this node's address to all peers, and learns the new addresses of other nodes from their responses.
     async fn announce_address(&self) {
         let own = &self.addresses.own;
         let peers = self.identity.get().map(|known| known.nodes).unwrap_or_default();
@@ -121,17 +122,20 @@ impl Inner {
             told.await as Option<Option<BTreeMap<NodeId, PeerAddress>>>
         });
         for moved in join_all(told).await.into_iter().flatten().flatten() {
-            // Somebody has met this node there: it may write that down where it leads.
+            // A peer has verified the address, so this node may write it to the shards that it leads.
             self.addresses.moved.lock().insert(self.node, own.clone());
             for (node, address) in moved.into_iter().filter(|(node, _)| *node != self.node) {
                 if let Err(error) = self.is_at(node, &address).await {
-                    tracing::debug!(peer = %node, %address, %error, "it does not answer there");
+                    tracing::debug!(peer = %node, %address, %error, "the peer is unreachable at its reported address");
                 }
             }
         }
     }
 
-    /// A node says where it is. Gives where others are who have moved; `None` when nobody of its name answers there.
+    /// Handles a peer's announcement of its new address, and returns the addresses of all nodes that are known to have
+    /// moved.
+    ///
+    /// Returns `None` if the peer is unreachable at `address`, or if its existing host name still works.
     pub(crate) async fn on_address_announced(
         &self,
         node: NodeId,
@@ -142,18 +146,20 @@ impl Inner {
             Err(error) => {
                 tracing::warn!(
                     peer = %node, %address, %error,
-                    "a node says that it is there, and does not answer there: look at its `node.cluster_advertise`"
+                    "a peer is unreachable at the address that it announced; check its `node.cluster_advertise`"
                 );
                 None
             }
         }
     }
 
-    /// Connects to the node there, unless that is where it is known to be; from then on its links go there. `false`: it has a name that leads
-    /// to it, which is better than a number.
+    /// Verifies that `node` is reachable at `address`, unless that is already its known address, and uses the address
+    /// from then on.
+    ///
+    /// Returns `false` and changes nothing if `address` is an IP address and the node's known host name still works.
     async fn is_at(&self, node: NodeId, address: &PeerAddress) -> Result<bool, CallError> {
         let known = self.identity.get().and_then(|mut known| known.nodes.remove(&node));
-        let known = known.ok_or_else(|| CallError::Unreachable(node, "not a member".into()))?;
+        let known = known.ok_or_else(|| CallError::Unreachable(node, "not a cluster member".into()))?;
         let now = self.addresses.moved.lock().get(&node).cloned().unwrap_or(known);
         if matches!((&now, address), (PeerAddress::Named(..), PeerAddress::At(_)))
             && self.transport.probe_at(node, &now).await.is_ok()
@@ -162,14 +168,15 @@ impl Inner {
         }
         if now != *address {
             self.transport.probe_at(node, address).await?;
-            tracing::info!(peer = %node, before = %now, %address, "a node has another address");
+            tracing::info!(peer = %node, before = %now, %address, "a peer's address changed");
             self.addresses.moved.lock().insert(node, address.clone());
             self.refresh_peers();
         }
         Ok(true)
     }
 
-    /// Where this node leads, the membership gets the addresses that it lacks. What all shards have is forgotten here.
+    /// Writes new node addresses to the memberships of the shards that this node leads, and stops tracking those that
+    /// all local shards have.
     async fn write_addresses(&self) {
         let moved = self.addresses.moved.lock().clone();
         for (node, address) in moved {
@@ -189,7 +196,7 @@ impl Inner {
                 if let ChangeResponse::Failed(why) | ChangeResponse::TooOld(why) =
                     self.change_here(replica.shard, step).await
                 {
-                    tracing::debug!(shard = %replica.shard, peer = %node, why, "its address is not written yet");
+                    tracing::debug!(shard = %replica.shard, peer = %node, why, "failed to update the peer's address in the membership; will retry");
                 }
             }
         }

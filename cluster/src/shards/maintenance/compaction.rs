@@ -16,10 +16,10 @@ use crate::shard::Replica;
 use crate::shards::Inner;
 use crate::state_machine::ShardId;
 
-/// After an attempt that failed, and between looks for new replicas.
+/// The interval between checks for replicas that are due for compaction, which is also the retry delay.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// When a replica is to be cleaned next, and how far it had come before the last time.
+/// The time of a replica's next compaction, and the log index that its last compaction covered.
 struct CompactionState {
     next: Instant,
     up_to: u64,
@@ -30,7 +30,7 @@ pub(crate) async fn watch(inner: Arc<Inner>, within: Duration) {
     loop {
         tokio::time::sleep(PAUSE.min(within / 4)).await;
         for replica in inner.replicas() {
-            // Soon after a start: what is here may be of long ago, and a node may start often.
+            // Compact soon after startup, because the data may be old and the node may restart often.
             let cleaned = all.entry(replica.shard).or_insert_with(|| CompactionState {
                 next: Instant::now() + within / 8,
                 up_to: 0,
@@ -47,7 +47,7 @@ pub(crate) async fn watch(inner: Arc<Inner>, within: Duration) {
                     }
                 }
                 Err(why) => {
-                    tracing::warn!(shard = %replica.shard, why, "the log is not cleaned of what is old yet: it is tried again");
+                    tracing::warn!(shard = %replica.shard, why, "log compaction failed; will retry");
                 }
             }
         }

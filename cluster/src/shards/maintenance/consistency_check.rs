@@ -25,33 +25,34 @@ use crate::shards::{Inner, LEADERSHIP_TRANSFER_TIMEOUT};
 use crate::state_machine::ShardId;
 use crate::transport::NodeId;
 
-/// For a member to answer.
+/// The timeout for a member to report its digests.
 const RPC_TIMEOUT: Duration = Duration::from_secs(1);
-/// After a difference was found.
+/// The delay before the next comparison after a mismatch was found.
 const MISMATCH_BACKOFF: Duration = Duration::from_secs(10);
 
-/// What was compared of a shard that this node leads.
+/// The progress of consistency checks for a shard that this node leads.
 #[derive(Default)]
 struct CheckState {
-    /// What was applied here at the last look: by now the others have applied it too.
+    /// The log index to compare next. It is the leader's applied index at the previous check, so followers should have
+    /// reached it.
     next: u64,
-    /// The last entry after which all members had the same digest.
+    /// The last log index at which all members had the same digest.
     agreed: u64,
-    /// The same for the checkpoints.
+    /// The last checkpoint index at which all members had the same full-state hash.
     full_agreed: u64,
-    /// When they differed last: what was done about it needs a moment, and what nobody can do anything about is told now and then.
+    /// The time of the last mismatch. Checks pause afterward, to let a resync start and to limit repeated alerts.
     differed: Option<Instant>,
-    /// When the last checkpoint was written, and where the log stood then.
+    /// The time of the last checkpoint and the applied index after it.
     checkpoint: Option<(Instant, u64)>,
 }
 
-/// Compares what this node leads.
+/// Periodically compares the replicas of every shard that this node leads.
 pub(crate) async fn watch(inner: Arc<Inner>) {
     let mut all: BTreeMap<ShardId, CheckState> = BTreeMap::new();
     loop {
         tokio::time::sleep(DIGEST_CHECK_INTERVAL).await;
         let led = inner.replicas().into_iter().filter(|replica| inner.leads(replica));
-        // What is led no longer is forgotten.
+        // Drop the state of shards that this node no longer leads.
         let mut before = std::mem::take(&mut all);
         let compared = led.map(|replica| {
             let (inner, mut compared) = (&inner, before.remove(&replica.shard).unwrap_or_default());
@@ -65,13 +66,13 @@ pub(crate) async fn watch(inner: Arc<Inner>) {
     }
 }
 
-/// What digests of the same state say.
+/// The result of comparing the replicas' digests at one log index.
 #[derive(Debug, PartialEq, Eq)]
 enum CheckResult {
     Agree,
-    /// These differ from a majority of the voters.
+    /// The given nodes differ from a majority of the voters.
     Outlier(BTreeSet<NodeId>),
-    /// They differ, and no majority agrees.
+    /// The digests differ, and no majority of the voters agrees on one.
     Undecided,
 }
 
@@ -100,14 +101,14 @@ fn compare_digests(digests: &BTreeMap<NodeId, u64>, voters: &BTreeSet<NodeId>) -
 }
 
 impl Inner {
-    /// Now and then, when something was applied since the last.
+    /// Writes a checkpoint entry if the check interval has elapsed and entries were applied since the last checkpoint.
     async fn write_checkpoint(&self, replica: &Replica, compared: &mut CheckState) {
         let (Some(every), applied) = (self.consistency_check_interval, replica.mark.borrow().index) else {
             return;
         };
         let (at, was) = *compared.checkpoint.get_or_insert((Instant::now(), 0));
         if at.elapsed() >= every && applied > was {
-            // Not committed in time, it may be later: the next one is written all the same.
+            // A checkpoint that times out may still commit later. Schedule the next one either way.
             let _ = tokio::time::timeout(every, replica.checkpoint(replica.version())).await;
             compared.checkpoint = Some((Instant::now(), replica.mark.borrow().index));
         }
@@ -122,7 +123,7 @@ impl Inner {
         if index <= compared.agreed && whole <= compared.full_agreed {
             return;
         }
-        // A member that has not answered lately is not waited for.
+        // Skip members that did not respond to the latest version poll.
         let told = self.versions.told();
         let can_tell = |node: &NodeId| told.contains_key(node);
         let members: BTreeSet<NodeId> = replica.members().into_keys().filter(can_tell).collect();
@@ -142,7 +143,7 @@ impl Inner {
             .iter()
             .filter_map(|(node, answer)| Some((*node, same(answer.whole?)?)))
             .collect();
-        // What was told differs: then rows may, too.
+        // A per-entry digest mismatch means that the replies or events differed, so the rows must be rebuilt too.
         if self.settle(replica, index, &at, true).await || self.settle(replica, whole, &whole_at, false).await {
             compared.differed = Some(Instant::now());
             return;
@@ -155,7 +156,7 @@ impl Inner {
         }
     }
 
-    /// Nothing of a member that is silent.
+    /// Fetches a member's digests for the log entry at `index`. The response is empty if the member does not respond.
     async fn digests_of(&self, node: NodeId, replica: &Replica, index: u64) -> DigestsResponse {
         if node == self.node {
             return self.digests_here(replica, index);
@@ -172,7 +173,8 @@ impl Inner {
         }
     }
 
-    /// Draws the consequences; `true`: they differ.
+    /// Compares the replicas' `digests` at `index`, starts a resync of any diverged minority, and returns whether there
+    /// was a mismatch.
     async fn settle(&self, replica: &Replica, index: u64, digests: &BTreeMap<NodeId, u64>, with_rows: bool) -> bool {
         let shard = replica.shard;
         let voters = replica.voter_sets().into_iter().flatten().collect();
@@ -180,15 +182,15 @@ impl Inner {
             CheckResult::Agree => return false,
             CheckResult::Undecided => {
                 counter!("kaiwa_raft_divergences_total", "shard" => shard.to_string()).increment(1);
-                tracing::error!(%shard, index, ?digests, "REPLICAS DIFFER, and no majority agrees: find out which is right, and replace the others");
+                tracing::error!(%shard, index, ?digests, "REPLICAS DIFFER and no majority agrees; determine which replica is correct and replace the others");
                 return true;
             }
             CheckResult::Outlier(odd) => odd,
         };
         counter!("kaiwa_raft_divergences_total", "shard" => shard.to_string()).increment(odd.len() as u64);
-        tracing::error!(%shard, index, ?odd, ?digests, "REPLICAS DIFFER: those are taken out and filled anew");
+        tracing::error!(%shard, index, ?odd, ?digests, "REPLICAS DIFFER: closing the diverged replicas and rebuilding them from the majority");
         if odd.contains(&self.node) {
-            // Whoever leads next sees to this one.
+            // The leader itself has diverged. The next leader will resync it.
             for to in replica
                 .successors()
                 .into_iter()
@@ -213,7 +215,7 @@ impl Inner {
                 .await
                 .is_none()
             {
-                tracing::warn!(%shard, %node, "the replica was not told; it will be at the next comparison");
+                tracing::warn!(%shard, %node, "failed to notify the diverged replica; will retry at the next consistency check");
             }
         }
         true
@@ -230,7 +232,7 @@ mod tests {
     }
 
     #[test]
-    fn the_majority_of_the_voters_is_right() {
+    fn voter_majority_determines_the_correct_digest() {
         let odd = |nodes: &[u64]| CheckResult::Outlier(nodes.iter().copied().map(NodeId).collect());
         assert_eq!(verdict(&[], &[1, 2, 3]), CheckResult::Agree);
         assert_eq!(verdict(&[(1, 7), (2, 7)], &[1, 2, 3]), CheckResult::Agree);
@@ -238,12 +240,12 @@ mod tests {
         assert_eq!(
             verdict(&[(1, 8), (2, 7), (3, 7)], &[1, 2, 3]),
             odd(&[1]),
-            "the leader, perhaps"
+            "the leader can be the outlier"
         );
-        // Who is silent decides nothing.
+        // A voter that did not respond does not count toward a majority.
         assert_eq!(verdict(&[(1, 7), (2, 8)], &[1, 2, 3]), CheckResult::Undecided);
         assert_eq!(verdict(&[(1, 7), (2, 8), (3, 9)], &[1, 2, 3]), CheckResult::Undecided);
-        // Learners can be wrong, and cannot outvote.
+        // Learners can be outliers, but do not count toward a majority.
         assert_eq!(verdict(&[(1, 7), (2, 7), (3, 7), (4, 8)], &[1, 2, 3]), odd(&[4]));
         assert_eq!(verdict(&[(1, 7), (4, 8), (5, 8)], &[1]), odd(&[4, 5]));
     }

@@ -25,7 +25,7 @@ use crate::shards::{Inner, LEADERSHIP_TRANSFER_TIMEOUT};
 use crate::state_machine::ShardId;
 use crate::transport::NodeId;
 
-/// A file system, as far as this process may use it.
+/// The total size of a file system and the space that is available to this process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct DiskSpace {
     free_bytes: u64,
@@ -41,14 +41,16 @@ impl DiskSpace {
         })
     }
 
-    /// Little is left; `was_low` asks for half as much again, so that nothing swings.
+    /// Returns whether free space is below the low-space threshold. If `was_low`, the threshold is 50% higher to
+    /// prevent flapping.
     fn is_low(self, was_low: bool) -> bool {
         let mark = (self.total_bytes / DISK_LOW_DIVISOR).clamp(DISK_LOW_MIN_BYTES, DISK_LOW_MAX_BYTES);
         self.free_bytes < if was_low { mark + mark / 2 } else { mark }
     }
 }
 
-/// Looks every [`DISK_CHECK_INTERVAL`], until `stop`.
+/// Checks the free disk space every [`DISK_CHECK_INTERVAL`] and adjusts this node's leadership accordingly, until
+/// `stop` is canceled.
 pub(crate) async fn watch(inner: Arc<Inner>, folder: PathBuf, stop: CancellationToken) {
     let mut leaderless: Vec<(ShardId, Instant)> = Vec::new();
     let mut counted: Option<Instant> = None;
@@ -59,7 +61,7 @@ pub(crate) async fn watch(inner: Arc<Inner>, folder: PathBuf, stop: Cancellation
         };
         match looked.and_then(|room| room) {
             Ok(room) => inner.record_disk_space(room),
-            Err(error) => tracing::warn!(%error, "the room on the disk is not known"),
+            Err(error) => tracing::warn!(%error, "cannot determine the free disk space"),
         }
         if counted.is_none_or(|at| at.elapsed() >= DISK_USAGE_INTERVAL) {
             counted = Some(Instant::now());
@@ -83,12 +85,12 @@ impl Inner {
         self.disk_low.store(is_low, Ordering::Relaxed);
         match (was_low, is_low) {
             (false, true) => tracing::error!(free_bytes = room.free_bytes, "the disk is nearly full"),
-            (true, false) => tracing::info!(free_bytes = room.free_bytes, "there is room on the disk again"),
+            (true, false) => tracing::info!(free_bytes = room.free_bytes, "the disk has enough free space again"),
             _ => {}
         }
     }
 
-    /// Tells what the data take, by kind.
+    /// Updates the metric of disk usage by kind of data.
     async fn count_bytes(&self, data: &Path) {
         let data = data.to_owned();
         if let Ok(kinds) = self.blocking.run(move || disk::bytes_by_kind(&data)).await {
@@ -98,7 +100,8 @@ impl Inner {
         }
     }
 
-    /// With little room a replica stands for election only when nobody else has led for a while.
+    /// Enables or disables elections on each replica. While disk space is low, a replica starts one only if its shard
+    /// has been leaderless for a while.
     fn allow_elections(&self, leaderless: &mut Vec<(ShardId, Instant)>) {
         let is_low = self.disk_low.load(Ordering::Relaxed);
         let replicas = self.replicas();
@@ -116,13 +119,14 @@ impl Inner {
         }
     }
 
-    /// Hands over what this node leads without room for it. What nobody with room can take takes no commands of clients.
+    /// Transfers this node's leaderships if its disk is nearly full. A shard that cannot be transferred rejects client
+    /// commands.
     async fn step_down_or_reject(&self) {
         let is_low = self.disk_low.load(Ordering::Relaxed);
         for replica in self.replicas() {
             let mut refuses = is_low && replica.leader() == Some(self.node);
             if refuses && let Some(to) = self.successor_with_disk_space(&replica).await {
-                tracing::warn!(shard = %replica.shard, %to, "the disk is nearly full: leadership is handed over");
+                tracing::warn!(shard = %replica.shard, %to, "the disk is nearly full; transferring leadership");
                 refuses = !replica
                     .transfer_leadership(
                         to,
@@ -133,7 +137,7 @@ impl Inner {
             }
             let refused = replica.refuses_clients.swap(refuses, Ordering::Relaxed);
             if refuses && !refused {
-                tracing::error!(shard = %replica.shard, "the disk is nearly full and nobody else can lead: commands of clients are refused");
+                tracing::error!(shard = %replica.shard, "the disk is nearly full and no other node can lead; rejecting client commands");
             }
         }
     }
@@ -146,7 +150,7 @@ impl Inner {
             .map(|(peer, _)| peer)
     }
 
-    /// Asks all who might lead next; those that answer, in the order of [`Replica::successors`].
+    /// Queries the shard's other voters and returns the responses received, in the order of [`Replica::successors`].
     pub(crate) async fn ask_successors<T: DeserializeOwned>(&self, replica: &Replica, kind: u16) -> Vec<(NodeId, T)> {
         let asked = replica.successors().into_iter().map(|peer| async move {
             let answer = self
@@ -171,27 +175,27 @@ mod tests {
     }
 
     #[test]
-    fn low_is_a_part_of_the_disk_within_bounds() {
-        // Small: at least so many bytes.
+    fn low_space_threshold_is_a_clamped_fraction_of_the_disk() {
+        // On a small disk, the minimum threshold applies.
         assert!(low((64 << 20) - 1, 256 << 20, false));
         assert!(!low(64 << 20, 256 << 20, false));
-        // Usual: a hundredth.
+        // On a typical disk, the threshold is 1%.
         assert!(low((50 << 30) / 100 - 1, 50 << 30, false));
         assert!(!low((50 << 30) / 100, 50 << 30, false));
-        // Large: a hundredth would be more than this program writes in a week.
+        // On a large disk, the maximum applies, because 1% would exceed a week of writes.
         assert!(low((1 << 30) - 1, 10 << 40, false));
         assert!(!low(1 << 30, 10 << 40, false));
     }
 
     #[test]
-    fn it_is_left_later_than_it_is_entered() {
+    fn low_space_threshold_has_hysteresis() {
         assert!(!low(80 << 20, 256 << 20, false));
         assert!(low(80 << 20, 256 << 20, true));
         assert!(!low(96 << 20, 256 << 20, true));
     }
 
     #[test]
-    fn a_folder_has_room() {
+    fn disk_space_is_read_from_an_existing_directory() {
         let folder = tempfile::tempdir().unwrap();
         let room = DiskSpace::of(folder.path()).unwrap();
         assert!(room.free_bytes > 0 && room.free_bytes <= room.total_bytes, "{room:?}");

@@ -2,7 +2,7 @@
 //!
 //! Raft waits for the lease and then for the election timeout, because a leader that misses heartbeats may only be slow. A follower can
 //! decide sooner. When heartbeats are missing, it asks the leader's process for the time, which needs neither the disk nor the Raft core. A
-//! leader that answers no quorum of voters for `election_min_ms` is considered dead ([`crate::failover`]).
+//! leader that answers no quorum of voters for `election_min_ms` is considered dead (see `shards/failover.rs`).
 //!
 //! The other voters are consulted first because openraft never restores a lease within a term, and one bad link must not cost it. A leader
 //! that wakes at the last moment may continue with a follower that has dropped its lease. That follower then votes for any candidate.
@@ -22,14 +22,15 @@ use crate::shard::Replica;
 use crate::shards::Inner;
 use crate::transport::NodeId;
 
-/// Looks within `election_min_ms`: after so many in silence a leader is gone.
+/// The number of polls per `election_min_ms`. A leader that is silent for this many polls is considered dead.
 const CHECKS: u32 = 12;
-/// From so many on it is asked, with each look.
+/// The number of silent polls after which the leader is probed on every poll.
 const SUSPECT_AFTER: u32 = CHECKS / 2;
-/// The looks of two nodes are not in step.
+/// The number of silent polls after which this node confirms a leader's failure. It is below `CHECKS` because nodes do
+/// not poll in sync.
 const CONFIRM_AFTER: u32 = CHECKS - 2;
 
-/// Looks since a node that leads was heard last.
+/// A detector of unresponsive leaders that counts the polls since each leader was last heard from.
 #[derive(Default)]
 pub(crate) struct FailureDetector(Mutex<BTreeMap<NodeId, u32>>);
 
@@ -42,7 +43,7 @@ impl FailureDetector {
         self.0.lock().get(&node).is_some_and(|looks| *looks >= CONFIRM_AFTER)
     }
 
-    /// One look more at these; others are forgotten.
+    /// Increments the silent poll count of each of `leaders`, stops tracking all other nodes, and returns the counts.
     fn check(&self, leaders: BTreeSet<NodeId>) -> BTreeMap<NodeId, u32> {
         let mut all = self.0.lock();
         let one_more = |leader| (leader, all.get(&leader).map_or(1, |looks| looks.saturating_add(1)));
@@ -51,7 +52,7 @@ impl FailureDetector {
     }
 }
 
-/// Looks as long as the node runs.
+/// Monitors the leaders of the local replicas and starts an election when a quorum finds one unresponsive.
 pub(crate) async fn watch(inner: Arc<Inner>, times: RaftTimeouts) {
     let patience = Duration::from_millis(times.election_min_ms);
     let mut looks = interval(patience / CHECKS);
@@ -74,7 +75,7 @@ pub(crate) async fn watch(inner: Arc<Inner>, times: RaftTimeouts) {
                         here.silences.heard(leader);
                     }
                 }),
-                // Later, Raft's own timeout has come.
+                // Beyond this range, Raft's own election timeout takes over.
                 looks if (CHECKS..2 * CHECKS).contains(&looks) => {
                     inner.spawn_maintenance(here.poll_peers(replica, leader))
                 }

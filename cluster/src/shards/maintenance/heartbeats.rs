@@ -19,7 +19,7 @@ use tokio::time::{MissedTickBehavior, interval};
 
 use crate::shards::Inner;
 
-/// Runs until the node stops.
+/// Triggers the heartbeats of all local leaders and pauses unneeded ticks, once per `heartbeat_interval`.
 pub(crate) async fn run(inner: Arc<Inner>, heartbeat_interval: Duration) {
     let mut rounds = interval(heartbeat_interval);
     rounds.set_missed_tick_behavior(MissedTickBehavior::Delay);

@@ -1,9 +1,9 @@
 //! Decides which nodes hold which shards.
 //!
-//! Every node holds shard 0, the directory. Each other shard is held by only some nodes, so adding nodes adds capacity.
+//! Every node holds shard 0, which stores the cluster metadata. Each other shard is held by only some nodes, so adding nodes adds capacity.
 //!
 //! ```text
-//!   adding a replica:     filled by the leader ──► open ──► learner ──► voter
+//!   adding a replica:     state copied from the leader ──► open ──► learner ──► voter
 //!   removing a replica:   leaves the membership ──► closed ──► rows, state and log deleted; its vote is kept
 //! ```
 //!
@@ -30,34 +30,34 @@ use crate::state_machine::ShardId;
 use crate::storage::flushed;
 use crate::transport::NodeId;
 
-/// The directory: every node reads it.
+/// The cluster metadata shard, which has a replica on every node.
 const EVERYWHERE: ShardId = ShardId(0);
-/// For a node to say what it holds.
+/// The timeout for a node to report the shards that it hosts.
 const RPC_TIMEOUT: Duration = Duration::from_secs(1);
-/// For a node to close a replica, or to begin filling one.
+/// The timeout for a node to close a replica or to start creating one.
 const PLACEMENT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How shards are to be placed.
+/// The desired distribution of shard replicas across nodes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PlacementPolicy {
-    /// So many nodes hold each shard; all, where there are fewer.
+    /// The number of replicas per shard. If the cluster has fewer nodes, every node hosts every shard.
     pub replicas: usize,
-    /// Nodes that fail together, by name. The replicas of a shard are spread over such zones as evenly as can be.
+    /// The availability zone of each node. A shard's replicas are spread across zones as evenly as possible.
     pub zones: BTreeMap<NodeId, String>,
-    /// Nodes that shall hold nothing any more.
+    /// The nodes that are being decommissioned and should give up their replicas.
     pub leaving: BTreeSet<NodeId>,
 }
 
-/// Brings replicas to where they are wanted.
+/// A controller that moves shard replicas between nodes, one step at a time, to satisfy a [`PlacementPolicy`].
 pub struct Placer {
     shards: Shards,
     replace_after: Duration,
-    /// Nodes that do not answer, and since when.
+    /// The unresponsive nodes, each with the time at which it was first found unresponsive.
     silent: BTreeMap<NodeId, Instant>,
 }
 
 impl Placer {
-    /// `replace_after`: what a node held that is silent for so long is held by others from then on.
+    /// Creates a placer that replaces a node's replicas once the node has been unresponsive for `replace_after`.
     pub fn new(shards: Shards, replace_after: Duration) -> Self {
         Self {
             shards,
@@ -66,11 +66,15 @@ impl Placer {
         }
     }
 
-    /// One step; `None` when nothing is to be done, or can be now. One node at a time should do this. Two at once do no harm, but may
-    /// undo each other's work.
+    /// Adds or removes one replica to move toward the `wanted` placement, and returns the step taken.
+    ///
+    /// Returns `None` if no step is needed or none is currently possible. Only one node should call this at a time.
+    /// Concurrent placers are safe, but may undo each other's work.
     ///
     /// # Errors
-    /// The step was not finished. The next call goes on with it.
+    ///
+    /// Returns an error if the step cannot be completed, for example because a node or leader is unreachable or the
+    /// quorum would be at risk. The next call resumes the step.
     pub async fn step(&mut self, wanted: &PlacementPolicy) -> Result<Option<Step>, MembershipError> {
         let inner = &self.shards.inner;
         let known = inner.identity.get().ok_or(MembershipError::Stopped)?;
@@ -96,7 +100,7 @@ impl Placer {
         let led = led(&held);
         let step = match unfinished(&held, &led) {
             Some(step) => Some(step),
-            // Some would be counted for less than they hold.
+            // Without a report from every shard's leader, the replicas per node would be undercounted.
             None if led.len() < known.shards.len() => None,
             None => {
                 let placed = led.iter().filter(|(shard, _)| **shard != EVERYWHERE);
@@ -112,7 +116,8 @@ impl Placer {
             }
             Some(Step::Remove(shard, node)) => {
                 inner.change(shard, ChangeFrame::Remove(node)).await?;
-                // Who is silent now does it when it is back: it still holds what it is no member of.
+                // An unresponsive node releases the replica later, when `unfinished` finds that it is no longer a
+                // member.
                 if held.contains_key(&node) {
                     inner.place(shard, node, PlacementFrame::Release).await?;
                 }
@@ -123,7 +128,9 @@ impl Placer {
     }
 }
 
-/// What a step that was cut short has left: members that hold nothing, or have no vote yet, and replicas that are no members.
+/// Returns the step that completes an interrupted placement change, if any.
+///
+/// It looks for voters without a replica, learners awaiting promotion, and replicas on nodes that are not members.
 fn unfinished(
     held: &BTreeMap<NodeId, HostedShardsResponse>,
     led: &BTreeMap<ShardId, (NodeId, LedShard)>,
@@ -142,7 +149,8 @@ fn unfinished(
     None
 }
 
-/// Who leads each shard, and its members. Of two who say so, the later one does.
+/// Returns each shard's leader and members from the nodes' reports. If two nodes claim to lead a shard, the higher term
+/// wins.
 pub(crate) fn led(held: &BTreeMap<NodeId, HostedShardsResponse>) -> BTreeMap<ShardId, (NodeId, LedShard)> {
     let mut all: BTreeMap<ShardId, (NodeId, LedShard)> = BTreeMap::new();
     for (&node, held) in held {
@@ -156,7 +164,7 @@ pub(crate) fn led(held: &BTreeMap<NodeId, HostedShardsResponse>) -> BTreeMap<Sha
 }
 
 impl Inner {
-    /// What this node holds and leads.
+    /// Returns the shards that this node hosts and leads.
     pub(crate) fn held(&self) -> HostedShardsResponse {
         let leads = self.replicas().into_iter().filter(|replica| self.leads(replica));
         let led = leads.map(|replica| {
@@ -176,7 +184,7 @@ impl Inner {
         }
     }
 
-    /// The same of all nodes that answer.
+    /// Collects the hosted and led shards of every node that responds, including this one.
     pub(crate) async fn all_hosted(&self) -> BTreeMap<NodeId, HostedShardsResponse> {
         let told = self.versions.told().into_keys();
         let asked = told.map(|node| async move {
@@ -191,12 +199,12 @@ impl Inner {
         join_all(asked).await.into_iter().flatten().collect()
     }
 
-    /// Whether there is an open replica here, and it takes part.
+    /// Returns whether this node is a member of the shard and has an open replica of it.
     pub(crate) fn is_here(&self, shard: ShardId) -> bool {
         self.replica(shard).is_some_and(|replica| replica.is_member())
     }
 
-    /// Shards that others hold, and this node does not, or not yet.
+    /// Returns the shards that this node does not host, including those that it is still joining.
     pub(crate) fn remote_shards(&self) -> BTreeSet<ShardId> {
         let mut shards = self.identity.get().map(|known| known.shards).unwrap_or_default();
         let closed = self.closed.lock();
@@ -204,7 +212,8 @@ impl Inner {
         shards
     }
 
-    /// Who leads what others hold: clients of this node are served by way of them.
+    /// Refreshes the known leaders of the shards that this node does not host, so that client requests can be forwarded
+    /// to them.
     pub(crate) async fn learn_leaders_elsewhere(&self) {
         let remote_shards = self.remote_shards();
         if remote_shards.is_empty() {
@@ -216,7 +225,7 @@ impl Inner {
         }
     }
 
-    /// Has a node hold a shard, or let it go, and waits until it does.
+    /// Asks `node` to create or delete its replica of `shard`, retrying until it succeeds or times out.
     async fn place(
         self: &Arc<Self>,
         shard: ShardId,
@@ -235,7 +244,7 @@ impl Inner {
             let why = match answer {
                 Some(Ok(())) => return Ok(()),
                 Some(Err(why)) => why,
-                None => "it does not answer".to_owned(),
+                None => "no response".to_owned(),
             };
             if self.stop.is_cancelled() {
                 return Err(MembershipError::Stopped);
@@ -259,15 +268,15 @@ impl Inner {
             return Ok(());
         }
         if !self.resyncs.begin(shard) {
-            return Err("it is being filled, or emptied".to_owned());
+            return Err("the replica is being built or deleted".to_owned());
         }
         let held = self.identity.change(|known| known.remote_shards.remove(&shard));
         self.resyncs.end(shard);
         if let Some(true) = held.map_err(|error| error.to_string())? {
-            tracing::info!(%shard, "this node is to hold the shard");
+            tracing::info!(%shard, "creating a local replica of the shard");
             self.spawn_resync(shard);
         }
-        Err("it is not open yet".to_owned())
+        Err("the replica is not open yet".to_owned())
     }
 
     async fn release(self: &Arc<Self>, shard: ShardId) -> Result<(), String> {
@@ -275,21 +284,21 @@ impl Inner {
         if shard == EVERYWHERE || known.is_none_or(|known| known.remote_shards.contains(&shard)) {
             return Ok(());
         }
-        // Whoever asks may be behind.
+        // The requester's view of the membership may be stale.
         let leader = match led(&self.all_hosted().await).remove(&shard) {
             Some((leader, members)) if !members.has(self.node) => leader,
-            Some(_) => return Err("it is a member".to_owned()),
-            None => return Err("nobody says who the members are".to_owned()),
+            Some(_) => return Err("the node is still a member of the shard".to_owned()),
+            None => return Err("no leader reported the shard's members".to_owned()),
         };
         if !self.resyncs.begin(shard) {
-            return Err("it is being filled, or emptied".to_owned());
+            return Err("the replica is being built or deleted".to_owned());
         }
-        // First noted: what a crash leaves undone is done at the next start.
+        // Persist the decision first, so that the next start completes the removal after a crash.
         if let Err(error) = self.identity.change(|known| known.remote_shards.insert(shard)) {
             self.resyncs.end(shard);
             return Err(error.to_string());
         }
-        tracing::info!(%shard, "others hold the shard: it is removed here");
+        tracing::info!(%shard, "deleting the local replica of a shard that is placed on other nodes");
         self.closed.lock().remove(&shard);
         let replica = self.replica(shard);
         if let Some(replica) = &replica {
@@ -302,14 +311,14 @@ impl Inner {
                 replica.until_unused().await;
             }
             if let Err(error) = inner.empty(shard).await {
-                tracing::warn!(%shard, %error, "not all of it is removed; the next start goes on with it");
+                tracing::warn!(%shard, %error, "failed to delete the replica's data; will retry at the next start");
             }
             inner.resyncs.end(shard);
         });
         Ok(())
     }
 
-    /// Before anything is opened: of what others hold nothing is left here.
+    /// Deletes any remaining data of a shard that this node no longer hosts. Runs before any replica is opened.
     pub(crate) async fn finish_release(&self, shard: ShardId) -> Result<(), StartError> {
         self.leaderships.lock().entry(shard).or_default();
         let open = self.opening.snapshots.clone();
@@ -320,7 +329,7 @@ impl Inner {
         Ok(())
     }
 
-    /// Removes all but the vote, and notes at last that it must be filled when it is held again.
+    /// Deletes all of a replica's data except its vote, then marks it as needing a resync before it can reopen.
     async fn empty(&self, shard: ShardId) -> io::Result<()> {
         let _nothing_opens = self.opening.open_lock.lock().await;
         let (open_log, open_snapshots) = (self.opening.log.clone(), self.opening.snapshots.clone());
@@ -336,14 +345,15 @@ impl Inner {
             snapshots.mark_resync_pending(Resync::StateAndRows)
         };
         self.blocking.run(remove).await??;
-        // What readers share of the state is that of a new state machine: nothing.
+        // Creating a new state machine resets the state that it shares with readers.
         drop((self.opening.factory)(shard));
         Ok(())
     }
 }
 
 impl Replica {
-    /// Of a replica that was stopped: openraft lets go of it in its own time, and until then it may still write rows and snapshots.
+    /// Waits until openraft has released a stopped replica's storage. Until then, it may still write rows and
+    /// snapshots.
     pub(crate) async fn until_unused(self: Arc<Self>) {
         let in_use = self.in_use();
         drop(self);

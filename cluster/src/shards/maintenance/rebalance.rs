@@ -19,11 +19,12 @@ use crate::state_machine::ShardId;
 use crate::transport::NodeId;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
-/// Nothing is moved before everything has stood still for so long: a restart of all nodes goes on meanwhile.
+/// The time that all leaderships must be unchanged before one is moved, which avoids transfers during a rolling
+/// restart.
 const STABLE_FOR: Duration = Duration::from_secs(30);
 const RPC_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Looks until it is dropped.
+/// Periodically transfers one leadership away from this node if it leads the most shards.
 pub(crate) async fn watch(inner: Arc<Inner>) {
     let mut known = None;
     let mut since = Instant::now();
@@ -47,7 +48,7 @@ pub(crate) async fn watch(inner: Arc<Inner>) {
             && inner.may_lead(to, shard).await
             && let Some(replica) = inner.replica(shard)
         {
-            tracing::info!(%shard, %to, "leadership goes to a node that leads less");
+            tracing::info!(%shard, %to, "transferring leadership to a node that leads fewer shards");
             let deadline = Instant::now() + LEADERSHIP_TRANSFER_TIMEOUT;
             replica
                 .transfer_leadership(to, TransferReason::Rebalance, deadline)
@@ -56,7 +57,9 @@ pub(crate) async fn watch(inner: Arc<Inner>) {
     }
 }
 
-/// Which leadership should go from whom to whom: from who leads most to a voter that leads at least two less. Of several the first.
+/// Returns the next leadership transfer as `(shard, from, to)`, or `None` if the leaderships are balanced.
+///
+/// It moves a shard from the busiest leader to a voter that leads at least two fewer shards. Ties go to the lowest IDs.
 fn next_transfer(led: &BTreeMap<ShardId, (NodeId, LedShard)>) -> Option<(ShardId, NodeId, NodeId)> {
     let mut leads: BTreeMap<NodeId, usize> = BTreeMap::new();
     for (leader, _) in led.values() {
@@ -71,7 +74,10 @@ fn next_transfer(led: &BTreeMap<ShardId, (NodeId, LedShard)>) -> Option<(ShardId
 }
 
 impl Inner {
-    /// Whether the node answers, is no reason for somebody to leave the shard, and does not leave itself.
+    /// Returns whether `node` is fit to lead `shard`.
+    ///
+    /// The node must respond, have a fast disk with enough space, not be draining, and not have given up the shard
+    /// because of a slow disk.
     async fn may_lead(&self, node: NodeId, shard: ShardId) -> bool {
         let answer: Option<FlushesResponse> = self.ask_peer(node, shard, kind::FLUSHES, &(), RPC_TIMEOUT).await;
         answer.is_some_and(|answer| {
@@ -89,7 +95,8 @@ mod tests {
 
     use super::*;
 
-    /// What the node hands over when shards 0, 1, … are led by these, and all three nodes vote.
+    /// Returns the `(shard, target)` that node `own` would transfer, given three voters and the leaders of shards 0, 1
+    /// and so on.
     fn handed(own: u64, leaders: &[u64]) -> Option<(u32, u64)> {
         let led = |leader: &u64| {
             let voters = [1, 2, 3].map(NodeId).into();
@@ -103,12 +110,12 @@ mod tests {
     }
 
     #[test]
-    fn who_leads_most_hands_over_until_nothing_gets_more_even() {
+    fn busiest_leader_transfers_until_balanced() {
         assert_eq!(handed(2, &[2, 2, 2, 2, 2]), Some((0, 1)));
         assert_eq!(handed(2, &[1, 2, 2, 2, 2]), Some((1, 3)));
         assert_eq!(handed(2, &[1, 3, 2, 2, 2]), Some((2, 1)));
         assert_eq!(handed(2, &[1, 3, 1, 2, 2]), None);
-        assert_eq!(handed(1, &[2, 2, 2, 2, 2]), None, "that is node 2's to do");
+        assert_eq!(handed(1, &[2, 2, 2, 2, 2]), None, "only node 2 makes this transfer");
         assert_eq!(
             (handed(1, &[1, 1, 2, 2]), handed(2, &[1, 1, 2, 2])),
             (Some((0, 3)), None)

@@ -1,4 +1,4 @@
-//! Handles replicas whose Raft core has stopped by itself.
+//! Handles replicas whose Raft core has stopped unexpectedly.
 //!
 //! ```text
 //!   disk full            ──► closed ──► space is available ──► rows, then replicas, reopened as after a crash
@@ -30,12 +30,13 @@ use crate::status::{Closed, Role, ShardStatus};
 use crate::storage::is_full;
 use crate::transport::NodeId;
 
-/// Between two looks while something is closed.
+/// The interval between checks while a replica is closed.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
-/// For asking another node who leads.
+/// The timeout for asking a peer for a shard's leader.
 const RPC_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Mends or gives up, until `stop`.
+/// Closes failed replicas and reopens them when disk space is available, until `stop` is canceled or a storage failure
+/// requires the node to stop.
 pub(crate) async fn recover_replicas(inner: Arc<Inner>, stop: CancellationToken) {
     let mut pause = RECOVERY_BACKOFF_MIN;
     let mut tried = Instant::now();
@@ -59,7 +60,8 @@ pub(crate) async fn recover_replicas(inner: Arc<Inner>, stop: CancellationToken)
             if inner.disk_low.load(Ordering::Relaxed) {
                 pause = RECOVERY_BACKOFF_MIN;
             } else if tried.elapsed() >= pause {
-                // A file system may have other bounds than the one that is watched, so that it fails again at once.
+                // Back off, because another limit than free space, such as a quota, can make the replica fail again
+                // immediately.
                 pause = (2 * pause).min(RECOVERY_BACKOFF_MAX);
                 tried = Instant::now();
                 why = match inner.close_ended().await {
@@ -71,7 +73,7 @@ pub(crate) async fn recover_replicas(inner: Arc<Inner>, stop: CancellationToken)
         if let Some(why) = why {
             tracing::error!(
                 why,
-                "storage has failed: this node must stop, and read again what is on its disk"
+                "storage has failed; this node must restart to reload its data from disk"
             );
             inner.broken.send_replace(Some(why));
             return;
@@ -79,7 +81,7 @@ pub(crate) async fn recover_replicas(inner: Arc<Inner>, stop: CancellationToken)
     }
 }
 
-/// Keeps this node told of who leads what is closed here, for whatever reason.
+/// Periodically refreshes the known leaders of shards that are closed or not hosted on this node.
 pub(crate) async fn follow_leaders(inner: Arc<Inner>) {
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;
@@ -101,7 +103,9 @@ impl Inner {
         found.map(|(shard, _)| *shard).collect()
     }
 
-    /// Closes what ended for want of room, of a newer build, or by a fault of ours. Tells why the node must stop, if it must.
+    /// Closes the replicas that stopped because of a full disk, undecodable data or an internal error.
+    ///
+    /// Returns a description of the failure if it requires the whole node to stop.
     async fn close_ended(&self) -> Option<String> {
         let mut ended = Vec::new();
         for replica in self.replicas() {
@@ -113,14 +117,14 @@ impl Inner {
                 Some(FailureCause::Broken(why)) if replica.has_ended() => {
                     return Some(format!("shard {}: {why}", replica.shard));
                 }
-                // Opened again, it might end at the same entry for ever.
+                // If reopened, the replica could fail at the same entry forever.
                 None | Some(FailureCause::Fault) if replica.has_ended() => self.close(&replica, Closed::Fault).await,
                 _ => {}
             }
         }
         match self.rows.check() {
             Err(error) if is_full(&error) => ended = self.replicas(),
-            Err(error) => return Some(format!("rows: {error}")),
+            Err(error) => return Some(format!("row store: {error}")),
             Ok(()) => {}
         }
         for replica in ended {
@@ -129,7 +133,7 @@ impl Inner {
         None
     }
 
-    /// Nothing of the replica runs on return.
+    /// Stops a replica and records it as closed for the reason `why`. Returns once it has stopped.
     pub(crate) async fn close(&self, replica: &Replica, why: Closed) {
         tracing::error!(shard = %replica.shard, %why, "the replica is closed");
         let status = ShardStatus {
@@ -142,13 +146,14 @@ impl Inner {
         self.shut(replica).await;
     }
 
-    /// The same without a reason.
+    /// Stops a replica and removes it from the open replicas without recording it as closed.
     pub(crate) async fn shut(&self, replica: &Replica) {
         self.replicas.write().remove(&replica.shard);
         replica.stop().await;
     }
 
-    /// Who leads what is closed here: the others know. Clients of this node are served by way of them.
+    /// Asks the peers for the leaders of the shards that are closed on this node, so that client requests can be
+    /// forwarded to them.
     async fn learn_leaders(self: &Arc<Self>) {
         let closed: Vec<_> = self.closed.lock().keys().copied().collect();
         let nodes = self.identity.get().map(|known| known.nodes).unwrap_or_default();
@@ -169,9 +174,9 @@ impl Inner {
         }
     }
 
-    /// Notes who leads a shard that has no replica here which would know.
+    /// Records the leader of a shard, unless this node has an open replica that tracks the leader itself.
     pub(crate) async fn is_led_by(&self, shard: ShardId, leader: Option<NodeId>) {
-        // One that has opened meanwhile knows better.
+        // Hold the lock so that a replica cannot open concurrently and have its newer information overwritten.
         let _nothing_opens = self.opening.open_lock.lock().await;
         if !self.is_here(shard)
             && let Some(leadership) = self.leaderships.lock().get(&shard)
@@ -180,22 +185,24 @@ impl Inner {
         }
     }
 
-    /// Opens what is closed; what finds no room again stays closed. Fails when the node must stop.
+    /// Reopens the row store and the replicas that were closed because the disk was full.
+    ///
+    /// Replicas stay closed if the disk is still full. An error means that the node must stop.
     async fn open_closed(self: &Arc<Self>) -> Result<(), String> {
         let rows = self.rows.clone();
         let reopened = self.blocking.run(move || rows.reopen()).await;
         match reopened.and_then(|reopened| reopened) {
             Ok(()) => {}
             Err(error) if may_pass(&error) => {
-                tracing::warn!(%error, "the rows cannot be opened again yet");
+                tracing::warn!(%error, "cannot reopen the row store yet; will retry");
                 return Ok(());
             }
-            Err(error) => return Err(format!("rows: {error}")),
+            Err(error) => return Err(format!("row store: {error}")),
         }
         for shard in self.closed_for(Closed::NoSpace) {
             match self.open(shard).await {
                 Ok(()) => {
-                    tracing::info!(%shard, "there is room again: the replica is open");
+                    tracing::info!(%shard, "reopened the replica now that disk space is available");
                     self.closed.lock().remove(&shard);
                 }
                 Err(StartError::ResyncPending) => {
@@ -204,7 +211,7 @@ impl Inner {
                     self.spawn_resync(shard);
                 }
                 Err(StartError::Storage(error)) if may_pass(&error) => {
-                    tracing::warn!(%shard, %error, "the replica cannot be opened again yet");
+                    tracing::warn!(%shard, %error, "cannot reopen the replica yet; will retry");
                 }
                 Err(error) => return Err(format!("shard {shard}: {error}")),
             }
@@ -213,7 +220,7 @@ impl Inner {
     }
 }
 
-/// No room, or somebody who still holds the files of before.
+/// Returns whether an error is transient: the disk is full, or the files are still in use.
 fn may_pass(error: &io::Error) -> bool {
     is_full(error) || error.kind() == io::ErrorKind::ResourceBusy
 }

@@ -34,29 +34,32 @@ use crate::state_machine::ShardId;
 use crate::status::{Closed, ShardStatus};
 use crate::transport::{NodeId, Purpose};
 
-/// For all of a state and its rows; each piece has a deadline of its own, and a link that breaks ends the call.
+/// The timeout for a complete state transfer. It is generous because each chunk has its own timeout and a broken
+/// connection fails the call.
 const RESYNC_TIMEOUT: Duration = Duration::from_secs(24 * 3_600);
-/// For the leader's new snapshot.
+/// The timeout for building a new snapshot.
 const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(300);
-/// Between two requests for one: none is taken while another is being written.
+/// The interval at which a snapshot is requested again, because requests are ignored while another snapshot is being
+/// written.
 const SNAPSHOT_REQUEST_INTERVAL: Duration = Duration::from_secs(5);
-/// Without a leader for so long, a closed replica may be the one that the others need for one.
+/// The time without a leader after which a diverged replica is reopened, because its vote may be needed to elect one.
 const LEADERLESS: Duration = Duration::from_secs(5);
-/// Between two looks at what has to end by itself.
+/// The polling interval while waiting for a leader or for pending writes.
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Replicas of this node that are filled anew.
+/// The state of the replica rebuilds (resyncs) on this node.
 #[derive(Default)]
 pub(crate) struct Resyncs {
     in_progress: Mutex<BTreeSet<ShardId>>,
-    /// When that began, or ended, last.
+    /// The time at which each shard's last resync started or finished.
     at: Mutex<BTreeMap<ShardId, Instant>>,
-    /// Takes the leader's state.
+    /// The receivers of the state transfers that are in progress.
     receivers: Mutex<BTreeMap<ShardId, Arc<Receiver>>>,
 }
 
 impl Resyncs {
-    /// Whether nobody works on the files of this replica. If so the caller does, until [`Self::end`].
+    /// Tries to claim exclusive access to a replica's files until [`Self::end`] is called. Returns `false` if another
+    /// task has it.
     pub(crate) fn begin(&self, shard: ShardId) -> bool {
         self.in_progress.lock().insert(shard)
     }
@@ -65,14 +68,15 @@ impl Resyncs {
         self.in_progress.lock().remove(&shard);
     }
 
-    /// What takes the pieces of a state for a replica, if it is filled now.
+    /// Returns the receiver of the shard's state transfer, or `None` if no transfer is in progress.
     pub(crate) fn receiver(&self, shard: ShardId) -> Option<Arc<Receiver>> {
         self.receivers.lock().get(&shard).cloned()
     }
 }
 
 impl Inner {
-    /// The majority says that this node's replica has diverged.
+    /// Closes a replica that has diverged from the majority and starts rebuilding it, including its rows if `with_rows`
+    /// is set.
     pub(crate) async fn resync(self: &Arc<Self>, shard: ShardId, with_rows: bool) {
         let Some(replica) = self.replica(shard) else {
             return;
@@ -85,7 +89,7 @@ impl Inner {
             .unwrap_or_default();
         if !pause.is_zero() {
             let wait_s = pause.as_secs();
-            tracing::error!(%shard, wait_s, "the replica has diverged again: something is wrong with this node or its build");
+            tracing::error!(%shard, wait_s, "the replica has diverged again; check this node's hardware and build");
         }
         if self.is_led_for(shard, pause).await {
             let what = if with_rows { Resync::StateAndRows } else { Resync::State };
@@ -97,18 +101,19 @@ impl Inner {
                 .and_then(|noted| noted)
             {
                 Ok(()) => return self.spawn_resync(shard),
-                Err(error) => tracing::error!(%shard, %error, "the replica cannot be filled anew now"),
+                Err(error) => tracing::error!(%shard, %error, "cannot start rebuilding the replica"),
             }
         }
-        // Nothing of it was touched.
-        tracing::warn!(%shard, "the replica opens as it was, until there is a leader to fill it");
+        // The replica's data is still unchanged.
+        tracing::warn!(%shard, "reopening the diverged replica unchanged until a leader can rebuild it");
         match self.open(shard).await {
             Ok(()) => drop(self.closed.lock().remove(&shard)),
             Err(error) => _ = self.broken.send_replace(Some(format!("shard {shard}: {error}"))),
         }
     }
 
-    /// Whether others have a leader now, and until a pause is over.
+    /// Waits for at least `pause` and returns `true` once another node leads the shard. Returns `false` if the shard is
+    /// leaderless for `LEADERLESS`.
     async fn is_led_for(&self, shard: ShardId, pause: Duration) -> bool {
         let (until, mut led) = (Instant::now() + pause, None);
         loop {
@@ -129,7 +134,8 @@ impl Inner {
         leader.filter(|&leader| leader != self.node)
     }
 
-    /// Fills a closed replica in the background, and opens it. One at a time for each shard.
+    /// Rebuilds a closed replica in the background and then opens it. Does nothing if another task is already working
+    /// on its files.
     pub(crate) fn spawn_resync(self: &Arc<Self>, shard: ShardId) {
         if !self.resyncs.begin(shard) {
             return;
@@ -147,16 +153,16 @@ impl Inner {
             match self.try_resync(shard).await {
                 Ok(()) => {
                     self.resyncs.at.lock().insert(shard, Instant::now());
-                    tracing::info!(%shard, "the replica was filled anew and is open");
+                    tracing::info!(%shard, "rebuilt and opened the replica");
                     return;
                 }
                 Err(StartError::Unreadable(unreadable)) => {
-                    tracing::error!(%shard, why = %unreadable, "the replica stays closed");
+                    tracing::error!(%shard, why = %unreadable, "cannot open the replica");
                     let closed = ShardStatus::closed(shard, Closed::Unreadable(unreadable));
                     self.closed.lock().insert(shard, closed);
                     return;
                 }
-                Err(error) => tracing::warn!(%shard, %error, "the replica is not filled yet"),
+                Err(error) => tracing::warn!(%shard, %error, "failed to rebuild the replica; will retry"),
             }
             tokio::time::sleep(pause).await;
             pause = (2 * pause).min(RECOVERY_BACKOFF_MAX);
@@ -170,7 +176,7 @@ impl Inner {
             let what = snapshots.is_resync_pending()?;
             if what == Some(Resync::StateAndRows) {
                 rows.clear(shard)?;
-                // What comes from now on is right: an attempt that is cut short need not begin with nothing.
+                // Rows received from now on are correct, so a retry after an interruption can keep them.
                 snapshots.mark_resync_pending(Resync::State)?;
             }
             io::Result::Ok((snapshots, what.is_some()))
@@ -185,7 +191,7 @@ impl Inner {
         Ok(())
     }
 
-    /// Everything that the leader has, into the files of a closed replica.
+    /// Fetches the leader's snapshot and rows into the storage of a closed replica.
     async fn take_state(&self, shard: ShardId, snapshots: Arc<dyn SnapshotFiles>) -> io::Result<()> {
         let receiver = Arc::new(Receiver::new(Links {
             awaited: Default::default(),
@@ -199,14 +205,14 @@ impl Inner {
         self.resyncs.receivers.lock().insert(shard, receiver.clone());
         let asked = self.request_resync(shard).await;
         self.resyncs.receivers.lock().remove(&shard);
-        // A piece that nobody waits for any more may still be written.
+        // A chunk whose sender has timed out may still be being written.
         while Arc::strong_count(&receiver) > 1 {
             tokio::time::sleep(CHECK_INTERVAL).await;
         }
         asked?;
         match snapshots.newest()? {
             Some(_) => Ok(()),
-            None => Err(io::Error::other("the leader sent less than all of it")),
+            None => Err(io::Error::other("the leader's state transfer was incomplete")),
         }
     }
 
@@ -226,15 +232,16 @@ impl Inner {
         match unpack::<Result<(), String>>(&answer) {
             Some((_, Ok(()))) => Ok(()),
             Some((_, Err(why))) => Err(io::Error::other(why)),
-            None => Err(io::Error::other("an unreadable answer")),
+            None => Err(io::Error::other("cannot decode the leader's response")),
         }
     }
 
-    /// On the leader: sends a snapshot of now, and the rows that the other lacks.
+    /// Sends a current snapshot and any missing rows to `peer`, which is rebuilding its replica. Fails if this node is
+    /// not the leader.
     pub(crate) async fn resync_peer(&self, shard: ShardId, peer: NodeId) -> Result<(), String> {
         let replica = self.replica(shard).filter(|replica| self.leads(replica));
         let replica = replica.ok_or("not the leader")?;
-        // Not older than anything that the other has purged from its log.
+        // The snapshot must cover every entry that the peer has purged from its log.
         let applied = replica.mark.borrow().index;
         let snapshot = replica.fresh_snapshot(applied).await?;
         let vote = replica.raft.server_metrics().borrow_watched().vote;
@@ -244,7 +251,7 @@ impl Inner {
 }
 
 impl Replica {
-    /// A snapshot that stands at this index or later, taken now if there is none.
+    /// Returns a snapshot that covers the log at least up to index `at_least`, building one if necessary.
     pub(crate) async fn fresh_snapshot(&self, at_least: u64) -> Result<Snapshot, String> {
         let until = Instant::now() + SNAPSHOT_TIMEOUT;
         let is_new = |at: Option<LogId>| at.is_some_and(|at| at.index >= at_least);
@@ -252,12 +259,15 @@ impl Replica {
             let asked = self.raft.trigger().snapshot().await;
             asked.map_err(|error| error.to_string())?;
             let taken = self.raft.wait(Some(SNAPSHOT_REQUEST_INTERVAL));
-            match taken.metrics(|now| is_new(now.snapshot), "a snapshot of now").await {
+            match taken
+                .metrics(|now| is_new(now.snapshot), "an up-to-date snapshot")
+                .await
+            {
                 Err(error) if Instant::now() >= until => return Err(error.to_string()),
                 _ => {}
             }
         }
         let snapshot = self.raft.get_snapshot().await.map_err(|error| error.to_string())?;
-        snapshot.ok_or_else(|| "there is none".to_owned())
+        snapshot.ok_or_else(|| "no snapshot exists".to_owned())
     }
 }

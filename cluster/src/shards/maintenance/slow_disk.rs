@@ -19,9 +19,10 @@ use crate::shards::{Inner, LEADERSHIP_TRANSFER_TIMEOUT};
 use crate::state_machine::ShardId;
 use crate::transport::NodeId;
 
-/// Looks every [`DISK_CHECK_INTERVAL`], until `stop`.
+/// Checks the log flush latency every [`DISK_CHECK_INTERVAL`] and transfers leadership if it stays high, until `stop`
+/// is canceled.
 pub(crate) async fn watch(inner: Arc<Inner>, stop: CancellationToken) {
-    // Leaderships of this node whose logs are slow, and since when.
+    // The shards that this node leads with slow flushes, and when each became slow.
     let mut slow: BTreeMap<ShardId, Instant> = BTreeMap::new();
     loop {
         for replica in inner.replicas() {
@@ -45,7 +46,8 @@ pub(crate) async fn watch(inner: Arc<Inner>, stop: CancellationToken) {
 }
 
 impl Inner {
-    /// The answer to a leader whose disk is slow.
+    /// Returns this node's disk status for a leader that is choosing a successor, or `None` if the shard has no open
+    /// replica here.
     pub(crate) fn flushes(&self, shard: ShardId) -> Option<FlushesResponse> {
         let took = self.replica(shard)?.flush_times.typical();
         Some(FlushesResponse {
@@ -55,7 +57,7 @@ impl Inner {
         })
     }
 
-    /// How long ago this node left a leadership because its disk was slow.
+    /// Returns the time since this node last gave up leadership of `shard` because of a slow disk.
     fn since_step_down(&self, shard: ShardId) -> Option<Duration> {
         self.slow_disk_step_downs.lock().get(&shard).map(Instant::elapsed)
     }
@@ -70,9 +72,9 @@ impl Inner {
         let answers = self.ask_successors::<FlushesResponse>(replica, kind::FLUSHES).await;
         let Some(to) = successor(took, &answers) else { return };
         let took_ms = took.as_millis() as u64;
-        tracing::warn!(shard = %replica.shard, %to, took_ms, "the disk is slow: leadership is handed over");
+        tracing::warn!(shard = %replica.shard, %to, took_ms, "the disk is slow; transferring leadership");
         let deadline = Instant::now() + LEADERSHIP_TRANSFER_TIMEOUT;
-        // Noted first: the successor may ask as soon as it leads.
+        // Record the transfer first, because the successor may query this node as soon as it leads.
         let before = self.slow_disk_step_downs.lock().insert(replica.shard, Instant::now());
         if !replica
             .transfer_leadership(to, TransferReason::SlowDisk, deadline)
@@ -87,8 +89,10 @@ impl Inner {
     }
 }
 
-/// Who shall lead instead of a node whose log takes `own` for a flush; nobody, if nobody is much faster, or if somebody
-/// handed the shard over for that reason a moment ago. Of two that are as fast the first.
+/// Chooses the voter with the fastest disk to replace a leader whose log flushes take `own`. Ties go to the first in
+/// `answers`.
+///
+/// Returns `None` if no voter is much faster, or if any voter recently gave up the shard because of a slow disk.
 fn successor(own: Duration, answers: &[(NodeId, FlushesResponse)]) -> Option<NodeId> {
     let lately = |answer: &FlushesResponse| {
         answer
@@ -102,7 +106,7 @@ fn successor(own: Duration, answers: &[(NodeId, FlushesResponse)]) -> Option<Nod
     answers
         .iter()
         .filter(|(_, answer)| answer.has_disk_space && answer.took_ms.is_none_or(much_faster))
-        // Who does not know is no slower than who is, but known is better.
+        // A voter with unknown latency is eligible, but ranks last.
         .min_by_key(|(_, answer)| answer.took_ms.unwrap_or(u64::MAX))
         .map(|(node, _)| *node)
 }
@@ -124,38 +128,42 @@ mod tests {
         }
     }
 
-    /// The answers of nodes 1, 2, and so on.
+    /// Returns the chosen successor, given the responses of nodes 1, 2 and so on.
     fn chosen(own_ms: u64, answers: &[FlushesResponse]) -> Option<u64> {
         let answers: Vec<_> = (1..).map(NodeId).zip(answers.iter().copied()).collect();
         successor(Duration::from_millis(own_ms), &answers).map(|node| node.0)
     }
 
     #[test]
-    fn the_fastest_leads_instead_of_a_slow_disk() {
+    fn fastest_voter_replaces_a_slow_leader() {
         assert_eq!(chosen(300, &[takes(20), takes(5), takes(6)]), Some(2));
         assert_eq!(
             chosen(300, &[takes(5), takes(5)]),
             Some(1),
-            "that has most of the log comes first"
+            "a tie goes to the voter with the longest log"
         );
         assert_eq!(chosen(300, &[]), None);
     }
 
     #[test]
-    fn a_disk_within_the_limit_is_not_slow_however_fast_the_others_are() {
+    fn leader_within_the_latency_limit_is_not_replaced() {
         assert_eq!(chosen(100, &[takes(0)]), None);
         assert_eq!(chosen(101, &[takes(0)]), Some(1));
     }
 
     #[test]
-    fn two_slow_disks_leave_it_as_it_is() {
+    fn successor_must_be_much_faster() {
         assert_eq!(chosen(300, &[takes(76), takes(300)]), None);
         assert_eq!(chosen(300, &[takes(75), takes(300)]), Some(1));
-        assert_eq!(chosen(3_000, &[takes(300)]), Some(1), "slow is better than hanging");
+        assert_eq!(
+            chosen(3_000, &[takes(300)]),
+            Some(1),
+            "a slow disk is better than a stalled one"
+        );
     }
 
     #[test]
-    fn nobody_who_left_it_lately_gets_it_back_nor_does_anybody_else() {
+    fn recent_step_down_blocks_all_transfers() {
         let left = |ago_ms| FlushesResponse {
             stepped_down_ms_ago: Some(ago_ms),
             ..FAST
@@ -166,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn who_has_no_room_does_not_get_it_and_who_knows_nothing_gets_it_last() {
+    fn full_disk_is_excluded_and_unknown_latency_ranks_last() {
         let full = FlushesResponse {
             has_disk_space: false,
             ..FAST

@@ -10,27 +10,28 @@ use std::ops::Sub;
 use crate::state_machine::ShardId;
 use crate::transport::NodeId;
 
-/// A step towards what is wanted.
+/// One change to the placement of a shard's replicas.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {
-    /// The node holds the shard, and votes.
+    /// Adds a voting replica of the shard on the node.
     Add(ShardId, NodeId),
-    /// It does no longer.
+    /// Removes the shard's replica from the node.
     Remove(ShardId, NodeId),
 }
 
-/// A node that may hold shards.
+/// A node that is eligible to host replicas.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Node {
     pub(super) zone: String,
-    /// It is there. One that is away for a moment keeps what it has, and gets nothing.
+    /// Whether the node is responding. A briefly unavailable node keeps its replicas but is assigned no new ones.
     pub(super) answers: bool,
 }
 
 pub(super) type Nodes = BTreeMap<NodeId, Node>;
 type Placed = BTreeMap<ShardId, BTreeSet<NodeId>>;
 
-/// What a replica adds to the squares: of its zone, then of its node.
+/// The marginal cost of one replica, as the change in the squared replica count of its zone and of its node, compared
+/// in that order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct NodeLoad(i64, i64);
 
@@ -42,7 +43,7 @@ impl Sub for NodeLoad {
     }
 }
 
-/// `None`: nothing is to be done, or nothing can be. `leaving` are none of `nodes`.
+/// Returns the next placement change, or `None` if none is needed or possible. `leaving` and `nodes` must be disjoint.
 pub(super) fn next_step(nodes: &Nodes, leaving: &BTreeSet<NodeId>, placed: &Placed, replicas: usize) -> Option<Step> {
     let held = |node: &NodeId| placed.values().filter(|members| members.contains(node)).count() as i64;
     let held: BTreeMap<NodeId, i64> = nodes.keys().map(|node| (*node, held(node))).collect();
@@ -69,7 +70,7 @@ pub(super) fn next_step(nodes: &Nodes, leaving: &BTreeSet<NodeId>, placed: &Plac
         others.map(|(node, _)| *node).collect()
     };
 
-    // What is missing comes before what is too much.
+    // Add missing replicas before removing surplus ones.
     for (shard, members) in placed {
         let stay = stay(members);
         if stay.len() < wanted
@@ -81,14 +82,14 @@ pub(super) fn next_step(nodes: &Nodes, leaving: &BTreeSet<NodeId>, placed: &Plac
     for (shard, members) in placed {
         let stay = stay(members);
         let leaves_now = members.intersection(leaving).next().filter(|_| stay.len() >= wanted);
-        // One that may come back is better than none.
+        // Keep an unavailable node's replica until it is replaced, because the node may return.
         let gone = members.difference(&stay).next().filter(|_| stay.len() >= replicas);
         let surplus = stay.iter().max_by_key(|node| (leaves(&stay, node), Reverse(**node)));
         if let Some(node) = leaves_now.or(gone).or(surplus.filter(|_| stay.len() > wanted)) {
             return Some(Step::Remove(*shard, *node));
         }
     }
-    // Who is away may be back in a moment.
+    // Do not rebalance while a node is unavailable, because it may return soon.
     if nodes.values().any(|node| !node.answers) {
         return None;
     }
@@ -115,7 +116,7 @@ mod tests {
 
     const NOBODY: BTreeSet<NodeId> = BTreeSet::new();
 
-    /// One node for each letter, from 1; the letter is its zone.
+    /// Creates one node per character of `zones`, numbered from 1, with that character as its zone.
     fn nodes(zones: &str) -> Nodes {
         let zones = zones.chars().map(String::from);
         let nodes = zones.map(|zone| Node { zone, answers: true });
@@ -127,7 +128,7 @@ mod tests {
         (1..=shards).map(|shard| (ShardId(shard), all.clone())).collect()
     }
 
-    /// Takes steps until none is left; how many.
+    /// Applies placement steps until none remain, and returns their number.
     fn settle(nodes: &Nodes, placed: &mut Placed, replicas: usize) -> usize {
         for steps in 0..10_000 {
             match next_step(nodes, &NOBODY, placed, replicas) {
@@ -136,7 +137,7 @@ mod tests {
                 None => return steps,
             }
         }
-        panic!("no end: {placed:?}")
+        panic!("placement did not converge: {placed:?}")
     }
 
     fn held(nodes: &Nodes, placed: &Placed) -> Vec<usize> {
@@ -154,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cluster_that_held_all_of_it_everywhere_spreads() {
+    fn fully_replicated_cluster_spreads_evenly() {
         let six = nodes("aabbcc");
         let mut placed = everywhere(&six, 8);
         settle(&six, &mut placed, 3);
@@ -164,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn new_nodes_take_their_share_by_as_few_moves_as_that_takes() {
+    fn new_nodes_get_their_share_in_the_fewest_moves() {
         let five = nodes("-----");
         let mut placed: Placed = everywhere(&nodes("---"), 10);
         // Twelve replicas move, in two steps each.
@@ -173,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_gone_is_replaced_first_and_who_is_away_for_a_moment_is_not() {
+    fn lost_node_is_replaced_but_briefly_unavailable_node_is_not() {
         let mut five = nodes("abcab");
         let mut placed = everywhere(&five, 4);
         settle(&five, &mut placed, 3);
@@ -186,18 +187,18 @@ mod tests {
         settle(&five, &mut placed, 3);
         assert_spread(&five, &placed, 3);
         assert_ne!(placed, before);
-        // Nobody is there to take its place.
+        // No other node is available as a replacement.
         let placed = everywhere(&nodes("abc"), 4);
         assert_eq!(next_step(&nodes("ab"), &NOBODY, &placed, 3), None);
-        // Who leaves goes, however many are wanted.
+        // A decommissioned node is removed regardless of the desired replica count.
         let leaves = next_step(&nodes("ab"), &[NodeId(3)].into(), &placed, usize::MAX);
         assert_eq!(leaves, Some(Step::Remove(ShardId(1), NodeId(3))));
     }
 
     #[test]
-    fn whatever_there_is_it_comes_to_an_end() {
+    fn random_placements_converge() {
         for seed in 0..200_u64 {
-            // Of a generator of numbers no more is asked than to give others each time.
+            // A simple linear congruential generator is random enough here.
             let mut state = seed;
             let mut below = |most: u64| {
                 state = state

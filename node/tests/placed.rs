@@ -71,6 +71,18 @@ async fn a_node_serves_tenants_that_others_hold() {
     let (_, told) = nodes.call(Method::GET, &path, &eve, None).await;
     assert_eq!(told["entries"][0]["content"]["body"]["text"], "a ***", "{told}");
 
+    // Node 1 has no replica, so its feed readers wait on the leader.
+    let latest = nodes.admin(Method::GET, "feed?after=latest", None).await;
+    let cursor = latest["next"].as_str().unwrap();
+    let feed = |wait_s: u64| format!("feed?after={cursor}&types=resource&wait_s={wait_s}");
+    let (short_poll, long_poll) = (feed(1), feed(20));
+    assert_eq!(nodes.admin(Method::GET, &short_poll, None).await["events"], json!([]));
+    let (page, _) = tokio::join!(
+        nodes.admin(Method::GET, &long_poll, None),
+        nodes.admin(Method::DELETE, "resources/redaction_rule/secrets", None),
+    );
+    assert_eq!(page["events"][0]["subject"], "redaction_rule/secrets", "{page}");
+
     let backup = nodes.folder().join("backup").display().to_string();
     let alone = nodes
         .cluster

@@ -45,7 +45,7 @@ use crate::query::{self, AnyOutput, AnyQuery, Query, QueryClass, Replica, is_ful
 use crate::replicas::Replicas;
 use crate::rpc::{
     LISTEN, ListenCall, ListenReply, PUSHES, PermissionsVersion, QUERY, QUERY_SETTINGS, QueryCall, QueryReply,
-    REDACTION_RULES, RIGHTS, SIGNAL, SignalFrame, TYPING, TypingFrame,
+    REDACTION_RULES, RIGHTS, SIGNAL, SignalFrame, TYPING, TypingFrame, WAIT_FOR_FEED,
 };
 use crate::store::log_codec;
 use crate::store::log_codec::invalid_command;
@@ -58,6 +58,8 @@ const RETRY_DELAY: Duration = Duration::from_millis(20);
 const METADATA_READ_DELAY: Duration = Duration::from_millis(500);
 /// The delay between an applied entry and the wakeup of a feed reader.
 const FEED_BATCHING: Duration = Duration::from_millis(50);
+/// The longest wait for the feed on behalf of another node. A call cannot be canceled, so it may outlive its reader.
+const REMOTE_FEED_WAIT_MAX: Duration = Duration::from_secs(4);
 /// How long one try may take; a command with a key is then tried again, elsewhere if leadership moved.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -248,10 +250,29 @@ impl Engine {
         })
     }
 
-    /// Waits until the local replica has feed items of the tenant after the number `after`.
+    /// Waits until the tenant's feed may have items after the number `after`. The caller then reads the feed to find out.
     ///
-    /// Returns `false` if this node cannot tell, because it has no replica of the tenant's shard.
+    /// A node without a replica waits on the shard's leader, for a few seconds at most. Returns `false` if it cannot wait, for
+    /// example because the shard has no leader.
     pub async fn wait_for_feed(&self, tenant: TenantId, after: u64) -> bool {
+        if self.wait_for_local_feed(tenant, after).await {
+            return true;
+        }
+        let shards = &self.inner.shards;
+        let leadership = self
+            .metadata()
+            .shard_of(tenant)
+            .and_then(|shard| shards.leadership(shard));
+        let Some(leader) = leadership.and_then(|leadership| leadership.borrow().leader) else {
+            return false;
+        };
+        let (call, deadline) = (codec::encode(&(tenant, after)), 2 * REMOTE_FEED_WAIT_MAX);
+        let reply = shards.call(leader, WAIT_FOR_FEED, call, deadline).await;
+        reply.is_ok_and(|reply| codec::decode::<bool>(&reply, 64).unwrap_or(false))
+    }
+
+    /// Waits until the local replica has feed items after the number `after`. Returns `false` if there is no replica, or it closes.
+    async fn wait_for_local_feed(&self, tenant: TenantId, after: u64) -> bool {
         let shards = &self.inner.shards;
         let shard = self.metadata().shard_of(tenant).filter(|shard| shards.is_here(*shard));
         let Some((shard, state)) = shard.and_then(|shard| Some((shard, self.inner.replicas.state(shard)?))) else {
@@ -646,6 +667,15 @@ impl NodeService {
         let engine = self.engine.get().ok_or(EngineError::NoLeader)?;
         engine.query_locally(call.tenant, ShardId(call.shard), call.query).await
     }
+
+    async fn wait_for_feed(&self, body: &[u8]) -> bool {
+        let (Some(engine), Ok((tenant, after))) = (self.engine.get(), codec::decode::<(TenantId, u64)>(body, 64))
+        else {
+            return false;
+        };
+        let grown = engine.wait_for_local_feed(tenant, after);
+        tokio::time::timeout(REMOTE_FEED_WAIT_MAX, grown).await.unwrap_or(true)
+    }
 }
 
 #[async_trait]
@@ -654,6 +684,7 @@ impl Service for NodeService {
         match kind {
             LISTEN => codec::encode(&self.listen(from, &body).await),
             QUERY => codec::encode(&self.query(&body).await),
+            WAIT_FOR_FEED => codec::encode(&self.wait_for_feed(&body).await),
             RIGHTS => {
                 codec::encode::<PermissionsVersion>(&(self.subscriptions.incarnation(), self.replicas.rights().now()))
             }

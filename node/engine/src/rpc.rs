@@ -31,6 +31,11 @@ pub const RIGHTS: u16 = 1006;
 /// Call: the masks of a tenant have changed. Its [`TenantId`] → nothing, once the node has read them.
 pub const REDACTION_RULES: u16 = 1007;
 
+/// Call: waits for a tenant's feed to grow. The [`TenantId`] and the last known number → whether the node could wait.
+///
+/// The caller treats any failure, including an unknown kind, as `false`. The call is therefore not part of the data format.
+pub const WAIT_FOR_FEED: u16 = 1008;
+
 /// Frame: for the other end of a call between browsers. [`SignalFrame`].
 pub const SIGNAL: u16 = 1010;
 

@@ -28,8 +28,8 @@ use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-/// The interval between reads on a node that has no replica of the tenant's shard, and therefore sees no events.
-const REMOTE_READ_INTERVAL: Duration = Duration::from_millis(200);
+/// The delay before the next read after a wait has failed, for example during a failover.
+const RETRY_DELAY: Duration = Duration::from_millis(200);
 /// The longest wait without a read. The read fails on a node that is cut off, which sends the client to another node.
 const LIVENESS_INTERVAL: Duration = Duration::from_secs(5);
 /// The longest that a request waits for something new.
@@ -156,7 +156,7 @@ impl FeedReader {
             if was_empty {
                 let grown = self.state.backend.wait_for_feed(self.feed.tenant, self.after);
                 if timeout_at(until.min(Instant::now() + LIVENESS_INTERVAL), grown).await == Ok(false) {
-                    tokio::time::sleep(REMOTE_READ_INTERVAL).await;
+                    tokio::time::sleep(RETRY_DELAY).await;
                 }
             }
         }

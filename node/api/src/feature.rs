@@ -1,6 +1,10 @@
 //! Connects this crate to a node.
 
+use std::sync::Arc;
+
 use axum::http::Extensions;
+use engine::feature::Dependency;
+use engine::service::addresses::ChannelDrivers;
 use engine::{AppState, Feature};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
@@ -29,6 +33,10 @@ impl Feature for ApiFeature {
     fn install(&self, extensions: &mut Extensions) {
         extensions.insert(self.node.clone());
         extensions.insert(WallboardCache::default());
+    }
+
+    fn dependencies(&self) -> Vec<Dependency> {
+        vec![Dependency::on::<Arc<dyn ChannelDrivers>>()]
     }
 
     fn public_routes(&self) -> OpenApiRouter<AppState> {

@@ -4,8 +4,10 @@ use std::sync::Arc;
 
 use axum::http::Extensions;
 use engine::actors::sink::Sink;
+use engine::feature::Dependency;
 use engine::service::addresses::ChannelDrivers;
 use engine::{AppState, Engine, Feature};
+use files::FileService;
 use tokio::net::TcpListener;
 use tokio::runtime::Handle;
 use utoipa_axum::router::OpenApiRouter;
@@ -38,6 +40,10 @@ impl Feature for ChannelsFeature {
         extensions.insert(ChannelCache::default());
         extensions.insert(WidgetCache::default());
         extensions.insert::<Arc<dyn ChannelDrivers>>(Arc::new(RegisteredDrivers));
+    }
+
+    fn dependencies(&self) -> Vec<Dependency> {
+        vec![Dependency::on::<Arc<FileService>>(), Dependency::on::<FeedCaches>()]
     }
 
     fn public_routes(&self) -> OpenApiRouter<AppState> {

@@ -17,6 +17,11 @@ pub trait Feature: Send + Sync + 'static {
     /// Adds the feature's state, which its code reads with [`AppState::extension`], and its implementations of the engine's hooks.
     fn install(&self, _extensions: &mut Extensions) {}
 
+    /// Returns the state of other features that this feature reads. The node does not start if any of it is missing.
+    fn dependencies(&self) -> Vec<Dependency> {
+        Vec::new()
+    }
+
     /// Returns the routes of the public listener. They appear in `/openapi.json`.
     fn public_routes(&self) -> OpenApiRouter<AppState> {
         OpenApiRouter::new()
@@ -39,4 +44,35 @@ pub trait Feature: Send + Sync + 'static {
 
     /// Starts the feature's workers on [`Engine::workers`]. Called once.
     fn start(&self, _engine: &Engine, _state: &AppState) {}
+}
+
+/// A type that another feature must install.
+pub struct Dependency {
+    name: &'static str,
+    is_installed: fn(&Extensions) -> bool,
+}
+
+impl Dependency {
+    /// Returns a dependency on the extension of type `T`.
+    pub fn on<T: Send + Sync + 'static>() -> Self {
+        Self {
+            name: std::any::type_name::<T>(),
+            is_installed: |extensions| extensions.get::<T>().is_some(),
+        }
+    }
+}
+
+/// Installs `features` and returns their state.
+///
+/// # Errors
+/// A feature has a [`Dependency`] that none of them installs.
+pub fn install_all(features: &[Arc<dyn Feature>]) -> anyhow::Result<Extensions> {
+    let mut extensions = Extensions::new();
+    for feature in features {
+        feature.install(&mut extensions);
+    }
+    for Dependency { name, is_installed } in features.iter().flat_map(|feature| feature.dependencies()) {
+        anyhow::ensure!(is_installed(&extensions), "no feature installs {name}");
+    }
+    Ok(extensions)
 }

@@ -86,7 +86,7 @@ impl AppState {
     /// Returns the state that a feature installed.
     ///
     /// # Panics
-    /// No feature of this node installs a `T`, which is a wiring error in the server.
+    /// No feature of this node installs a `T`. List another feature's `T` in [`crate::Feature::dependencies`] to fail at start instead.
     pub fn extension<T: Send + Sync + 'static>(&self) -> &T {
         let found = self.extensions.get();
         found.unwrap_or_else(|| panic!("no feature installs {}", std::any::type_name::<T>()))

@@ -29,6 +29,7 @@ use cluster::shards::Shards;
 use engine::Feature;
 use engine::actors::sink::Sinks;
 use engine::engine::NodeService;
+use engine::feature::install_all;
 use engine::metadata::SharedMetadata;
 use engine::replicas::{OpenedReplicas, Replicas};
 use engine::service::auth::{AdminKeys, Verifier};
@@ -131,7 +132,8 @@ pub async fn run(config: NodeConfig, file: PathBuf, until: StopCondition) -> Res
     });
     let node = node_control(&config, &engine, &reloader);
     features.push(Arc::new(ApiFeature { node }));
-    let (state, public, admin) = routers(&config, &engine, &reloader, &features);
+    let extensions = install_all(&features).context("the node cannot start")?;
+    let (state, public, admin) = routers(&config, &engine, &reloader, &features, extensions);
     let sinks: Sinks = features.iter().flat_map(|feature| feature.sinks(&state)).collect();
     let (shards, subscriptions) = (engine.shards().clone(), engine.subscriptions().clone());
     engine.workers().spawn("replicas", move || {
@@ -278,11 +280,8 @@ fn routers(
     engine: &Engine,
     reloader: &Reloader,
     features: &[Arc<dyn Feature>],
+    extensions: Extensions,
 ) -> (AppState, Router, Router) {
-    let mut extensions = Extensions::new();
-    for feature in features {
-        feature.install(&mut extensions);
-    }
     let settings = GatewaySettings::from(config);
     let state = AppState {
         backend: Arc::new(engine.clone()),

@@ -27,6 +27,7 @@ use api::ApiFeature;
 use api::health::NodeControl;
 use api::openapi::OpenApiSpec;
 use engine::Feature;
+use engine::feature::install_all;
 use runtime::config::settings;
 use serde_json::Value;
 use testing::TestNode;
@@ -51,4 +52,26 @@ fn openapi_document() -> &'static Value {
         OpenApiSpec::new(features)
     });
     DESCRIPTION.document()
+}
+
+#[tokio::test]
+async fn a_missing_dependency_fails_at_start() {
+    let rig = rig().await;
+    let node = rig.state.extension::<NodeControl>().clone();
+    let mut all = features();
+    all.push(Arc::new(ApiFeature { node }));
+    install_all(&all).unwrap();
+
+    let error_without = |index: usize| {
+        let mut rest = all.clone();
+        rest.remove(index);
+        install_all(&rest).err().map(|error| error.to_string())
+    };
+    let errors: Vec<String> = (0..all.len()).filter_map(error_without).collect();
+    for missing in ["FeedCache", "FileService", "ChannelDrivers"] {
+        assert!(
+            errors.iter().any(|error| error.contains(missing)),
+            "{missing}: {errors:?}"
+        );
+    }
 }

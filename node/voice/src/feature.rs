@@ -1,6 +1,10 @@
 //! Connects this crate to a node.
 
+use std::sync::Arc;
+
+use engine::feature::Dependency;
 use engine::{AppState, Feature};
+use files::FileService;
 use utoipa_axum::router::OpenApiRouter;
 
 use crate::{routes, webrtc};
@@ -9,6 +13,10 @@ use crate::{routes, webrtc};
 pub struct VoiceFeature;
 
 impl Feature for VoiceFeature {
+    fn dependencies(&self) -> Vec<Dependency> {
+        vec![Dependency::on::<Arc<FileService>>()]
+    }
+
     fn public_routes(&self) -> OpenApiRouter<AppState> {
         routes::routes().merge(webrtc::routes())
     }

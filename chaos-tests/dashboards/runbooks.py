@@ -408,6 +408,19 @@ def worker_failing(cluster):
     fail(cluster, "workers::feed_retention", "off", nodes=(2,))
 
 
+def effects_skipped(cluster):
+    resources = f"/v1/admin/tenants/{cluster.tenant}/resources"
+    cluster.nodes[0].ask("PUT", f"{resources}/llm_provider/walk", {"url": "http://127.0.0.1:9/v1", "model": "none"})
+    cluster.nodes[0].ask("PUT", f"{resources}/assistant/a-walk", {"llm_provider": "walk", "summaries": True})
+    fail(cluster, "actors::effect", "panic(walked)")
+    customer = cluster.token("customer", "visitor-20")
+    cluster.call("POST", f"/v1/conversations/{begin(cluster, customer)}/close", customer, {})
+    yield
+    fail(cluster, "actors::effect", "off")
+    for resource in ("assistant/a-walk", "llm_provider/walk"):
+        cluster.nodes[0].ask("DELETE", f"{resources}/{resource}")
+
+
 def requests_failing(cluster):
     customer = cluster.token("customer", "cleo")
     for node in cluster.nodes[:1] + cluster.nodes[2:]:
@@ -508,6 +521,7 @@ WALKS = {
     "KaiwaInvariantViolated": invariant_violated,
     "KaiwaActorsRestarting": actors_restart,
     "KaiwaWorkerFailing": worker_failing,
+    "KaiwaEffectsSkipped": effects_skipped,
     "KaiwaVersionMismatch": build_differs,
     "KaiwaRequestsFailing": requests_failing,
     "KaiwaSlowConsumers": clients_cut_off,

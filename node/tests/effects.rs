@@ -13,12 +13,13 @@ use axum::http::StatusCode;
 use axum::routing::post;
 use axum::{Json, Router};
 use parking_lot::Mutex;
+use protocol::token::Role;
 use reqwest::Method;
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 
-use super::real_nodes::{Nodes, PATIENCE, TENANT};
+use super::real_nodes::{Nodes, PATIENCE, TENANT, token};
 
 const TENANT_FILE: &str = r#"
 [tenant]
@@ -74,6 +75,7 @@ const ACTIVE_ACTORS: (&str, &str) = ("kaiwa_actors", "actor_type=\"conversation\
 const ACTOR_RESTARTS: (&str, &str) = ("kaiwa_actor_restarts_total", "actor_type=\"conversation\"");
 const CONSUMER_RESTARTS: (&str, &str) = ("kaiwa_worker_restarts_total", "worker=\"event_consumer\"");
 const EFFECT_PANICS: (&str, &str) = ("kaiwa_effect_panics_total", "");
+const SKIPPED_LLM_CALLS: (&str, &str) = ("kaiwa_effects_skipped_total", "kind=\"assistant\"");
 const PENDING_EFFECTS: (&str, &str) = ("kaiwa_effects_pending", "");
 
 /// What the bot and the provider have seen.
@@ -298,5 +300,31 @@ async fn an_idle_actor_is_passivated_and_pending_effects_reactivate_it_after_a_f
     world.assert_echoed("ann", 3).await;
     world
         .wait("reactivation", async || world.metric(ACTIVE_ACTORS).await == 1)
+        .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn skipped_llm_calls_are_counted() {
+    let world = World::start(false).await;
+    let nodes = &world.nodes;
+    let provider = json!({ "url": "http://127.0.0.1:9/v1", "model": "none" });
+    nodes
+        .admin(Method::PUT, "resources/llm_provider/local", Some(provider))
+        .await;
+    let assistant = json!({ "llm_provider": "local", "summaries": true });
+    nodes
+        .admin(Method::PUT, "resources/assistant/ours", Some(assistant))
+        .await;
+    world.set_failpoint("actors::effect", "panic").await;
+
+    // Closing a conversation calls for a summary.
+    let (ann, empty) = (token("k", Role::Customer, "ann"), json!({}));
+    let (_, started) = nodes.call(Method::POST, "conversations", &ann, Some(&empty)).await;
+    let conversation = started["receipt"]["conversation"].as_str().unwrap();
+    let close = format!("conversations/{conversation}/close");
+    let (status, closed) = nodes.call(Method::POST, &close, &ann, Some(&empty)).await;
+    assert_eq!(status, 200, "{closed}");
+    world
+        .wait("a skipped call", async || world.metric(SKIPPED_LLM_CALLS).await > 0)
         .await;
 }

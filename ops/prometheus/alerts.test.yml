@@ -43,6 +43,27 @@ tests:
               runbook: docs/operators/runbooks.md#kaiwaactorsrestarting
       - { eval_time: 9m, alertname: KaiwaStorageErrors }
 
+  - name: one skipped effect or repeated LLM failures alert, and a single LLM failure does not
+    interval: 1m
+    input_series:
+      - { series: 'kaiwa_effects_skipped_total{instance="a", kind="survey"}', values: '0x9 1x70' }
+      - { series: 'kaiwa_llm_requests_total{instance="b", outcome="failed"}', values: '0x5 3 6 9x72' }
+      - { series: 'kaiwa_llm_requests_total{instance="c", outcome="failed"}', values: '0x5 1x74' }
+    alert_rule_test:
+      - { eval_time: 5m, alertname: KaiwaEffectsSkipped }
+      - eval_time: 12m
+        alertname: KaiwaEffectsSkipped
+        exp_alerts:
+          - exp_labels: { instance: a, kind: survey, severity: ticket }
+            exp_annotations:
+              summary: a skipped survey work that failed
+              runbook: docs/operators/runbooks.md#kaiwaeffectsskipped
+          - exp_labels: { instance: b, kind: assistant, severity: ticket }
+            exp_annotations:
+              summary: b skipped assistant work that failed
+              runbook: docs/operators/runbooks.md#kaiwaeffectsskipped
+      - { eval_time: 75m, alertname: KaiwaEffectsSkipped }
+
   - name: a worker keeps failing, quickly or slowly, and a single restart is no alert
     interval: 1m
     input_series:

@@ -143,6 +143,12 @@ groups:
         annotations:
           summary: 'Worker {{ $labels.worker }} keeps failing on {{ $labels.instance }}'
           runbook: docs/operators/runbooks.md#kaiwaworkerfailing
+      - alert: KaiwaEffectsSkipped
+        expr: 'sum by (instance, kind) (increase(kaiwa_effects_skipped_total[1h])) > 0 or label_replace(sum by (instance) (increase(kaiwa_llm_requests_total{outcome="failed"}[10m])) > 5, "kind", "assistant", "instance", ".*")'
+        labels: { severity: ticket }
+        annotations:
+          summary: '{{ $labels.instance }} skipped {{ $labels.kind }} work that failed'
+          runbook: docs/operators/runbooks.md#kaiwaeffectsskipped
       - alert: KaiwaSlowConsumers
         expr: 'sum by (instance) (rate(kaiwa_slow_consumer_disconnects_total[5m])) > 1'
         for: 5m

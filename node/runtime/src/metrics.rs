@@ -408,6 +408,11 @@ pub fn effect_panicked(kind: &'static str) {
     counter!("kaiwa_effect_panics_total", "kind" => kind).increment(1);
 }
 
+/// Counts an effect that its sink gave up on.
+pub fn effect_skipped(kind: &'static str) {
+    counter!("kaiwa_effects_skipped_total", "kind" => kind).increment(1);
+}
+
 /// Counts restarts of a background worker. Zero creates the series, so that alerts see the first restart.
 pub fn worker_restarts(worker: &'static str, restarts: u64) {
     counter!("kaiwa_worker_restarts_total", "worker" => worker).increment(restarts);

@@ -17,6 +17,7 @@ use routing::event::{ConversationView, Entry, EntryKind, Phase, UnassignReason};
 use routing::ids::{ConversationId, Millis};
 use routing::turn::{RAISED, SENTIMENT, Turn};
 use runtime::clock::now_ms;
+use runtime::metrics;
 use runtime::problem::Problem;
 
 use super::labels::{ANGRY, sentiment};
@@ -152,6 +153,7 @@ impl AssistantSink {
             }
         }
         tracing::error!(%tenant, %conversation, "skipped the model calls for a conversation");
+        metrics::effect_skipped(Assistant::KIND);
         true
     }
 }

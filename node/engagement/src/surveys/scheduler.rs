@@ -22,6 +22,7 @@ use routing::command::Command;
 use routing::event::{Entry, EntryKind, Phase};
 use routing::ids::{ConversationId, Millis, TenantId};
 use runtime::clock::now_ms;
+use runtime::metrics;
 use runtime::problem::Problem;
 use serde_json::Value;
 use text::template::Template;
@@ -141,6 +142,7 @@ async fn invite_when_due(
             // Further retries would hold up every later customer.
             Err(error) => {
                 tracing::error!(%tenant, survey = sender.name, %conversation, %error, "skipped a survey invitation");
+                metrics::effect_skipped(Survey::KIND);
                 return true;
             }
         };
@@ -269,6 +271,7 @@ impl InvitationSender {
         // Retrying cannot supply a missing value, and would hold up every later customer.
         if let Err(error) = self.campaign.render(&values) {
             tracing::warn!(%tenant, survey = self.name, %conversation, %error, "skipped a survey invitation");
+            metrics::effect_skipped(Survey::KIND);
             return Ok(None);
         }
         values.insert(SURVEY_INVITATION.to_owned(), self.name.clone());
@@ -292,7 +295,8 @@ impl InvitationSender {
             return Err(problem);
         }
         if problem.code != "no_consent" {
-            tracing::warn!(tenant = %self.tenant, survey = self.name, code = problem.code, "a customer is not asked");
+            tracing::warn!(tenant = %self.tenant, survey = self.name, code = problem.code, "skipped a survey invitation");
+            metrics::effect_skipped(Survey::KIND);
         }
         Ok(())
     }

@@ -246,6 +246,10 @@ pub const METRICS: &[Metric] = &[
         "Attempts of side effects that panicked, by kind.",
     ),
     counter(
+        "kaiwa_effects_skipped_total",
+        "Side effects that failed and are not retried, by kind: assistant, survey.",
+    ),
+    counter(
         "kaiwa_worker_restarts_total",
         "Restarts of background workers after a failure, by worker.",
     ),
@@ -448,6 +452,8 @@ pub const INITIAL_COUNTERS: &[(&str, &[(&str, &str)])] = &[
         "kaiwa_actor_restarts_total",
         &[("actor_type", "queue_manager"), ("reason", "failed")],
     ),
+    ("kaiwa_effects_skipped_total", &[("kind", "assistant")]),
+    ("kaiwa_effects_skipped_total", &[("kind", "survey")]),
     ("kaiwa_rule_failures_total", &[]),
     ("kaiwa_bot_turns_total", &[("outcome", "answered")]),
     ("kaiwa_bot_turns_total", &[("outcome", "failed")]),

@@ -42,6 +42,7 @@ fn report_everything() {
     actor_mailbox_rejected("conversation");
     effects_pending("bot", 1.0);
     effect_panicked("bot");
+    effect_skipped("survey");
     worker_restarts("announce", 1);
     workers_running("announce", 1.0);
     workers_failing("announce", 1.0);

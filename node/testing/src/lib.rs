@@ -148,6 +148,11 @@ impl InMemoryBackend {
         result.map_err(EngineError::Rejected)
     }
 
+    /// Returns a handle to the rows that commands write.
+    pub fn row_store(&self) -> Arc<dyn RowStore> {
+        Arc::new(self.rows.clone())
+    }
+
     /// All that there is, to be put back.
     pub fn save_state(&self) -> StoredState {
         let mut bytes = Vec::new();
@@ -171,8 +176,8 @@ impl InMemoryBackend {
     }
 }
 
-#[derive(Default)]
-struct InMemoryRowStore(Mutex<Rows>);
+#[derive(Clone, Default)]
+struct InMemoryRowStore(Arc<Mutex<Rows>>);
 
 impl InMemoryRowStore {
     fn take(&self, rows: Vec<Row>) {

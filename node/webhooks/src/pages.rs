@@ -181,3 +181,46 @@ impl FeedCache {
 
 /// The feed cache of each tenant.
 pub type FeedCaches = std::sync::Arc<engine::actors::sink::PerTenant<FeedCache>>;
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+    use testing::{OWN_TENANT, TestNode, agent, supervisor};
+
+    use super::*;
+
+    /// Returns whether any event that the cache serves contains `text`.
+    async fn serves(cache: &FeedCache, text: &str) -> bool {
+        let (_, events) = cache.after(0).await.unwrap();
+        assert!(!events.is_empty());
+        events
+            .iter()
+            .any(|event| String::from_utf8_lossy(&event.body).contains(text))
+    }
+
+    #[tokio::test]
+    async fn erased_content_is_not_served_from_a_cached_page() {
+        const TEXT: &str = "Your code is 4711.";
+        let rig = TestNode::new(Vec::new()).await;
+        let cache = FeedCache {
+            state: rig.node.state.clone(),
+            rows: rig.node.row_store(),
+            shard: ShardId(1),
+            feed: Feed::of(OWN_TENANT, None::<String>),
+            recent: Mutex::default(),
+            undelivered: Mutex::default(),
+        };
+        let (id, epoch) = rig.assigned_conversation().await;
+        let (path, aiko) = (format!("/v1/conversations/{id}"), agent("aiko"));
+        let message = json!({ "body": { "text": TEXT }, "epoch": epoch });
+        rig.post(&format!("{path}/messages"), &aiko, message).await.ok();
+        let body = json!({ "epoch": epoch });
+        rig.post(&format!("{path}/close"), &aiko, body.clone()).await.ok();
+        rig.post(&format!("{path}/wrap-up/finish"), &aiko, body).await;
+        assert!(serves(&cache, TEXT).await);
+
+        rig.call("DELETE", &path, &supervisor(), json!(null)).await.ok();
+        assert!(!serves(&cache, TEXT).await);
+        assert!(serves(&cache, "conversation.erased").await);
+    }
+}

@@ -328,3 +328,17 @@ async fn skipped_llm_calls_are_counted() {
         .wait("a skipped call", async || world.metric(SKIPPED_LLM_CALLS).await > 0)
         .await;
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_deleted_bot_is_signed_out() {
+    let world = World::start(false).await;
+    let has_presence = async |expected: &str| {
+        let page = world.nodes.admin(Method::GET, "agents", None).await;
+        page["agents"][0]["presence"] == expected
+    };
+    world
+        .wait("the sign-in", async || has_presence("available").await)
+        .await;
+    world.nodes.admin(Method::DELETE, "resources/bot/echo", None).await;
+    world.wait("the sign-out", async || has_presence("offline").await).await;
+}

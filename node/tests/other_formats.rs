@@ -43,6 +43,12 @@ fn write_config(root: &Path) {
 
 /// Runs the binary in `root`, and asserts that it refuses format `found` without modifying anything there.
 fn assert_refused(root: &Path, arguments: &str, found: u16) {
+    let expected = format!("has data format {found}, but this build uses format {FORMAT}");
+    assert_fails_with(root, arguments, &expected);
+}
+
+/// Runs the binary in `root`, and asserts that it fails with `expected` without modifying anything there.
+fn assert_fails_with(root: &Path, arguments: &str, expected: &str) {
     let before = contents(root);
     let output = Command::new(env!("CARGO_BIN_EXE_kaiwa"))
         .args(arguments.split(' '))
@@ -51,9 +57,8 @@ fn assert_refused(root: &Path, arguments: &str, found: u16) {
         .output()
         .unwrap();
     let printed = String::from_utf8_lossy(&output.stderr);
-    let expected = format!("has data format {found}, but this build uses format {FORMAT}");
     assert!(
-        !output.status.success() && printed.contains(&expected),
+        !output.status.success() && printed.contains(expected),
         "{arguments}: {printed}"
     );
     assert_eq!(contents(root), before, "{arguments}");
@@ -88,5 +93,19 @@ fn a_backup_of_another_format_is_refused_and_left_untouched() {
         "restore old --config node.toml --node 1=127.0.0.1:7000",
     ] {
         assert_refused(root.path(), arguments, 1);
+    }
+}
+
+#[test]
+fn a_location_with_the_pre_release_encryption_is_refused_and_left_untouched() {
+    let root = tempfile::tempdir().unwrap();
+    write(
+        &root.path().join("old/shard-0/00000000000000000009.backup"),
+        "kaiwa-en and more",
+    );
+    let create = "backup create old --key 0123456789abcdef --backup-key 0123456789abcdef0123456789abcdef";
+    // `--full` overrides damage and a lost key, but not another format.
+    for arguments in [create.to_owned(), format!("{create} --full")] {
+        assert_fails_with(root.path(), &arguments, "encrypted by a pre-release build");
     }
 }

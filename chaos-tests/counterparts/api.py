@@ -41,7 +41,7 @@ RULES = [
     "text: one or more words",
     "attributes: a JSON object",
     "attribute key:",
-    "nobody is merged with themselves",
+    "a contact cannot be merged with itself",
     "already_merged",
     "no_translation",
     "no_queue",

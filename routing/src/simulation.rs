@@ -1,17 +1,20 @@
-//! A contact centre on virtual time: the real [`State`] and the real [`QueueManager`], with simulated people around them.
+//! A discrete-event simulation of a contact center. It runs the production [`State`] and [`QueueManager`] on a virtual
+//! clock, with simulated customers and agents.
 //!
 //! ```text
 //!   workload ──► due next? ──► State::apply ──► events ──► QueueManager::observe ─► decide ─┐
 //!   people   ──►    ▲              ▲                                                        │
-//!                   └─ clock       └──────── Offer, Fire, settled, until it is quiet ───────┘
+//!                   └─ clock       └──────── Offer, Fire, settle, until it is idle ─────────┘
 //! ```
 //!
-//! Nothing is modelled twice: waiting, offers, timers, abandonment and load are the state's, choices are the queue manager's, and both
-//! are driven as a cluster drives them, one command per log entry. Only people are played: customers come and lose
-//! patience, agents reply to offers, serve, and finish wrap-ups; each with the times that the [`Arrival`] carries.
+//! The state handles waiting, offers, timers, abandonment and load, and the queue manager makes the routing decisions.
+//! Both are driven as in a cluster, with one command per log entry. Only people are simulated. Customers arrive and may
+//! abandon. Agents respond to offers, handle conversations and finish wrap-ups. Each [`Arrival`] specifies how long
+//! these actions take.
 //!
-//! Absent on purpose: randomness (a workload is an iterator; who draws it is outside), floats, a wall clock, messages within a
-//! conversation. One millisecond here is whatever the workload takes it for; equal workloads give equal results.
+//! The simulation deliberately has no random numbers, floating-point arithmetic or wall clock, and does not model the
+//! exchange of messages. The caller generates the workload and may choose any time scale. The same workload always
+//! produces the same result.
 
 mod outcome;
 mod story;
@@ -37,52 +40,53 @@ use crate::view::Views;
 use visit::{PlannedAction, Visit};
 
 const TENANT: TenantId = TenantId(1);
-/// Decisions that are taken at once.
+/// The maximum number of decisions to request from the queue manager in one round.
 const DECISIONS_MAX: usize = 256;
-/// A queue manager that has decided so often without a moment passing never will be quiet.
+/// The number of decision rounds at one instant after which the queue manager is considered livelocked.
 const ROUNDS_MAX: u32 = 1_000_000;
 
-/// Why a simulation cannot go on: a mistake of who runs it, or of the core.
+/// An error that stops a simulation.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SimulationError {
-    /// Setting up.
-    #[error("the set-up was refused: {rejection} ({command})")]
+    /// The state rejected a setup command.
+    #[error("a simulation setup command was rejected: {rejection} ({command})")]
     SetUp {
-        /// What was to be done.
+        /// The command, in its `Debug` format.
         command: String,
-        /// Why it was not.
+        /// The reason that the command was rejected.
         rejection: Rejection,
     },
-    /// The workload.
-    #[error("the workload goes back in time: {at_ms} after {now_ms}")]
+    /// The workload's inputs are not in chronological order.
+    #[error("the workload is not in chronological order: an input at {at_ms} ms follows one at {now_ms} ms")]
     Backwards {
-        /// When something was to happen.
+        /// The time of the out-of-order input.
         at_ms: Millis,
-        /// When it was already later.
+        /// The virtual time that the simulation had already reached.
         now_ms: Millis,
     },
-    /// The sink.
-    #[error("it takes too long, and was given up")]
+    /// The run was aborted because [`Sink::gives_up`] returned `true`.
+    #[error("the simulation took too long and was aborted")]
     GivenUp,
-    /// The core.
-    #[error("the queue manager does not become quiet at {at_ms}")]
+    /// The queue manager produced decisions endlessly while the clock stood still. This indicates a bug in routing.
+    #[error("the queue manager never became idle at simulated time {at_ms} ms")]
     NeverQuiet {
-        /// When.
+        /// The virtual time at which the simulation stalled.
         at_ms: Millis,
     },
 }
 
-/// A tenant, its queue manager, and its people.
+/// A simulated contact center: one tenant, its queue manager, and its customers and agents.
 #[derive(Debug)]
 pub struct World {
     state: State,
     manager: QueueManager,
     index: u64,
     now_ms: Millis,
-    /// What people will do: earliest first, then in the order of their intention.
+    /// The pending actions of customers and agents, ordered by due time and then by the order in which they were
+    /// planned.
     planned: BinaryHeap<Reverse<(Millis, u64, ConversationId, PlannedAction)>>,
     intentions: u64,
-    /// Inputs and planned so far.
+    /// The number of simulation steps so far.
     happened: u64,
     visits: BTreeMap<ConversationId, Visit>,
     counts: Counts,
@@ -90,10 +94,10 @@ pub struct World {
 }
 
 impl World {
-    /// A tenant without anything, at a moment.
+    /// Creates a simulation with an empty tenant and the virtual clock set to `at_ms`.
     ///
     /// # Errors
-    /// None that is expected.
+    /// Returns [`SimulationError::SetUp`] if the state refuses to create the tenant, which is not expected to happen.
     pub fn new(at_ms: Millis) -> Result<Self, SimulationError> {
         let mut world = Self {
             state: State::new(),
@@ -113,10 +117,10 @@ impl World {
         Ok(world)
     }
 
-    /// Settings, agents who are there from the start: before [`Self::run`].
+    /// Applies a setup command, such as creating a queue or signing in an agent. Call this before [`Self::run`].
     ///
     /// # Errors
-    /// When the state refuses it.
+    /// Returns [`SimulationError::SetUp`] if the state rejects the command.
     pub fn set_up(&mut self, command: Command) -> Result<Receipt, SimulationError> {
         let said = format!("{command:?}");
         let result = self.apply(command, &mut NullSink);
@@ -126,10 +130,14 @@ impl World {
         })
     }
 
-    /// Runs a workload to its end, and on until nobody is left; for at most [`limits::DURATION_MAX_MS`] after the last input.
+    /// Runs a workload, reports the results to `sink`, and returns the run's counters.
+    ///
+    /// After the last input, the simulation continues until all conversations have ended, for at most
+    /// [`limits::DURATION_MAX_MS`] of virtual time.
     ///
     /// # Errors
-    /// See [`SimulationError`].
+    /// Returns an error if the inputs are not in chronological order, the sink aborts the run, or the queue manager
+    /// never becomes idle.
     pub fn run<W: IntoIterator<Item = Input>, S: Sink>(
         &mut self,
         workload: W,
@@ -176,22 +184,22 @@ impl World {
         Ok(self.counts.clone())
     }
 
-    /// The state as it is now.
+    /// Returns the simulated state machine, with all commands so far applied.
     pub fn state(&self) -> &State {
         &self.state
     }
 
-    /// The tenant as it is now.
+    /// Returns the simulation's only tenant, which [`Self::new`] creates.
     pub fn tenant(&self) -> Option<&Tenant> {
         self.state.tenant(TENANT)
     }
 
-    /// The queue manager as it is now.
+    /// Returns the queue manager that makes the simulation's routing decisions.
     pub fn queue_manager(&self) -> &QueueManager {
         &self.manager
     }
 
-    /// Virtual time.
+    /// Returns the current time of the virtual clock, in milliseconds.
     pub fn now_ms(&self) -> Millis {
         self.now_ms
     }
@@ -205,7 +213,7 @@ impl World {
         }
     }
 
-    /// What a cluster's leader does after every entry: decide, apply, observe, settle, until there is nothing to decide.
+    /// Applies the queue manager's decisions until it has none left, as a shard's leader does after each log entry.
     fn run_until_idle<S: Sink>(&mut self, sink: &mut S) -> Result<(), SimulationError> {
         for _ in 0..ROUNDS_MAX {
             let decisions = self.manager.decide(self.now_ms, DECISIONS_MAX);
@@ -255,7 +263,8 @@ impl World {
         }
     }
 
-    /// Somebody does something; it may be too late for it.
+    /// Applies a command from a customer, an agent or the workload. A rejection is counted and does not stop the
+    /// simulation.
     fn act<S: Sink>(&mut self, command: Command, sink: &mut S) {
         if let Err(rejection) = self.apply(command, sink) {
             *self.counts.rejected_actions.entry(rejection.code()).or_default() += 1;
@@ -265,7 +274,7 @@ impl World {
     fn arrive<S: Sink>(&mut self, mut arrival: Arrival, sink: &mut S) {
         self.counts.arrivals += 1;
         let id = arrival.conversation;
-        // What only the state needs goes to it, and is not kept here.
+        // Move the fields that only the state needs, so that the visit does not store a copy.
         let command = Command::StartConversation {
             conversation: id,
             channel: Channel(std::mem::take(&mut arrival.channel.0)),
@@ -361,11 +370,12 @@ impl World {
         }
     }
 
-    /// What an event means for the people.
+    /// Updates the affected visit, and plans how its customer or agent reacts to the event.
     fn apply_event<S: Sink>(&mut self, event: &Event, sink: &mut S) {
         match event {
             Event::Demand(demand) => {
-                // Patience begins with the wait: who is put off does not wait yet.
+                // The customer's patience runs from the start of the wait, which is later than the arrival for a
+                // scheduled conversation.
                 if let Some(visit) = self.visits.get_mut(&demand.conversation)
                     && let Some(after_ms) = visit.begins_to_wait()
                 {
@@ -451,7 +461,7 @@ fn close(conversation: ConversationId, by: Author) -> Command {
     }
 }
 
-/// For the set-up.
+/// A sink that discards all results, used during setup.
 struct NullSink;
 
 impl Sink for NullSink {

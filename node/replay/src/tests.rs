@@ -291,7 +291,7 @@ fn a_new_rule_meets_those_who_fell_back() {
     let late = simulate_until(&trace, &people, &plan, 0, Some(std::time::Instant::now()));
     assert_eq!(
         late.unwrap_err().to_string(),
-        "new: it takes too long, and was given up"
+        "new: the simulation took too long and was aborted"
     );
 }
 

@@ -1,4 +1,4 @@
-//! What a simulation tells.
+//! The results of a simulation.
 
 use std::collections::BTreeMap;
 
@@ -6,76 +6,80 @@ use crate::event::{CloseOutcome, Event};
 use crate::ids::{AgentId, ConversationId, Millis, QueueId};
 use crate::state::Tenant;
 
-/// Who wants to know.
+/// An observer that receives results while a simulation runs.
 pub trait Sink {
-    /// A conversation is over, or was refused, or is left over at the end.
+    /// Receives a conversation's outcome when it closes, is rejected on arrival, or is still open at the end of the
+    /// simulation.
     fn ended(&mut self, outcome: &Outcome);
 
-    /// From one moment to another the tenant was like this: for averages over time.
+    /// Receives the tenant's state for an interval during which it did not change. Use this to compute time-weighted
+    /// averages.
     fn stood(&mut self, _from_ms: Millis, _until_ms: Millis, _tenant: &Tenant) {}
 
-    /// Every event, as the state tells it.
+    /// Receives each event that the state emits, with its virtual time.
     fn event(&mut self, _at_ms: Millis, _event: &Event) {}
 
-    /// Asked before each step; `true` ends the run with an error.
+    /// Returns whether to abort the run with [`super::SimulationError::GivenUp`]. It is called before each step.
     fn gives_up(&self) -> bool {
         false
     }
 }
 
-/// One conversation's story.
+/// The result of one simulated conversation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Outcome {
-    /// Which.
+    /// The ID that the conversation had in the workload.
     pub conversation: ConversationId,
-    /// When it came.
+    /// The virtual time at which the customer arrived.
     pub arrived_at_ms: Millis,
-    /// The queue where it met its (first) agent, or else where it ended.
+    /// The queue in which the conversation was first assigned or, if it never was, the queue in which it closed.
     pub queue: Option<QueueId>,
-    /// When it was first offered to somebody, or assigned without asking.
+    /// The time of the first offer or auto-accepted assignment, or `None` if there was neither.
     pub offered_at_ms: Option<Millis>,
-    /// How often it was offered; 1 where the queue assigns without asking.
+    /// The number of offers made. An auto-accepted first assignment counts as one.
     pub offers: u32,
-    /// When it first met an agent.
+    /// The time of the first assignment, or `None` if no agent was assigned.
     pub answered_at_ms: Option<Millis>,
-    /// It was offered before anything else happened: an agent was free for it when it came.
+    /// Whether the conversation was offered immediately on arrival, because an agent was free.
     pub offered_at_once: bool,
-    /// Who served it (last).
+    /// The last agent to be assigned, or `None` if no agent was.
     pub agent: Option<AgentId>,
-    /// Until the first answer, or until it left or ended without one, as the state counts it.
+    /// The wait in milliseconds until the first assignment, or until the conversation was abandoned or closed without
+    /// one.
     pub waited_ms: u64,
-    /// With agents, wrap-up not counted.
+    /// The total time assigned to agents, in milliseconds, excluding wrap-up.
     pub served_ms: u64,
-    /// When it ended.
+    /// The virtual time at which the conversation ended or, if it was still open, at which the simulation did.
     pub ended_at_ms: Millis,
-    /// How.
+    /// Whether the conversation was closed, rejected or left open.
     pub end: End,
-    /// It waited longer than is known that its customer would have: see [`super::Patience::AtLeast`].
+    /// Whether the wait exceeded the customer's known patience. See [`super::Patience::AtLeast`].
     pub beyond_known_patience: bool,
 }
 
-/// How a conversation ended.
+/// The way in which a simulated conversation ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum End {
-    /// As the state says.
+    /// The conversation closed with this outcome.
     Closed(CloseOutcome),
-    /// It was not admitted; the rejection's code.
+    /// The conversation was rejected on arrival, with this error code.
     Refused(&'static str),
-    /// It had not ended when the simulation did.
+    /// The conversation was still open when the simulation ended.
     LeftOver,
 }
 
-/// What a run has done.
+/// Counters for a simulation run.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
-    /// Conversations that came.
+    /// The number of conversations that arrived, including rejected ones.
     pub arrivals: u64,
-    /// Commands applied, refused ones included.
+    /// The number of commands applied, including rejected ones.
     pub commands: u64,
-    /// Of these, offers that the queue manager proposed.
+    /// The number of offers that the queue manager proposed. These are included in `commands`.
     pub offers: u64,
-    /// Decisions of the queue manager that the state refused, by code. Nothing is in flight here, so there should be none.
+    /// The number of queue manager decisions that the state rejected, by error code. This should be empty, because a
+    /// simulation has no concurrent commands.
     pub refused_decisions: BTreeMap<&'static str, u64>,
-    /// What people did that the state refused, by code.
+    /// The number of customer, agent and workload commands that the state rejected, by error code.
     pub rejected_actions: BTreeMap<&'static str, u64>,
 }

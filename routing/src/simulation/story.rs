@@ -1,4 +1,4 @@
-//! Stories: what agents do with a conversation beside serving it ([`Step`](super::Step)).
+//! Runs a conversation's scripted [`Step`](super::Step)s, such as pauses and transfers.
 
 use super::outcome::{End, Sink};
 use super::visit::Visit;
@@ -9,7 +9,7 @@ use crate::event::CloseOutcome;
 use crate::ids::ConversationId;
 
 impl World {
-    /// The next step of a conversation's story is done, and the time before the one after it begins.
+    /// Performs the conversation's next scripted step and plans the one after it.
     pub(super) fn advance_story<S: Sink>(&mut self, id: ConversationId, sink: &mut S) {
         let now_ms = self.now_ms;
         let Some(visit) = self.visits.get_mut(&id) else { return };
@@ -71,7 +71,7 @@ impl World {
             }],
         };
         commands.into_iter().for_each(|command| self.act(command, sink));
-        // Who still has it, or has it at rest, goes on; who gets it next begins with the next step.
+        // If the step left the assignment in place, plan the next step now. Otherwise the next assignment plans it.
         if let Some(visit) = self.visits.get_mut(&id)
             && visit.begun == begun
             && visit.serving_since_ms.is_some()
@@ -83,7 +83,8 @@ impl World {
         }
     }
 
-    /// It is closed; what is opened again was counted with its first life.
+    /// Reports a closed conversation, and plans its reopening if that is the next step. Only the first close is
+    /// reported.
     pub(super) fn closed<S: Sink>(&mut self, mut visit: Visit, outcome: CloseOutcome, sink: &mut S) {
         let (id, now_ms) = (visit.id(), self.now_ms);
         visit.unassigned(now_ms);

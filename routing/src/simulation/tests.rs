@@ -1,4 +1,4 @@
-//! Small worlds whose every moment is known.
+//! Small simulations whose results are known to the millisecond.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,7 @@ const KEN: AgentId = AgentId(2);
 struct Book {
     outcomes: BTreeMap<u128, Outcome>,
     stood_ms: u64,
-    /// Waiting and offered, summed over time.
+    /// The number of waiting and offered conversations, integrated over time.
     queued_ms: u64,
 }
 
@@ -35,7 +35,8 @@ fn chat() -> Channel {
     Channel("chat".to_owned())
 }
 
-/// One queue that assigns without asking, unless changed; agents with one slot each, signed in.
+/// Creates a world with one auto-accept queue, adjusted by `change`, and signed-in agents with a capacity of one chat
+/// each.
 fn world(agents: &[AgentId], change: impl FnOnce(&mut QueueSettings)) -> World {
     let mut world = World::new(1_000).expect("an empty world");
     let mut settings = QueueSettings::named("all");
@@ -97,14 +98,14 @@ fn told(at_ms: Millis, command: Command) -> Input {
 
 fn run(world: &mut World, workload: Vec<Input>) -> (Book, Counts) {
     let mut book = Book::default();
-    let counts = world.run(workload, &mut book).expect("it runs");
-    assert_eq!(counts.refused_decisions, BTreeMap::new(), "nothing is in flight");
+    let counts = world.run(workload, &mut book).expect("the simulation runs");
+    assert_eq!(counts.refused_decisions, BTreeMap::new(), "no decision is rejected");
     crate::invariants::check(world.state()).expect("the invariants hold");
     (book, counts)
 }
 
 #[test]
-fn first_come_first_served_to_the_millisecond() {
+fn conversations_are_served_in_arrival_order() {
     let mut world = world(&[MIA], |_| {});
     let workload = (1..=3).map(|n| at(1_000 + 10 * n as u64, arrival(n, 100))).collect();
     let (book, counts) = run(&mut world, workload);
@@ -120,7 +121,7 @@ fn first_come_first_served_to_the_millisecond() {
     assert_eq!(
         (book.queued_ms, book.stood_ms),
         (270, 310),
-        "the integral of the queue is the sum of waits"
+        "the integral of the queue length is the sum of waits"
     );
     assert_eq!((counts.arrivals, counts.offers), (3, 3));
     let tenant = world.tenant().expect("the tenant");
@@ -128,7 +129,7 @@ fn first_come_first_served_to_the_millisecond() {
 }
 
 #[test]
-fn the_impatient_leave_and_the_state_counts_them() {
+fn customers_abandon_when_patience_runs_out() {
     let mut world = world(&[MIA], |queue| {
         queue.abandon_hold_ms = 30;
         queue.short_abandon_ms = 20;
@@ -185,7 +186,8 @@ fn offers_are_declined_ignored_and_accepted() {
     newcomer.replies = vec![reply(5, Some("busy")), reply(30, None), reply(7, None)];
     let (book, counts) = run(&mut world, vec![at(1_000, newcomer)]);
     let one = &book.outcomes[&1];
-    // Declined after 5; ignored for 20; both are excluded until 2,005, when the one who declined may again.
+    // The first offer is declined after 5 ms and the second times out after 20 ms. Both agents are then excluded until
+    // 2,005, when the first becomes eligible again.
     assert_eq!(
         (one.offers, one.offered_at_ms, one.answered_at_ms),
         (3, Some(1_000), Some(2_012))
@@ -199,7 +201,7 @@ fn offers_are_declined_ignored_and_accepted() {
 }
 
 #[test]
-fn who_loses_the_agent_is_served_the_rest_by_the_next() {
+fn next_agent_serves_the_remaining_time() {
     let mut world = world(&[MIA], |_| {});
     let mut newcomer = arrival(1, 0);
     newcomer.service = Service::ByAgent {
@@ -236,7 +238,7 @@ fn who_loses_the_agent_is_served_the_rest_by_the_next() {
 }
 
 #[test]
-fn wrap_up_ends_by_hand_or_by_its_deadline() {
+fn wrap_up_ends_manually_or_at_its_deadline() {
     let mut world = world(&[MIA], |queue| queue.wrap_up = WrapUp::Manual { longest_ms: 50 });
     let mut first = arrival(1, 100);
     first.wrap_up_ms = Some(20);
@@ -247,7 +249,7 @@ fn wrap_up_ends_by_hand_or_by_its_deadline() {
 }
 
 #[test]
-fn who_is_not_admitted_is_told_of() {
+fn rejected_arrival_is_reported() {
     let mut world = world(&[], |queue| queue.length_max = 1);
     let workload = vec![at(1_000, arrival(1, 1)), at(1_001, arrival(2, 1))];
     let (book, counts) = run(&mut world, workload);
@@ -257,7 +259,7 @@ fn who_is_not_admitted_is_told_of() {
 }
 
 #[test]
-fn mistakes_are_named() {
+fn invalid_setup_and_unordered_workload_are_errors() {
     let mut world = world(&[], |_| {});
     let refused = world.set_up(Command::RemoveQueue { queue: QueueId(7) });
     assert!(matches!(
@@ -274,7 +276,7 @@ fn mistakes_are_named() {
 }
 
 #[test]
-fn equal_workloads_give_equal_logs() {
+fn simulation_is_deterministic() {
     let digest = || {
         let mut world = world(&[MIA, KEN], |_| {});
         let workload = (0..500u64).map(|n| {

@@ -1,32 +1,32 @@
-//! A conversation while it is open, and what its people will do.
+//! The simulator's record of an open conversation, and the actions planned for its customer and agent.
 
 use super::outcome::{End, Outcome};
 use super::workload::{Arrival, Patience, StepAction};
 use crate::ids::{AgentId, ConversationId, Epoch, Millis, QueueId};
 
-/// What somebody will do at a moment that is known already.
+/// An action that a simulated customer or agent will take at a known time.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum PlannedAction {
-    /// The customer has waited long enough.
+    /// The customer runs out of patience and leaves.
     Leaves,
-    /// The story's step of this number comes; void when something else has begun since.
+    /// The scripted step at index `step` is due. It is ignored if `begun` no longer matches the visit.
     NextStep { step: usize, begun: u32 },
-    /// The agent says a word to the customer: without one nobody was answered.
+    /// The agent sends a greeting. Reports count a conversation as answered only after an agent's message.
     Greets { agent: AgentId, epoch: Epoch },
-    /// The agent is done; void under another epoch.
+    /// The agent closes the conversation, unless it has been reassigned under another epoch.
     EndsService { agent: AgentId, epoch: Epoch },
-    /// The agent answers an offer: the `number`th, from 0.
+    /// The agent responds to the offer with the zero-based index `number`.
     Replies { agent: AgentId, epoch: Epoch, number: u32 },
-    /// The agent ends the wrap-up.
+    /// The agent finishes the wrap-up.
     FinishesWrapUp { agent: AgentId, epoch: Epoch },
 }
 
-/// A conversation that is open.
+/// The simulator's record of an open conversation.
 #[derive(Clone, Debug)]
 pub(super) struct Visit {
     pub arrival: Arrival,
     pub arrived_at_ms: Millis,
-    /// Number of the input that brought it.
+    /// The simulation step in which the conversation arrived.
     pub came: u64,
     pub waits: bool,
     pub queue: Option<QueueId>,
@@ -36,16 +36,17 @@ pub(super) struct Visit {
     pub offered_at_once: bool,
     pub waited_ms: u64,
     pub agent: Option<(AgentId, Epoch)>,
-    /// Since when somebody serves it.
+    /// The start of the service time that is not yet included in `served_ms`, or `None` while the conversation is
+    /// unassigned.
     pub serving_since_ms: Option<Millis>,
     pub served_ms: u64,
-    /// Next step of the story.
+    /// The index of the next scripted step.
     pub step: usize,
-    /// Of the time before it, what is over already.
+    /// The part of the next step's delay that has already elapsed.
     pub step_over_ms: u64,
-    /// How often a step's time has begun.
+    /// A generation counter that invalidates planned steps when their delay is interrupted or restarted.
     pub begun: u32,
-    /// Its end has been told: it was opened again.
+    /// Whether the outcome has already been reported, as it has for a reopened conversation.
     pub told: bool,
 }
 
@@ -76,7 +77,8 @@ impl Visit {
         self.arrival.conversation
     }
 
-    /// It waits; the first time, gives after how long its customer leaves, if they do.
+    /// Marks the conversation as waiting. On the first call, returns the customer's patience in milliseconds if it is
+    /// finite.
     pub(super) fn begins_to_wait(&mut self) -> Option<u64> {
         match (std::mem::replace(&mut self.waits, true), self.arrival.patience) {
             (false, Patience::Closes(ms) | Patience::Disconnects(ms)) => Some(ms),
@@ -84,7 +86,7 @@ impl Visit {
         }
     }
 
-    /// It is offered, after so much had happened; gives the offer's number, from 0.
+    /// Records an offer made in simulation step `happened`, and returns the offer's zero-based index.
     pub(super) fn offered(&mut self, at_ms: Millis, happened: u64) -> u32 {
         if self.offers == 0 {
             self.offered_at_ms = Some(at_ms);
@@ -94,14 +96,14 @@ impl Visit {
         self.offers - 1
     }
 
-    /// Somebody got it; gives how long they will need.
+    /// Records an assignment, and returns the remaining service time in milliseconds.
     pub(super) fn assigned(&mut self, at_ms: Millis, agent: AgentId, epoch: Epoch) -> u64 {
         self.agent = Some((agent, epoch));
         self.serving_since_ms = Some(at_ms);
         self.arrival.service.ms(agent).saturating_sub(self.served_ms)
     }
 
-    /// Who had it has it no longer.
+    /// Records the end of the current assignment, if there is one.
     pub(super) fn unassigned(&mut self, at_ms: Millis) {
         if let Some(since_ms) = self.serving_since_ms.take() {
             let lasted_ms = at_ms.saturating_sub(since_ms);
@@ -111,7 +113,8 @@ impl Visit {
         }
     }
 
-    /// The time before the next step begins, or goes on; gives what is left of it. `None`: the story is over.
+    /// Starts or resumes the delay before the next scripted step. Returns the remaining delay in milliseconds and the
+    /// action to plan, or `None` if no steps remain.
     pub(super) fn next_step(&mut self) -> Option<(u64, PlannedAction)> {
         let step = self.arrival.story.get(self.step)?;
         self.begun += 1;
@@ -122,7 +125,7 @@ impl Visit {
         Some((step.after_ms.saturating_sub(self.step_over_ms), planned))
     }
 
-    /// Ends the time before a step that is done now.
+    /// Advances past the scripted step that is due and returns its action, or `None` if no steps remain.
     pub(super) fn takes_step(&mut self, at_ms: Millis) -> Option<StepAction> {
         let step = self.arrival.story.get(self.step)?;
         self.step += 1;

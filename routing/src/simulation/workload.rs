@@ -1,4 +1,4 @@
-//! What a world is fed with: arrivals and what the people of a contact centre do, in order of time.
+//! The input of a simulation: customer arrivals and other commands, in chronological order.
 
 use std::collections::BTreeMap;
 
@@ -8,59 +8,63 @@ use crate::command::{Body, Command, PresenceChange, Role, Schedule, TransferTarg
 use crate::ids::{AgentId, Channel, ConversationId, CustomerId, Millis};
 use crate::settings::Classification;
 
-/// One thing that comes from outside. A workload is an iterator of these; time never goes back in it.
+/// One timed input to a simulation. A workload is an iterator of inputs in chronological order.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Input {
-    /// When.
+    /// The virtual time at which the input occurs, in milliseconds.
     pub at_ms: Millis,
-    /// What.
+    /// The arrival or command that occurs at that time.
     pub what: InputKind,
 }
 
-/// See [`Input`].
+/// The content of a simulation [`Input`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum InputKind {
-    /// A customer comes.
+    /// A customer starts a conversation.
     Arrival(Box<Arrival>),
-    /// Anything else that is said to the state at that moment: shifts, settings, overrides. A refusal is counted.
+    /// Any other command, such as a sign-in or a settings change. A rejection is counted and does not stop the
+    /// simulation.
     Command(Box<Command>),
-    /// Nothing: time passes until then, even if nobody is left.
+    /// A no-op that makes the simulation run until this time, even if no conversations remain.
     Nothing,
 }
 
-/// A customer, and all that is theirs whatever the policy does: so that two policies meet the same people.
+/// A simulated customer's arrival and behavior.
+///
+/// None of it depends on the routing policy, so different policies can be compared on the same customers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Arrival {
-    /// Which; never used twice.
+    /// The ID of the new conversation, which must be unique within the workload.
     pub conversation: ConversationId,
-    /// By which channel.
+    /// The channel on which the customer arrives, such as `chat`.
     pub channel: Channel,
-    /// Who.
+    /// The ID of the customer who starts the conversation.
     pub customer: CustomerId,
-    /// As the rules saw them.
+    /// The conversation's attributes, as the routing rules saw them.
     pub attributes: BTreeMap<String, Value>,
-    /// What the rules gave.
+    /// The queues, priority and skill requirements that the routing rules selected.
     pub classification: Classification,
-    /// First message.
+    /// The customer's first message, if any.
     pub message: Option<Body>,
-    /// Begins to wait later.
+    /// A schedule that delays the conversation's entry into the queue, or `None` to queue it immediately.
     pub schedule: Option<Schedule>,
-    /// Where they can be called back.
+    /// The address at which the customer can be called back, if any.
     pub callback: Option<String>,
-    /// How much work it is.
+    /// The time that an agent needs to handle the conversation.
     pub service: Service,
-    /// What is done with it while somebody has it, in this order; empty: it is served and closed.
+    /// The scripted steps to perform after assignment, in order. If empty, the agent closes the conversation after the
+    /// service time.
     pub story: Vec<Step>,
-    /// How long they wait.
+    /// The time that the customer will wait for an agent before abandoning.
     pub patience: Patience,
-    /// What becomes of its offers, in their order; beyond the list: accepted at once.
+    /// The agents' responses to successive offers. Offers beyond the end of the list are accepted immediately.
     pub replies: Vec<Reply>,
-    /// The agent ends the wrap-up by hand after so long; `None`: its deadline does.
+    /// The delay in milliseconds before the agent finishes the wrap-up, or `None` to let it run until its deadline.
     pub wrap_up_ms: Option<u64>,
 }
 
 impl Arrival {
-    /// Somebody who waits for ever and needs no time; the rest is the caller's.
+    /// Creates an arrival with unlimited patience, zero service time and no scripted steps.
     pub fn new(conversation: ConversationId, channel: Channel, classification: Classification) -> Self {
         Self {
             conversation,
@@ -80,66 +84,69 @@ impl Arrival {
     }
 }
 
-/// Something that is done with a conversation, so long after it went to an agent, or after the step before. What the state refuses
-/// (the agent is not there under this policy) is left out. Who loses the conversation to something else leaves the rest to the next.
+/// A scripted action on a simulated conversation, such as a pause or a transfer.
+///
+/// A step is skipped if the state rejects it, for example because the agent that it names is unavailable. If the
+/// conversation is reassigned, the next agent performs the remaining steps.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Step {
-    /// Milliseconds.
+    /// The delay in milliseconds since the assignment or the previous step.
     pub after_ms: u64,
-    /// What.
+    /// The action to perform after the delay.
     pub what: StepAction,
 }
 
-/// See [`Step`].
+/// The action of a scripted [`Step`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum StepAction {
-    /// It frees its agent's capacity.
+    /// The assignee pauses the conversation, which frees their capacity.
     Pauses,
-    /// Back to the same agent, if they have room.
+    /// The paused conversation resumes, with the same agent if they have capacity.
     Resumes,
-    /// To a queue, or to an agent first.
+    /// The assignee transfers the conversation to a queue or to a preferred agent.
     Transfers(TransferTarget),
-    /// It waits again after so long.
+    /// The assignee snoozes the conversation, which later returns to its queue.
     Snoozes {
-        /// Milliseconds.
+        /// The duration of the snooze, in milliseconds.
         for_ms: u64,
-        /// At its old place.
+        /// Whether the conversation keeps its original age, and therefore its position in the queue.
         keep_age: bool,
     },
-    /// Another agent is asked in, and comes.
+    /// The assignee invites another agent, who accepts immediately.
     Joins {
-        /// Who.
+        /// The invited agent.
         agent: AgentId,
-        /// As what.
+        /// The role in which the agent joins the conversation.
         role: Role,
     },
-    /// They go.
+    /// A participant leaves the conversation.
     Leaves {
-        /// Who.
+        /// The agent who leaves.
         agent: AgentId,
     },
-    /// The owner hands it to one who takes part.
+    /// The assignee completes a warm transfer to an agent who is already a participant.
     HandsOver {
-        /// To whom.
+        /// The participant who becomes the assignee.
         agent: AgentId,
     },
-    /// Its agent closes it.
+    /// The assignee closes the conversation.
     Closes,
-    /// The customer opens it again.
+    /// The customer reopens the closed conversation.
     Reopens,
 }
 
-/// Time from assignment to close. Where an agent is lost, the next one has only the rest to do.
+/// The time from a simulated conversation's assignment to its close. After a reassignment, the next agent needs only
+/// the remaining time.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Service {
-    /// Milliseconds, whoever serves.
+    /// A duration in milliseconds that is the same for every agent.
     Takes(u64),
-    /// Depends on who serves.
+    /// A duration that depends on the assigned agent.
     ByAgent {
-        /// Milliseconds of those who are known.
+        /// The service times of specific agents, in milliseconds.
         known: BTreeMap<AgentId, u64>,
-        /// Of everybody else.
+        /// The service time of all other agents, in milliseconds.
         otherwise: u64,
     },
 }
@@ -153,30 +160,37 @@ impl Service {
     }
 }
 
-/// How long a customer waits for an agent before they leave.
+/// The time that a simulated customer will wait for an agent before abandoning.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Patience {
-    /// They close the conversation after so long.
+    /// The customer closes the conversation after this many milliseconds.
     Closes(u64),
-    /// Their connection ends after so long: they are gone once the queue's hold is over.
+    /// The customer disconnects after this many milliseconds. The conversation is abandoned once the queue's
+    /// `abandon_hold_ms` has passed.
     Disconnects(u64),
-    /// They were seen to wait for so long, and then met an agent: it is not known how long they would have waited. They
-    /// stay; [`super::Outcome::beyond_known_patience`] tells when a result leans on that.
+    /// The customer's patience is unknown, but is at least this many milliseconds, because they waited that long and
+    /// were then served.
+    ///
+    /// The simulated customer never abandons. [`super::Outcome::beyond_known_patience`] marks the results that depend
+    /// on this assumption.
     AtLeast(u64),
-    /// They stay.
+    /// The customer never abandons.
     Endless,
 }
 
-/// What an agent makes of an offer.
+/// A simulated agent's response to an offer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reply {
-    /// So long after it. The queue's own timeout may come first.
+    /// The delay between the offer and the response, in milliseconds. The offer may time out first.
     pub after_ms: u64,
-    /// `None`: accepts. Otherwise declines, for this reason.
+    /// The reason for declining the offer, or `None` to accept it.
     pub declines: Option<String>,
 }
 
-/// An agent's shift: signs in as available; at the end finishes what is assigned and takes nothing new.
+/// Returns the two inputs that make up an agent's shift.
+///
+/// The agent signs in as available at `from_ms`. From `until_ms`, they finish their assigned conversations and take no
+/// new ones.
 pub fn shift(agent: AgentId, from_ms: Millis, until_ms: Millis) -> [Input; 2] {
     let input = |at_ms, command| Input {
         at_ms,

@@ -1,11 +1,11 @@
-//! Digests: equal logs, equal numbers, on every replica.
+//! Chained hashes for comparing replicas. Replicas that apply the same log compute the same digest.
 
 use std::io::{self, Write};
 
 use serde::Serialize;
 use xxhash_rust::xxh3::{Xxh3, xxh3_64_with_seed};
 
-/// A hash that is written to.
+/// A writer that feeds its input into an XXH3 hash.
 pub(crate) struct HashWriter(pub Xxh3);
 
 impl Write for HashWriter {
@@ -19,12 +19,14 @@ impl Write for HashWriter {
     }
 }
 
-/// The next link after `before`, over the encoded value. What cannot be encoded (nothing of this crate's) leaves its prefix.
+/// Returns the XXH3 hash of the bincode encoding of `value`, seeded with the previous digest `before`.
+///
+/// If encoding fails, which it cannot for this crate's types, only the bytes written so far are hashed.
 pub(crate) fn chain<T: Serialize>(before: u64, value: &T) -> u64 {
     chain_in(&mut Vec::with_capacity(ENTRY_TYPICAL_BYTES), before, value)
 }
 
-/// [`chain`], encoding in `room`. Hashed in one piece: field by field, the hash costs more than all that is hashed.
+/// Computes [`chain`] with `room` as a reusable buffer. Hashing one buffer is much faster than hashing field by field.
 pub(crate) fn chain_in<T: Serialize>(room: &mut Vec<u8>, before: u64, value: &T) -> u64 {
     room.clear();
     let _ = bincode::serialize_into(&mut *room, value);
@@ -33,9 +35,9 @@ pub(crate) fn chain_in<T: Serialize>(room: &mut Vec<u8>, before: u64, value: &T)
     link
 }
 
-/// An entry is seldom larger.
+/// The initial size of the encoding buffer, which fits most transcript entries.
 const ENTRY_TYPICAL_BYTES: usize = 512;
-/// A command that told more, a whole policy or a report, leaves no more room behind.
+/// The capacity that the encoding buffer shrinks to after a large value, such as a policy or a report.
 const BUFFER_RETAINED_BYTES: usize = 64 << 10;
 
 #[cfg(test)]
@@ -43,7 +45,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn in_one_piece_it_is_the_hash_of_the_parts() {
+    fn buffered_hash_equals_streaming_hash() {
         for length in [0, 1, 16, 17, 128, 240, 241, 1_000, 40_000] {
             let value = (7u64, vec![3u8; length], Some("kaiwa"));
             let mut hash = HashWriter(Xxh3::with_seed(5));

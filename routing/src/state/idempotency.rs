@@ -1,4 +1,5 @@
-//! The idempotency window: the results of recent commands per principal and instance, so that a retry on any node gets the original result.
+//! Idempotency windows, which store the results of recent commands for each principal and client instance. A retry
+//! through any node gets the original result.
 
 use std::cmp::Ordering;
 
@@ -17,31 +18,32 @@ use crate::settings::{Calendar, Classification};
 
 pub(crate) type WindowKey = (Principal, u64);
 
-/// An [`Answer`] with the highest numbers: 9 + 9 + 19 + 10 + 10 + 5.
+/// The maximum encoded size of an [`Answer`]: 9 + 9 + 19 + 10 + 10 + 5 bytes.
 const ANSWER_MAX_BYTES: usize = 62;
-/// Around each of them.
+/// The size of the length prefix and length suffix of each encoded [`Answer`].
 const LENGTHS_BYTES: usize = 2;
 
-/// Answers by number. Most who get one never ask again, and those of a million conversations are remembered for a day: they are packed,
-/// into a tenth of what they would take as values.
+/// The recent command results of one client instance, by command number.
+///
+/// Results are stored for a day and rarely read, so they are packed into about a tenth of their unpacked size.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Window {
-    /// Each [`Answer`], ascending by number; before and behind it its length, in one byte.
+    /// The encoded [`Answer`]s in ascending order of number. Each is preceded and followed by its length in one byte.
     packed: Vec<u8>,
     count: usize,
-    /// The highest number with an answer.
+    /// The highest command number that has a stored result.
     newest: u64,
-    /// Whatever has this number or a lower one may have been forgotten.
+    /// The number of the last evicted result. Results at or below it may be missing.
     floor: Option<u64>,
     pub last_used_ms: Millis,
-    /// What came first of all: answers are told by how they differ from it.
+    /// The time and conversation of the first result. All results are encoded relative to it.
     first: (Millis, Option<ConversationId>),
 }
 
 #[derive(Serialize, Deserialize)]
 struct Answer {
     number: u64,
-    /// Since the first of all; wraps around.
+    /// The time since the window's first result, in wrapping arithmetic.
     after_ms: Millis,
     conversation: ConversationRef,
     seq: Option<Seq>,
@@ -56,7 +58,7 @@ enum ConversationRef {
     Other(Option<ConversationId>),
 }
 
-/// A window as it stands in snapshots.
+/// The representation of an idempotency window in snapshots.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Unpacked {
     answers: Vec<(u64, Receipt, CommandFingerprint)>,
@@ -64,14 +66,15 @@ pub(crate) struct Unpacked {
     last_used_ms: Millis,
 }
 
-/// All that whoever gave a command said, in short: a retry says the same, another command does not.
+/// A 32-bit hash of the caller-supplied parts of a command. It distinguishes a retry from a different command with the
+/// same idempotency key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct CommandFingerprint(u32);
 
 impl CommandFingerprint {
     pub(crate) fn of(command: &Command) -> Self {
         let hash = match command {
-            // The usual command: nothing of it is copied.
+            // Messages are the most frequent command, so they are hashed without cloning.
             Command::PostMessage { conversation, body, .. } => {
                 let parts = [body.media_type.as_bytes(), body.text.as_bytes()];
                 let begin = xxh3_64_with_seed(&conversation.0.to_le_bytes(), 0);
@@ -90,8 +93,10 @@ impl CommandFingerprint {
     }
 }
 
-/// Without what a node fills in: a retry through another one, or a moment later, may have something else there. That is new ids, what the
-/// rules and models said, what a token says, hours and days made from settings, and as what part of a conversation, under which epoch, somebody acts.
+/// Clears the fields that a node fills in, because they can differ between a command and its retry.
+///
+/// These include generated IDs, the output of routing rules and LLMs, token attributes, times derived from settings,
+/// and the author's role and epoch.
 fn without_node_fields(mut said: Command) -> Command {
     let is_from_caller = |name: &str| !name.starts_with(TOKEN_ATTRIBUTES) && !crate::turn::LABELS.contains(&name);
     match &mut said {
@@ -146,7 +151,11 @@ fn as_written(calendar: &mut Calendar) {
 }
 
 impl Window {
-    /// The first answer, if the number has had one. Refused when nobody can say any more, and when it was given to something else.
+    /// Returns the stored receipt for command `number`, or `None` if the number is new.
+    ///
+    /// # Errors
+    /// Returns [`Rejection::TooOld`] if the result may have been evicted, and [`Rejection::KeyReused`] if the number
+    /// belongs to a different command.
     pub(crate) fn answer(
         &self,
         number: u64,
@@ -189,8 +198,9 @@ impl Window {
         }
     }
 
-    /// Where the answer with this number begins, or where it would. Looked for from the end: who has several commands on their way
-    /// gets them applied nearly in order.
+    /// Returns the byte offset of the result for `number`, or `Err` with the offset at which to insert it.
+    ///
+    /// The search runs backward, because pipelined commands are applied almost in order.
     fn place_of(&self, number: u64) -> Result<usize, usize> {
         let mut end = self.packed.len();
         while end > 0 && number <= self.newest {
@@ -204,7 +214,7 @@ impl Window {
         Err(end)
     }
 
-    /// An answer begins with it.
+    /// Decodes the command number, which is the first field of the result at byte offset `at`.
     fn number_at(&self, at: usize) -> Option<u64> {
         bincode::options()
             .allow_trailing_bytes()
@@ -213,15 +223,15 @@ impl Window {
     }
 
     fn insert(&mut self, at: usize, answer: &Answer) {
-        // Into a slice each number would be a call of `memcpy`.
+        // Serializing into a slice would call `memcpy` for each integer.
         let mut bytes = Vec::with_capacity(ANSWER_MAX_BYTES + LENGTHS_BYTES);
         bytes.push(0);
         bincode::options()
             .serialize_into(&mut bytes, answer)
-            .expect("a vector has room");
+            .expect("writing to a vector cannot fail");
         bytes[0] = (bytes.len() - 1) as u8;
         bytes.push(bytes[0]);
-        // Not twice the room, as vectors take when they grow: most windows have had their last answer.
+        // Avoid doubling the capacity, because most windows never receive another result.
         self.packed.reserve_exact(bytes.len());
         self.packed.extend_from_slice(&bytes);
         self.packed[at..].rotate_right(bytes.len());
@@ -283,14 +293,14 @@ impl Window {
     }
 }
 
-/// The next answer, and what follows it. `None` at the end.
+/// Decodes the next result and advances `packed` past it. Returns `None` at the end.
 fn take(packed: &mut &[u8]) -> Option<Answer> {
     let length = usize::from(*packed.first()?);
     let bytes = packed.split_off(..length + LENGTHS_BYTES)?;
     bincode::options().deserialize(&bytes[1..=length]).ok()
 }
 
-/// The tenant's timer for looking through its windows.
+/// Returns the tenant's timer for removing unused idempotency windows, if a sweep is scheduled.
 pub(crate) fn expiry_timer(expire_at_ms: Option<Millis>) -> Option<Due> {
     expire_at_ms.map(|at_ms| Due {
         at_ms,
@@ -298,9 +308,9 @@ pub(crate) fn expiry_timer(expire_at_ms: Option<Millis>) -> Option<Due> {
     })
 }
 
-/// When a window last used then is to be looked at.
+/// Returns the time of the sweep that removes an idempotency window last used at `last_used_ms`.
 pub(crate) fn expire_at_ms(last_used_ms: Millis) -> Millis {
-    // The look is coarse, so that a tenant with many windows does not look through them all for each.
+    // The extra hour lets one sweep remove many windows, instead of scanning all of them for each expiry.
     last_used_ms
         .saturating_add(limits::IDEMPOTENCY_TTL_MS)
         .saturating_add(3_600_000)

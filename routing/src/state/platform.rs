@@ -1,6 +1,6 @@
-//! Commands of the features around routing, such as channels, files and bots.
+//! Commands for features beyond routing, such as channels, files and bots.
 //!
-//! They are part of this state machine because they must be applied atomically with conversations.
+//! They are part of this state machine because they must be applied atomically with changes to conversations.
 
 pub(super) mod bot_turn;
 pub(super) mod contacts;

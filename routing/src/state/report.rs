@@ -1,7 +1,8 @@
-//! KPIs and what is learned, folded from what each command changes. See [`crate::report`] for what the figures mean.
+//! Computes KPIs and routing statistics from the changes that each command makes. See [`crate::report`] for the
+//! definitions of the metrics.
 //!
-//! [`fold`] runs on a command's certain changes before they become rows: it sees each conversation and agent as it was and as
-//! it will be, and the events between. So no command has to think of being measured, and none can forget it.
+//! [`fold`] runs after a command has succeeded and before its changes are stored. It sees each conversation and agent
+//! before and after the command, and the command's events. Command handlers therefore need no reporting code.
 
 mod learned;
 mod leg;
@@ -35,18 +36,18 @@ use crate::rejection::Rejection;
 use crate::report::{Metrics, QUARTER_HOUR_MS, RowKey, Subject, quarter_hour_of};
 use crate::settings::RoutingSettings;
 
-/// What the state keeps of it.
+/// A tenant's reporting state.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Report {
-    /// End of the current quarter hour, while there is something to tell.
+    /// The end of the current 15-minute interval, or `None` if there is nothing to report.
     pub due_ms: Option<Millis>,
-    /// The current quarter hour and the last ones, and late news of older ones.
+    /// The metrics of the current and recent intervals, and late updates to older ones.
     pub rows: ChunkedMap<RowKey, Metrics>,
-    /// Of everybody who is signed in.
+    /// The time meters of the agents who are signed in or still handling conversations.
     pub meters: ChunkedMap<AgentId, Meter>,
-    /// Who was helped, and may come back.
+    /// Recent resolutions, used to detect repeat contacts.
     pub resolutions: Resolutions,
-    /// Waiting time of all in a queue since the last who abandoned it.
+    /// The total waiting time in each queue since its last abandonment, in milliseconds.
     pub waited_ms: BTreeMap<QueueId, u64>,
 }
 
@@ -55,7 +56,7 @@ impl Report {
         self.rows.len() == 0 && self.meters.len() == 0
     }
 
-    /// The deadline of the current quarter hour.
+    /// Returns the timer that ends the current 15-minute interval, if one is needed.
     pub(crate) fn timer(&self) -> Option<Due> {
         self.due_ms.map(|at_ms| Due {
             at_ms,
@@ -64,34 +65,36 @@ impl Report {
     }
 }
 
-/// A quarter hour is over: what follows is [`fold`]'s.
+/// Handles the timer that ends a 15-minute reporting interval. [`fold`] does the actual work.
 pub(crate) fn quarter_hour(d: &mut Draft<'_>) -> Result<Receipt, Rejection> {
     d.must_be_due(d.stored().report.due_ms)?;
     d.end_interval();
     Ok(d.receipt())
 }
 
-/// One command's changes, being folded.
+/// The context for adding one command's changes to the report.
 struct ReportFold<'a> {
     at_ms: Millis,
     report: &'a mut Report,
-    /// As they were.
+    /// The agents as they were before the command.
     agents: &'a ChunkedMap<AgentId, Agent>,
     queues: &'a BTreeMap<QueueId, Arc<Queue>>,
     calendars: &'a BTreeMap<CalendarId, Arc<CalendarRow>>,
     routing: &'a RoutingSettings,
     changes: &'a mut Changes,
     events: &'a [Event],
-    /// How those ended that this command has closed.
+    /// The outcomes of the conversations that this command closed.
     outcomes: BTreeMap<ConversationId, CloseOutcome>,
-    /// Whose meters are at `at_ms`.
+    /// The agents whose meters have been advanced to `at_ms`.
     met: BTreeSet<AgentId>,
-    /// What is told of it, beside the rows that leave.
+    /// The events to emit, in addition to those for evicted report rows.
     told: Vec<Event>,
 }
 
-/// Books what a command changes. May change rows of queues and agents (what is learned) and of conversations (their legs), and
-/// appends the rows that leave.
+/// Adds a command's changes to the report.
+///
+/// This may also update the statistics of queues and agents and the legs of conversations in `changes`. It appends an
+/// event to `events` for each report row that it evicts.
 pub(crate) fn fold(stored: &mut TenantRows, changes: &mut Changes, events: &mut Vec<Event>) {
     let TenantRows {
         report,
@@ -177,7 +180,7 @@ fn closed(event: &Event) -> Option<(ConversationId, CloseOutcome)> {
     }
 }
 
-/// Whether there is anything to measure: the usual command, a message, moves nothing.
+/// Returns whether a change to a conversation affects any metric. Most messages do not.
 fn moves(before: Option<&Conversation>, after: Option<&Conversation>) -> bool {
     let (Some(a), Some(b)) = (before, after) else {
         return true;
@@ -190,7 +193,8 @@ fn moves(before: Option<&Conversation>, after: Option<&Conversation>) -> bool {
         || a.waits() != b.waits()
 }
 
-/// Whose attention it has: its owner, unless it is paused, and who consults or confers.
+/// Returns the agents who are working on a conversation: the assignee, unless it is paused, and any consulting or
+/// conferencing agents.
 pub(crate) fn working(row: Option<&Conversation>) -> Vec<AgentId> {
     let Some(row) = row else { return Vec::new() };
     let owner = match row.stage {
@@ -203,12 +207,12 @@ pub(crate) fn working(row: Option<&Conversation>) -> Vec<AgentId> {
 }
 
 impl ReportFold<'_> {
-    /// Adds to a row, which is made when it is not there.
+    /// Updates a report row, creating it if necessary.
     fn book(&mut self, quarter_ms: Millis, subject: Subject, add: impl FnOnce(&mut Metrics)) {
         self.report.rows.change(RowKey { quarter_ms, subject }, add);
     }
 
-    /// In the current quarter hour: of the queue of a conversation, and of an agent.
+    /// Updates the current interval's rows for the conversation's queue and, if given, for `agent`.
     fn book_work(&mut self, row: &Conversation, agent: Option<AgentId>, add: impl Fn(&mut Metrics)) {
         let quarter_ms = quarter_hour_of(self.at_ms);
         self.book_both(quarter_ms, row, agent, add);
@@ -229,7 +233,7 @@ impl ReportFold<'_> {
         }
     }
 
-    /// As the command leaves it.
+    /// Returns a queue with the command's changes applied.
     fn queue(&self, id: QueueId) -> Option<&Arc<Queue>> {
         match self.changes.queues.get(&id) {
             Some(changed) => changed.as_ref(),
@@ -237,7 +241,7 @@ impl ReportFold<'_> {
         }
     }
 
-    /// As the command leaves it.
+    /// Returns an agent with the command's changes applied.
     fn agent(&self, id: AgentId) -> Option<&Agent> {
         match self.changes.agents.get(&id) {
             Some(changed) => changed.as_deref(),
@@ -245,7 +249,7 @@ impl ReportFold<'_> {
         }
     }
 
-    /// To be changed further.
+    /// Returns an agent for modification, adding it to the command's changes.
     fn agent_mut(&mut self, id: AgentId) -> Option<&mut Agent> {
         let agents = self.agents;
         let row = self.changes.agents.entry(id);
@@ -254,19 +258,20 @@ impl ReportFold<'_> {
             .map(Arc::make_mut)
     }
 
-    /// While it is closed.
+    /// Returns the time at which the queue closed, or `None` if it is open or unknown.
     fn closed_since_ms(&self, queue: Option<QueueId>) -> Option<Millis> {
         let calendar = self.queue(queue?)?.settings.calendar?;
         self.calendars.get(&calendar)?.closed_since_ms
     }
 
-    /// The service-level target.
+    /// Returns the queue's SLA threshold in milliseconds, or 0 if there is no such queue.
     fn target_ms(&self, queue: Option<QueueId>) -> u64 {
         let queue = queue.and_then(|queue| self.queue(queue));
         queue.map_or(0, |queue| queue.settings.sla_threshold_ms)
     }
 
-    /// Everybody's time up to now, a new day, and the service levels that time has changed.
+    /// Ends a reporting interval. Records all agents' time, expires old resolutions, resets daily counts on a new day,
+    /// and refreshes each queue's recent service level.
     fn end_interval(&mut self) {
         let everybody: Vec<AgentId> = self.report.meters.iter().map(|(id, _)| *id).collect();
         everybody.into_iter().for_each(|agent| self.meet(agent));
@@ -277,7 +282,7 @@ impl ReportFold<'_> {
         served.into_iter().for_each(|queue| self.recent(queue));
     }
 
-    /// Rows of quarter hours that are old, and the oldest of too many.
+    /// Evicts the report rows that are too old or exceed the row limit, and returns an event for each.
     fn leaving(&mut self) -> Vec<Event> {
         let mut leaving = Vec::new();
         let rows = &mut self.report.rows;

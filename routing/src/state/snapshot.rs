@@ -1,10 +1,10 @@
-//! The state as bytes: a header, then one frame per row, then a hash of all before it.
+//! The snapshot format: a header, one length-prefixed frame per row, and a hash of all preceding bytes.
 //!
-//! Rows are binary. Settings are JSON ([`crate::json_encoding`]) in frames of their own: skills, rules, calendars, policies, and
-//! the settings of each queue and agent, which precede its row.
+//! Rows use bincode. Settings use JSON ([`crate::json_encoding`]) and have their own frames. These are skills, rules,
+//! calendars, policies, and the settings of each queue and agent, which precede that queue's or agent's row.
 //!
-//! Reading trusts nothing: lengths are bounded before they are believed, and whatever does not decode, or does not end in
-//! the right hash, is an error.
+//! The reader treats its input as untrusted. It checks each length against a limit, and fails if a frame cannot be
+//! decoded or the hash does not match.
 
 use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
@@ -32,10 +32,10 @@ use crate::settings::{AgentSettings, PolicyVersion, QueueSettings};
 use crate::view::{HandleTimes, Mention, Presence, QueueRates, RotationState};
 
 const MAGIC: [u8; 6] = *b"kaiwaS";
-/// A row's encoded bytes, at most: the largest is a tenant's list of rules.
+/// The maximum size of an encoded frame. The largest frame is a tenant's list of rules.
 const FRAME_MAX_BYTES: u32 = 64 << 20;
 
-/// A state at one moment, to be written beside the running one.
+/// A point-in-time copy of the state, which can be written as a snapshot while the live state continues to change.
 #[derive(Clone, Debug)]
 pub struct CapturedState {
     pub(crate) tenants: Vec<(TenantId, TenantRows)>,
@@ -88,10 +88,10 @@ struct ReportHeader {
 }
 
 impl CapturedState {
-    /// Writes it whole.
+    /// Writes the captured state to `to` as a complete snapshot.
     ///
     /// # Errors
-    /// Whatever `to` fails with.
+    /// Returns an error if writing fails, or if a row cannot be encoded or is larger than 64 MiB.
     pub fn write(&self, to: &mut dyn Write) -> io::Result<()> {
         let mut out = FrameWriter {
             to,
@@ -166,12 +166,12 @@ pub(crate) fn read(from: &mut dyn Read) -> io::Result<CapturedState> {
         hash: Xxh3::new(),
     };
     if source.bytes::<6>()? != MAGIC {
-        return Err(corrupt("not a state"));
+        return Err(corrupt("the data is not a kaiwa state snapshot"));
     }
     let version = u16::from_le_bytes(source.bytes()?);
     if version == 0 || version > VERSION {
         return Err(corrupt(&format!(
-            "state of version {version}; this program reads up to {VERSION}"
+            "unsupported snapshot version {version}: this build reads versions 1 to {VERSION}"
         )));
     }
     let header: Header = source.frame()?;
@@ -180,7 +180,7 @@ pub(crate) fn read(from: &mut dyn Read) -> io::Result<CapturedState> {
     for _ in 0..header.tenants {
         let (id, stored) = source.tenant()?;
         if last.is_some_and(|last| last >= id) {
-            return Err(corrupt("tenants out of order"));
+            return Err(corrupt("the snapshot's tenants are not in ascending order"));
         }
         last = Some(id);
         tenants.push((id, stored));
@@ -189,7 +189,7 @@ pub(crate) fn read(from: &mut dyn Read) -> io::Result<CapturedState> {
     let mut written = [0; 8];
     source.from.read_exact(&mut written)?;
     if u64::from_le_bytes(written) != counted {
-        return Err(corrupt("the hash does not match"));
+        return Err(corrupt("the snapshot's checksum does not match its contents"));
     }
     Ok(CapturedState {
         tenants,
@@ -200,7 +200,7 @@ pub(crate) fn read(from: &mut dyn Read) -> io::Result<CapturedState> {
     })
 }
 
-/// A row in two parts: its settings, which are JSON, and the rest, which changes often and stays binary.
+/// A row that is stored as two frames: its settings in JSON, and its frequently changing fields in bincode.
 trait HasSettings: Sized {
     type Settings: Serialize + DeserializeOwned;
     type Rest: Serialize + DeserializeOwned;
@@ -310,7 +310,7 @@ impl FrameWriter<'_> {
         self.frame(&(key, rest))
     }
 
-    /// One frame each: together they may be larger than a frame.
+    /// Writes each policy version in its own frame, because together they may exceed the frame size limit.
     fn policies(&mut self, policies: &Arc<Vec<PolicyVersion>>) -> io::Result<()> {
         self.frame(&(policies.len() as u64))?;
         policies.iter().try_for_each(|policy| self.settings(policy))
@@ -320,7 +320,7 @@ impl FrameWriter<'_> {
         let length = u32::try_from(frame.len())
             .ok()
             .filter(|length| *length <= FRAME_MAX_BYTES);
-        let length = length.ok_or_else(|| corrupt("a row is too large"))?;
+        let length = length.ok_or_else(|| corrupt("a row exceeds the snapshot's frame size limit"))?;
         self.bytes(&length.to_le_bytes())?;
         self.bytes(&frame)?;
         self.frame = frame;
@@ -352,12 +352,12 @@ impl FrameReader<'_> {
     fn frame<T: DeserializeOwned>(&mut self) -> io::Result<T> {
         let decoder = bincode::options().with_limit(u64::from(FRAME_MAX_BYTES));
         let row = decoder.deserialize(&self.take()?);
-        row.map_err(|error| corrupt(&format!("a row does not decode: {error}")))
+        row.map_err(|error| corrupt(&format!("cannot decode a row in the snapshot: {error}")))
     }
 
     fn settings<T: DeserializeOwned>(&mut self) -> io::Result<T> {
         let settings = json_encoding::read(&self.take()?);
-        settings.map_err(|error| corrupt(&format!("settings do not decode: {error}")))
+        settings.map_err(|error| corrupt(&format!("cannot decode settings in the snapshot: {error}")))
     }
 
     fn row_with_settings<K: DeserializeOwned, V: HasSettings>(&mut self) -> io::Result<(K, V)> {
@@ -375,9 +375,9 @@ impl FrameReader<'_> {
     fn take(&mut self) -> io::Result<Vec<u8>> {
         let length = u32::from_le_bytes(self.bytes()?);
         if length > FRAME_MAX_BYTES {
-            return Err(corrupt("a row is too large"));
+            return Err(corrupt("a row exceeds the snapshot's frame size limit"));
         }
-        // Grows with what comes, so that a wrong length does not take memory for bytes that are not there.
+        // Grow the buffer as data arrives, so that a corrupt length cannot cause a large allocation.
         let mut frame = Vec::new();
         self.from.take(u64::from(length)).read_to_end(&mut frame)?;
         if frame.len() != length as usize {
@@ -404,7 +404,7 @@ impl FrameReader<'_> {
         for _ in 0..count {
             let (key, row) = next(self)?;
             if rows.put(key, Arc::new(row)).is_some() {
-                return Err(corrupt("a row comes twice"));
+                return Err(corrupt("the snapshot contains a duplicate row"));
             }
         }
         Ok(rows)

@@ -14,7 +14,7 @@ fn receipt(number: u64) -> Receipt {
 }
 
 #[test]
-fn a_number_is_answered_forgotten_or_new() {
+fn number_is_stored_evicted_or_new() {
     let mut window = Window::default();
     let count = limits::IDEMPOTENCY_WINDOW as u64;
     for number in 0..count + 3 {
@@ -24,7 +24,7 @@ fn a_number_is_answered_forgotten_or_new() {
     assert_eq!(
         window.answer(2, || CommandFingerprint(1)),
         Err(Rejection::TooOld { number: 2 }),
-        "the three first are forgotten"
+        "the first three results were evicted"
     );
     for number in 3..count + 3 {
         assert_eq!(
@@ -39,7 +39,7 @@ fn a_number_is_answered_forgotten_or_new() {
 }
 
 #[test]
-fn numbers_may_come_out_of_order_within_the_window() {
+fn out_of_order_numbers_are_accepted() {
     let mut window = Window::default();
     for number in [5, 3, 4] {
         window.remember(number, &receipt(number), CommandFingerprint(1));
@@ -51,13 +51,13 @@ fn numbers_may_come_out_of_order_within_the_window() {
     assert_eq!(
         window.answer(1, || CommandFingerprint(1)),
         Ok(None),
-        "nothing was forgotten, so it cannot have been applied"
+        "nothing was evicted, so command 1 cannot have been applied"
     );
 }
 
-/// A million customers a day: what each of them leaves behind counts.
+/// With a million customers a day, the size of each stored result matters.
 #[test]
-fn answers_take_little_room_and_come_back_as_they_were() {
+fn packed_results_are_compact_and_round_trip() {
     let mut window = Window::default();
     let given = |number: u64| Receipt {
         at_ms: 1_800_000_000_000 + number * 20_000,
@@ -84,7 +84,7 @@ fn answers_take_little_room_and_come_back_as_they_were() {
 }
 
 #[test]
-fn a_window_is_kept_for_a_day() {
+fn unused_window_expires_after_ttl() {
     let mut window = Window::default();
     window.remember(1, &receipt(1_000), CommandFingerprint(1));
     assert!(!window.unused_at(1_000 + limits::IDEMPOTENCY_TTL_MS - 1));
@@ -162,7 +162,7 @@ fn calendar(zone: &str, open_ms: Millis) -> Command {
 }
 
 #[test]
-fn a_number_is_for_one_deed() {
+fn reusing_a_number_for_another_command_is_rejected() {
     let agent = |supervisor| {
         let settings = AgentSettings {
             supervisor,
@@ -221,9 +221,10 @@ fn a_number_is_for_one_deed() {
     }
 }
 
-/// Another node finds other rules, a new id, an owner who is one no more, and hours of another day.
+/// On a retry, another node may apply different rules, generate a new ID, see a different assignee, or compute
+/// different opening hours.
 #[test]
-fn a_retry_through_another_node_is_the_same_deed() {
+fn retry_through_another_node_has_the_same_fingerprint() {
     let participant = Author::Participant { agent: MIA };
     let retries = [
         (start(5, "ann", [("topic", 1)], 5), start(6, "ann", [("topic", 1)], 9)),
@@ -246,7 +247,7 @@ fn a_retry_through_another_node_is_the_same_deed() {
 }
 
 #[test]
-fn the_longest_answer_has_room() {
+fn largest_result_round_trips() {
     let mut window = Window::default();
     window.remember(1, &receipt(1), CommandFingerprint(1));
     let longest = Receipt {

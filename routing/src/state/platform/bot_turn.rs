@@ -71,12 +71,13 @@ fn hand_over(
 ) -> Result<(), Rejection> {
     d.queue(queue)?;
     let own = d.agent(bot)?.settings.clone();
-    // What stands in for a closed queue is often the bot's own.
+    // The substitute for a closed queue is often the bot's own queue, which would undo the handoff.
     let instead = admission::substitute_queue(d, queue).ok();
     let queue = instead.filter(|other| !own.queues.contains_key(other)).unwrap_or(queue);
     start::unassign(d, id, UnassignReason::Transferred)?;
     if own.queues.contains_key(&queue) {
-        // It would get it again at once. Whoever asks it back by name lifts this.
+        // Exclude the bot, or it would be offered the conversation again immediately. Requesting the bot by name lifts
+        // the exclusion.
         offer::exclude_agent(d, id, bot, limits::DURATION_MAX_MS)?;
     }
     let at_ms = d.at_ms;

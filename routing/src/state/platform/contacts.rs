@@ -1,4 +1,4 @@
-//! Contact updates. They produce events only and are not kept in the state.
+//! Contact updates. They only emit events and are not stored in the state.
 
 use std::sync::Arc;
 
@@ -29,7 +29,7 @@ pub(crate) fn update(
             ContactUpdate::Address { channel, address, .. } => {
                 validate::channel(channel)?;
                 if address.is_empty() {
-                    return Err(validate::invalid("address", "empty"));
+                    return Err(validate::invalid("address", "must not be empty"));
                 }
                 validate::at_most("address", address.len(), limits::ADDRESS_MAX_BYTES)?;
             }
@@ -41,7 +41,8 @@ pub(crate) fn update(
     Ok(d.receipt())
 }
 
-/// What the visitor has begun goes on as the customer's, and so does what was told of them.
+/// Moves an anonymous visitor's conversations to an identified customer, and merges the visitor's contact data into the
+/// customer's.
 pub(crate) fn identify(d: &mut Draft<'_>, visitor: &CustomerId, customer: &CustomerId) -> Result<Receipt, Rejection> {
     validate::customer(customer)?;
     others(customer, visitor)?;
@@ -77,7 +78,7 @@ fn validate_feedback(kind: &FeedbackKind) -> Result<(), Rejection> {
 fn others(customer: &CustomerId, other: &CustomerId) -> Result<(), Rejection> {
     validate::customer(other)?;
     match customer == other {
-        true => Err(validate::invalid("customer", "nobody is merged with themselves")),
+        true => Err(validate::invalid("customer", "a contact cannot be merged with itself")),
         false => Ok(()),
     }
 }

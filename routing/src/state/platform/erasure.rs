@@ -15,7 +15,7 @@ use crate::state::rows::conversation::Stage;
 use crate::state::rows::tenant::TenantRows;
 use crate::state::validate;
 
-/// What becomes of the keys once a command is certain.
+/// A change to the tenant's encryption keys, applied once the command has succeeded.
 pub(crate) enum KeyChange {
     Begin(Seed),
     Conversation(ConversationId),
@@ -25,14 +25,18 @@ pub(crate) enum KeyChange {
 
 pub(crate) fn initialize_keys(d: &mut Draft<'_>, seed: Seed) -> Result<Receipt, Rejection> {
     if d.stored().keys.any() {
-        let what = "the tenant's keys".to_owned();
+        let what = "the tenant's encryption key seed".to_owned();
         return Err(Rejection::AlreadyExists { what });
     }
     change(d, KeyChange::Begin(seed));
     Ok(d.receipt())
 }
 
-/// What the state has of these customers goes with them.
+/// Erases the listed conversations and customers, including those customers' conversations and idempotency windows.
+///
+/// # Errors
+/// Rejects the command if the caller is not permitted to erase, the tenant has no keys, a list is invalid, or an
+/// affected conversation is not closed.
 pub(crate) fn erase_listed(
     d: &mut Draft<'_>,
     conversations: &[ConversationId],
@@ -72,11 +76,12 @@ pub(crate) fn erase_listed(
     Ok(d.receipt())
 }
 
-/// Those that are open, or may be reopened, are forgotten when they have left.
+/// Purges the conversations under retention rule `rule` that started before `before_ms`. Those that are open or can
+/// still be reopened are purged once they are archived.
 pub(crate) fn purge_older_than(d: &mut Draft<'_>, rule: RuleNumber, before_ms: Millis) -> Result<Receipt, Rejection> {
     has_keys(d)?;
     if before_ms > d.at_ms {
-        return Err(validate::invalid("before_ms", "it is not over yet"));
+        return Err(validate::invalid("before_ms", "must not be in the future"));
     }
     let began_ms = |id: &ConversationId| (id.0 >> 80) as Millis;
     let ids = d.stored().conversations.iter().map(|(id, _)| *id);
@@ -89,7 +94,10 @@ pub(crate) fn purge_older_than(d: &mut Draft<'_>, rule: RuleNumber, before_ms: M
 fn has_keys(d: &Draft<'_>) -> Result<(), Rejection> {
     match d.stored().keys.any() {
         true => Ok(()),
-        false => Err(validate::invalid("tenant", "it has no keys yet: try again in a moment")),
+        false => Err(validate::invalid(
+            "tenant",
+            "encryption keys are not initialized yet; retry shortly",
+        )),
     }
 }
 

@@ -100,7 +100,7 @@ pub(crate) fn set_push_subscription(
     Ok(d.receipt_for(id))
 }
 
-/// Checks the limits of every part.
+/// Checks every part of a conversation's feature state against its limits.
 pub(crate) fn check(state: &FeatureState) -> Result<(), Rejection> {
     check_tags(&state.tags)?;
     let (mentioned, external) = (state.mentioned.len(), state.external_participants.len());

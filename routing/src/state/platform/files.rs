@@ -21,11 +21,11 @@ pub(crate) fn begin(
     (name, bytes): (&str, u64),
 ) -> Result<Receipt, Rejection> {
     message::may_post(d, conversation, &author(d, conversation, by)?)?;
-    validate::name("name of the file", name)?;
+    validate::name("file name", name)?;
     if bytes == 0 {
-        return Err(validate::invalid("file", "it is empty"));
+        return Err(validate::invalid("file", "must not be empty"));
     }
-    validate::within("length of the file", bytes, limits::FILE_MAX_BYTES)?;
+    validate::within("file size in bytes", bytes, limits::FILE_MAX_BYTES)?;
     let stored = d.stored();
     if stored.uploads.contains_key(&file) {
         return Err(Rejection::AlreadyExists { what: file.to_string() });
@@ -41,7 +41,7 @@ pub(crate) fn begin(
     }
     let uploads = stored.uploads.len() + 1 - d.changes.uploads.len();
     validate::at_most("number of uploads", uploads, limits::UPLOADS_MAX)?;
-    validate::within("length of all files", all + bytes, limits::FILES_MAX_BYTES)?;
+    validate::within("total size of all files in bytes", all + bytes, limits::FILES_MAX_BYTES)?;
     d.changes.files_bytes = Some(all + bytes);
     let upload = Upload {
         conversation,
@@ -67,8 +67,8 @@ pub(crate) fn append(d: &mut Draft<'_>, file: FileId, offset: u64, content: &Blo
     let part = rest.min(limits::FILE_PART_MAX_BYTES as u64);
     if content.0.len() as u64 != part {
         return Err(validate::invalid(
-            "part of a file",
-            format!("it has {part} bytes, not {}", content.0.len()),
+            "file part",
+            format!("expected {part} bytes, but received {}", content.0.len()),
         ));
     }
     let conversation = upload.conversation;
@@ -116,7 +116,7 @@ pub(crate) fn finish(
     };
     let receipt = message::post(d, conversation, said)?;
     if let Some(seq) = receipt.seq {
-        // It came with what a program wrote.
+        // A file that directly follows an automatic reply by the same author is an attachment of that reply.
         let before = (seq - 1, by);
         d.conversation_mut(conversation)?.update_delivery(|delivery| {
             if delivery.automatic_replies.last() == Some(&before) {
@@ -143,7 +143,8 @@ pub(crate) fn finish(
     Ok(receipt)
 }
 
-/// As whom they send it now: the conversation may have another agent than when they began.
+/// Returns the author to record for a file. It is determined again when the upload finishes, because the assignee may
+/// have changed.
 fn author(d: &Draft<'_>, conversation: ConversationId, by: &Principal) -> Result<Author, Rejection> {
     let row = d.conversation(conversation)?;
     let participants = &row.features().external_participants;
@@ -166,14 +167,15 @@ fn author(d: &Draft<'_>, conversation: ConversationId, by: &Principal) -> Result
     })
 }
 
-/// What is whole is no part of the state: whoever removes it says how long it was.
+/// Removes a file or an incomplete upload. The state does not track finished files, so the caller supplies the size in
+/// `bytes`.
 pub(crate) fn remove(d: &mut Draft<'_>, file: FileId, bytes: u64) -> Result<Receipt, Rejection> {
     let stored = d.stored();
     let (length, received) = match stored.uploads.get(&file) {
         Some(upload) => (upload.bytes, upload.received),
         None => (bytes, bytes),
     };
-    validate::within("length of the file", length, limits::FILE_MAX_BYTES)?;
+    validate::within("file size in bytes", length, limits::FILE_MAX_BYTES)?;
     d.changes.files_bytes = Some(stored.files_bytes.saturating_sub(length));
     d.changes.uploads.push((file, None));
     let bytes = received;

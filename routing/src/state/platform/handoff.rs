@@ -16,7 +16,7 @@ use crate::state::draft::Draft;
 use crate::state::rows::conversation::Stage;
 use crate::state::validate;
 
-/// Rules and agents see it by this name.
+/// The conversation attribute that tells routing rules and agents that the customer requested a human.
 const HUMAN_REQUESTED: &str = "wants_person";
 
 pub(crate) fn request(d: &mut Draft<'_>, id: ConversationId) -> Result<Receipt, Rejection> {
@@ -52,7 +52,7 @@ pub(crate) fn request(d: &mut Draft<'_>, id: ConversationId) -> Result<Receipt, 
     Ok(d.receipt_for(id))
 }
 
-/// What it asks for changes with this; an offer that stands is not taken back.
+/// Restricts the conversation to human agents and sets [`HUMAN_REQUESTED`]. This does not withdraw a pending offer.
 fn require_human(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
     let row = d.conversation_mut(id)?;
     let is_none = Selector::not_a_bot();

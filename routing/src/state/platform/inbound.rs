@@ -18,15 +18,15 @@ use crate::state::draft::Draft;
 use crate::state::rows::conversation::Conversation;
 use crate::state::validate;
 
-/// What came.
+/// An inbound message from a channel provider.
 pub(crate) struct Received<'a> {
     pub from: &'a ChannelAddress,
     pub provider: ProviderId,
-    /// The conversation that it answers, as far as the message says so.
+    /// The conversation that the message replies to, if the message identifies one.
     pub thread: Option<ConversationId>,
-    /// Goes on with what was closed a short time ago; otherwise only when the message names it.
+    /// Whether the message may reopen a recently closed conversation even if `thread` does not name it.
     pub continues_recent: bool,
-    /// Nobody has to read it, if it answers a campaign.
+    /// Whether the message is an opt-out, such as `STOP`. An opt-out does not reopen a closed campaign conversation.
     pub is_opt_out: bool,
     pub body: &'a Body,
 }
@@ -52,7 +52,7 @@ pub(crate) fn receive(d: &mut Draft<'_>, who: NewConversation<'_>, came: &Receiv
     let by_program = (who.attributes.get(AUTOMATIC)).is_some_and(|why| *why != Value::Bool(false));
     let place = match thread {
         Some(thread) => Some(thread),
-        // A mail that answers none of ours is about something else.
+        // An email that is not a reply to one of ours is about a different topic.
         None if who.attributes.contains_key(SUBJECT) => None,
         None => last_addressed(d, &beside, &theirs, came.from),
     };
@@ -68,7 +68,7 @@ pub(crate) fn receive(d: &mut Draft<'_>, who: NewConversation<'_>, came: &Receiv
         record_inbound(d, id, came.provider, by_program.map(|seq| (seq, author)))?;
         return Ok(receipt);
     }
-    // What is over, and was somebody else's, is not theirs to go on with.
+    // An external participant cannot reopen another customer's closed conversation.
     let thread = thread.filter(|id| external_author(d, *id, came.from).is_none());
     let continues_recent = |id: &ConversationId| d.conversation(*id).is_ok_and(|row| close::may_continue(d, row));
     let is_last = |id: &&ConversationId| {
@@ -85,7 +85,8 @@ pub(crate) fn receive(d: &mut Draft<'_>, who: NewConversation<'_>, came: &Receiv
     let place = thread
         .filter(continues_recent)
         .or_else(|| theirs.iter().rev().find(is_last).copied())
-        // Who has as many as one may have is heard all the same.
+        // If the customer is at the conversation limit, append to an open conversation instead of rejecting the
+        // message.
         .or_else(|| {
             let is_full = start::check_customer_limits(d, &who).is_err();
             theirs.iter().rev().filter(|_| is_full).find(on_channel).copied()
@@ -94,14 +95,15 @@ pub(crate) fn receive(d: &mut Draft<'_>, who: NewConversation<'_>, came: &Receiv
     let is_automatic = place.is_some() && by_program;
     let receipt = match place {
         Some(id) => {
-            // What a message says of itself (its subject, whether a program wrote it) is known before anybody, or any bot, reads it.
+            // Set the message's attributes, such as its subject and whether it is automated, before an agent or bot
+            // sees it.
             let by_customer = is_from_customer(d.conversation(id)?, customer, came);
             let said = who
                 .attributes
                 .iter()
                 .filter(|(name, _)| by_customer || *name == AUTOMATIC);
             let said = said.map(|(name, value)| (name.clone(), Some(value.clone()))).collect();
-            // No room for them costs the details, not the message.
+            // If the attributes exceed a limit, drop them but still accept the message.
             _ = message::update_attributes(d, id, &said, message::AttributeSource::Client);
             let said = EntryKind::Message {
                 author: Author::Customer,
@@ -122,7 +124,8 @@ pub(crate) fn receive(d: &mut Draft<'_>, who: NewConversation<'_>, came: &Receiv
         }
     };
     let id = receipt.conversation.ok_or(Rejection::NothingOutstanding)?;
-    // Somebody to whom a mail was passed on is heard, and answers still go to the customer; a program's address is nobody's.
+    // Accept messages from the recipients of a forwarded email, but keep sending replies to the customer. Never switch
+    // to an automated sender's address.
     let reach = (is_from_customer(d.conversation(id)?, customer, came) && !is_automatic).then(|| came.from.clone());
     let at_ms = d.at_ms;
     d.conversation_mut(id)?.update_delivery(|delivery| {
@@ -134,7 +137,8 @@ pub(crate) fn receive(d: &mut Draft<'_>, who: NewConversation<'_>, came: &Receiv
     Ok(receipt)
 }
 
-/// It is known when it comes again; and what a program has said.
+/// Records the provider's message ID for deduplication, and marks the entry as an automatic reply if `by_program` is
+/// set.
 fn record_inbound(
     d: &mut Draft<'_>,
     id: ConversationId,
@@ -150,7 +154,8 @@ fn record_inbound(
     Ok(())
 }
 
-/// Of the conversations in which somebody takes part, and of their own, the one in which they were told something last.
+/// Returns the most recently active open conversation of the sender at `from`, whether they are its customer or an
+/// external participant.
 fn last_addressed(
     d: &Draft<'_>,
     beside: &[ConversationId],
@@ -169,7 +174,7 @@ fn last_addressed(
     open.max().map(|(_, id)| id)
 }
 
-/// As whom somebody writes who takes part in this conversation, and is not its customer.
+/// Returns the author to record if `from` is the address of an external participant in the conversation.
 fn external_author(d: &Draft<'_>, id: ConversationId, from: &ChannelAddress) -> Option<Author> {
     let row = d.conversation(id).ok()?;
     let participants = &row.features().external_participants;
@@ -177,7 +182,8 @@ fn external_author(d: &Draft<'_>, id: ConversationId, from: &ChannelAddress) -> 
     Some(Author::External { name })
 }
 
-/// Whether its customer writes, as far as one can know.
+/// Returns whether an inbound message appears to come from the conversation's customer, judging by the customer ID or
+/// the sender's address.
 fn is_from_customer(row: &Conversation, customer: &CustomerId, came: &Received<'_>) -> bool {
     let is_given =
         |value: &Value| matches!(value, Value::Text(address) if address.eq_ignore_ascii_case(&came.from.address));
@@ -186,7 +192,8 @@ fn is_from_customer(row: &Conversation, customer: &CustomerId, came: &Received<'
         || row.attributes.get(EMAIL).is_some_and(is_given)
 }
 
-/// What became of a message that went out.
+/// Records the delivery status of an outbound message. A status for an unknown provider ID is stored until that ID is
+/// known.
 pub(crate) fn update_delivery_status(
     d: &mut Draft<'_>,
     sent: &SentMessage,
@@ -218,7 +225,7 @@ fn apply_delivery_status(
 ) -> Result<Receipt, Rejection> {
     let concerns_customer = !matches!(status, DeliveryStatus::Missed(_));
     if concerns_customer && d.conversation(id)?.delivery().failed.contains(&seq) {
-        // What comes after a failure is about another part of it, or wrong.
+        // Ignore updates after a failure. They either concern another part of the message or are wrong.
         return Ok(d.receipt_for(id));
     }
     if concerns_customer {
@@ -279,24 +286,29 @@ fn find(d: &Draft<'_>, sent: &SentMessage) -> Option<(ConversationId, Seq)> {
 }
 
 impl crate::state::Tenant {
-    /// Those in which somebody takes part by a channel, and is not its customer.
+    /// Returns the conversations that have an external participant with this address.
     pub(crate) fn conversations_of_external(&self, reach: &ChannelAddress) -> impl Iterator<Item = ConversationId> {
         let range = (reach.clone(), ConversationId(0))..=(reach.clone(), ConversationId(u128::MAX));
         self.index.external_participants.range(range).map(|(_, id)| *id)
     }
 
-    /// Where the customer of a conversation was last heard from; `None`: they are connected, or it has left the state.
+    /// Returns the channel address from which a conversation's customer last wrote.
+    ///
+    /// Returns `None` if the customer uses a direct connection, such as web chat, or the conversation is unknown or
+    /// archived.
     pub fn reach(&self, conversation: ConversationId) -> Option<&ChannelAddress> {
         self.stored.conversations.get(&conversation)?.delivery().reach.as_ref()
     }
 
-    /// Whether a program has said this for somebody: nobody is told of it.
+    /// Returns whether transcript entry `seq` is a recent automatic reply, such as an out-of-office email. Automatic
+    /// replies are not forwarded to other participants.
     pub fn is_automatic_reply(&self, conversation: ConversationId, seq: Seq) -> bool {
         let row = self.stored.conversations.get(&conversation);
         row.is_some_and(|row| row.delivery().automatic_replies.iter().any(|(said, _)| *said == seq))
     }
 
-    /// Whether the customer's provider has taken this, as far as is known.
+    /// Returns whether the customer's channel provider is known to have accepted the message at transcript position
+    /// `seq`.
     pub fn is_taken(&self, conversation: ConversationId, seq: Seq) -> bool {
         self.stored.conversations.get(&conversation).is_some_and(|row| {
             let mut read = row.notes.read.iter();
@@ -306,7 +318,8 @@ impl crate::state::Tenant {
         })
     }
 
-    /// Whether the customer has left the page where they wrote.
+    /// Returns whether the customer has disconnected, for example by closing the chat page. Returns `false` for an
+    /// unknown conversation.
     pub fn has_left(&self, conversation: ConversationId) -> bool {
         let row = self.stored.conversations.get(&conversation);
         row.is_some_and(|row| !row.customer_present())

@@ -14,15 +14,15 @@ use crate::state::rows::tenant::Tenant;
 use crate::state::validate;
 use crate::view::Mention;
 
-/// What becomes of an agent's list.
+/// A change to an agent's list of unread mentions.
 pub(crate) enum Change {
-    /// One more.
+    /// Adds a mention to the list.
     Add(AgentId, Mention),
-    /// Those up to this item of their stream are gone.
+    /// Removes the mentions up to and including this position in the agent's event stream.
     Seen(AgentId, u64),
 }
 
-/// A note, and who should look at it. From then on they may read the conversation.
+/// Adds an internal note that mentions `recipients`, and gives those agents read access to the conversation.
 pub(crate) fn mention(
     d: &mut Draft<'_>,
     id: ConversationId,
@@ -30,7 +30,7 @@ pub(crate) fn mention(
     (body, recipients): (&Body, &[AgentId]),
 ) -> Result<Receipt, Rejection> {
     validate::at_most(
-        "number of colleagues mentioned",
+        "number of agents mentioned in the note",
         recipients.len(),
         limits::MENTIONED_MAX,
     )?;
@@ -82,7 +82,7 @@ fn add(
     Ok(())
 }
 
-/// An agent has seen their list up to an item of their stream.
+/// Marks an agent's mentions as read, up to and including position `until` in the agent's event stream.
 pub(crate) fn seen(d: &mut Draft<'_>, agent: AgentId, until: u64) -> Result<Receipt, Rejection> {
     d.agent(agent)?;
     d.changes.mentions.push(Change::Seen(agent, until));
@@ -90,7 +90,7 @@ pub(crate) fn seen(d: &mut Draft<'_>, agent: AgentId, until: u64) -> Result<Rece
 }
 
 impl Tenant {
-    /// Where an agent is mentioned and has not looked yet, oldest first.
+    /// Returns an agent's unread mentions, oldest first.
     pub fn mentions(&self, agent: AgentId) -> &[Mention] {
         self.stored.mentions.get(&agent).map_or(&[], Vec::as_slice)
     }

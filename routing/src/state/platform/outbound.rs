@@ -15,19 +15,20 @@ use crate::state::draft::Draft;
 use crate::state::rows::conversation::{Alarm, Stage};
 use crate::state::validate;
 
-/// What is said, and how fast.
+/// The first message of an outbound conversation, and its pacing.
 pub(crate) struct Outbound<'a> {
     pub to: &'a ChannelAddress,
-    /// Whose agents have the answers.
+    /// The queue that receives the customer's reply.
     pub queue: QueueId,
     pub body: &'a Body,
-    /// For so long an answer belongs to it.
+    /// The time in milliseconds during which a reply reopens this conversation.
     pub reply_window_ms: u64,
-    /// So long after it the next may leave that the same queue answers for; 0: somebody has asked for this one, and the others do not matter.
+    /// The minimum delay in milliseconds before the next paced message for the same queue. Zero exempts this message
+    /// from pacing.
     pub pace_ms: u64,
 }
 
-/// When the next may leave for which this queue answers.
+/// A queue, and the earliest time at which its next campaign message may be sent.
 pub(crate) type Pace = (QueueId, Millis);
 
 pub(crate) fn begin(d: &mut Draft<'_>, who: NewConversation<'_>, said: &Outbound<'_>) -> Result<Receipt, Rejection> {
@@ -35,7 +36,7 @@ pub(crate) fn begin(d: &mut Draft<'_>, who: NewConversation<'_>, said: &Outbound
     validate::name("account", &said.to.account)?;
     validate::at_most("address", said.to.address.len(), limits::ADDRESS_MAX_BYTES)?;
     validate::body(said.body)?;
-    validate::duration("answers_ms", said.reply_window_ms)?;
+    validate::duration("reply_window_ms", said.reply_window_ms)?;
     validate::duration("pace_ms", said.pace_ms)?;
     d.queue(said.queue)?;
     let at_ms = d.at_ms;
@@ -87,7 +88,7 @@ pub(crate) fn start(d: &mut Draft<'_>, start: &OutboundStart) -> Result<Receipt,
     if d.resource(&account).is_none() {
         return Err(Rejection::UnknownResource(account.to_string()));
     }
-    // Nobody is waiting on a page, so a closed or full queue is no reason to refuse it.
+    // The customer is not waiting in a live chat, so accept the conversation even if the queue is closed or full.
     d.asynchronous = true;
     start::begin(d, who, start.message.as_ref())
 }

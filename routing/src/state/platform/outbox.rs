@@ -27,11 +27,12 @@ pub(crate) struct Outbox {
     pub unsent: Vec<Unsent>,
 }
 
-/// A message that waits for its provider.
+/// A message that its channel provider has not accepted yet.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Unsent {
     pub seq: Seq,
-    /// Fixed when the message is written. If it followed the customer to another account, that account's sender might have passed it already.
+    /// The destination, fixed when the message is written. If the message moved to another channel account, that
+    /// account's sender might already have read past it in the feed.
     to: ChannelAddress,
     deadline_ms: Millis,
 }

@@ -12,7 +12,8 @@ use crate::resources::{Checkpoint, Needed, ResourceChange, ResourceContent, Reso
 use crate::state::draft::Draft;
 use crate::state::validate;
 
-/// A resource that is there. What it says is no part of the state: it is told as an event, under this version.
+/// The metadata of a configuration resource. The state does not store the resource's body, which is emitted in an event
+/// with this version.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Resource {
     pub version: u64,
@@ -38,7 +39,10 @@ pub(crate) fn change(
     {
         named(resource)?;
         if d.changes.resources.contains_key(resource) {
-            return Err(validate::invalid(&resource.to_string(), "it is changed twice"));
+            return Err(validate::invalid(
+                &resource.to_string(),
+                "appears more than once in the list of changes",
+            ));
         }
         let row = d.resource(resource);
         let current = row.map_or(0, |row| row.version);
@@ -86,7 +90,8 @@ pub(crate) fn change(
     })
 }
 
-/// No event tells of it, and the resource stays in its version.
+/// Replaces a resource's checkpoint if its revision is `expected`. This emits no event and does not change the
+/// resource's version.
 pub(crate) fn checkpoint(
     d: &mut Draft<'_>,
     resource: &ResourceId,
@@ -120,7 +125,7 @@ fn named(resource: &ResourceId) -> Result<(), Rejection> {
     for (what, text) in [("kind", &resource.kind), ("name", &resource.name)] {
         validate::name(what, text)?;
         if text.chars().any(char::is_control) {
-            return Err(validate::invalid(what, "there is a control character in it"));
+            return Err(validate::invalid(what, "must not contain control characters"));
         }
     }
     Ok(())
@@ -132,10 +137,10 @@ fn within_limits(resource: &ResourceId, content: &ResourceContent) -> Result<(),
         content.body.len(),
         limits::RESOURCE_BODY_MAX_BYTES,
     )?;
-    validate::at_most("what a resource names", content.needs.len(), limits::RESOURCE_NEEDS_MAX)
+    validate::at_most("number of references", content.needs.len(), limits::RESOURCE_NEEDS_MAX)
 }
 
-/// Whatever the resources name is there after all changes.
+/// Checks that all queues and resources that are referenced by a resource still exist after the changes.
 fn check_dependencies(d: &Draft<'_>, changes: &[ResourceChange]) -> Result<(), Rejection> {
     for needed in changes
         .iter()
@@ -160,7 +165,7 @@ fn check_dependencies(d: &Draft<'_>, changes: &[ResourceChange]) -> Result<(), R
     Ok(())
 }
 
-/// The first resource that names it.
+/// Returns the first resource that references `needed`, if any.
 pub(crate) fn first_dependent<'d>(d: &'d Draft<'_>, needed: &Needed) -> Option<&'d ResourceId> {
     let mut all = d.resources();
     all.find(|(_, row)| row.needs.contains(needed)).map(|(id, _)| id)

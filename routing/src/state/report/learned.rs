@@ -1,4 +1,5 @@
-//! What is learned: speeds of agents, rates of queues, work of the day.
+//! Statistics that routing uses: handle times of agents and queues, customer patience, recent service levels and daily
+//! assignment counts.
 
 use super::{Leg, ReportFold};
 use crate::ids::{AgentId, Channel, Millis, QueueId};
@@ -8,19 +9,18 @@ use crate::state::rows::conversation::Conversation;
 use crate::view::{HandleTimes, QueueRates, SPEED_LEVELS};
 use std::sync::Arc;
 
-/// The mean moves by 1/`weight` of the way; rounded to the nearest.
+/// Returns an exponential moving average after a new sample with weight `1 / weight`, rounded to the nearest integer.
 fn smoothed(mean: u64, sample: u64, weight: u64) -> u64 {
     let sum = u128::from(mean) * u128::from(weight - 1) + u128::from(sample) + u128::from(weight / 2);
     u64::try_from(sum / u128::from(weight)).unwrap_or(u64::MAX)
 }
 
-/// First moment of the tenant's day that `at_ms` is in: by the days that the settings name, after the last of them, and where
-/// there are none, by 24 hours.
+/// Returns the start of the tenant's day that contains `at_ms`. Days outside the configured range last 24 hours.
 pub(super) fn day_of(routing: &RoutingSettings, at_ms: Millis) -> Millis {
     routing.day_start_ms(at_ms)
 }
 
-/// One more observation.
+/// Adds a handle time to the moving average for the concurrency level `at_once`.
 fn observe(speeds: &mut HandleTimes, at_once: u64, took_ms: u64) {
     let level = usize::try_from(at_once.max(1) - 1).map_or(SPEED_LEVELS - 1, |level| level.min(SPEED_LEVELS - 1));
     speeds.handle_ms[level] = match speeds.seen[level] {
@@ -31,13 +31,13 @@ fn observe(speeds: &mut HandleTimes, at_once: u64, took_ms: u64) {
 }
 
 impl ReportFold<'_> {
-    /// A leg was handled to its end.
+    /// Updates an agent's average handle times with a completed leg.
     pub(super) fn learn_from(&mut self, agent: AgentId, leg: &Leg) {
         let working_ms = leg.talk_ms + leg.wrap_ms;
         if working_ms == 0 {
             return;
         }
-        // The mean of the conversations that they had at once, rounded to the nearest.
+        // The agent's mean number of concurrent conversations, rounded to the nearest integer.
         let at_once = (leg.crowd_ms + working_ms / 2) / working_ms;
         if let Some(row) = self.agent_mut(agent) {
             let mut speeds = *row.speeds;
@@ -46,7 +46,7 @@ impl ReportFold<'_> {
         }
     }
 
-    /// For how long a leg took a slot: a pause takes none.
+    /// Updates the queue's average handle time with the time that a leg used an agent's capacity. Pauses do not count.
     pub(super) fn learn_slot(&mut self, row: &Conversation, leg: &Leg) {
         let took_ms = leg.talk_ms + leg.wrap_ms;
         let Some(queue) = row.queue else { return };
@@ -59,9 +59,11 @@ impl ReportFold<'_> {
         });
     }
 
-    /// Somebody's wait for the first answer is over. Patience is the waiting time of all per abandonment, the mean of an
-    /// exponential patience when the waits of the answered are cut short (Brown et al. 2005, §5): between one abandonment and the next all waits
-    /// are added up, and each such sum is one observation.
+    /// Updates the queue's patience estimate and recent service level when a wait ends.
+    ///
+    /// Mean patience is estimated as the total waiting time per abandonment. This assumes exponentially distributed
+    /// patience, with answered waits as censored observations (Brown et al. 2005, §5). The sum of all waits between two
+    /// abandonments is one sample.
     pub(super) fn learn_wait(&mut self, queue: Option<QueueId>, waited_ms: u64, abandoned: bool) {
         let Some(queue) = queue.filter(|queue| self.queue(*queue).is_some()) else {
             return;
@@ -80,7 +82,8 @@ impl ReportFold<'_> {
         self.recent(queue);
     }
 
-    /// Service level of this and the last quarter hour, abandonment ignored.
+    /// Recomputes the queue's service level over the current and previous 15-minute intervals. Abandonments within the
+    /// SLA threshold are ignored.
     pub(super) fn recent(&mut self, queue: QueueId) {
         let quarter_ms = quarter_hour_of(self.at_ms);
         let (mut offered, mut within) = (0u64, 0u64);
@@ -110,7 +113,7 @@ impl ReportFold<'_> {
         });
     }
 
-    /// Changes what is known of a queue, if the queue still is.
+    /// Updates a queue's statistics, if the queue still exists.
     fn rates(&mut self, queue: QueueId, change: impl FnOnce(&mut QueueRates)) {
         let Some(row) = self.queue(queue) else { return };
         let mut rates = row.rates;
@@ -122,7 +125,7 @@ impl ReportFold<'_> {
         }
     }
 
-    /// One more today.
+    /// Counts an assignment toward the agent's daily total.
     pub(super) fn given_to(&mut self, agent: AgentId) {
         let today_ms = day_of(self.routing, self.at_ms);
         if let Some(row) = self.agent_mut(agent) {
@@ -134,7 +137,7 @@ impl ReportFold<'_> {
         }
     }
 
-    /// What was done on another day does not count today.
+    /// Resets the agent's daily assignment count if a new day has started.
     pub(super) fn begin_day(&mut self, agent: AgentId) {
         let today_ms = day_of(self.routing, self.at_ms);
         let stale = self.agent(agent);
@@ -154,7 +157,7 @@ mod tests {
     const DAY_MS: u64 = 24 * 3_600_000;
 
     #[test]
-    fn a_day_begins_where_the_settings_say_and_every_24_hours_after_the_last() {
+    fn days_follow_configured_starts_then_24_hour_periods() {
         let utc = RoutingSettings::default();
         assert_eq!(day_of(&utc, 0), 0);
         assert_eq!(day_of(&utc, DAY_MS * 3 + 5), DAY_MS * 3);
@@ -171,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn speeds_are_kept_by_concurrency() {
+    fn handle_times_are_tracked_per_concurrency_level() {
         let mut speeds = HandleTimes::default();
         observe(&mut speeds, 0, 1);
         observe(&mut speeds, 2, 80);

@@ -1,4 +1,4 @@
-//! Legs: one agent's having of a conversation.
+//! Measures legs. A leg is the period during which one agent is assigned to a conversation, including wrap-up.
 
 use serde::{Deserialize, Serialize};
 
@@ -7,24 +7,24 @@ use crate::event::{Event, UnassignReason};
 use crate::ids::{AgentId, ConversationId, Millis};
 use crate::state::rows::conversation::{Conversation, Stage};
 
-/// What has been measured of the current leg, kept with the conversation.
+/// The measurements of the current agent's assignment (a leg), stored with the conversation.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Leg {
-    /// Everything before is in the sums.
+    /// The time up to which the totals have been accumulated.
     pub at_ms: Millis,
-    /// The agent's clocks then.
+    /// The agent's attention counter at `at_ms`. `crowd_then_ms` is the concurrency counter at the same time.
     pub attention_then: u64,
     pub crowd_then_ms: u64,
     pub talk_ms: u64,
     pub hold_ms: u64,
     pub wrap_ms: u64,
-    /// Share of the agent's attention, in 1/[`crate::report::ATTENTION_ONE`] ms.
+    /// The conversation's share of the agent's time, in units of 1/[`crate::report::ATTENTION_ONE`] ms.
     pub attention: u64,
-    /// ∫k(t)dt while it had any of their attention.
+    /// The agent's number of concurrent conversations, integrated over the time that this one was not paused.
     pub crowd_ms: u64,
 }
 
-/// How a leg ended.
+/// The reason that an agent's assignment ended.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum LegEnd {
     Handled,
@@ -47,7 +47,7 @@ fn owner(row: Option<&Conversation>) -> Option<(AgentId, Millis)> {
 }
 
 impl Leg {
-    /// Up to now, as what it was.
+    /// Adds the time up to `at_ms` to the totals for the stage `was`.
     fn settle(&mut self, was: &Stage, at_ms: Millis, (attention, crowd_ms): (u64, u64)) {
         let span_ms = at_ms.saturating_sub(self.at_ms);
         match was {
@@ -74,7 +74,7 @@ impl Leg {
 }
 
 impl ReportFold<'_> {
-    /// Goes on with a leg, ends it, begins one.
+    /// Continues, ends or starts a leg, depending on how the conversation's assignment changed.
     pub(super) fn leg(&mut self, before: Option<&Conversation>, after: Option<&mut Conversation>) {
         let (was, is) = (owner(before), owner(after.as_deref()));
         let mut leg = None;
@@ -142,7 +142,7 @@ impl ReportFold<'_> {
                 figures.handle_times.record(leg.all_ms());
             }
         });
-        // However it ended, it took a slot for so long.
+        // The leg used the agent's capacity for this long, however it ended.
         self.learn_slot(row, leg);
         if done {
             self.learn_from(agent, leg);

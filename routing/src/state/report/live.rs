@@ -1,4 +1,4 @@
-//! What may be asked of the KPIs that the state has.
+//! Queries for real-time KPIs.
 
 use std::collections::BTreeMap;
 
@@ -8,23 +8,29 @@ use crate::report::{AgentTime, Metrics, RowKey, Subject};
 use crate::state::rows::tenant::Tenant;
 use crate::view::QueueRates;
 
-/// Who waits in a queue with one priority: how many, and since when the first of them.
+/// A summary of the conversations that are waiting in one queue at one priority.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct WaitingClass {
-    /// Waiting and offered.
+    /// The number of conversations that are waiting or have a pending offer.
     pub waiting: u32,
-    /// Began to wait, the one who did so first.
+    /// The time at which the oldest of these conversations began to wait.
     pub oldest_since_ms: Millis,
 }
 
 impl Tenant {
-    /// The KPIs that the state still has, by quarter hour: the current one, the last [`crate::limits::REPORT_INTERVALS_KEPT`],
-    /// and late news of older ones. Agents' time is counted up to their last change, or the quarter hour's beginning.
+    /// Returns the KPI rows that are still in memory, ordered by 15-minute interval.
+    ///
+    /// They cover the current interval, the previous [`crate::limits::REPORT_INTERVALS_KEPT`] intervals, and late
+    /// updates to older ones. An agent's time is included only up to their last change or the start of the current
+    /// interval, whichever is later.
     pub fn report(&self) -> impl Iterator<Item = (&RowKey, &Metrics)> {
         self.stored.report.rows.iter().map(|(key, row)| (key, &**row))
     }
 
-    /// Agents' time in the quarter hours from `from_ms` that the state has, up to `at_ms`: also what has not been booked yet.
+    /// Returns each agent's time totals from `from_ms` to the current time `at_ms`.
+    ///
+    /// The totals cover the 15-minute intervals that are still in memory, and the time that has not been recorded in a
+    /// row yet.
     pub fn agents_time(&self, from_ms: Millis, at_ms: Millis) -> BTreeMap<AgentId, AgentTime> {
         let Report { rows, meters, .. } = &self.stored.report;
         let mut times: BTreeMap<AgentId, AgentTime> = BTreeMap::new();
@@ -40,7 +46,8 @@ impl Tenant {
         times
     }
 
-    /// Who waits, by queue and priority, in this order. Looks at no conversation.
+    /// Returns a summary of the waiting conversations for each `(queue, priority)` pair, in ascending order. This reads
+    /// an index and does not scan conversations.
     pub fn waiting_classes(&self) -> impl Iterator<Item = ((QueueId, u8), WaitingClass)> {
         self.index.queues.iter().flat_map(|(queue, now)| {
             now.classes.iter().filter_map(|(priority, class)| {
@@ -55,7 +62,8 @@ impl Tenant {
         })
     }
 
-    /// So many of those who have waited longest in a queue, the longest first: since when, and who.
+    /// Returns up to `most` of the longest-waiting conversations in a queue, oldest first, each with the time at which
+    /// it began to wait.
     pub fn longest_waiting(&self, queue: QueueId, most: usize) -> Vec<(Millis, ConversationId)> {
         let oldest = self.index.queues.get(&queue).map(|now| now.oldest_of_all(most));
         oldest
@@ -65,7 +73,8 @@ impl Tenant {
             .collect()
     }
 
-    /// What has been observed of a queue.
+    /// Returns a queue's observed handle time, customer patience and recent service level, or `None` if the queue does
+    /// not exist.
     pub fn rates(&self, queue: QueueId) -> Option<QueueRates> {
         self.stored.queues.get(&queue).map(|row| row.rates)
     }

@@ -1,4 +1,5 @@
-//! An agent's time: advanced by what was true until now, before anything changes.
+//! Measures agents' time. Before an agent's status or load changes, the elapsed time is recorded under the previous
+//! values.
 
 use serde::{Deserialize, Serialize};
 
@@ -11,27 +12,29 @@ use crate::state::rows::agent::Agent;
 use crate::state::rows::conversation::Conversation;
 use crate::view::Presence;
 
-/// What an agent is, and has been since `at_ms`; and two clocks that run with their work.
+/// An agent's status and load since `at_ms`, with cumulative counters of attention and concurrency.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Meter {
-    /// Everything before is booked.
+    /// The time up to which the agent's time has been recorded.
     pub at_ms: Millis,
     pub signed_in: bool,
     pub available: bool,
-    /// Conversations that have their attention.
+    /// The number of conversations that the agent is working on.
     pub held: u32,
-    /// Units of capacity in use.
+    /// The capacity units in use.
     pub used: u32,
-    /// Units offered.
+    /// The capacity units that count as offered: all usable units while the agent is available, otherwise only those in
+    /// use.
     pub offered: u32,
-    /// ∫dt/k(t) while there are any, in 1/[`ATTENTION_ONE`] ms.
+    /// The integral of `1 / held` over the time that `held` was nonzero, in units of 1/[`ATTENTION_ONE`] ms.
     pub attention: u64,
-    /// ∫k(t)dt, in milliseconds.
+    /// The integral of `held` over time, in milliseconds.
     pub crowd_ms: u64,
 }
 
 impl Meter {
-    /// What the agent is from now on; what is held and the clocks go on.
+    /// Returns a closure that copies the agent's status and capacity into a meter. It leaves `held` and the counters
+    /// unchanged.
     fn reading(row: &Agent) -> impl FnOnce(&mut Self) + use<> {
         let (signed_in, available) = (row.presence != Presence::Offline, row.presence == Presence::Available);
         let used = row.used();
@@ -46,7 +49,7 @@ impl Meter {
         }
     }
 
-    /// What a span of it adds.
+    /// Adds `span_ms` milliseconds at the meter's current status and load to the totals in `time`.
     pub(crate) fn time(&self, span_ms: u64, time: &mut AgentTime) {
         let if_so = |so: bool| if so { span_ms } else { 0 };
         time.signed_in_ms += if_so(self.signed_in);
@@ -63,7 +66,7 @@ impl Meter {
     }
 }
 
-/// Units that can be in use at once: a total beyond what the channels allow is never used.
+/// Returns the capacity units that an agent can use at once: the total, capped by the sum of the per-channel limits.
 fn usable(capacity: &Capacity) -> u32 {
     let channels = capacity.limits();
     let all = channels.map(|channel| channel.cost.saturating_mul(u32::from(channel.concurrent_max)));
@@ -76,7 +79,7 @@ impl ReportFold<'_> {
         changed.into_iter().for_each(|agent| self.meet(agent));
     }
 
-    /// Books an agent's time up to now, by quarter hours.
+    /// Records an agent's time up to now, split into 15-minute intervals.
     pub(super) fn meet(&mut self, agent: AgentId) {
         if !self.met.insert(agent) {
             return;
@@ -85,7 +88,7 @@ impl ReportFold<'_> {
             return;
         };
         let mut meter = Meter::clone(meter);
-        // A shard that stood still for long had nobody at work meanwhile: the span is cut.
+        // Cap the span, because agents were not working during a long outage of the shard.
         let longest_ms = limits::REPORT_SPAN_MAX_MS;
         let mut from_ms = meter.at_ms.max(self.at_ms.saturating_sub(longest_ms));
         while from_ms < self.at_ms {
@@ -114,13 +117,13 @@ impl ReportFold<'_> {
         });
     }
 
-    /// Clocks of an agent, now.
+    /// Returns an agent's current `(attention, crowd_ms)` counters, or zeros if the agent has no meter.
     pub(super) fn clocks(&self, agent: AgentId) -> (u64, u64) {
         let meter = self.report.meters.get(&agent);
         meter.map_or((0, 0), |meter| (meter.attention, meter.crowd_ms))
     }
 
-    /// Whose attention a conversation had, and has.
+    /// Updates the conversation counts of the agents who started or stopped working on a conversation.
     pub(super) fn hold(&mut self, before: Option<&Conversation>, after: Option<&Conversation>) {
         let (was, is) = (working(before), working(after));
         for agent in was.iter().filter(|agent| !is.contains(agent)) {
@@ -131,7 +134,8 @@ impl ReportFold<'_> {
         }
     }
 
-    /// Changes an agent's meter, which is at this moment; it is made when it is not there.
+    /// Updates an agent's meter, creating it if necessary. An existing meter must already be advanced to the current
+    /// time.
     fn meter(&mut self, agent: AgentId, change: impl FnOnce(&mut Meter)) {
         if !self.report.meters.contains(&agent) {
             let new = Meter {
@@ -145,7 +149,8 @@ impl ReportFold<'_> {
         }
     }
 
-    /// What everybody who was touched is from now on. Who is gone and has nothing is not measured.
+    /// Copies each affected agent's new status into their meter. Removes the meters of deleted agents and of offline
+    /// agents with no conversations.
     pub(super) fn set_meters(&mut self) {
         for agent in self.met.clone() {
             let Some(row) = self.agent(agent) else {

@@ -1,4 +1,5 @@
-//! First contact resolution: who was helped, and comes back within the tenant's window, was not helped the first time.
+//! Measures first contact resolution (FCR). A resolution does not count if the customer returns within the tenant's FCR
+//! window.
 
 use std::sync::Arc;
 
@@ -12,14 +13,15 @@ use crate::report::{Subject, quarter_hour_of};
 use crate::state::rows::chunked_map::ChunkedMap;
 use crate::state::rows::conversation::Conversation;
 
-/// A customer's name, as a number: the state keeps no name for longer than its conversations.
+/// A hash of a customer ID, used so that the state does not retain the ID after the customer's conversations are
+/// archived.
 pub(crate) type CustomerKey = u128;
 
 fn key_of(customer: &CustomerId) -> CustomerKey {
     xxh3_128(customer.0.as_bytes())
 }
 
-/// The last time a customer was helped.
+/// The most recent resolution of a customer's conversation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Resolution {
     at_ms: Millis,
@@ -28,7 +30,7 @@ pub(crate) struct Resolution {
     agent: Option<AgentId>,
 }
 
-/// Last resolutions, by customer and by age.
+/// Each customer's most recent resolution, indexed by customer and by time.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Resolutions {
     by_customer: ChunkedMap<CustomerKey, Resolution>,
@@ -36,12 +38,12 @@ pub(crate) struct Resolutions {
 }
 
 impl Resolutions {
-    /// All of them: what a snapshot holds.
+    /// Returns the resolutions by customer, as stored in snapshots.
     pub(crate) fn rows(&self) -> &ChunkedMap<CustomerKey, Resolution> {
         &self.by_customer
     }
 
-    /// From what a snapshot held.
+    /// Rebuilds the time index for resolutions that were read from a snapshot.
     pub(crate) fn of(by_customer: ChunkedMap<CustomerKey, Resolution>) -> Self {
         let mut by_age = ChunkedMap::default();
         for (customer, last) in by_customer.iter() {
@@ -50,7 +52,7 @@ impl Resolutions {
         Self { by_customer, by_age }
     }
 
-    /// Whether both orders tell the same.
+    /// Returns whether the customer index and the time index contain the same resolutions.
     pub(crate) fn is_consistent(&self) -> bool {
         self.by_customer.len() == self.by_age.len()
             && (self.by_customer.iter()).all(|(customer, last)| self.by_age.contains(&(last.at_ms, *customer)))
@@ -62,7 +64,7 @@ impl Resolutions {
         Some(last)
     }
 
-    /// As if they had never been helped.
+    /// Removes the customer's stored resolution, if there is one.
     pub(crate) fn erase(&mut self, customer: &CustomerId) {
         self.take(key_of(customer));
     }
@@ -88,7 +90,7 @@ impl Resolutions {
 }
 
 impl Report {
-    /// Who has not come back within the window will not count as a repeat any more.
+    /// Removes the resolutions older than `before_ms`, which can no longer be followed by a repeat contact.
     pub(super) fn expire_resolutions(&mut self, before_ms: Millis) {
         while (self.resolutions.oldest()).is_some_and(|(at_ms, _)| at_ms < before_ms) {
             self.resolutions.evict_oldest();
@@ -114,7 +116,8 @@ impl ReportFold<'_> {
         self.report.resolutions.put(key_of(&row.customer), last);
     }
 
-    /// A customer is here again: counted once, and against the resolution that did not hold, in its quarter hour.
+    /// Counts a repeat contact if the customer had a resolution within the FCR window. It is counted once, in the
+    /// interval of that resolution.
     pub(super) fn record_repeat_contact(&mut self, customer: &CustomerId) {
         let Some(last) = self.report.resolutions.take(key_of(customer)) else {
             return;

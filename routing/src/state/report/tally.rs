@@ -1,4 +1,4 @@
-//! What single events add.
+//! Metrics that are counted from individual events.
 
 use super::ReportFold;
 use crate::event::{AgentItem, AgentItemKind, CloseOutcome, Event, OfferOutcome};
@@ -7,7 +7,7 @@ use crate::limits::RATING_MAX;
 use crate::report::{Subject, quarter_hour_of};
 use crate::state::rows::conversation::Conversation;
 
-/// Whether an event adds anything.
+/// Returns whether an event contributes to any metric.
 pub(super) fn counts(event: &Event) -> bool {
     match event {
         Event::Agent(item) => matches!(item.kind, AgentItemKind::Offered { .. }),
@@ -25,7 +25,7 @@ pub(super) fn counts(event: &Event) -> bool {
 impl ReportFold<'_> {
     pub(super) fn tally<'b>(&mut self, event: &Event, row: impl Fn(&ConversationId) -> Option<&'b Conversation>) {
         match event {
-            // Who is written to first has not come back.
+            // An outbound conversation, which starts closed, is not a repeat contact.
             Event::Started {
                 conversation, customer, ..
             } if row(conversation).is_none_or(Conversation::open) => self.record_repeat_contact(customer),

@@ -22,7 +22,7 @@ impl ReportFold<'_> {
         self.waits(before, after);
     }
 
-    /// What its choice in a batch was worth.
+    /// Records the gain from batch assignment if the conversation's agent was just chosen as part of a batch.
     fn batch(&mut self, before: Option<&Conversation>, after: &Conversation) {
         let (Some(why), chosen) = (&after.notes.explanation, !matches!(after.stage, Stage::Waiting)) else {
             return;

@@ -1,13 +1,14 @@
-//! Waits for a first word.
+//! Measures how long customers wait for an agent's first reply.
 //!
-//! A wait ends with a word: of the owner or of a guest who confers, to the customer. It lasted until the assignment under which that
-//! word was said, so that the wait and the time to the first reply stay two figures: who got an agent at once and was left without a
-//! word for a minute has waited for nothing, and for a minute for the reply. An agent who says nothing has answered nobody: the wait
-//! goes on, with the next agent, or until the customer gives up.
+//! A wait is answered when the assignee or a conferencing agent first writes to the customer. Its duration is measured
+//! only up to the assignment in which that message was sent, so wait time and first response time are separate metrics.
+//! For example, a customer who is assigned immediately and gets a reply a minute later has a wait of zero and a first
+//! response time of one minute. If the assignee never writes, the wait continues until another agent does or the
+//! customer abandons.
 //!
-//! Two waits run side by side. That for the queue begins anew in each queue that it comes to, before and after a first word. That of
-//! the customer begins when they come or come back, and is over with the first word of anybody. Time in which nobody was to serve
-//! them counts in neither.
+//! Each conversation has two waits. The queue wait restarts in each queue that the conversation enters, even after a
+//! reply. The customer wait starts when the customer arrives or returns, and ends with the first reply from any agent.
+//! Both exclude time that the conversation spent snoozed, closed or outside business hours.
 
 use serde::{Deserialize, Serialize};
 
@@ -17,32 +18,34 @@ use crate::ids::{Millis, QueueId};
 use crate::report::{Metrics, Subject, quarter_hour_of};
 use crate::state::rows::conversation::{Conversation, Stage};
 
-/// A moment in a conversation's life, and how long it had rested by then.
+/// A timestamp, with the total time that had been excluded from the conversation's waits by then.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct WaitMark {
     at_ms: Millis,
     rested_ms: u64,
 }
 
-/// Until the first word.
+/// A wait for an agent's first reply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Wait {
-    /// Came: what the first reply is counted from, also if it was put off since.
+    /// The arrival, from which first response time is measured even if the conversation was snoozed since.
     came: WaitMark,
-    /// Began to wait; not while it is put off.
+    /// The start of the current wait, or `None` while the conversation is snoozed.
     began: Option<WaitMark>,
 }
 
-/// Waits that have not ended, kept with the conversation.
+/// A conversation's ongoing waits.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Waits {
     customer: Option<Wait>,
     queue: Option<Wait>,
-    /// An agent has said something to the customer. For the fold of the same command: never kept.
+    /// Whether the current command added an agent's message to the customer. The report fold resets this, so it is
+    /// never persisted.
     spoken: bool,
 }
 
-/// [`Waits`] in a row, and encoded as they are. Most are in their first queue, and one mark tells all.
+/// A compact in-memory form of [`Waits`] with the same serialization. A conversation in its first queue, the common
+/// case, needs only one mark.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "Waits", into = "Waits")]
 pub(crate) enum PackedWaits {
@@ -64,7 +67,7 @@ impl PackedWaits {
         }
     }
 
-    /// An agent has said something to the customer.
+    /// Records that an agent has written to the customer, which ends the waits.
     pub(crate) fn end(&mut self) {
         let spoken = true;
         *self = Waits { spoken, ..self.get() }.into();
@@ -87,7 +90,7 @@ impl From<PackedWaits> for Waits {
     }
 }
 
-/// What people are told: whole seconds, rounded up, and "now" is kept within a second.
+/// Rounds a wait estimate as it is shown to customers: up to whole seconds, and to at least one second.
 fn rounded_estimate(estimate_ms: u64) -> u64 {
     estimate_ms.div_ceil(1_000).max(1).saturating_mul(1_000)
 }
@@ -102,7 +105,7 @@ impl Wait {
 }
 
 impl WaitMark {
-    /// From then until `until_ms`, without the time that it has rested.
+    /// Returns the milliseconds from this mark to `until_ms`, minus the time that does not count as waiting.
     fn until(self, row: &Conversation, until_ms: Millis) -> u64 {
         let rested_ms = row.queueing().excluded_ms.saturating_sub(self.rested_ms);
         until_ms.saturating_sub(self.at_ms).saturating_sub(rested_ms)
@@ -110,18 +113,19 @@ impl WaitMark {
 }
 
 impl Conversation {
-    /// An agent has said something to the customer since it began, or was reopened. What is said on a telephone is not heard here: there it
-    /// is enough that they met.
+    /// Returns whether an agent has written to the customer since the conversation started or was reopened. For voice
+    /// calls, an assignment counts as a reply.
     pub(crate) fn has_agent_reply(&self) -> bool {
         self.answered && self.replied
     }
 
-    /// Whoever has it speaks to the customer where nobody writes.
+    /// Returns whether the conversation is a voice call or a callback, in which the agent speaks instead of writing.
     pub(crate) fn is_voice_call(&self) -> bool {
         self.channel.is_spoken() || self.callback().is_some()
     }
 
-    /// Somebody waits for a first word, in its queue or from an agent who has said nothing yet.
+    /// Returns whether the customer is waiting for a first reply, either in a queue or from an assignee who has not
+    /// written yet.
     pub(crate) fn awaits_first_reply(&self) -> bool {
         self.began_to_wait().is_some()
     }
@@ -130,20 +134,23 @@ impl Conversation {
         self.waits().get().queue.and_then(|wait| wait.began)
     }
 
-    /// How long who gives up now has waited in the queue; `closed_since_ms`: of the queue, while it is closed.
+    /// Returns the queue wait in milliseconds if the customer abandons at `at_ms`, or 0 if they are not waiting.
+    ///
+    /// `closed_since_ms` is the time at which the queue closed, or `None` if it is open.
     pub(crate) fn unserved_wait_ms(&self, at_ms: Millis, closed_since_ms: Option<Millis>) -> u64 {
         let began = self.began_to_wait();
         began.map_or(0, |began| self.wait_until_abandoned_ms(began, at_ms, closed_since_ms))
     }
 
-    /// Until they gave up: when they left, unless they need not stay, or now. Nobody waits for a queue to open.
+    /// Returns the wait until the customer abandoned. It ends when they disconnected, if the conversation is held for
+    /// their return, and otherwise at `at_ms`. Time after the queue closed is excluded.
     fn wait_until_abandoned_ms(&self, began: WaitMark, at_ms: Millis, closed_since_ms: Option<Millis>) -> u64 {
         let gave_up_ms = self.left_at_ms.filter(|_| self.held()).unwrap_or(at_ms);
         let closed_ms = closed_since_ms.filter(|_| self.in_queue()).unwrap_or(at_ms);
         began.until(self, gave_up_ms.min(closed_ms))
     }
 
-    /// How long the customer has waited for the first reply.
+    /// Returns how long the customer has waited for the first reply, in milliseconds.
     pub(crate) fn unanswered_ms(&self, at_ms: Millis) -> u64 {
         let came = self.waits().get().customer.map(|wait| wait.came);
         let came = came.unwrap_or(WaitMark {
@@ -153,19 +160,19 @@ impl Conversation {
         came.until(self, at_ms)
     }
 
-    /// From the beginning until now, without the time that it has rested.
+    /// Returns the conversation's age in milliseconds, excluding time spent snoozed, closed or outside business hours.
     pub(crate) fn active_ms(&self, at_ms: Millis) -> u64 {
         let since_ms = at_ms.saturating_sub(self.started_at_ms);
         since_ms.saturating_sub(self.queueing().excluded_ms)
     }
 
-    /// In a queue's care: waiting, or with an agent.
+    /// Returns whether the conversation is waiting in a queue or assigned to an agent.
     fn is_active_in_queue(&self) -> bool {
         self.in_queue() || self.owner().is_some()
     }
 }
 
-/// Whose rows: of a queue, or of all customers.
+/// The report rows in which a wait is recorded: one queue's rows, or the tenant-wide customer rows.
 #[derive(Clone, Copy)]
 enum RowScope {
     Queue(Option<QueueId>),
@@ -198,7 +205,7 @@ impl ReportFold<'_> {
         }
     }
 
-    /// It has come to a queue: from outside, or from another one.
+    /// Starts new waits if the conversation has just entered a queue, either from outside or from another queue.
     fn begin(&mut self, before: Option<&Conversation>, row: &Conversation, waits: &mut Waits) {
         let now = WaitMark {
             at_ms: self.at_ms,
@@ -230,7 +237,7 @@ impl ReportFold<'_> {
         }
     }
 
-    /// `spoken`: in writing.
+    /// Records the waits as answered. `spoken` is whether the agent wrote a message, as opposed to answering a call.
     fn end_answered(&mut self, row: &Conversation, waits: &Waits, spoken: bool) {
         let (met_ms, target_ms) = (
             row.stage.assigned_at_ms().unwrap_or(self.at_ms),

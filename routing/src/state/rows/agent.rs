@@ -12,32 +12,35 @@ use crate::limits;
 use crate::settings::AgentSettings;
 use crate::view::{HandleTimes, Presence, Supply};
 
-/// What an agent looks like to others.
+/// A read-only snapshot of an agent's settings, presence and workload.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AgentView {
-    /// Who.
+    /// The ID of the agent that this view describes.
     pub agent: AgentId,
-    /// As set.
+    /// The agent's configuration, including queues, skills and capacity.
     pub settings: Arc<AgentSettings>,
-    /// Presence.
+    /// The agent's current status, such as available, away or offline.
     pub presence: Presence,
-    /// How many of each channel: offers outstanding, assignments, wrap-ups.
+    /// The number of conversations that use the agent's capacity, by channel. It includes pending offers, assignments
+    /// and wrap-ups.
     pub load: BTreeMap<Channel, u16>,
-    /// Units of the total in use.
+    /// The number of capacity units in use, excluding interruptible channels.
     pub used: u32,
-    /// Since when without new work.
+    /// The time at which the agent last received a conversation or signed in.
     pub idle_since_ms: Millis,
-    /// Last position of the agent's own stream.
+    /// The position of the latest item in the agent's event stream, or 0 if the stream is empty.
     pub agent_seq: u64,
 }
 
-/// The stream no longer reaches back (or not so far forward): the reader takes a fresh picture and goes on from `last`.
+/// An error returned when a requested position is outside the retained part of an agent's event stream.
+///
+/// The reader should reload the agent's current state and continue from `last`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the agent's stream is kept from {first} to {last}")]
+#[error("the requested position is outside the agent's event stream, which retains positions {first} to {last}")]
 pub struct StreamGap {
-    /// First position kept.
+    /// The position of the oldest item that is still retained.
     pub first: u64,
-    /// Last position given.
+    /// The position of the latest item, or 0 if there has been none.
     pub last: u64,
 }
 
@@ -45,27 +48,29 @@ pub struct StreamGap {
 pub(crate) struct Agent {
     pub settings: Arc<AgentSettings>,
     pub presence: Presence,
-    /// Without zeros.
+    /// The number of conversations per channel. Channels with none are omitted.
     pub load: BTreeMap<Channel, u16>,
     pub idle_since_ms: Millis,
     pub agent_seq: u64,
-    /// Offers that timed out since the last one that was answered.
+    /// The number of offers that have timed out since the agent last responded to one.
     pub timeouts_in_a_row: u8,
-    /// Holds more than its capacity, since that was lowered; nothing is added meanwhile.
+    /// Whether the load exceeds the capacity because the capacity was lowered. The agent gets no new work until the
+    /// load fits.
     pub over_capacity: bool,
-    /// Since when they are here: room grows from then on.
+    /// The sign-in time, from which the agent's capacity ramps up.
     pub signed_in_at_ms: Millis,
-    /// Within the rate's window; ascending; empty without a rate.
+    /// The times of the automatic offers within the rate limit's window, ascending. Empty if the agent has no rate
+    /// limit.
     pub recent: Vec<Millis>,
-    /// Conversations given to them today.
+    /// The number of conversations assigned to the agent today.
     pub handled_today: u32,
     pub today_since_ms: Millis,
-    /// How fast they are, by how many they have at once.
+    /// The agent's mean handle times, by number of concurrent conversations.
     pub speeds: Arc<HandleTimes>,
 }
 
 impl Agent {
-    /// The deadline of a suspect's lease.
+    /// Returns the timer that ends the agent's presence lease, if the agent is disconnected.
     pub(crate) fn lease_timer(&self, agent: AgentId) -> Option<Due> {
         match self.presence {
             Presence::Disconnected { until_ms, .. } => Some(Due {
@@ -118,7 +123,7 @@ impl Agent {
         }
     }
 
-    /// An offer that came of itself was made.
+    /// Counts an automatic offer against the agent's rate limit.
     pub(crate) fn paced(&mut self, at_ms: Millis) {
         if let Some(rate) = self.settings.rate {
             self.recent
@@ -128,14 +133,14 @@ impl Agent {
         self.trim_recent();
     }
 
-    /// No more are remembered than the rate counts.
+    /// Drops the oldest offer times, retaining only as many as the rate limit allows per window.
     pub(crate) fn trim_recent(&mut self) {
         let counted = self.settings.rate.map_or(0, |rate| usize::from(rate.max));
         let surplus = self.recent.len().saturating_sub(counted);
         self.recent.drain(..surplus);
     }
 
-    /// Whether what it holds is within its capacity as set now.
+    /// Returns whether the agent's load is within their current capacity.
     pub(crate) fn fits(&self) -> bool {
         let capacity = &self.settings.capacity;
         let (mut lasting, mut interruptible) = (0u32, 0u32);
@@ -154,12 +159,12 @@ impl Agent {
             })
     }
 
-    /// Whether one more of the channel would fit if they had nothing else.
+    /// Returns whether the agent could take a conversation on `channel` if they had no other work.
     pub(crate) fn serves(&self, channel: &Channel) -> bool {
         self.settings.capacity.serves(channel)
     }
 
-    /// Signed in, and not suspect.
+    /// Returns whether the agent is signed in and not disconnected.
     pub(crate) fn is_connected(&self) -> bool {
         !matches!(self.presence, Presence::Offline | Presence::Disconnected { .. })
     }
@@ -180,7 +185,7 @@ impl Agent {
         }
     }
 
-    /// Whether the queue manager would see it otherwise than `before`.
+    /// Returns whether any field that the queue manager uses differs from `before`.
     pub(crate) fn supply_changed(&self, before: &Self) -> bool {
         self.presence != before.presence
             || self.load != before.load
@@ -206,7 +211,7 @@ impl Agent {
     }
 }
 
-/// A presence's name in refusals.
+/// Returns the name of a presence status for use in rejection messages.
 pub(crate) fn presence_name(presence: &Presence) -> &'static str {
     match presence {
         Presence::Offline => "offline",
@@ -217,7 +222,7 @@ pub(crate) fn presence_name(presence: &Presence) -> &'static str {
     }
 }
 
-/// The last items of an agent's own stream.
+/// The most recent items of an agent's event stream.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct AgentStream {
     items: VecDeque<AgentItem>,
@@ -231,13 +236,13 @@ impl AgentStream {
         self.items.push_back(item);
     }
 
-    /// Whether any of these customers is named in it.
+    /// Returns whether any item refers to one of `customers`.
     pub(crate) fn names(&self, customers: &[CustomerId]) -> bool {
         let mut named = self.items.iter().filter_map(|item| item.kind.customer());
         named.any(|customer| customers.contains(customer))
     }
 
-    /// They are nobody from now on.
+    /// Replaces the IDs of `customers` with an empty string in all items.
     pub(crate) fn erase(&mut self, customers: &[CustomerId]) {
         let named = self.items.iter_mut().filter_map(|item| item.kind.customer_mut());
         named

@@ -6,15 +6,15 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// Rows of one chunk, at most. Small enough to copy cheaply, large enough that there are few chunks.
+/// The maximum number of rows per chunk. It balances the cost of copying a chunk against the number of chunks.
 const CHUNK_MAX: usize = 64;
 
 type Chunk<K, V> = Vec<(K, Arc<V>)>;
 
-/// Rows by key. The cut into chunks depends on history; what can be read of it does not.
+/// A sorted copy-on-write map. Chunk boundaries depend on the order of past operations, but are not visible to readers.
 #[derive(Debug)]
 pub(crate) struct ChunkedMap<K, V> {
-    /// By a lower bound of the chunk's keys.
+    /// The chunks, each keyed by a lower bound of its keys.
     chunks: BTreeMap<K, Arc<Chunk<K, V>>>,
     len: usize,
 }
@@ -52,7 +52,7 @@ impl<K: Ord + Clone, V> ChunkedMap<K, V> {
         self.get(key).is_some()
     }
 
-    /// To be written: copied first, if a capture shares it.
+    /// Returns a mutable reference to a row, first copying the chunk and the row if a clone of the map shares them.
     pub(crate) fn get_mut(&mut self, key: &K) -> Option<&mut V>
     where
         V: Clone,
@@ -62,7 +62,7 @@ impl<K: Ord + Clone, V> ChunkedMap<K, V> {
         Some(Arc::make_mut(&mut Arc::make_mut(chunk)[at].1))
     }
 
-    /// Changes a row, which is made when it is not there.
+    /// Updates a row, inserting a default one first if the key is absent.
     pub(crate) fn change(&mut self, key: K, change: impl FnOnce(&mut V))
     where
         V: Clone + Default,
@@ -75,7 +75,7 @@ impl<K: Ord + Clone, V> ChunkedMap<K, V> {
         self.put(key, Arc::new(row));
     }
 
-    /// Inserts or replaces; gives the row that was there.
+    /// Inserts or replaces a row, and returns the previous one.
     pub(crate) fn put(&mut self, key: K, row: Arc<V>) -> Option<Arc<V>> {
         let bound = match self.chunks.range(..=&key).next_back() {
             Some((bound, _)) => bound.clone(),
@@ -91,13 +91,13 @@ impl<K: Ord + Clone, V> ChunkedMap<K, V> {
             Err(at) => at,
         };
         if chunk.len() == chunk.capacity() {
-            // Doubling would leave half of all memory here unused.
+            // Grow in small steps, because doubling could leave half of the memory unused.
             chunk.reserve_exact(CHUNK_MAX / 8);
         }
         chunk.insert(at, (key, row));
         self.len += 1;
         if chunk.len() > CHUNK_MAX {
-            // Ids grow with time: a row past the end starts a new chunk and leaves a full one behind.
+            // IDs increase over time, so an append starts a new chunk and leaves the previous one full.
             let cut = if at + 1 == chunk.len() { at } else { chunk.len() / 2 };
             let right = chunk.split_off(cut);
             chunk.shrink_to_fit();
@@ -119,7 +119,7 @@ impl<K: Ord + Clone, V> ChunkedMap<K, V> {
         Some(row)
     }
 
-    /// A chunk that has become small goes into the one before it, so that there are never many small ones.
+    /// Merges a small chunk into its predecessor if both fit in half a chunk, or removes it if it is empty.
     fn join_with_neighbour(&mut self, bound: K) {
         let small = self.chunks.get(&bound).map_or(0, |chunk| chunk.len());
         if small == 0 {
@@ -150,12 +150,12 @@ impl<K: Ord + Clone, V> ChunkedMap<K, V> {
             .map(|(key, row)| (key, row))
     }
 
-    /// Rows with greater keys, in order.
+    /// Returns the rows with keys greater than `key`, in ascending order.
     pub(crate) fn iter_after(&self, key: K) -> impl Iterator<Item = (&K, &Arc<V>)> {
         self.iter_from(key.clone()).skip_while(move |(k, _)| **k == key)
     }
 
-    /// Rows with this key and greater ones, in order.
+    /// Returns the rows with keys greater than or equal to `key`, in ascending order.
     pub(crate) fn iter_from(&self, key: K) -> impl Iterator<Item = (&K, &Arc<V>)> {
         let bound = self
             .chunks
@@ -176,9 +176,9 @@ mod tests {
     use proptest::prelude::*;
 
     proptest! {
-        /// Against the plain map that it stands for, with captures that later writes must not change.
+        /// Compares the map with a `BTreeMap`, and checks that later writes do not affect clones.
         #[test]
-        fn rows_are_a_sorted_map(steps in proptest::collection::vec((any::<bool>(), 0u32..400, any::<u8>()), 1..800)) {
+        fn chunked_map_matches_btree_map(steps in proptest::collection::vec((any::<bool>(), 0u32..400, any::<u8>()), 1..800)) {
             let (mut rows, mut model) = (ChunkedMap::<u32, u8>::default(), BTreeMap::<u32, u8>::new());
             let mut captures = Vec::new();
             for (n, (put, key, value)) in steps.into_iter().enumerate() {
@@ -205,7 +205,7 @@ mod tests {
         }
 
         #[test]
-        fn rows_in_order_of_time_fill_their_chunks(count in 1usize..2000) {
+        fn ascending_inserts_fill_chunks(count in 1usize..2000) {
             let mut rows = ChunkedMap::<usize, ()>::default();
             for key in 0..count {
                 rows.put(key, Arc::new(()));

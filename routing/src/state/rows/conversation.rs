@@ -21,7 +21,7 @@ use crate::ids::{AgentId, Channel, ConversationId, CustomerId, Epoch, Millis, Qu
 use crate::state::report::Leg;
 use crate::view::Demand;
 
-/// Where in its life, with what only this part of it needs.
+/// A conversation's lifecycle stage, with the data that is specific to that stage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Stage {
     Waiting,
@@ -48,11 +48,11 @@ pub(crate) enum Stage {
     Closed {
         until_ms: Millis,
     },
-    /// Put off.
+    /// The conversation is snoozed, or is scheduled to enter its queue later.
     Scheduled,
 }
 
-/// A deadline of a conversation; with its id and epoch it is a [`Timer`].
+/// A kind of deadline on a conversation. Together with the conversation's ID and epoch, it identifies a [`Timer`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) enum Alarm {
     OfferDeadline,
@@ -72,20 +72,21 @@ pub(crate) enum Alarm {
     DeliveryDeadline,
 }
 
-/// What few conversations have.
+/// Rarely used fields of a conversation, which are boxed to keep its row small.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ConversationExtras {
-    /// Who takes part, in order of joining in their present role.
+    /// The participating agents other than the assignee, in the order in which they took their current role.
     pub participants: Vec<(AgentId, Role)>,
-    /// With the deadline; sorted by agent.
+    /// The pending invitations as `(agent, role, deadline)`, sorted by agent.
     pub invited: Vec<(AgentId, Role, Millis)>,
-    /// Until when it is put off.
+    /// The condition that ends the current snooze, if there is one.
     pub schedule: Option<Schedule>,
-    /// Where the customer wants to be called.
+    /// The address at which the customer asked to be called back.
     pub callback: Option<Arc<str>>,
-    /// CSAT.
+    /// The customer satisfaction (CSAT) rating, if one was given.
     pub rating: Option<u8>,
-    /// Is served even if the customer is absent: it was scheduled, waited outside business hours, or has an unanswered message.
+    /// Whether the conversation is served even if the customer is absent, because it was scheduled, waited outside
+    /// business hours, or has an unanswered message.
     pub promised: bool,
     /// Tags, mentions, external participants and other feature state.
     pub features: Features,
@@ -104,7 +105,7 @@ impl Stage {
         }
     }
 
-    /// Who owns it, or to whom it is offered.
+    /// Returns the assignee, or the first agent to whom the conversation is offered.
     pub(crate) fn agent(&self) -> Option<AgentId> {
         match *self {
             Self::Waiting | Self::Closed { .. } | Self::Scheduled => None,
@@ -115,7 +116,7 @@ impl Stage {
         }
     }
 
-    /// Whose capacity it takes.
+    /// Returns the agent whose capacity this stage uses. A paused conversation uses none.
     pub(crate) fn occupies(&self) -> Option<AgentId> {
         match self {
             Self::Paused { .. } => None,
@@ -123,7 +124,7 @@ impl Stage {
         }
     }
 
-    /// When its present assignment began.
+    /// Returns the time at which the current assignment began, or `None` if the conversation is unassigned.
     pub(crate) fn assigned_at_ms(&self) -> Option<Millis> {
         match *self {
             Self::Assigned { assigned_at_ms, .. }
@@ -140,7 +141,7 @@ impl Stage {
         }
     }
 
-    /// Which alarms may run here; entering a stage clears all others.
+    /// Returns whether `alarm` may be set in this stage. Entering a stage clears the alarms that it does not allow.
     pub(crate) fn allows(&self, alarm: Alarm) -> bool {
         use Alarm::*;
         match self {
@@ -161,7 +162,7 @@ impl Stage {
         }
     }
 
-    /// Its name in refusals.
+    /// Returns the name of the stage for use in rejection messages.
     pub(crate) fn as_str(&self) -> &'static str {
         match self {
             Self::Waiting => "waiting",
@@ -175,7 +176,10 @@ impl Stage {
     }
 }
 
-/// Those who wait are the many: what only others have is [`SparseBox`]. Parts are encoded in their places, as if they were fields of the row.
+/// A conversation's row in the state.
+///
+/// The layout is optimized for waiting conversations, which are the most numerous. Fields that they do not need are in
+/// a [`SparseBox`], which is serialized as if its contents were inline.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Conversation {
     pub id: ConversationId,
@@ -186,61 +190,62 @@ pub(crate) struct Conversation {
     pub epoch: Epoch,
     pub priority: u8,
     pub expedited: bool,
-    /// Since when the customer's connections are gone.
+    /// The time at which the customer's last connection closed, or `None` while they are present.
     pub left_at_ms: Option<Millis>,
-    /// The customer's last word has had no answer yet.
+    /// Whether the customer's latest message is still unanswered.
     pub awaiting_reply: bool,
-    /// An agent has had it since it started, or was reopened.
+    /// Whether an agent has been assigned since the conversation started or was reopened.
     pub answered: bool,
-    /// An agent has written.
+    /// Whether an agent has written to the customer.
     pub replied: bool,
-    /// Steps of the queue's escalations that have been done during this stay in the queue, as bits.
+    /// A bitmask of the queue's escalation steps that have fired since the conversation entered the queue.
     pub escalated: u8,
     pub started_at_ms: Millis,
-    /// Original age.
+    /// The time from which the conversation's age is measured when ordering a queue.
     pub since_ms: Millis,
-    /// Tie after age.
+    /// The arrival sequence number, which breaks ties between conversations of equal age.
     pub arrival: u64,
-    /// Began to wait for the agent it has or will have.
+    /// The time at which the conversation began to wait for its current or next agent.
     pub waiting_since_ms: Millis,
-    /// Joined its queue.
+    /// The time at which the conversation entered its current queue.
     pub queue_since_ms: Millis,
-    /// Shared by all that need the same.
+    /// The requirements that an agent must meet. Conversations with equal requirements share one allocation.
     pub needs: Arc<RoutingRequirements>,
-    /// Steps taken during this stay in the queue, as bits.
+    /// A bitmask of the skill relaxation steps applied since the conversation entered the queue.
     pub relaxed: u8,
-    /// Rings that have opened during this stay in the queue, as bits.
+    /// A bitmask of the queue's rings (tiers of agents) that have opened since the conversation entered the queue.
     pub rings: u8,
     pub offers: SparseBox<Offers>,
-    /// Sorted; at most one of each.
+    /// The pending alarms and their due times, sorted by alarm and without duplicates.
     pub alarms: ThinVec<(Alarm, Millis)>,
     pub last_seq: Seq,
     pub last_seq_for_customer: Seq,
-    /// Chained over every entry, so that the state's hash covers the transcript.
+    /// A hash chained over all transcript entries, so that the state's hash covers the transcript.
     pub entries_digest: u64,
     pub attributes: Arc<BTreeMap<String, Value>>,
     pub notes: SparseBox<Annotations>,
     pub rule: Option<Arc<String>>,
-    /// Whether the customer was helped, once it is closed.
+    /// Whether the customer's issue was resolved. It is set when the conversation closes.
     pub resolved: bool,
-    /// The customer has said something since it had its first agent.
+    /// Whether the customer has written since the first assignment.
     pub customer_spoke: bool,
-    /// First queue that admitted it.
+    /// The first queue that admitted the conversation.
     pub entered: Option<QueueId>,
     pub service: SparseBox<Service>,
     pub extras: Option<Box<ConversationExtras>>,
-    /// Paused, and goes on by itself once its owner has room.
+    /// Whether the conversation is paused and will resume automatically once its assignee has capacity.
     pub returns: bool,
-    /// What has been measured of its current agent's having it; while it has one.
+    /// The measurements of the current assignment, or `None` if the conversation is unassigned.
     pub leg: Option<Box<Leg>>,
     pub tracking: Option<Box<Tracking>>,
 }
 
-// With the counts of its `Arc` it fills a size class of the allocator, whose next is 384. New fields belong in a boxed part.
+// With the reference counts of its `Arc`, a row fills the allocator's 320-byte size class. The next class is 384 bytes,
+// so put new fields in a boxed part.
 const _: () = assert!(size_of::<Conversation>() <= 320 - 16);
 
 impl Conversation {
-    /// Its next entry.
+    /// Creates the next transcript entry, and advances the conversation's sequence numbers and digest.
     pub(crate) fn append(&mut self, kind: EntryKind, at_ms: Millis) -> Entry {
         let (seq, prev_for_customer) = (self.last_seq + 1, self.last_seq_for_customer);
         self.last_seq = seq;
@@ -304,7 +309,7 @@ impl Conversation {
         })
     }
 
-    /// Not offered to `agent` before `until_ms`; the alarm follows the earliest.
+    /// Prevents offers to `agent` until `until_ms`. If the list is full, the exclusion that ends first is dropped.
     pub(crate) fn exclude(&mut self, agent: AgentId, until_ms: Millis) {
         match self.offers.excluded.binary_search_by_key(&agent, |(a, _)| *a) {
             Ok(at) => self.offers.excluded[at].1 = self.offers.excluded[at].1.max(until_ms),
@@ -323,13 +328,13 @@ impl Conversation {
         self.follow_exclusions();
     }
 
-    /// Ends an exclusion before its time.
+    /// Ends an agent's exclusion early.
     pub(crate) fn readmit(&mut self, agent: AgentId) {
         self.offers.excluded.retain(|(excluded, _)| *excluded != agent);
         self.follow_exclusions();
     }
 
-    /// Forgets exclusions that have ended.
+    /// Removes the exclusions that have expired by `at_ms`.
     pub(crate) fn end_exclusions(&mut self, at_ms: Millis) {
         self.offers.excluded.retain(|(_, until)| *until > at_ms);
         self.follow_exclusions();
@@ -346,7 +351,7 @@ impl Conversation {
         self.offers.excluded.binary_search_by_key(&agent, |(a, _)| *a).is_ok()
     }
 
-    /// Waiting or offered: it is in its queue, and counts towards its length.
+    /// Returns whether the conversation is waiting or offered, and therefore counts toward its queue's length.
     pub(crate) fn in_queue(&self) -> bool {
         matches!(self.stage, Stage::Waiting | Stage::Offered { .. })
     }
@@ -355,7 +360,7 @@ impl Conversation {
         self.left_at_ms.is_none()
     }
 
-    /// People speak in it: that nothing is written means nothing.
+    /// Returns whether the conversation is a phone call, in which a lack of messages does not mean inactivity.
     pub(crate) fn is_call(&self) -> bool {
         self.attributes.contains_key(crate::channels::TELEPHONE_LINE)
     }
@@ -364,7 +369,7 @@ impl Conversation {
         !matches!(self.stage, Stage::Closed { .. } | Stage::WrapUp { .. })
     }
 
-    /// What the queue manager sees, while it waits.
+    /// Returns the queue manager's view of the conversation, or `None` unless it is waiting in a queue.
     pub(crate) fn demand(&self) -> Option<Demand> {
         let (Stage::Waiting, Some(queue)) = (self.stage, self.queue) else {
             return None;
@@ -438,7 +443,10 @@ impl Conversation {
         }
     }
 
-    /// Whoever has to do with it: offered, owner, participants, invited, waited for until they return. Some may come twice.
+    /// Returns the agents who are involved in the conversation, possibly with duplicates.
+    ///
+    /// These are the assignee, participants, agents with a pending offer or invitation, and an agent whose return ends
+    /// the snooze.
     pub(crate) fn involved(&self) -> impl Iterator<Item = AgentId> + '_ {
         let extras = self.extras.iter();
         let beside = extras.flat_map(|extras| {
@@ -457,13 +465,14 @@ impl Conversation {
             .chain(beside)
     }
 
-    /// Its place among those that go on once their owner has room.
+    /// Returns the conversation's key in the index of paused conversations that resume once their assignee has
+    /// capacity, or `None` if it is not one of them.
     pub(crate) fn returning(&self) -> Option<(AgentId, Millis, u64, ConversationId)> {
         let owner = self.stage.agent().filter(|_| self.returns)?;
         Some((owner, self.since_ms, self.arrival, self.id))
     }
 
-    /// To whom it is offered, the agent of the stage first.
+    /// Returns the agents with a pending offer, starting with the one stored in the stage.
     pub(crate) fn offered_to(&self) -> Vec<AgentId> {
         match self.stage {
             Stage::Offered { agent, .. } => std::iter::once(agent)
@@ -478,7 +487,8 @@ impl Conversation {
         first || self.offers.also_offered.binary_search(&agent).is_ok()
     }
 
-    /// Whose capacity it takes, each once: the offered or the owner, and who consults or confers.
+    /// Returns the agents whose capacity the conversation uses, without duplicates: agents with a pending offer, the
+    /// assignee unless paused, and consulting or conferencing agents.
     pub(crate) fn occupants(&self) -> Vec<AgentId> {
         let mut all: Vec<AgentId> = self.stage.occupies().into_iter().collect();
         all.extend(self.offers.also_offered.iter().copied());
@@ -494,24 +504,25 @@ impl Conversation {
         all
     }
 
-    /// Where the customer can be called back.
+    /// Returns the address at which the customer can be called back, if any.
     pub(crate) fn callback(&self) -> Option<&str> {
         self.extras.as_ref().and_then(|extras| extras.callback.as_deref())
     }
 
-    /// What few have, to be changed; [`Self::compact`] takes it away again when it says nothing.
+    /// Returns the rarely used fields for modification, allocating them if necessary. [`Self::compact`] frees them if
+    /// they are all at their defaults.
     pub(crate) fn extras_mut(&mut self) -> &mut ConversationExtras {
         self.extras.get_or_insert_default()
     }
 
-    /// An empty [`ConversationExtras`] and none are the same: only none is kept, so that equal histories give equal bytes.
+    /// Replaces a default [`ConversationExtras`] with `None`, so that equal states serialize to equal bytes.
     pub(crate) fn compact(&mut self) {
         if self.extras.as_deref() == Some(&ConversationExtras::default()) {
             self.extras = None;
         }
     }
 
-    /// Gives back the memory that it does not need; what it says stays the same.
+    /// Frees unused memory without changing the row's contents.
     pub(crate) fn shrink(&mut self, shared: &Interned<RoutingRequirements>) {
         if Arc::strong_count(&self.needs) == 1 {
             self.needs = shared.share(self.needs.clone());
@@ -522,7 +533,8 @@ impl Conversation {
         self.service.compact();
     }
 
-    /// Whether a desk or a widget would show it otherwise than `before` (entries and cursors have events of their own).
+    /// Returns whether a field that clients display differs from `before`. Transcript entries and read positions have
+    /// their own events and are not compared.
     pub(crate) fn shows_change(&self, before: &Self) -> bool {
         self.stage.phase() != before.stage.phase()
             || self.stage.agent() != before.stage.agent()

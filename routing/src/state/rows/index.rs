@@ -12,16 +12,22 @@ use crate::command::Value;
 use crate::event::Phase;
 use crate::ids::{AgentId, Channel, ConversationId, CustomerId, Millis, QueueId};
 
-/// Conversations per phase.
+/// The number of conversations in each lifecycle phase.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[allow(missing_docs)]
 pub struct PhaseCounts {
+    /// The number of conversations that are waiting in a queue with no pending offer.
     pub waiting: u32,
+    /// The number of conversations with a pending offer to an agent.
     pub offered: u32,
+    /// The number of conversations that an agent is actively handling.
     pub assigned: u32,
+    /// The number of conversations that are assigned but paused, and use none of the agent's capacity.
     pub paused: u32,
+    /// The number of conversations that have ended and whose agent is still in wrap-up.
     pub wrap_up: u32,
+    /// The number of conversations that are closed but not yet archived.
     pub closed: u32,
+    /// The number of conversations that are snoozed or scheduled to enter a queue later.
     pub scheduled: u32,
 }
 
@@ -38,12 +44,12 @@ impl PhaseCounts {
         }
     }
 
-    /// Waiting and offered: what the cap on a queue's length counts.
+    /// Returns the number of waiting and offered conversations. A queue's length limit applies to this number.
     pub fn in_queue(&self) -> u32 {
         self.waiting + self.offered
     }
 
-    /// All but the closed.
+    /// Returns the number of conversations in all phases except closed.
     pub fn open(&self) -> u32 {
         self.in_queue() + self.assigned + self.paused + self.wrap_up + self.scheduled
     }
@@ -52,23 +58,24 @@ impl PhaseCounts {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct InQueue {
     pub counts: PhaseCounts,
-    /// Waiting and offered, by priority, oldest first. Without empty ones.
+    /// The waiting and offered conversations by priority, oldest first. Priorities with none are omitted.
     pub classes: BTreeMap<u8, BTreeSet<WaitingKey>>,
 }
 
-/// By the queue that they want into.
+/// The conversations that are waiting for admission, by target queue.
 pub(crate) type DeferredByQueue = BTreeMap<QueueId, BTreeSet<WaitingKey>>;
 
-/// Since when, tie, who.
+/// The sort key of a waiting conversation: the time that it began to wait, its arrival number as a tie-breaker, and its
+/// ID.
 pub(crate) type WaitingKey = (Millis, u64, ConversationId);
 
 impl InQueue {
-    /// Of all priorities.
+    /// Returns the longest-waiting conversation across all priorities.
     pub(crate) fn oldest(&self) -> Option<WaitingKey> {
         self.classes.values().filter_map(|class| class.first()).min().copied()
     }
 
-    /// So many of the oldest of all priorities, oldest first.
+    /// Returns up to `most` of the longest-waiting conversations across all priorities, oldest first.
     pub(crate) fn oldest_of_all(&self, most: usize) -> Vec<WaitingKey> {
         let of_each = self.classes.values().flat_map(|class| class.iter().take(most));
         let mut oldest: Vec<WaitingKey> = of_each.copied().collect();
@@ -93,7 +100,8 @@ impl InQueue {
 }
 
 impl Queue {
-    /// Whether one more may come: the length counts who waits and who is offered, the age is that of the oldest of them.
+    /// Returns whether the queue's limits on length and longest wait allow another conversation. Both waiting and
+    /// offered conversations count.
     pub(crate) fn admits(&self, now: Option<&InQueue>, at_ms: Millis) -> bool {
         let Some(now) = now else { return true };
         let (length_max, wait_max_ms) = (self.settings.length_max, self.settings.wait_max_ms);
@@ -111,12 +119,12 @@ pub(crate) struct Index {
     pub customers: BTreeSet<(Arc<CustomerId>, ConversationId)>,
     /// The conversations of each external participant, by address.
     pub external_participants: BTreeSet<(ChannelAddress, ConversationId)>,
-    /// Whoever has to do with it: offered, owner, participant, invited, waited for until they return.
+    /// The conversations that each agent is involved in. See [`Conversation::involved`].
     pub owners: BTreeSet<(AgentId, ConversationId)>,
-    /// Paused, and go on by themselves once their owner has room; of each owner the oldest first.
+    /// The paused conversations that resume once their assignee has capacity, by assignee and then oldest first.
     pub returning: BTreeSet<(AgentId, Millis, u64, ConversationId)>,
     pub queues: BTreeMap<QueueId, InQueue>,
-    /// Who is waited for alone, and by whom.
+    /// The conversations that are waiting for one specific agent, by agent.
     pub awaited: BTreeSet<(AgentId, ConversationId)>,
     pub deferred: DeferredByQueue,
     /// Conversations that exclude an agent because of a transfer.
@@ -124,7 +132,7 @@ pub(crate) struct Index {
     pub counts: PhaseCounts,
     pub agent_names: BTreeMap<String, AgentId>,
     pub queue_names: BTreeMap<String, QueueId>,
-    /// Channels that agents serve, and how many of them.
+    /// The number of agents who list each channel in their capacity.
     pub served: BTreeMap<Channel, u32>,
     /// The number of agents that also take channels they do not list.
     pub serving_other_channels: u32,
@@ -135,7 +143,8 @@ pub(crate) struct Index {
 }
 
 impl Index {
-    /// As rows hold them: one allocation for all that have none.
+    /// Returns `given`, or one shared empty map if it is empty, so that rows without attributes need no allocation of
+    /// their own.
     pub(crate) fn attributes(&self, given: Arc<BTreeMap<String, Value>>) -> Arc<BTreeMap<String, Value>> {
         if given.is_empty() {
             self.no_attributes.clone()
@@ -144,7 +153,8 @@ impl Index {
         }
     }
 
-    /// Each part moves only when what it is made of does: the usual command, a message in a chat, moves none.
+    /// Updates the indexes after a conversation is added, changed or removed. Only indexes whose keys changed are
+    /// touched, which for most messages is none.
     pub(crate) fn conversation(&mut self, before: Option<&Conversation>, after: Option<&Conversation>) {
         let place = |c: &Conversation| (c.stage.phase(), c.queue, c.since_ms, c.arrival, c.priority);
         let whose = |c: &Conversation| {
@@ -181,7 +191,7 @@ impl Index {
             (Some(row), None) => _ = self.transferred.remove(&row.id),
             _ => {}
         }
-        // All that goes before all that comes: parts of a row may stand in both.
+        // Remove all old entries before inserting new ones, because an old and a new entry may be equal.
         if let Some(row) = before {
             if moved {
                 self.leave(row);
@@ -309,7 +319,8 @@ impl Index {
     }
 }
 
-/// Within one command a name may go from one row to another: only whoever has it loses it.
+/// Updates a name index. The old name is removed only if it still maps to `id`, because one command can move a name to
+/// another row.
 fn rename<Id: PartialEq>(names: &mut BTreeMap<String, Id>, id: Id, before: Option<&str>, after: Option<&str>) {
     if before == after {
         return;

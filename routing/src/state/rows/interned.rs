@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// One allocation for equal values, counted by the rows that hold it.
+/// A pool that stores one allocation per distinct value, with a count of the rows that use it.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Interned<T: ?Sized + Ord>(BTreeMap<Arc<T>, usize>);
 
@@ -14,7 +14,7 @@ impl<T: ?Sized + Ord> Default for Interned<T> {
 }
 
 impl<T: ?Sized + Ord> Interned<T> {
-    /// The allocation of those who hold the value already, or this one.
+    /// Returns the pooled allocation that equals `value`, or `value` itself if there is none.
     pub(crate) fn share(&self, value: Arc<T>) -> Arc<T> {
         self.0.get_key_value(&value).map_or(value, |(held, _)| held.clone())
     }

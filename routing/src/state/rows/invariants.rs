@@ -14,14 +14,16 @@ use crate::view::Presence;
 use crate::violation::{Violation, bounded, follows, holds};
 
 impl Tenant {
-    /// C, E, I, L of at most `rows` conversations after `after`.
+    /// Checks invariants C, E, H, I and L on at most `rows` conversations with IDs greater than `after`.
     pub(crate) fn check_rows(&self, after: ConversationId, rows: usize) -> Result<(), Violation> {
         self.stored
             .conversations
             .iter_after(after)
             .take(rows)
             .try_for_each(|(id, row)| {
-                holds('H', *id == row.id, || format!("{id} is kept as {}", row.id))?;
+                holds('H', *id == row.id, || {
+                    format!("{id} is the key of a row with the ID {}", row.id)
+                })?;
                 self.check_owner(row)?;
                 self.check_participants(row)?;
                 check_alarms(row)?;
@@ -35,7 +37,7 @@ impl Tenant {
             })
     }
 
-    /// The conversation that is so many rows after another. `None`: there are not so many.
+    /// Returns the ID of the conversation that is `rows` rows after `after`, or `None` if there is no such row.
     pub(crate) fn row_after(&self, after: ConversationId, rows: usize) -> Option<ConversationId> {
         let mut later = self.stored.conversations.iter_after(after).map(|(id, _)| *id);
         later.nth(rows.checked_sub(1)?)
@@ -45,7 +47,7 @@ impl Tenant {
         let id = row.id;
         if let Some(queue) = row.queue.filter(|_| row.open()) {
             holds('C', self.stored.queues.contains_key(&queue), || {
-                format!("{id} is in {queue}, which is not")
+                format!("{id} is in {queue}, which does not exist")
             })?;
         }
         let offered = row.offered_to();
@@ -59,7 +61,7 @@ impl Tenant {
                 row.offers.also_offered
             )
         })?;
-        bounded("offers at once", offered.len(), limits::PARALLEL_OFFERS_MAX)?;
+        bounded("parallel offers", offered.len(), limits::PARALLEL_OFFERS_MAX)?;
         for agent in &row.offers.also_offered {
             let available = self.stored.agents.get(agent);
             let available = available.is_some_and(|who| who.presence == Presence::Available);
@@ -69,10 +71,12 @@ impl Tenant {
         }
         let Some(agent) = row.stage.agent() else { return Ok(()) };
         let owner = self.stored.agents.get(&agent);
-        holds('C', row.epoch.0 > 0, || format!("{id} has {agent} without an epoch"))?;
-        holds('C', row.queue.is_some(), || format!("{id} has {agent} without a queue"))?;
+        holds('C', row.epoch.0 > 0, || format!("{id} has agent {agent} but no epoch"))?;
+        holds('C', row.queue.is_some(), || {
+            format!("{id} has agent {agent} but no queue")
+        })?;
         let Some(owner) = owner else {
-            return holds('C', false, || format!("{id} has {agent}, who is not"));
+            return holds('C', false, || format!("{id} has agent {agent}, who does not exist"));
         };
         check_capacity(agent, owner)?;
         let fit = match row.stage {
@@ -81,16 +85,21 @@ impl Tenant {
             _ => true,
         };
         holds('C', fit, || {
-            format!("{id} is {} and {agent} is {:?}", row.stage.as_str(), owner.presence)
+            format!(
+                "{id} is {} but its agent {agent} is {:?}",
+                row.stage.as_str(),
+                owner.presence
+            )
         })
     }
 
-    /// C, I, L: who takes part beside the owner may, and nobody does twice.
+    /// Checks that each participant and invited agent is permitted in their role and appears only once (invariants C,
+    /// H, I and L).
     fn check_participants(&self, row: &Conversation) -> Result<(), Violation> {
         let Some(extras) = &row.extras else { return Ok(()) };
         let id = row.id;
         holds('H', **extras != ConversationExtras::default(), || {
-            format!("{id} keeps nothing")
+            format!("{id} stores empty extras")
         })?;
         let owned = matches!(row.stage, Stage::Assigned { .. } | Stage::Paused { .. });
         let mut seen: Vec<AgentId> = row.owner().into_iter().collect();
@@ -100,15 +109,20 @@ impl Tenant {
             });
             let here = if role.supervises() { row.open() } else { owned };
             holds('C', may && here && !seen.contains(agent), || {
-                format!("{id} is {} and has {agent} as {role:?}", row.stage.as_str())
+                format!(
+                    "{id} is {} and has an invalid participant {agent} with role {role:?}",
+                    row.stage.as_str()
+                )
             })?;
             seen.push(*agent);
         }
         for (agent, role, until_ms) in &extras.invited {
             let may = owned && !role.supervises() && !seen.contains(agent) && self.stored.agents.contains(agent);
-            holds('C', may, || format!("{id} has asked {agent} in as {role:?}"))?;
+            holds('C', may, || {
+                format!("{id} has an invalid invitation for {agent} with role {role:?}")
+            })?;
             holds('I', row.alarm(Alarm::InvitationEnd(*agent)) == Some(*until_ms), || {
-                format!("{id} has asked {agent} in without end")
+                format!("{id} has an invitation for {agent} without a matching expiry alarm")
             })?;
             seen.push(*agent);
         }
@@ -119,7 +133,7 @@ impl Tenant {
         )
     }
 
-    /// D, E, L of every agent.
+    /// Checks invariants D, E, I and L on all agents and idempotency windows.
     pub(crate) fn check_agents(&self) -> Result<(), Violation> {
         let mut loads: BTreeMap<AgentId, BTreeMap<Channel, u16>> = BTreeMap::new();
         for (_, row) in self.stored.conversations.iter() {
@@ -134,7 +148,10 @@ impl Tenant {
         for (id, agent) in self.stored.agents.iter() {
             let counted = loads.remove(id).unwrap_or_default();
             holds('D', counted == agent.load, || {
-                format!("{id} holds {counted:?}, kept is {:?}", agent.load)
+                format!(
+                    "{id} has an actual load of {counted:?}, but a stored load of {:?}",
+                    agent.load
+                )
             })?;
             check_capacity(*id, agent)?;
             let drained = agent.presence == Presence::Draining && agent.load.is_empty();
@@ -147,17 +164,23 @@ impl Tenant {
                 agent.presence == Presence::Offline || row.is_none_or(|row| has_capacity(&row.channel))
             });
             holds('I', late.is_none(), || {
-                format!("{id} has room and {late:?} has not gone on")
+                format!("{id} has capacity or is offline, but {late:?} is still waiting to resume")
             })?;
             let counted = agent.settings.rate.map_or(0, |rate| usize::from(rate.max));
-            bounded("offers within the rate's window", agent.recent.len(), counted)?;
-            holds('I', !drained, || format!("{id} has drained and is not away"))?;
+            bounded("offers in the rate limit window", agent.recent.len(), counted)?;
+            holds('I', !drained, || {
+                format!("{id} is still draining but has no conversations")
+            })?;
             self.check_stream(*id, agent)?;
         }
         for (key, window) in self.stored.windows.iter() {
-            bounded("answers of a window", window.len(), limits::IDEMPOTENCY_WINDOW)?;
+            bounded(
+                "results in an idempotency window",
+                window.len(),
+                limits::IDEMPOTENCY_WINDOW,
+            )?;
             holds('L', self.stored.expire_at_ms.is_some(), || {
-                format!("{key:?} would never be forgotten")
+                format!("idempotency window {key:?} has no expiry timer")
             })?;
         }
         Ok(())
@@ -165,7 +188,9 @@ impl Tenant {
 
     fn check_stream(&self, id: AgentId, agent: &Agent) -> Result<(), Violation> {
         let Some(stream) = self.stored.streams.get(&id) else {
-            return holds('E', agent.agent_seq == 0, || format!("{id} has lost its stream"));
+            return holds('E', agent.agent_seq == 0, || {
+                format!("{id} has a stream position but no event stream")
+            });
         };
         let mut last = None;
         for item in stream.items() {
@@ -175,12 +200,20 @@ impl Tenant {
             last = Some(item.agent_seq);
         }
         holds('E', last == Some(agent.agent_seq), || {
-            format!("{id} is at {}, stream at {last:?}", agent.agent_seq)
+            format!(
+                "{id} has stream position {}, but its last stream item is {last:?}",
+                agent.agent_seq
+            )
         })?;
-        bounded("items of a stream", stream.items().count(), limits::AGENT_STREAM_WINDOW)
+        bounded(
+            "items in an agent's event stream",
+            stream.items().count(),
+            limits::AGENT_STREAM_WINDOW,
+        )
     }
 
-    /// H, I, L: everybody's attention is measured as the rows say, and what is counted leaves in time.
+    /// Checks that the agents' meters match the rows, and that report data is bounded and will be evicted (invariants
+    /// H, I and L).
     fn check_report(&self) -> Result<(), Violation> {
         let report = &self.stored.report;
         let mut held: BTreeMap<AgentId, u32> = BTreeMap::new();
@@ -193,25 +226,25 @@ impl Tenant {
             let meter = report.meters.get(id);
             let (counted, stored) = (held.remove(id).unwrap_or(0), meter.map_or(0, |meter| meter.held));
             holds('H', counted == stored, || {
-                format!("{id} has {counted} conversations, measured are {stored}")
+                format!("{id} has {counted} conversations, but its meter counts {stored}")
             })?;
             let measured = meter.is_some_and(|meter| meter.signed_in);
             holds('H', measured == (agent.presence != Presence::Offline), || {
-                format!("{id} is {:?}, measured: {measured}", agent.presence)
+                format!("{id} is {:?}, but its meter has signed_in = {measured}", agent.presence)
             })?;
         }
         holds('H', report.resolutions.is_consistent(), || {
-            "resolutions by age differ from those by customer".to_owned()
+            "the time index and the customer index of resolutions differ".to_owned()
         })?;
         let some = report.rows.len() > 0 || report.meters.len() > 0;
         holds('I', !some || report.due_ms.is_some(), || {
-            "a report would never leave".to_owned()
+            "report data exists but has no interval timer".to_owned()
         })?;
-        bounded("rows of the report", report.rows.len(), limits::REPORT_ROWS_MAX)?;
+        bounded("report rows", report.rows.len(), limits::REPORT_ROWS_MAX)?;
         bounded("resolutions", report.resolutions.rows().len(), limits::RESOLUTIONS_MAX)
     }
 
-    /// H: each queue is what its calendar says.
+    /// Checks that each queue is open exactly when its calendar is (invariant H).
     pub(crate) fn check_calendars(&self) -> Result<(), Violation> {
         bounded("calendars", self.stored.calendars.len(), limits::CALENDARS_MAX)?;
         for (id, queue) in &self.stored.queues {
@@ -220,13 +253,13 @@ impl Tenant {
                 None => Some(true),
             };
             holds('H', says == Some(queue.open), || {
-                format!("{id} is open: {}; its calendar says {says:?}", queue.open)
+                format!("{id} has open = {}, but its calendar has open = {says:?}", queue.open)
             })?;
         }
         Ok(())
     }
 
-    /// H: who waits is what a look at every row gives.
+    /// Checks that the index of waiting conversations matches a full scan (invariant H).
     fn check_waiting(&self) -> Result<(), Violation> {
         let mut scanned: BTreeMap<(QueueId, u8), WaitingClass> = BTreeMap::new();
         for (_, row) in self.stored.conversations.iter() {
@@ -242,10 +275,12 @@ impl Tenant {
         }
         let told: Vec<_> = self.waiting_classes().collect();
         let scanned: Vec<_> = scanned.into_iter().collect();
-        holds('H', told == scanned, || format!("{scanned:?} wait, told are {told:?}"))
+        holds('H', told == scanned, || {
+            format!("a scan finds {scanned:?} waiting, but the index has {told:?}")
+        })
     }
 
-    /// H: the index is what the rows say.
+    /// Checks that the indexes and the report's meters match the rows that they are derived from (invariant H).
     pub(crate) fn check_index(&self) -> Result<(), Violation> {
         let mut index = Index::default();
         for (_, row) in self.stored.conversations.iter() {
@@ -263,28 +298,30 @@ impl Tenant {
     }
 }
 
-/// D: no more than fits, unless that was lowered.
+/// Checks that an agent's load is within their capacity, unless the capacity was lowered (invariant D).
 fn check_capacity(id: AgentId, agent: &Agent) -> Result<(), Violation> {
     holds('D', agent.fits() || agent.over_capacity, || {
-        format!("{id} holds {:?}, beyond its capacity", agent.load)
+        format!("{id} has a load of {:?}, which exceeds its capacity", agent.load)
     })
 }
 
-/// I: the alarms that belong to a stage, and those without which it would never end.
+/// Checks that a conversation has every alarm that its stage needs, and none that the stage forbids (invariant I).
 fn check_alarms(row: &Conversation) -> Result<(), Violation> {
     let id = row.id;
     for (alarm, _) in &row.alarms {
         holds('I', row.stage.allows(*alarm), || {
-            format!("{id} is {} and has {alarm:?}", row.stage.as_str())
+            format!("{id} is {} and must not have the alarm {alarm:?}", row.stage.as_str())
         })?;
     }
     let sorted = row.alarms.windows(2).all(|pair| pair[0].0 < pair[1].0);
-    holds('I', sorted, || format!("{id} has alarms {:?}", row.alarms))?;
+    holds('I', sorted, || {
+        format!("{id} has unsorted or duplicate alarms: {:?}", row.alarms)
+    })?;
     let needs = |alarm: Alarm, due: Option<u64>| {
         let is = row.alarm(alarm);
         holds('I', is == due, || {
             format!(
-                "{id} is {} and its {alarm:?} is {is:?}, not {due:?}",
+                "{id} is {} and its {alarm:?} alarm is {is:?}, expected {due:?}",
                 row.stage.as_str()
             )
         })
@@ -299,12 +336,14 @@ fn check_alarms(row: &Conversation) -> Result<(), Violation> {
         Stage::Scheduled => {
             let due = row.alarm(Alarm::Scheduled).is_some() || row.queueing().pending_queue.is_some();
             let until = row.extras.as_ref().is_some_and(|extras| extras.schedule.is_some());
-            holds('I', due && until, || format!("{id} is scheduled without end"))?;
+            holds('I', due && until, || {
+                format!("{id} is snoozed but lacks a schedule or an alarm")
+            })?;
         }
         Stage::Waiting => {
             let held = row.alarm(Alarm::AbandonHold).is_some();
             holds('I', held == row.held(), || {
-                format!("{id} is held without end, or not held and ends")
+                format!("{id} must have an AbandonHold alarm if and only if it is held")
             })?;
         }
         Stage::Assigned { .. } | Stage::Paused { .. } => {}
@@ -315,7 +354,10 @@ fn check_alarms(row: &Conversation) -> Result<(), Violation> {
     )?;
     let waited_for = row.alarm(Alarm::PreferenceEnd).is_some();
     holds('I', waited_for == row.offers.only.is_some(), || {
-        format!("{id} waits for {:?} without end", row.offers.only)
+        format!(
+            "{id} has preferred agent {:?}, which is inconsistent with its PreferenceEnd alarm",
+            row.offers.only
+        )
     })?;
     needs(
         Alarm::ExclusionEnd,
@@ -323,12 +365,12 @@ fn check_alarms(row: &Conversation) -> Result<(), Violation> {
     )
 }
 
-/// C: relaxation only ever lowers what was asked for, and only by its steps.
+/// Checks that skill requirements change only through relaxation steps, and are never raised (invariant C).
 fn check_relaxed(row: &Conversation) -> Result<(), Violation> {
     let id = row.id;
     let as_asked = row.needs.required == row.needs.asked_required && row.needs.preferred == row.needs.asked_preferred;
     holds('C', row.relaxed != 0 || as_asked, || {
-        format!("{id} asks for something else than it did, without a step")
+        format!("{id} has changed skill requirements without a relaxation step")
     })?;
     let asked = |one: &crate::settings::Requirement| {
         row.needs
@@ -338,18 +380,21 @@ fn check_relaxed(row: &Conversation) -> Result<(), Violation> {
     };
     holds('C', row.needs.required.iter().all(asked), || {
         format!(
-            "{id} needs {:?} and asked for {:?}",
+            "{id} requires {:?}, which exceeds the original requirements {:?}",
             row.needs.required, row.needs.asked_required
         )
     })
 }
 
-/// E: nobody has read what is not there.
+/// Checks that no read position is past the end of the transcript (invariant E).
 fn check_cursors(row: &Conversation) -> Result<(), Violation> {
     let id = row.id;
     let ordered = row.last_seq_for_customer <= row.last_seq;
     holds('E', ordered, || {
-        format!("{id}: {} is past {}", row.last_seq_for_customer, row.last_seq)
+        format!(
+            "{id}: the last customer-visible entry {} is past the last entry {}",
+            row.last_seq_for_customer, row.last_seq
+        )
     })?;
     for (reader, seq) in &row.notes.read {
         let last = if *reader == Reader::Customer {
@@ -358,7 +403,7 @@ fn check_cursors(row: &Conversation) -> Result<(), Violation> {
             row.last_seq
         };
         holds('E', *seq <= last, || {
-            format!("{id}: {reader:?} has read {seq} of {last}")
+            format!("{id}: {reader:?} has read up to entry {seq}, but the last entry is {last}")
         })?;
     }
     Ok(())

@@ -1,4 +1,4 @@
-//! A queue's row and its admission check. The check is exact, because the state counts the queue and the log orders arrivals.
+//! A queue's row in the state.
 
 use std::sync::Arc;
 
@@ -9,13 +9,14 @@ use crate::view::{QueueRates, QueueView};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Queue {
     pub settings: Arc<QueueSettings>,
-    /// Grows with each change of the settings; the index of the change, unless two changes share one.
+    /// The version of the settings, which increases with each change. It is the change's log index, unless two changes
+    /// share an index.
     pub version: u64,
-    /// As bits.
+    /// A bitmask of the queue's rings (tiers of agents) that are currently shared.
     pub shared_rings: u8,
-    /// By its calendar, as of the last edge.
+    /// Whether the queue is open, as of its calendar's last opening or closing.
     pub open: bool,
-    /// How fast people come, are served and give up.
+    /// The observed handle time, customer patience and recent service level.
     pub rates: QueueRates,
 }
 
@@ -30,7 +31,8 @@ impl Queue {
         }
     }
 
-    /// Rings that serve a conversation for which `opened` have opened.
+    /// Returns the rings (tiers of agents) that may serve a conversation, given the bitmask of rings that have opened
+    /// for it.
     pub(crate) fn rings_serving(&self, opened: u8) -> Rings {
         self.settings.rings_always(self.shared_rings).and(opened)
     }

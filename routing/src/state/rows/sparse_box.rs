@@ -4,12 +4,12 @@ use std::ops::{Deref, DerefMut};
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// What most rows have.
+/// A type with a static default value, which an empty [`SparseBox`] dereferences to.
 pub(crate) trait SharedDefault: Clone + PartialEq + 'static {
     fn shared_default() -> &'static Self;
 }
 
-/// Most rows have the default of these.
+/// Implements [`SharedDefault`] for each listed type, using its `Default` value.
 macro_rules! impl_shared_default {
     ($($part:ty),+) => {$(
         impl $crate::state::rows::sparse_box::SharedDefault for $part {
@@ -28,7 +28,7 @@ pub(crate) struct SparseBox<T>(Option<Box<T>>);
 impl<T: SharedDefault> SparseBox<T> {
     pub(crate) const DEFAULT: Self = Self(None);
 
-    /// Gives its memory back, if it is as usual again.
+    /// Frees the allocation if the value equals the default.
     pub(crate) fn compact(&mut self) {
         self.0.take_if(|stored| **stored == *T::shared_default());
     }

@@ -23,20 +23,20 @@ use crate::state::platform::resources::Resource;
 use crate::state::report::Report;
 use crate::view::{Mention, Presence, QueueRates, QueueView, RotationState, Views, stride};
 
-/// A calendar, and whether it is open as of its last edge.
+/// A business hours calendar and its current open or closed status.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
 pub(crate) struct CalendarRow {
     pub given: Calendar,
-    /// Index of the last change of its settings.
+    /// The log index of the last change to the calendar's settings.
     pub version: u64,
     pub open: bool,
-    /// When it opens or closes next.
+    /// The time of the next opening or closing, if known.
     pub edge_ms: Option<Millis>,
-    /// When it closed; `None` while it is open.
+    /// The time at which the calendar closed, or `None` while it is open.
     pub closed_since_ms: Option<Millis>,
 }
 
-/// The rows: all that a snapshot holds. Cloning shares them.
+/// All of a tenant's data that is stored in snapshots. Cloning is cheap, because clones share the rows.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct TenantRows {
     pub name: Arc<str>,
@@ -49,13 +49,13 @@ pub(crate) struct TenantRows {
     pub rules: Arc<Rules>,
     pub routing: Arc<RoutingSettings>,
     pub calendars: BTreeMap<CalendarId, Arc<CalendarRow>>,
-    /// The last versions of the policy, oldest first; each change, whole or in part, is one.
+    /// The most recent versions of the routing policy, oldest first. Each full or partial change creates a version.
     pub policies: Arc<Vec<PolicyVersion>>,
-    /// KPIs, and what is learned.
+    /// The KPIs and the data needed to compute them.
     pub report: Report,
-    /// Arrivals given so far.
+    /// The number of arrival sequence numbers issued so far.
     pub arrivals: u64,
-    /// When unused idempotency windows are looked through next.
+    /// The time of the next sweep for unused idempotency windows, if one is scheduled.
     pub expire_at_ms: Option<Millis>,
     pub resources: ChunkedMap<ResourceId, Resource>,
     /// The number of resource changes so far.
@@ -123,16 +123,16 @@ impl TenantRows {
         Arc::make_mut(&mut self.next_outbound_ms).remove(&queue);
     }
 
-    /// The idempotency windows of somebody.
+    /// Returns a principal's idempotency windows, one per client instance.
     pub(crate) fn windows_of(&self, whose: &Principal) -> impl Iterator<Item = (&WindowKey, &Arc<Window>)> {
         let windows = self.windows.iter_from((whose.clone(), 0));
         windows.take_while(move |((principal, _), _)| principal == whose)
     }
 
-    /// Its rows, shared.
+    /// Returns a copy-on-write clone of the rows for a snapshot.
     pub(crate) fn as_captured(&self) -> Self {
         let mut stored = self.clone();
-        // Known bugs, for the tests of the tests.
+        // Deliberate bugs, which can be injected to verify that the tests detect them.
         if known_bugs::put_in("routing::windows_lost_in_snapshot") {
             stored.windows = ChunkedMap::default();
         }
@@ -155,7 +155,7 @@ impl TenantRows {
     }
 }
 
-/// A tenant, with queues, agents and conversations of its own.
+/// The replicated state of one tenant, including its queues, agents and conversations.
 #[derive(Debug, Default)]
 pub struct Tenant {
     pub(crate) stored: TenantRows,
@@ -163,12 +163,13 @@ pub struct Tenant {
 }
 
 impl Tenant {
-    /// Its name.
+    /// Returns the name that the tenant was last given by `Command::PutTenant`.
     pub fn name(&self) -> &str {
         &self.stored.name
     }
 
-    /// All that a queue manager starts from; equal to what the events so far fold to.
+    /// Returns the data that a queue manager starts from. It equals the result of applying all of the tenant's events
+    /// so far.
     pub fn views(&self) -> Views {
         let stored = &self.stored;
         let mut timers: Vec<_> = stored.conversations.iter().flat_map(|(_, row)| row.timers()).collect();
@@ -199,32 +200,35 @@ impl Tenant {
         }
     }
 
-    /// One conversation, until it is archived.
+    /// Returns a conversation, or `None` if it is unknown or archived.
     pub fn conversation(&self, id: ConversationId) -> Option<ConversationView> {
         self.stored.conversations.get(&id).map(|row| row.view())
     }
 
-    /// Its last entry, as long as the state has it.
+    /// Returns the sequence number of a conversation's last transcript entry, or `None` if the conversation is unknown
+    /// or archived.
     pub fn last_seq(&self, id: ConversationId) -> Option<Seq> {
         self.stored.conversations.get(&id).map(|row| row.last_seq)
     }
 
-    /// In order of their ids, from the one after `after`.
+    /// Returns the unarchived conversations in ascending order of ID, starting after `after` if it is given.
     pub fn conversations(&self, after: Option<ConversationId>) -> impl Iterator<Item = ConversationView> {
         let rows = &self.stored.conversations;
         let after = after.unwrap_or(ConversationId(0));
         rows.iter_after(after).map(|(_, row)| row.view())
     }
 
-    /// Those of a customer, oldest id first.
+    /// Returns the IDs of a customer's unarchived conversations, in ascending order.
     pub fn conversations_of_customer(&self, customer: &CustomerId) -> impl Iterator<Item = ConversationId> {
         let customer = Arc::new(customer.clone());
         let range = (customer.clone(), ConversationId(0))..=(customer, ConversationId(u128::MAX));
         self.index.customers.range(range).map(|(_, id)| *id)
     }
 
-    /// Those that an agent has to do with: offered to them, theirs (assigned, paused, in wrap-up), where they take part or are asked
-    /// in, and those that are put off until they return.
+    /// Returns the IDs of the conversations that an agent is involved in.
+    ///
+    /// These are the conversations that are offered or assigned to the agent (including paused and in wrap-up), that
+    /// the agent participates in or is invited to, or that are snoozed until the agent returns.
     pub fn conversations_of_agent(&self, agent: AgentId) -> impl Iterator<Item = ConversationId> {
         let range = (agent, ConversationId(0))..=(agent, ConversationId(u128::MAX));
         self.index.owners.range(range).map(|(_, id)| *id)
@@ -244,32 +248,34 @@ impl Tenant {
         })
     }
 
-    /// One agent.
+    /// Returns an agent's settings, presence and workload, or `None` if the agent does not exist.
     pub fn agent(&self, id: AgentId) -> Option<AgentView> {
         self.stored.agents.get(&id).map(|agent| agent.view(id))
     }
 
-    /// All agents, by id.
+    /// Returns all agents in ascending order of ID.
     pub fn agents(&self) -> impl Iterator<Item = AgentView> {
         self.stored.agents.iter().map(|(id, agent)| agent.view(*id))
     }
 
-    /// Agents who are available, by id, and whether they have work: for those who look at every step.
+    /// Returns the ID of each available agent, in ascending order, and whether they have any work. This is cheaper than
+    /// [`Self::agents`].
     pub fn agents_available(&self) -> impl Iterator<Item = (AgentId, bool)> {
         let available = self.stored.agents.iter();
         let available = available.filter(|(_, agent)| agent.presence == Presence::Available);
         available.map(|(id, agent)| (*id, !agent.load.is_empty()))
     }
 
-    /// The agent of that name.
+    /// Returns the ID of the agent with exactly this name, if there is one.
     pub fn agent_named(&self, name: &str) -> Option<AgentId> {
         self.index.agent_names.get(name).copied()
     }
 
-    /// The items of an agent's own stream after position `after` (0: from the start).
+    /// Returns the items of an agent's event stream after position `after`. Pass 0 to read from the start.
     ///
     /// # Errors
-    /// The stream does not reach back so far, or has not come so far; for an agent who is not known, `first` is 1 and `last` 0.
+    /// Returns [`StreamGap`] if the requested items are no longer retained or `after` is past the end of the stream.
+    /// For an unknown agent, the error has `first` set to 1 and `last` set to 0.
     pub fn agent_stream(&self, agent: AgentId, after: u64) -> Result<Vec<AgentItem>, StreamGap> {
         let Some(row) = self.stored.agents.get(&agent) else {
             return Err(StreamGap { first: 1, last: 0 });
@@ -280,49 +286,53 @@ impl Tenant {
         }
     }
 
-    /// The first and the last number of the feed that are kept; none, when the first is greater.
+    /// Returns the `(first, last)` sequence numbers of the retained items in the event feed. The feed is empty if
+    /// `first > last`.
     pub fn feed(&self) -> (u64, u64) {
         let feed = &self.stored.feed;
         (feed.first(), feed.last)
     }
 
-    /// The first and the last record of the audit log that are kept; none, when the first is greater.
+    /// Returns the `(first, last)` sequence numbers of the retained audit log records. The log is empty if
+    /// `first > last`.
     pub fn audit(&self) -> (u64, u64) {
         let count = &self.stored.audit.count;
         (count.first(), count.last)
     }
 
-    /// The version of a resource that is there.
+    /// Returns the current version of a configuration resource, or `None` if it does not exist.
     pub fn resource(&self, id: &ResourceId) -> Option<u64> {
         self.stored.resources.get(id).map(|row| row.version)
     }
 
-    /// How far somebody has come who reads the feed for this resource.
+    /// Returns the saved progress of the event feed consumer for a resource, such as a webhook, or `None` if the
+    /// resource does not exist.
     pub fn checkpoint(&self, id: &ResourceId) -> Option<&Checkpoint> {
         self.stored.resources.get(id).map(|row| &row.checkpoint)
     }
 
-    /// What is kept of people is sealed with these.
+    /// Returns the keys that encrypt the tenant's personal data, such as messages, contacts and files.
     pub fn keys(&self) -> &Arc<Keys> {
         &self.stored.keys
     }
 
-    /// A file that is not whole yet.
+    /// Returns an incomplete file upload, or `None` if the file is unknown or its upload has finished.
     pub fn upload(&self, id: FileId) -> Option<&Upload> {
         self.stored.uploads.get(&id)
     }
 
-    /// All such files.
+    /// Returns all incomplete file uploads, in ascending order of file ID.
     pub fn uploads(&self) -> impl Iterator<Item = (&FileId, &Upload)> {
         self.stored.uploads.iter()
     }
 
-    /// Grows with each change of any resource.
+    /// Returns a counter that increases whenever any of the tenant's configuration resources changes.
     pub fn resources_version(&self) -> u64 {
         self.stored.resources_version
     }
 
-    /// Resources of a kind by name, from the one after `after`, with their versions.
+    /// Returns the IDs and versions of the resources of one kind, in order of name, starting after the name `after`.
+    /// Pass an empty string to list all of them.
     pub fn resources(&self, kind: &str, after: &str) -> impl Iterator<Item = (&ResourceId, u64)> {
         let (kind, name) = (kind.to_owned(), after.to_owned());
         let from = ResourceId { kind, name };
@@ -331,64 +341,66 @@ impl Tenant {
             .map(|(id, row)| (id, row.version))
     }
 
-    /// One queue.
+    /// Returns a queue's settings and status, or `None` if the queue does not exist.
     pub fn queue(&self, id: QueueId) -> Option<QueueView> {
         self.stored.queues.get(&id).map(|queue| queue.view(id))
     }
 
-    /// How long an agent has a conversation of a queue, in the mean; 0: not observed.
+    /// Returns a queue's average handle time in milliseconds, or 0 if the queue is unknown or has no data yet.
     pub fn handle_ms(&self, id: QueueId) -> u64 {
         self.stored.queues.get(&id).map_or(0, |queue| queue.rates.handle_ms)
     }
 
-    /// All queues, by id.
+    /// Returns all queues in ascending order of ID.
     pub fn queues(&self) -> impl Iterator<Item = QueueView> {
         self.stored.queues.iter().map(|(id, queue)| queue.view(*id))
     }
 
-    /// The queue of that name.
+    /// Returns the ID of the queue with exactly this name, if there is one.
     pub fn queue_named(&self, name: &str) -> Option<QueueId> {
         self.index.queue_names.get(name).copied()
     }
 
-    /// Conversations of a queue per phase; waiting and offered make its length.
+    /// Returns the number of a queue's conversations in each phase. All counts are zero for an unknown queue.
     pub fn queue_counts(&self, queue: QueueId) -> PhaseCounts {
         self.index.queues.get(&queue).map(|now| now.counts).unwrap_or_default()
     }
 
-    /// Since when the oldest in a queue (waiting or offered) waits.
+    /// Returns the time at which the oldest waiting or offered conversation in a queue began to wait, or `None` if
+    /// there is none.
     pub fn oldest_in_queue(&self, queue: QueueId) -> Option<Millis> {
         let (since_ms, ..) = self.index.queues.get(&queue)?.oldest()?;
         Some(since_ms)
     }
 
-    /// All conversations per phase.
+    /// Returns the number of the tenant's unarchived conversations in each phase.
     pub fn counts(&self) -> PhaseCounts {
         self.index.counts
     }
 
-    /// Known skills and what they mean.
+    /// Returns the tenant's skills, as a map from name to description.
     pub fn skills(&self) -> &BTreeMap<SkillName, String> {
         &self.stored.skills
     }
 
-    /// What holds for the whole tenant.
+    /// Returns the routing settings that apply to all of the tenant's queues.
     pub fn routing(&self) -> &RoutingSettings {
         &self.stored.routing
     }
 
-    /// When a calendar opens or closes next, as far as is known.
+    /// Returns the time at which a calendar next opens or closes, or `None` if the calendar or that time is unknown.
     pub fn calendar_edge(&self, id: CalendarId) -> Option<Millis> {
         self.stored.calendars.get(&id)?.edge_ms
     }
 
-    /// All calendars, by id: as set, the version, and whether it is open.
+    /// Returns `(id, calendar, version, is_open)` for each business hours calendar, in ascending order of ID.
     pub fn calendars(&self) -> impl Iterator<Item = (CalendarId, &Calendar, u64, bool)> {
         let rows = self.stored.calendars.iter();
         rows.map(|(id, row)| (*id, &row.given, row.version, row.open))
     }
 
-    /// The ordered rules, and what holds when none matches.
+    /// Returns the routing rules in evaluation order, and the fallback classification that applies when no rule
+    /// matches.
     pub fn rules(&self) -> (&[Rule], Option<&Classification>) {
         (&self.stored.rules.rules, self.stored.rules.fallback.as_ref())
     }

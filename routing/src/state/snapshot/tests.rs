@@ -7,7 +7,7 @@ use crate::ids::{AgentId, Channel, ConversationId, CustomerId, QueueId, TenantId
 use crate::settings::{AgentSettings, Classification, QueueSettings};
 use crate::state::State;
 
-/// Three tenants, with something in each kind of row.
+/// Returns a state with three tenants, each with a queue, a signed-in agent, conversations and an idempotency window.
 fn state() -> State {
     let mut state = State::new();
     for tenant in (1..4).map(TenantId) {
@@ -82,7 +82,7 @@ fn bytes(state: &State) -> Vec<u8> {
 }
 
 #[test]
-fn what_is_written_is_read() {
+fn snapshot_round_trips() {
     let state = state();
     let back = State::read(&mut bytes(&state).as_slice()).expect("read");
     assert_eq!(back.full_hash(), state.full_hash());
@@ -95,7 +95,7 @@ fn what_is_written_is_read() {
 }
 
 #[test]
-fn settings_that_are_omitted_at_their_default_are_kept() {
+fn optional_settings_round_trip() {
     let mut state = state();
     let greets = QueueSettings {
         greeting: "Good day.".to_owned(),
@@ -120,7 +120,7 @@ fn settings_that_are_omitted_at_their_default_are_kept() {
 }
 
 #[test]
-fn a_capture_does_not_see_what_comes_later() {
+fn capture_is_unaffected_by_later_commands() {
     let mut state = state();
     let (captured, before) = (state.capture(), bytes(&state));
     let left = Command::CustomerLeft {
@@ -140,19 +140,19 @@ fn a_capture_does_not_see_what_comes_later() {
 }
 
 #[test]
-fn cut_off_anywhere_it_is_refused() {
+fn truncated_snapshot_is_rejected() {
     let whole = bytes(&state());
     for length in (0..whole.len()).step_by(17).chain(whole.len() - 9..whole.len()) {
         assert!(
             State::read(&mut &whole[..length]).is_err(),
-            "cut at {length} of {}",
+            "truncated at {length} of {}",
             whole.len()
         );
     }
 }
 
 #[test]
-fn a_flipped_bit_anywhere_is_refused() {
+fn snapshot_with_flipped_bit_is_rejected() {
     let mut whole = bytes(&state());
     for at in (0..whole.len()).step_by(13) {
         let bit = 1 << (at % 8);
@@ -164,7 +164,7 @@ fn a_flipped_bit_anywhere_is_refused() {
 }
 
 #[test]
-fn another_version_is_refused_by_name() {
+fn unsupported_version_is_named_in_the_error() {
     let mut whole = bytes(&state());
     whole[6] = 9;
     let error = State::read(&mut whole.as_slice()).expect_err("refused");

@@ -11,20 +11,21 @@ use crate::ids::{AgentId, Millis, Seq};
 use crate::settings::{Requirement, Selector};
 use crate::state::rows::sparse_box::impl_shared_default;
 
-/// What it needs of an agent; each list is sorted.
+/// The requirements that an agent must meet to handle a conversation. Each list is sorted.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct RoutingRequirements {
-    /// As asked for; `required` and `preferred` are what relaxation has left of it in this queue.
+    /// The originally requested skills. `required` and `preferred` hold the skills that remain after relaxation in the
+    /// current queue.
     pub asked_required: Arc<[Requirement]>,
     pub asked_preferred: Arc<[Requirement]>,
     pub required: Arc<[Requirement]>,
     pub preferred: Arc<[Requirement]>,
-    /// What the agent must be.
+    /// The conditions that the agent's attributes must satisfy.
     pub selectors: Arc<[Selector]>,
 }
 
 impl RoutingRequirements {
-    /// Not relaxed yet. Skills may come in any order.
+    /// Creates requirements with no relaxation applied. The skills may be given in any order.
     pub(crate) fn asked(required: &[Requirement], preferred: &[Requirement], selectors: Arc<[Selector]>) -> Self {
         let [required, preferred] = [required, preferred].map(|given| {
             let mut sorted = given.to_vec();
@@ -40,26 +41,26 @@ impl RoutingRequirements {
         }
     }
 
-    /// All skills that it asks or asked for.
+    /// Returns all original and relaxed skill requirements, including duplicates.
     pub(crate) fn skills(&self) -> impl Iterator<Item = &Requirement> {
         let asked = self.asked_required.iter().chain(&*self.asked_preferred);
         asked.chain(&*self.required).chain(&*self.preferred)
     }
 }
 
-/// To whom it is offered, may be, or was.
+/// A conversation's pending offers, preferred and previous agents, and exclusions.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Offers {
-    /// Beside the agent of the stage; sorted.
+    /// The agents with a parallel offer, other than the one stored in the stage, in ascending order.
     pub also_offered: ThinVec<AgentId>,
     pub terms: OfferTerms,
     pub only: Option<AgentId>,
     pub last_agent: Option<AgentId>,
-    /// Sorted by agent.
+    /// The agents who may not be offered the conversation, each with the end of the exclusion, sorted by agent.
     pub excluded: ThinVec<(AgentId, Millis)>,
 }
 
-/// What the policy said when an offer was made: it finishes under that, whatever changes meanwhile.
+/// The policy settings captured when an offer is made. Later policy changes do not affect the offer.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct OfferTerms {
     pub policy_version: u64,
@@ -67,23 +68,23 @@ pub(crate) struct OfferTerms {
     pub auto_away_after_timeouts: u8,
 }
 
-/// How far each has read, why it went to its agent, and what they made of it.
+/// A conversation's read positions, routing explanation and disposition.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Annotations {
-    /// Sorted by reader.
+    /// The last transcript position that each reader has read, sorted by reader.
     pub read: ThinVec<(Reader, Seq)>,
     pub explanation: Option<Arc<Explanation>>,
     pub disposition: Option<Arc<String>>,
 }
 
-/// When it was served, and how that ended.
+/// A conversation's service times and outcome.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Service {
-    /// First assignment since it started, or was reopened.
+    /// The time of the first assignment since the conversation started or was reopened.
     pub answered_at_ms: Option<Millis>,
     pub ended_at_ms: Option<Millis>,
     pub outcome: Option<CloseOutcome>,
-    /// With agents, all assignments together, wrap-up too.
+    /// The total duration of all assignments in milliseconds, including wrap-up.
     pub served_ms: u64,
 }
 

@@ -20,29 +20,29 @@ pub(crate) struct Tracking {
     delivery: SparseBox<Delivery>,
 }
 
-/// Deviations from simply waiting in a queue until an agent is free.
+/// Queueing details that most conversations leave at their defaults, such as escalation, snooze and deferred admission.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Queueing {
     /// The priority before an escalation raised it.
     pub requested_priority: Option<u8>,
     /// The queue that the conversation moves to as soon as that queue admits it.
     pub pending_queue: Option<QueueId>,
-    /// Whether it arrived while its queue was closed. It is not offered before the queue opens.
+    /// Whether the conversation arrived while its queue was closed. It is not offered before the queue opens.
     pub awaits_opening: bool,
-    /// A preferred agent who was skipped because they could not take it in time.
+    /// A preferred agent who was skipped because they could not take the conversation in time.
     pub skipped_agent: Option<AgentId>,
     /// Time that does not count as waiting: snoozed, closed before a reopening, or outside business hours.
     pub excluded_ms: u64,
     /// When the current snooze began.
     pub snoozed_since_ms: Option<Millis>,
-    /// Agents who are excluded because they transferred it, earliest first.
+    /// The agents who are excluded because they transferred the conversation, earliest first.
     pub transferred_by: Vec<AgentId>,
 }
 
 /// The state of a conversation whose messages go through a channel provider.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Delivery {
-    /// The address that the customer last wrote from, unless they are connected.
+    /// The address that the customer last wrote from, or `None` if they use a direct connection such as web chat.
     pub reach: Option<ChannelAddress>,
     /// The provider's ids of the latest inbound messages.
     pub received: Vec<ProviderId>,

@@ -1,15 +1,17 @@
-//! Backups: what a shard holds as one stream of pieces, and a data folder made of such streams.
+//! Online backup of a shard, and offline restore of a data directory.
+//!
+//! A backup is a stream of chunks, each with a length and a checksum:
 //!
 //! ```text
-//!   head ──► rows written since the last backup* ──► state* ──► end          each piece with its length and checksum
+//!   header ──► rows written since the previous backup* ──► state* ──► end
 //! ```
 //!
-//! Rows are what grows: a stream has those that were written after an index, so that the next one begins where it ended. The state is
-//! small, and whole in each. Taken from a snapshot, a stream has everything that was acknowledged in the shard before it was asked
-//! for, and disturbs nobody.
+//! Rows are the bulk of the data, so they are backed up incrementally, starting after a given log index. The state is
+//! small and is included in full in every stream. A backup is read from a snapshot, so it does not block writes. It
+//! contains every command that was acknowledged before it was requested.
 //!
-//! Restored is offline, node by node, into empty folders: rows of all streams, the state of the last, the new cluster's members. Then the
-//! nodes are started, and elect leaders as after a restart.
+//! Each node is restored separately, into an empty directory. It receives the rows of all streams, the state of the
+//! last stream and the new cluster's membership. The nodes then start and elect leaders as after a restart.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read, Write};
@@ -42,37 +44,37 @@ const HEAD: u8 = 1;
 const ROWS: u8 = 2;
 const STATE: u8 = 3;
 const END: u8 = 4;
-/// A piece is a chunk, or a page of rows, which may be one row longer.
+/// Maximum size of a chunk. A page of rows can exceed [`SNAPSHOT_CHUNK_BYTES`], so this limit is generous.
 const CHUNK_MAX_BYTES: usize = 64 << 20;
-/// For everything that was acknowledged to be applied here.
+/// Timeout for the local replica to apply all acknowledged commands.
 const BARRIER: Duration = Duration::from_secs(30);
 
-/// What a stream holds.
+/// The header of a backup stream, which identifies the shard and the range of log indexes that it covers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BackupInfo {
-    /// The cluster that it is of.
+    /// The cluster that was backed up.
     pub cluster: ClusterId,
-    /// The shard.
+    /// The shard that was backed up.
     pub shard: ShardId,
-    /// Rows written after this index; 0: all.
+    /// The stream contains only rows written after this log index. It is 0 for a full backup.
     pub after: u64,
-    /// The state as of this index, and rows up to it.
+    /// The last log index that the state and the rows include.
     pub index: u64,
-    /// When it was taken, Unix milliseconds.
+    /// The time of the backup, in Unix milliseconds.
     pub at_ms: u64,
 }
 
-/// Why a shard is not backed up.
+/// An error that prevented a shard's backup from starting.
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
-    /// This node has no replica of it that is open.
-    #[error("this node has no open replica of shard {0}: ask another")]
+    /// This node has no open replica of the shard.
+    #[error("this node has no open replica of shard {0}: use another node")]
     NoReplica(ShardId),
-    /// Nobody confirms what was acknowledged.
+    /// The replica could not confirm that it has applied all acknowledged commands.
     #[error(transparent)]
     Read(#[from] crate::error::ReadError),
-    /// There is no snapshot of now.
-    #[error("shard {0}: no snapshot: {1}")]
+    /// An up-to-date snapshot of the shard could not be created or opened. Holds the shard and the cause.
+    #[error("shard {0}: cannot take a snapshot for the backup: {1}")]
     NoSnapshot(ShardId, String),
 }
 
@@ -86,8 +88,16 @@ fn piece(kind: u8, body: &[u8]) -> Bytes {
 }
 
 impl Shards {
-    /// Everything that was acknowledged in the shard before this call, as pieces of a stream; rows only of what was written after `after`.
-    /// An error in the stream ends it, and so does a receiver that is dropped.
+    /// Starts a backup of `shard`, and returns its header and a stream of its bytes.
+    ///
+    /// The backup includes every command that was acknowledged before this call. It contains only the rows written
+    /// after log index `after`, so 0 requests a full backup. The stream ends after the first I/O error. Dropping the
+    /// receiver cancels the backup.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if this node has no open replica of the shard, the replica cannot catch up with the leader, or
+    /// the snapshot fails.
     pub async fn back_up(
         &self,
         shard: ShardId,
@@ -99,7 +109,7 @@ impl Shards {
         let no_snapshot = |why: String| BackupError::NoSnapshot(shard, why);
         let snapshot = replica.fresh_snapshot(acknowledged).await.map_err(no_snapshot)?;
         let SnapshotFile::Stored { position } = snapshot.snapshot else {
-            return Err(no_snapshot("it is not published".to_owned()));
+            return Err(no_snapshot("the snapshot was not written to disk".to_owned()));
         };
         let content = replica.links.snapshots.open(position);
         let content = content.map_err(|error| no_snapshot(error.to_string()))?;
@@ -119,7 +129,7 @@ impl Shards {
                     .map_err(|_| io::ErrorKind::BrokenPipe.into())
             };
             if let Err(error) = write_all(&*rows, format, &told, content, &mut give) {
-                // Who stopped listening is no error.
+                // The receiver may have been dropped.
                 let _ = pieces.blocking_send(Err(error));
             }
         });
@@ -164,15 +174,15 @@ fn damaged(what: &str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, format!("the backup is damaged: {what}"))
 }
 
-/// The file's end is damage here; other errors say more of themselves.
+/// Reports an unexpected end of file as a damaged backup. Other errors pass through.
 fn cut(error: io::Error) -> io::Error {
     match error.kind() {
-        io::ErrorKind::UnexpectedEof => damaged("it is cut short"),
+        io::ErrorKind::UnexpectedEof => damaged("the file is truncated"),
         _ => error,
     }
 }
 
-/// The pieces of a stream after its head, each checked.
+/// Reads the chunks that follow a stream's header and verifies their checksums.
 struct ChunkReader<R> {
     from: R,
     is_over: bool,
@@ -184,12 +194,12 @@ impl<R: Read> ChunkReader<R> {
         from.read_exact(&mut magic).map_err(cut)?;
         if magic != *MAGIC {
             return Err(damaged(
-                "this is no backup of kaiwa, or an encrypted one without its key",
+                "the file is not a kaiwa backup, or it is encrypted and no key was given",
             ));
         }
         let mut pieces = Self { from, is_over: false };
         let Some((HEAD, head)) = pieces.read()? else {
-            return Err(damaged("it has no head"));
+            return Err(damaged("the header is missing"));
         };
         let malformed = |error: codec::CodecError| damaged(&error.to_string());
         let found = codec::leading_u16(&head).map_err(malformed)?;
@@ -203,7 +213,7 @@ impl<R: Read> ChunkReader<R> {
         Ok((about, pieces))
     }
 
-    /// The next piece; `None` after the last. A stream that just stops is damaged.
+    /// Returns the kind and body of the next chunk, or `None` after the end marker. A missing end marker is an error.
     fn read(&mut self) -> io::Result<Option<(u8, Vec<u8>)>> {
         if self.is_over {
             return Ok(None);
@@ -212,14 +222,14 @@ impl<R: Read> ChunkReader<R> {
         self.from.read_exact(&mut piece).map_err(cut)?;
         let length = u32::from_le_bytes([piece[1], piece[2], piece[3], piece[4]]) as usize;
         if length > CHUNK_MAX_BYTES {
-            return Err(damaged("a piece is too long"));
+            return Err(damaged("a chunk exceeds the maximum size"));
         }
         piece.resize(5 + length, 0);
         self.from.read_exact(&mut piece[5..]).map_err(cut)?;
         let mut sum = [0; 4];
         self.from.read_exact(&mut sum).map_err(cut)?;
         if u32::from_le_bytes(sum) != crc32fast::hash(&piece) {
-            return Err(damaged("a checksum is wrong"));
+            return Err(damaged("a chunk's checksum does not match"));
         }
         let kind = piece[0];
         if kind == END {
@@ -230,10 +240,13 @@ impl<R: Read> ChunkReader<R> {
     }
 }
 
-/// The state in a stream, as the shard's snapshot writer wrote it. For small ones: it is held in memory.
+/// Extracts the state from a backup stream, as the shard's [`SnapshotWriter`] serialized it.
+///
+/// The whole state is loaded into memory, so use this only for small states.
 ///
 /// # Errors
-/// As for [`verify`].
+///
+/// Fails in the same cases as [`verify`], or if the state's log version is not in `reads`.
 pub fn state_of(from: impl Read, format: u16, reads: Versions) -> io::Result<Vec<u8>> {
     let (_, mut pieces) = ChunkReader::begin(from, format)?;
     let mut state = Vec::new();
@@ -247,51 +260,62 @@ pub fn state_of(from: impl Read, format: u16, reads: Versions) -> io::Result<Vec
     Ok(rest.to_vec())
 }
 
-/// Reads a stream to its end, and says what it holds.
+/// Verifies every checksum in a backup stream and returns the stream's header.
 ///
 /// # Errors
-/// It cannot be read, is damaged, or is cut short. [`io::ErrorKind::Unsupported`] if its data format is not `format`.
+///
+/// Returns an error if the stream cannot be read, or is damaged or truncated. The error kind is
+/// [`io::ErrorKind::Unsupported`] if the stream's data format is not `format`.
 pub fn verify(from: impl Read, format: u16) -> io::Result<BackupInfo> {
     let (about, mut pieces) = ChunkReader::begin(from, format)?;
     while pieces.read()?.is_some() {}
     Ok(about)
 }
 
-/// The streams of each shard, in the order in which they were taken.
+/// The backup streams of each shard, oldest first.
 pub type Streams = BTreeMap<ShardId, Vec<Box<dyn Read + Send>>>;
 
-/// What is restored of a backup, where that is not all.
+/// A filter that restores only part of a backup, such as a single tenant.
 pub trait Part: Send + Sync + 'static {
-    /// Tells it from every other part: clusters that are restored of two are not one.
+    /// Returns a value that identifies this filter. It is hashed into the new cluster ID, so nodes that were restored
+    /// with different filters cannot join each other.
     fn id(&self) -> u128;
-    /// Whether the row belongs to it.
+    /// Returns whether the given row should be restored.
     fn has_row(&self, shard: ShardId, table: u8, key: &[u8]) -> bool;
-    /// Reads what a shard's snapshot writer wrote, and writes the same without what does not belong to it.
+    /// Reads a shard's serialized state from `whole` and writes the selected subset to `part`, in the same format.
     ///
     /// # Errors
-    /// Either side fails, or it is no such state.
+    ///
+    /// Returns an error if reading or writing fails, or if the state cannot be decoded.
     fn state(&self, shard: ShardId, whole: &mut dyn Read, part: &mut dyn Write) -> io::Result<()>;
 }
 
-/// Why a data folder was not made. What is there then must be removed before the next attempt.
+/// An error that prevented a restore. Remove any partially restored data before retrying.
 #[derive(Debug, thiserror::Error)]
 pub enum RestoreError {
-    /// The node has one already.
-    #[error("the data folder belongs to a cluster already: restore into an empty one")]
+    /// The data directory already belongs to a cluster.
+    #[error("the data directory already belongs to a cluster: restore into an empty directory")]
     NotEmpty,
-    /// Nodes and streams do not fit.
+    /// The node list omits this node, or the backup streams are incomplete or out of order.
     #[error("{0}")]
     Invalid(String),
-    /// A stream or the disk.
+    /// A backup stream could not be read, or the data directory could not be written.
     #[error(transparent)]
     Io(#[from] io::Error),
-    /// The folder does not open.
+    /// The data directory could not be opened.
     #[error(transparent)]
     Open(#[from] StartError),
 }
 
-/// Makes the data folder of one node of a new cluster. All nodes are restored from the same streams, with the same `nodes` and the same
-/// `part`; `None`: everything.
+/// Restores backup streams into the data directory of one node of a new cluster, and returns the new cluster's ID.
+///
+/// Every node must be restored with the same `streams`, `nodes` and `part`. If `part` is `None`, everything is
+/// restored.
+///
+/// # Errors
+///
+/// Returns an error if the directory already belongs to a cluster, `nodes` omits this node, shard 0 is missing, or a
+/// shard's streams have a gap. Also fails if a stream is damaged or has another data format, or on an I/O error.
 pub fn restore(
     config: &Config,
     nodes: &BTreeMap<NodeId, PeerAddress>,
@@ -300,13 +324,13 @@ pub fn restore(
 ) -> Result<ClusterId, RestoreError> {
     if !nodes.contains_key(&config.node) {
         return Err(RestoreError::Invalid(format!(
-            "node {} is not among the nodes",
+            "node {} is not in the new cluster's node list",
             config.node
         )));
     }
     if !streams.contains_key(&ShardId(0)) {
         return Err(RestoreError::Invalid(
-            "the directory, shard 0, is not in the backup".to_owned(),
+            "shard 0 (the cluster metadata) is missing from the backup".to_owned(),
         ));
     }
     // A backup with another format is refused before the data directory is created.
@@ -334,9 +358,9 @@ pub fn restore(
             part.clone(),
         )?);
     }
-    // The same on all nodes, and another than before: who still runs in the old cluster is not let in.
+    // The ID is the same on all restored nodes but differs from the old one, so nodes of the old cluster are rejected.
     let cluster = ClusterId(xxh3_128(&codec::encode(&(&last, nodes, part.map(|part| part.id())))));
-    // The last step: a folder without it is no node.
+    // Write the identity last. Without it, a partially restored directory belongs to no cluster.
     identity.set(identity::Membership {
         node: config.node,
         cluster,
@@ -366,8 +390,9 @@ fn restore_shard(
                 .is_some_and(|(before, _)| before.cluster != about.cluster)
         {
             let (after, index) = (about.after, about.index);
-            let why =
-                format!("shard {shard}: a backup of {after} to {index} does not follow on one that ends at {before}");
+            let why = format!(
+                "shard {shard}: the backup of entries {after} to {index} does not continue from entry {before}"
+            );
             return Err(RestoreError::Invalid(why));
         }
         let mut state = snapshots.spool()?;
@@ -381,7 +406,7 @@ fn restore_shard(
                     }
                 },
                 STATE => state.write_all(&body)?,
-                _ => return Err(damaged("a piece of an unknown kind").into()),
+                _ => return Err(damaged("a chunk has an unknown type").into()),
             }
         }
         found = Some((about, state));
@@ -392,10 +417,10 @@ fn restore_shard(
     rows.barrier(shard, about.index)?;
     let (version, meta, at_ms) = read_head(&mut *state.read()?, config.reads)?;
     if index_of(&meta) != about.index {
-        return Err(damaged("its state is of another index").into());
+        return Err(damaged("the log index of its state does not match its header").into());
     }
     let position = position_of(&meta);
-    // Above all terms that any entry has, so that the first leader's are newer.
+    // Use a term above that of any restored entry, so that the first leader's entries are newer.
     let vote = vote_bytes(&Vote::new(position.term + 1, config.node.0));
     let log = (environment.open_log)(shard)?;
     flushed(|done| log.save_vote(vote, done))?;
@@ -415,7 +440,7 @@ fn restore_shard(
             Some(part) => part.state(shard, &mut *content, out),
         }
     });
-    // Its digest is known when it is read.
+    // The digest is computed when the snapshot is loaded.
     snapshots.publish(position, 0, write)?;
     Ok(about)
 }

@@ -1,9 +1,11 @@
-//! The leader's time: it advances by the monotonic clock and is slewed towards wall time at a bounded rate, so that a
-//! step of the wall clock neither fires every deadline nor freezes them, and a stamp never goes back.
+//! The clock from which a leader timestamps log entries.
 //!
-//! Who begins to lead goes on from its own reading, which was kept while it followed, and not from the wall clock as it stands:
-//! that may have jumped a moment ago. What the cluster's clocks agree on is taken over while following, when a step does no
-//! harm (`shards/gauges.rs` compares them).
+//! It advances with the monotonic clock and slews toward wall time at a bounded rate. A step in the wall clock
+//! therefore neither fires all deadlines nor freezes them, and timestamps never decrease.
+//!
+//! A new leader continues from the reading that it kept as a follower, because its wall clock may have just jumped.
+//! Followers adopt the wall time that the cluster agrees on, since a step is harmless there. `shards/gauges.rs`
+//! compares the nodes' clocks.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -12,17 +14,17 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-/// Of the time that passed, this part at most is added or left out to come closer to the wall clock: 1/20.
+/// The clock slews toward wall time by at most 1/20 of the elapsed time.
 const SLEW_DIVISOR: i64 = 20;
 
 pub(crate) type WallClock = Arc<dyn Fn() -> u64 + Send + Sync>;
 
-/// This node's wall clock, and what the others say of it.
+/// This node's wall clock and its measured offset from the other nodes' clocks.
 pub(crate) struct NodeClock {
     wall: WallClock,
-    /// How far it is known to be ahead of the cluster's; 0 within the limit.
+    /// How far this clock is ahead of the cluster's. It is 0 while the skew is within the limit.
     off_ms: Arc<AtomicI64>,
-    /// The time of day that the nodes agreed on last, and when.
+    /// The last wall time that the nodes agreed on, in Unix milliseconds, and when it was measured.
     agreed: Mutex<Option<(u64, Instant)>>,
 }
 
@@ -35,24 +37,24 @@ impl NodeClock {
         }
     }
 
-    /// As it stands, Unix milliseconds.
+    /// Returns the uncorrected wall time in Unix milliseconds.
     pub(crate) fn wall_ms(&self) -> u64 {
         (self.wall)()
     }
 
-    /// The wall clock, less what it is known to be off.
+    /// Returns a wall clock that subtracts the measured offset.
     pub(crate) fn corrected(&self) -> WallClock {
         let (wall, off_ms) = (self.wall.clone(), self.off_ms.clone());
         Arc::new(move || wall().saturating_add_signed(-off_ms.load(Ordering::Relaxed)))
     }
 
-    /// The nodes agree: what it showed `at` a moment was ahead by so much.
+    /// Records that this clock, which read `wall_ms` at `at`, was `off_ms` ahead of the cluster's.
     pub(crate) fn agree(&self, wall_ms: u64, at: Instant, off_ms: i64) {
         self.off_ms.store(off_ms, Ordering::Relaxed);
         *self.agreed.lock() = Some((wall_ms.saturating_add_signed(-off_ms), at));
     }
 
-    /// The time of day that the nodes agreed on last, and when.
+    /// Returns the last wall time that the nodes agreed on, in Unix milliseconds, and when it was measured.
     pub(crate) fn agreed(&self) -> Option<(u64, Instant)> {
         *self.agreed.lock()
     }
@@ -83,8 +85,11 @@ impl ShardClock {
         }
     }
 
-    /// Called when this node begins to lead a term: goes on from its own reading, but never from less than the log's last stamp.
-    /// What it gave in an earlier term and is not in the log counts no more: time would stand still until it is reached again.
+    /// Starts a leadership term. The clock continues from its current reading or from `floor_ms`, the log's last
+    /// timestamp, whichever is later.
+    ///
+    /// Timestamps from earlier terms that never reached the log are discarded. Otherwise time would stand still until
+    /// it caught up with them.
     pub(crate) fn restart(&self, floor_ms: u64) {
         self.now_ms();
         let mut reading = self.reading.lock();
@@ -95,7 +100,7 @@ impl ShardClock {
         reading.last_stamp_ms = floor_ms;
     }
 
-    /// The log's last stamp has become known: goes on from there, if that is ahead.
+    /// Advances the clock to `floor_ms`, the log's last timestamp, if the clock is behind it.
     pub(crate) fn raise(&self, floor_ms: u64) {
         let now_ms = self.now_ms();
         let mut reading = self.reading.lock();
@@ -106,7 +111,7 @@ impl ShardClock {
         }
     }
 
-    /// Takes wall time as it is. For a replica that follows, and a wall clock that the cluster's others agree with.
+    /// Steps the clock to wall time. Call this only on a follower whose wall clock agrees with the cluster's.
     pub(crate) fn adopt_wall(&self) {
         let mut reading = self.reading.lock();
         reading.at = Instant::now();
@@ -114,14 +119,14 @@ impl ShardClock {
         reading.last_stamp_ms = 0;
     }
 
-    /// The time now, Unix milliseconds; never less than it gave before in this term.
+    /// Returns the current time in Unix milliseconds. The value never decreases within a term.
     pub(crate) fn now_ms(&self) -> u64 {
         let mut reading = self.reading.lock();
         let now = Instant::now();
         let elapsed_us = micros(now.duration_since(reading.at));
         let plain = reading.time_us + elapsed_us;
         let most = elapsed_us / SLEW_DIVISOR;
-        // Short intervals add up: the reading is left where it is until there is something to slew.
+        // Keep the old reading until the interval is long enough to slew, so that short intervals accumulate.
         if most > 0 {
             reading.time_us = plain + (wall_us(&self.wall) - plain).clamp(-most, most);
             reading.at = now;
@@ -140,8 +145,9 @@ fn micros(duration: Duration) -> i64 {
     i64::try_from(duration.as_micros()).unwrap_or(i64::MAX / 2)
 }
 
-/// How far `own` is from the median of the cluster's clocks, `others` among them, in milliseconds (positive = ahead).
-/// With fewer than two others nobody can say who is wrong: `None`.
+/// Returns how many milliseconds `own` is ahead of the median of `own` and `others`.
+///
+/// Returns `None` with fewer than two other clocks, because the wrong one cannot be identified.
 pub(crate) fn skew_ms(own: u64, others: &[u64]) -> Option<i64> {
     if others.len() < 2 {
         return None;
@@ -165,7 +171,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_jump_of_the_wall_clock_is_slewed() {
+    async fn wall_clock_jump_is_slewed() {
         let (clock, wall) = clock(1_000_000);
         wall.store(2_000_000, Ordering::Relaxed);
         tokio::time::advance(Duration::from_secs(1)).await;
@@ -176,7 +182,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn many_short_readings_slew_as_well() {
+    async fn frequent_readings_still_slew() {
         let (clock, wall) = clock(1_000_000);
         wall.store(2_000_000, Ordering::Relaxed);
         let mut last = 0;
@@ -190,14 +196,14 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_new_leader_starts_at_the_logs_time() {
+    async fn new_leader_starts_at_last_log_timestamp() {
         let (clock, _) = clock(1_000_000);
         clock.restart(1_000_500);
         assert_eq!(clock.now_ms(), 1_000_500);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_new_leader_does_not_believe_a_wall_clock_that_has_just_jumped() {
+    async fn new_leader_ignores_recent_wall_clock_jump() {
         for jumped in [1_000_000 + 3_600_000, 1_000_000 - 900_000] {
             let (clock, wall) = clock(1_000_000);
             tokio::time::advance(Duration::from_secs(1)).await;
@@ -209,7 +215,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn who_follows_takes_over_what_the_cluster_agrees_on() {
+    async fn follower_adopts_wall_time() {
         let (clock, wall) = clock(1_000_000);
         wall.store(4_600_000, Ordering::Relaxed);
         clock.adopt_wall();
@@ -220,11 +226,11 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn stamps_that_never_reached_the_log_do_not_stop_the_time_of_a_later_term() {
+    async fn unlogged_timestamps_do_not_freeze_later_term() {
         let (clock, wall) = clock(1_020_000);
         clock.restart(1_000_000);
         assert_eq!(clock.now_ms(), 1_020_000);
-        // Deposed, it follows, and is put right.
+        // The node loses leadership, and its clock is corrected while it follows.
         wall.store(1_000_100, Ordering::Relaxed);
         clock.adopt_wall();
         clock.restart(1_000_000);

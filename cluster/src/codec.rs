@@ -1,31 +1,31 @@
-//! The one module of this crate that touches bincode.
+//! Binary encoding for logs, snapshots and frames. No other module of this crate uses bincode.
 //!
-//! The encoding is fixed for ever: little endian, variable-length integers, no trailing bytes. Golden tests below hold
-//! it still, because logs, snapshots and frames written by one version are read by the next.
+//! The encoding is little-endian, with variable-length integers and no trailing bytes. It must never change, because
+//! each release reads the data of the previous one. Golden tests enforce this.
 //!
-//! RUSTSEC-2025-0141 says that bincode is unmaintained. It is a notice, not a vulnerability: 1.3.3 is complete, its
-//! format is documented, and it is pinned on purpose (2.x and 3.x are other crates in all but name). What the exception
-//! rests on: only this module calls it, every decode has a limit, and input is never trusted to name its own size.
-//! Should it ever have to go, this is the one module to change.
+//! RUSTSEC-2025-0141 reports that bincode is unmaintained, which is not a vulnerability. Version 1.3.3 is complete, has
+//! a documented format, and is pinned deliberately (2.x and 3.x are effectively different crates). The advisory is
+//! ignored because only this module calls bincode, every decode has a size limit, and lengths in the input are never
+//! trusted.
 
 use bincode::{DefaultOptions, Options};
 use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-/// Why bytes could not be decoded.
+/// An error from decoding a value.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CodecError {
-    /// More bytes than the caller allows.
-    #[error("{bytes} bytes, where at most {limit} are allowed")]
+    /// The input exceeds the caller's size limit.
+    #[error("input of {bytes} bytes exceeds the limit of {limit} bytes")]
     TooLarge {
-        /// What was given.
+        /// The size of the input in bytes.
         bytes: usize,
-        /// What is allowed.
+        /// The maximum allowed size in bytes.
         limit: usize,
     },
-    /// Not an encoding of the wanted type.
-    #[error("not readable: {0}")]
+    /// The input is not a valid encoding of the requested type. Holds the decoder's message.
+    #[error("malformed data: {0}")]
     Malformed(String),
 }
 
@@ -36,19 +36,21 @@ fn options() -> impl Options {
         .reject_trailing_bytes()
 }
 
-/// The encoding of a value.
+/// Encodes a value with bincode.
 ///
 /// # Panics
-/// When the type's `Serialize` fails, or it has a sequence of unknown length: mistakes in the type, not in the value.
-/// Derived implementations have neither.
+///
+/// Panics if the type's `Serialize` implementation fails or writes a sequence of unknown length. Derived
+/// implementations do neither.
 pub fn encode<T: Serialize>(value: &T) -> Bytes {
     encode_after(&[], value)
 }
 
-/// The same behind `head`, in one piece.
+/// Encodes a value into a buffer that starts with the bytes of `head`.
 ///
 /// # Panics
-/// As [`encode`].
+///
+/// Panics in the same cases as [`encode`].
 pub fn encode_after<T: Serialize>(head: &[u8], value: &T) -> Bytes {
     let size = options().serialized_size(value).unwrap_or(0);
     let mut out = Vec::with_capacity(head.len() + usize::try_from(size).unwrap_or(0));
@@ -57,10 +59,11 @@ pub fn encode_after<T: Serialize>(head: &[u8], value: &T) -> Bytes {
     out.into()
 }
 
-/// The encodings of many values, which share one allocation.
+/// Encodes each value separately. The returned buffers share one allocation.
 ///
 /// # Panics
-/// As [`encode`].
+///
+/// Panics in the same cases as [`encode`].
 pub fn encode_each<T: Serialize>(values: &[T]) -> Vec<Bytes> {
     let mut all = Vec::with_capacity(size_of_val(values));
     let mut lengths = Vec::with_capacity(values.len());
@@ -73,17 +76,24 @@ pub fn encode_each<T: Serialize>(values: &[T]) -> Vec<Bytes> {
     lengths.into_iter().map(|length| all.split_to(length)).collect()
 }
 
-/// The encoding of a value, at the end of `out`.
+/// Appends the encoding of a value to `out`.
 ///
 /// # Panics
-/// As [`encode`].
+///
+/// Panics in the same cases as [`encode`].
 pub fn encode_into<T: Serialize>(out: &mut Vec<u8>, value: &T) {
     let written = options().serialize_into(out, value);
-    written.expect("a type with a derived Serialize can be encoded");
+    written.expect("a derived Serialize implementation should not fail");
 }
 
-/// Reads a value that takes exactly these bytes. At most `limit` bytes are looked at, and what is allocated is in
-/// proportion to them (so the type must have no sequence of zero-sized elements).
+/// Decodes a value that occupies all of `bytes`.
+///
+/// Memory use is proportional to the input size, provided that `T` contains no sequence of zero-sized elements.
+///
+/// # Errors
+///
+/// Returns [`CodecError::TooLarge`] if `bytes` is longer than `limit`, and [`CodecError::Malformed`] if it is not a
+/// valid `T` or has trailing bytes.
 pub fn decode<T: DeserializeOwned>(bytes: &[u8], limit: usize) -> Result<T, CodecError> {
     if bytes.len() > limit {
         return Err(CodecError::TooLarge {
@@ -132,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn the_encoding_never_changes() {
+    fn encoding_matches_golden_bytes() {
         assert_eq!(&encode(&Shape::Empty)[..], [0]);
         assert_eq!(&encode(&Shape::Pair(250, None))[..], [1, 250, 0]);
         assert_eq!(&encode(&Shape::Pair(251, Some(7)))[..], [1, 251, 251, 0, 1, 7]);
@@ -148,14 +158,14 @@ mod tests {
     }
 
     #[test]
-    fn many_at_once_are_what_each_is_alone() {
+    fn encode_each_matches_encode() {
         let shapes = [named(), Shape::Empty, Shape::Pair(1 << 40, None), named()];
         assert_eq!(encode_each(&shapes), shapes.each_ref().map(encode));
         assert!(encode_each::<Shape>(&[]).is_empty());
     }
 
     #[test]
-    fn a_head_goes_before() {
+    fn encode_after_prepends_prefix() {
         assert_eq!(
             encode_after(b"head", &named())[..],
             [b"head", &encode(&named())[..]].concat()
@@ -163,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn every_cut_and_every_extra_byte_is_refused() {
+    fn truncated_input_and_trailing_bytes_are_rejected() {
         let bytes = encode(&named());
         for cut in 0..bytes.len() {
             assert!(decode::<Shape>(&bytes[..cut], 100).is_err(), "cut at {cut}");
@@ -174,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn the_limit_is_kept() {
+    fn size_limit_is_enforced() {
         let bytes = encode(&named());
         assert_eq!(decode::<Shape>(&bytes, bytes.len()).unwrap(), named());
         let error = decode::<Shape>(&bytes, bytes.len() - 1).unwrap_err();
@@ -188,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn a_claimed_length_allocates_nothing() {
+    fn oversized_length_prefix_does_not_allocate() {
         // A vector and a string that claim 2^62 elements in a dozen bytes.
         let claim = [253, 0, 0, 0, 0, 0, 0, 0, 0x40, 1, 2, 3];
         assert!(decode::<Vec<u64>>(&claim, 1 << 20).is_err());

@@ -1,4 +1,4 @@
-//! Settings of the cluster layer, with the defaults that the measurements in the design recommend.
+//! Configuration of a cluster node.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -9,14 +9,14 @@ use crate::transport::tls::TlsFiles;
 use crate::transport::{NodeId, PeerAddress};
 use crate::version::Versions;
 
-/// Times of the Raft protocol, milliseconds. All nodes should share them.
+/// Raft heartbeat and election timing. All nodes should use the same values.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RaftTimeouts {
-    /// Between heartbeats.
+    /// The interval between a leader's heartbeats, in milliseconds.
     pub heartbeat_ms: u64,
-    /// Election timeout, lower end.
+    /// The lower bound of the randomized election timeout, in milliseconds.
     pub election_min_ms: u64,
-    /// Election timeout, upper end.
+    /// The upper bound of the randomized election timeout, in milliseconds.
     pub election_max_ms: u64,
 }
 
@@ -30,36 +30,41 @@ impl Default for RaftTimeouts {
     }
 }
 
-/// One node of a cluster.
+/// The configuration of one cluster node.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// This node.
+    /// This node's ID, which is unique within the cluster.
     pub node: NodeId,
-    /// Folder for logs, snapshots and rows.
+    /// The directory for Raft logs, snapshots and the row store.
     pub data_dir: PathBuf,
-    /// Where the cluster's links are accepted.
+    /// The local address on which to accept connections from other nodes.
     pub listen: SocketAddr,
-    /// Where the other nodes reach this one. They are told when the cluster has another address for it.
+    /// The address at which other nodes reach this one. If it differs from the address in the cluster's membership, the
+    /// node announces the change.
     pub advertise: PeerAddress,
-    /// Where to look for other nodes, beside what the cluster has: for one all of whose addresses changed at once.
+    /// Addresses to try for other nodes, in addition to those in the membership. Needed when all nodes change address
+    /// at once.
     pub peer_addresses: BTreeMap<NodeId, PeerAddress>,
-    /// Mutual TLS; `None` only where the operator said so in as many words.
+    /// The certificate files for mutual TLS between nodes. `None` disables TLS and must be an explicit choice of the
+    /// operator.
     pub tls: Option<TlsFiles>,
-    /// Times of the Raft protocol.
+    /// Raft heartbeat and election timing.
     pub raft: RaftTimeouts,
-    /// Take a snapshot after so many entries since the last.
+    /// The number of log entries between snapshots.
     pub snapshot_entries: u64,
-    /// Entries kept behind the snapshot before the newest, for followers that lag a little.
+    /// The number of log entries to retain before the second-newest snapshot, so that slightly lagging followers can
+    /// catch up from the log.
     pub retained_log_entries: u64,
     /// The data format of this build; see [`crate::format`].
     pub format: u16,
-    /// Versions that this build reads; see [`crate::version`].
+    /// The log versions that this build supports; see [`crate::version`].
     pub reads: Versions,
-    /// A version is switched on by itself when all nodes have run builds that read it for so long; `None`: only an operator
-    /// does it.
+    /// How long all nodes must have supported a newer log version before it is enabled automatically. If `None`, only
+    /// an operator can enable it.
     pub auto_upgrade_after: Option<Duration>,
-    /// Between two checkpoints, at which the replicas of a shard compare their whole states; `None`: there are none.
+    /// The interval at which the replicas of a shard compare their full states. `None` disables the check.
     pub consistency_check_interval: Option<Duration>,
-    /// What the state has forgotten is gone from logs and snapshots after so long; `None`: some day.
+    /// The maximum time for which erased data remains in logs and snapshots. If `None`, it remains until normal
+    /// compaction removes it.
     pub erasure_deadline: Option<Duration>,
 }

@@ -1,22 +1,25 @@
-//! File descriptors: as many as the system allows, and who may use them.
+//! Raises the open file limit and divides it among clients, administrators and the node itself.
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-/// Most that are kept from clients. A node with more files than that open is safe as well: half of these are free at all times.
+/// Maximum number of descriptors withheld from clients. Even if the node needs more, clients never take the last half
+/// of the reserve.
 const RESERVED_MAX: u64 = 1_024;
 
-/// How many there are.
+/// The process's file descriptor budget.
 #[derive(Clone, Copy, Debug)]
 pub struct Descriptors {
-    /// That this process may have open.
+    /// The maximum number of files that this process may have open.
     pub limit: u64,
 }
 
 impl Descriptors {
-    /// No bound that anybody would meet.
+    /// The budget of a process without an open file limit.
     pub const UNLIMITED: Self = Self { limit: u64::MAX };
 
-    /// Raises the soft limit to the hard one: the soft one is low for the sake of old programs that call `select`.
+    /// Raises the soft open file limit to the hard limit, and returns the resulting budget.
+    ///
+    /// The soft limit is usually low only for compatibility with `select`. If it cannot be raised, a warning is logged.
     pub fn raise() -> Self {
         let now = getrlimit(Resource::Nofile);
         let raised = Rlimit {
@@ -29,7 +32,7 @@ impl Descriptors {
         match setrlimit(Resource::Nofile, raised) {
             Ok(()) => Self::of(now.maximum),
             Err(error) => {
-                tracing::warn!(%error, soft = now.current, hard = now.maximum, "the limit of open files stays as it is");
+                tracing::warn!(%error, soft = now.current, hard = now.maximum, "failed to raise the open file limit");
                 Self::of(now.current)
             }
         }
@@ -39,27 +42,31 @@ impl Descriptors {
         limit.map_or(Self::UNLIMITED, |limit| Self { limit })
     }
 
-    /// Those that no client of the public listener gets: for logs, snapshots, rows, links between nodes, and administration.
+    /// Returns the number of descriptors reserved for storage, peer connections and administration.
     fn kept(self) -> u64 {
         (self.limit / 4).min(RESERVED_MAX)
     }
 
-    /// Connections of clients that there is room for.
+    /// Returns the maximum number of client connections that the open file limit allows.
     pub fn for_clients(self) -> u64 {
         self.limit - self.kept()
     }
 
-    /// A client's connection that gets this number is not taken: all below are in use.
+    /// Returns the file descriptor number from which new client connections are rejected.
+    ///
+    /// The kernel assigns the lowest free number, so a descriptor this high means that the process is close to its
+    /// limit.
     pub fn client_fd_ceiling(self) -> u64 {
         self.limit - self.kept() / 2
     }
 
-    /// Connections of administrators that there is room for.
+    /// Returns the maximum number of admin connections that the open file limit allows.
     pub fn for_admins(self) -> u64 {
         (self.limit / 16).max(1)
     }
 
-    /// See [`Self::client_fd_ceiling`].
+    /// Returns the file descriptor number from which new admin connections are rejected. It is above
+    /// [`Self::client_fd_ceiling`].
     pub fn admin_fd_ceiling(self) -> u64 {
         self.limit - self.kept() / 4
     }

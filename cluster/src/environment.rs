@@ -1,4 +1,5 @@
-//! What a node's shards run on. The real thing is made by [`Environment::open`]; a simulation brings its own.
+//! Abstractions over a node's disk, network and clock. [`Environment::open`] creates the real implementations, and
+//! simulations supply their own.
 
 pub(crate) mod disk;
 
@@ -19,97 +20,152 @@ use crate::storage::{LogEngine, LogPosition, RowStore};
 use crate::transport::tls::TlsError;
 use crate::transport::{SharedHandler, Transport};
 
-/// Published snapshots of one shard.
+/// Storage for the snapshots of one shard.
 pub trait SnapshotFiles: Send + Sync + 'static {
-    /// Writes a snapshot, makes it durable, publishes it; older ones may go.
+    /// Writes a snapshot durably and makes it visible to readers. Older snapshots may be deleted.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if `write` or a disk operation fails.
     fn publish(&self, position: LogPosition, digest: u64, write: SnapshotWriter) -> io::Result<()>;
-    /// Position of the newest readable snapshot.
+    /// Returns the log position of the newest readable snapshot, or `None` if there is none.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the snapshots cannot be listed.
     fn newest(&self) -> io::Result<Option<LogPosition>>;
-    /// Its content; stays readable while it is held, even when a newer one is published.
+    /// Opens the content of the snapshot at `position`. The reader stays valid even if a newer snapshot replaces this
+    /// one.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the snapshot does not exist or cannot be read.
     fn open(&self, position: LogPosition) -> io::Result<Box<dyn Read + Send>>;
-    /// A place for a snapshot that arrives in pieces.
+    /// Creates a temporary buffer for a snapshot that is received in chunks.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the temporary file cannot be created.
     fn spool(&self) -> io::Result<Box<dyn Spool>>;
-    /// Removes all but the newest.
+    /// Deletes all snapshots except the newest.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if a snapshot cannot be deleted.
     fn keep_newest(&self) -> io::Result<()> {
         Ok(())
     }
-    /// Sets all snapshots aside and notes, durably, that the replica must be filled anew.
+    /// Durably records that the replica must be resynchronized from the leader, and quarantines all its snapshots.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if a disk operation fails. The default implementation always returns
+    /// [`io::ErrorKind::Unsupported`].
     fn mark_resync_pending(&self, _what: Resync) -> io::Result<()> {
         Err(io::ErrorKind::Unsupported.into())
     }
-    /// Removes all of them, durably: others hold the shard.
+    /// Durably deletes all snapshots, after the shard has moved to other nodes.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if a snapshot cannot be deleted. The default implementation always returns
+    /// [`io::ErrorKind::Unsupported`].
     fn remove_all(&self) -> io::Result<()> {
         Err(io::ErrorKind::Unsupported.into())
     }
-    /// It was filled, durably.
+    /// Durably clears the marker set by [`Self::mark_resync_pending`].
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the marker cannot be removed.
     fn mark_resynced(&self) -> io::Result<()> {
         Ok(())
     }
-    /// What it must be filled with, if it must.
+    /// Returns the scope of the pending resynchronization, or `None` if none is pending.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the marker cannot be read.
     fn is_resync_pending(&self) -> io::Result<Option<Resync>> {
         Ok(None)
     }
 }
 
-/// What a replica is filled with anew.
+/// The data that a replica must fetch from the leader when it resynchronizes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Resync {
-    /// The state alone: what it told was right so far, and so are its rows.
+    /// Only the state machine's state. The replica's output so far was correct, so its rows are kept.
     State,
-    /// And all rows.
+    /// The state machine's state and all of the shard's rows.
     StateAndRows,
 }
 
-/// Bytes that arrive in pieces and are read when they are complete. What is dropped leaves nothing behind.
+/// A temporary buffer that is written in chunks and read once complete. Dropping it deletes its content.
 pub trait Spool: Write + Send {
-    /// Everything written so far, from the beginning.
+    /// Returns a reader over everything written so far.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the buffer cannot be rewound.
     fn read(&mut self) -> io::Result<Box<dyn Read + '_>>;
 }
 
-/// A small file that says which cluster this node belongs to, replaced as a whole, durably.
+/// A small, atomically replaced file that records which cluster this node belongs to.
 pub trait IdentityFile: Send + Sync + 'static {
-    /// What was saved last.
+    /// Returns the content that was last saved, or `None` if the file does not exist.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the file exists but cannot be read.
     fn load(&self) -> io::Result<Option<Bytes>>;
-    /// Replaces it; durable on return.
+    /// Atomically replaces the file's content. The new content is durable on return.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the file cannot be written or synced.
     fn save(&self, bytes: &[u8]) -> io::Result<()>;
 }
 
-/// Opens a shard's log.
+/// A function that opens a shard's Raft log.
 pub type OpenLog = Arc<dyn Fn(ShardId) -> io::Result<Arc<dyn LogEngine>> + Send + Sync>;
-/// Opens a shard's snapshots.
+/// A function that opens a shard's snapshot storage.
 pub type OpenSnapshots = Arc<dyn Fn(ShardId) -> io::Result<Arc<dyn SnapshotFiles>> + Send + Sync>;
-/// Starts the links, with the handler that takes what arrives.
+/// A function that starts the connections to other nodes. Its argument handles incoming messages.
 pub type Connect = Box<dyn FnOnce(SharedHandler) -> Result<Box<dyn Links>, StartError> + Send>;
 
-/// A node's links: how to use them, and how to end them.
+/// A handle to a node's connections to its peers.
 pub trait Links: Send + Sync + 'static {
-    /// Sends frames.
+    /// Returns the transport that sends messages to other nodes.
     fn transport(&self) -> Arc<dyn Transport>;
-    /// Tells the peers which cluster this node belongs to; those of another one are refused from now on.
+    /// Sets the cluster ID that this node presents to its peers. Peers of other clusters are rejected from then on.
     fn joined(&self, cluster: ClusterId);
-    /// Reads this node's certificates again, for new links; when that fails the old ones stay in force, and it says why.
+    /// Reloads this node's TLS certificates for new connections.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the new certificates cannot be loaded. The old ones then remain in use.
     fn renew_certificates(&self) -> Result<(), TlsError> {
         Ok(())
     }
-    /// When this node's certificate ends, seconds since 1970; `None` without one.
+    /// Returns the expiry time of this node's certificate in Unix seconds, or `None` without TLS.
     fn certificate_expiry_unix(&self) -> Option<i64> {
         None
     }
-    /// Says goodbye on every link and ends.
+    /// Closes all peer connections gracefully.
     fn stop(&self) -> BoxFuture<'_, ()>;
 }
 
-/// Where work that blocks runs.
+/// The strategy for running blocking work, such as disk I/O.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Blocking {
-    /// On tokio's threads for it.
+    /// Runs the work on separate threads, normally Tokio's blocking pool.
     Threads,
-    /// Where it is called, so that a simulation stays on one thread.
+    /// Runs the work on the calling thread, which keeps a simulation single-threaded.
     Inline,
 }
 
 impl Blocking {
-    /// Runs `work`; fails only when it panicked or the runtime stops.
+    /// Runs `work`. Fails only if it panics or the runtime shuts down.
     pub(crate) async fn run<T: Send + 'static>(self, work: impl FnOnce() -> T + Send + 'static) -> io::Result<T> {
         match self {
             Self::Threads => tokio::task::spawn_blocking(work).await.map_err(io::Error::other),
@@ -117,7 +173,8 @@ impl Blocking {
         }
     }
 
-    /// Runs `work` behind everything else, on a thread of its own; for what takes seconds of a core. Fails as [`Self::run`].
+    /// Runs CPU-heavy `work` on a dedicated thread with the given `nice` value. Fails if the thread cannot start or
+    /// `work` panics.
     pub(crate) async fn run_in_background<T: Send + 'static>(
         self,
         name: &str,
@@ -129,7 +186,7 @@ impl Blocking {
                 let (done, result) = oneshot::channel();
                 let act = move || {
                     yield_to_foreground(nice);
-                    // Who stopped waiting is no error.
+                    // The caller may have stopped waiting.
                     let _ = done.send(work());
                 };
                 thread::Builder::new().name(name.to_owned()).spawn(act)?;
@@ -140,23 +197,25 @@ impl Blocking {
     }
 }
 
-/// Everything that a run depends on: disk, links, wall clock.
+/// A node's external dependencies: storage, peer connections and the wall clock.
 pub struct Environment {
-    /// Opens a shard's log.
+    /// Opens a shard's Raft log.
     pub open_log: OpenLog,
-    /// Opens a shard's snapshots.
+    /// Opens a shard's snapshot storage.
     pub open_snapshots: OpenSnapshots,
-    /// The node's rows.
+    /// The key-value store that all shards on this node share.
     pub rows: Arc<dyn RowStore>,
-    /// The node's identity.
+    /// The file that records which cluster this node belongs to.
     pub identity: Arc<dyn IdentityFile>,
-    /// Starts the links.
+    /// Starts the connections to other nodes.
     pub connect: Connect,
-    /// Wall time, Unix milliseconds.
+    /// Returns the wall time in Unix milliseconds.
     pub wall_clock: Arc<dyn Fn() -> u64 + Send + Sync>,
-    /// Where work that blocks runs.
+    /// The strategy for running blocking work.
     pub blocking: Blocking,
-    /// openraft's `enable_leader_restore`: `Some(false)`, always. Anything else loses acknowledged commands, and
-    /// exists so that the simulation can show that it would notice.
+    /// The value of openraft's `enable_leader_restore`, which must be `Some(false)` in production.
+    ///
+    /// Any other value can lose acknowledged commands. The field exists so that tests can prove that the simulation
+    /// detects this.
     pub leader_restore: Option<bool>,
 }

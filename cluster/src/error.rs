@@ -1,4 +1,4 @@
-//! Failures, one type per cause.
+//! Error types for cluster operations.
 
 use std::io;
 use std::path::PathBuf;
@@ -7,11 +7,11 @@ use crate::state_machine::ShardId;
 use crate::transport::NodeId;
 use crate::version::Unreadable;
 
-/// Why a node did not start.
+/// An error that prevented a node or one of its replicas from starting.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
-    /// Log, snapshots or rows could not be opened.
-    #[error("storage cannot be opened: {0}")]
+    /// A log, a snapshot or the row store could not be opened.
+    #[error("cannot open storage: {0}")]
     Storage(#[from] io::Error),
     /// A build with another data format wrote the data directory. Nothing in it was modified.
     #[error(
@@ -27,97 +27,97 @@ pub enum StartError {
         /// The format of this build.
         expected: u16,
     },
-    /// The links cannot be served: port taken, certificate unreadable.
-    #[error("links cannot be opened: {0}")]
+    /// Peer networking could not start, for example because the port is in use or a certificate is unreadable.
+    #[error("cannot start peer networking: {0}")]
     Links(String),
-    /// The configuration contradicts itself.
-    #[error("configuration refused: {0}")]
+    /// The configuration is inconsistent.
+    #[error("invalid configuration: {0}")]
     Config(String),
-    /// This build cannot read an entry of the log or a snapshot.
+    /// This build cannot read a log entry or a snapshot.
     #[error(transparent)]
     Unreadable(Unreadable),
-    /// A replica must be filled anew before it opens.
-    #[error("the replica must be filled anew first")]
+    /// The replica must be resynchronized from the leader before it can open.
+    #[error("the replica must be resynchronized from the leader before it can open")]
     ResyncPending,
-    /// The Raft core of a shard did not start.
-    #[error("shard {shard} did not start: {reason}")]
+    /// A shard's Raft instance failed to start.
+    #[error("shard {shard} failed to start: {reason}")]
     Raft {
-        /// The shard.
+        /// The shard that failed to start.
         shard: ShardId,
-        /// What openraft said.
+        /// The error message from openraft.
         reason: String,
     },
 }
 
-/// Why a cluster was not initialised.
+/// An error from initializing a new cluster.
 #[derive(Debug, thiserror::Error)]
 pub enum InitError {
-    /// This node is not among the given nodes.
-    #[error("this node ({0}) must be one of the nodes")]
+    /// The list of initial nodes does not include this node.
+    #[error("this node ({0}) must be in the list of initial nodes")]
     NotAmongNodes(NodeId),
-    /// This node, or one of the others, belongs to a cluster already.
-    #[error("node {0} belongs to a cluster already")]
+    /// The given node already belongs to a cluster.
+    #[error("node {0} already belongs to a cluster")]
     AlreadyInCluster(NodeId),
-    /// One of the nodes did not answer.
-    #[error("node {0} does not answer: {1}")]
+    /// A node could not be reached or could not open its replicas. Holds the node and the cause.
+    #[error("node {0} is unavailable: {1}")]
     Unreachable(NodeId, String),
     /// The node runs a build with another data format.
     #[error("node {0} runs an incompatible build: {1}")]
     Incompatible(NodeId, String),
-    /// The cluster was made, but a shard has no leader yet; calling again goes on where this call ended.
+    /// The cluster was created, but a shard has no leader yet. Calling `init` again resumes the initialization.
     #[error("shard {0} has no leader yet; try again")]
     NoLeader(ShardId),
     /// A replica could not be opened.
-    #[error("a replica cannot be opened: {0}")]
+    #[error("cannot open a replica: {0}")]
     Start(#[from] StartError),
 }
 
-/// Why a command was not acknowledged.
+/// The reason why a proposed command was not acknowledged.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ProposeError {
-    /// No leader was reached within the deadline; the command was certainly not proposed.
+    /// No leader was reachable before the deadline. The command was not proposed.
     #[error("shard {0} has no reachable leader")]
     NoLeader(ShardId),
-    /// The leader's queue is at its bound; not proposed.
-    #[error("overloaded; retry after {retry_after_ms} ms")]
+    /// The leader's queue is full, or the command's deadline passed in the queue. The command was not proposed.
+    #[error("the shard is overloaded; retry after {retry_after_ms} ms")]
     Overloaded {
-        /// When to try again, milliseconds.
+        /// The suggested delay before retrying, in milliseconds.
         retry_after_ms: u64,
     },
-    /// The command may or may not be applied: ask again under the same idempotency key.
-    #[error("outcome unknown")]
+    /// The command may or may not have been applied. Retry it with the same idempotency key.
+    #[error("outcome unknown: the command may or may not have been applied")]
     OutcomeUnknown,
     /// The command is larger than [`crate::limits::COMMAND_MAX_BYTES`].
-    #[error("command too large")]
+    #[error("the command exceeds the maximum size")]
     TooLarge,
-    /// The leader's disk is nearly full, and no other node can lead; not proposed.
-    #[error("no room on the disks of the cluster")]
+    /// The leader's disk is nearly full and no other node can lead. The command was not proposed.
+    #[error("the cluster is out of disk space")]
     DiskFull,
     /// The command failed the leader's validation and was not proposed.
     #[error(transparent)]
     Invalid(InvalidCommand),
-    /// This node stops.
-    #[error("node stops")]
+    /// This node is shutting down.
+    #[error("the node is shutting down")]
     Stopped,
 }
 
-/// The reason why a leader kept a command out of the log. Once committed, such a command would stop replicas.
+/// The reason why a leader rejected a command before proposing it. Committing such a command would stop replicas.
 #[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize, thiserror::Error)]
 pub enum InvalidCommand {
     /// The leader's build cannot decode the command. Holds the decoder's error.
     #[error("the leader cannot decode the command ({0})")]
     Undecodable(String),
-    /// The command belongs to a version that the leader has not switched on.
-    #[error("the command needs version {needs}, and version {on} is on")]
+    /// The command requires a log version that is not enabled yet.
+    #[error("the command requires log version {needs}, but the enabled version is {on}")]
     VersionNotEnabled {
-        /// The first version that has the command.
+        /// The first log version that supports the command.
         needs: u16,
-        /// The version in force on the leader.
+        /// The log version that is enabled on the leader.
         on: u16,
     },
 }
 
-/// Why a linearizable read is not possible now. Nothing was changed; it may be tried again.
+/// An error from a linearizable read. The read is safe to retry.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ReadError {
     /// No leader was reached within the deadline, or it could not confirm its leadership.
@@ -127,51 +127,52 @@ pub enum ReadError {
     #[error("no local replica of shard {0}")]
     NoReplica(ShardId),
     /// The local replica did not catch up within the deadline.
-    #[error("replica of shard {0} lags")]
+    #[error("the local replica of shard {0} did not catch up in time")]
     Lagging(ShardId),
-    /// This node stops.
-    #[error("node stops")]
+    /// This node is shutting down.
+    #[error("the node is shutting down")]
     Stopped,
 }
 
-/// Why a change of membership or leadership was not made.
+/// An error from a membership change or a leadership transfer.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum MembershipError {
     /// The shard has no reachable leader.
     #[error("shard {0} has no reachable leader")]
     NoLeader(ShardId),
-    /// The node is not known here.
+    /// The node is not a member of the cluster or shard.
     #[error("node {0} is not a member")]
     UnknownNode(NodeId),
-    /// The node did not answer.
-    #[error("node {0} does not answer: {1}")]
+    /// The node could not be reached or could not open its replicas. Holds the node and the cause.
+    #[error("node {0} is unavailable: {1}")]
     Unreachable(NodeId, String),
     /// The node runs a build with another data format.
     #[error("node {0} runs an incompatible build: {1}")]
     Incompatible(NodeId, String),
     /// The change would leave the shard without a safe quorum.
-    #[error("shard {shard}: refused, quorum would be at risk: {reason}")]
+    #[error("shard {shard}: the change would put the quorum at risk: {reason}")]
     QuorumAtRisk {
-        /// The shard.
+        /// The shard whose quorum would be at risk.
         shard: ShardId,
-        /// What is missing.
+        /// An explanation, such as how many voters would remain.
         reason: String,
     },
-    /// The change did not finish in time; asking again goes on where it stopped.
-    #[error("shard {0}: not finished in time: {1}")]
+    /// The change did not finish in time. Repeating the request resumes it. Holds the shard and the last cause of
+    /// delay.
+    #[error("shard {0}: the change timed out: {1}")]
     Timeout(ShardId, String),
-    /// The build of a node does not read the version that is on, or that is to be switched on.
+    /// A node's build does not support the log version that is enabled or is about to be enabled.
     #[error("shard {shard}: {reason}")]
     TooOld {
-        /// The shard.
+        /// The shard that rejected the change.
         shard: ShardId,
-        /// Which node, and what it reads.
+        /// A message that names the node and the versions that it supports.
         reason: String,
     },
     /// The node belongs to another cluster.
     #[error("node {0} belongs to another cluster")]
     OtherCluster(NodeId),
-    /// This node stops, or is in no cluster.
-    #[error("node stops or is in no cluster")]
+    /// This node is shutting down or does not belong to a cluster.
+    #[error("the node is shutting down or does not belong to a cluster")]
     Stopped,
 }

@@ -1,8 +1,8 @@
-//! Keeps builds with different data formats apart.
+//! Prevents builds with different data formats from sharing data.
 //!
-//! A format is one number ([`crate::config::Config::format`]) for everything that a build stores or sends to its peers. Data
-//! directories, backups and the handshake of every connection record it, and a build refuses any number but its own. Compatible
-//! changes within a format are log versions; see [`crate::version`].
+//! A format is one number ([`crate::config::Config::format`]) that covers everything a build stores or sends to its
+//! peers. Data directories, backups and connection handshakes record it, and a build rejects any number but its own.
+//! Compatible changes within a format are log versions; see [`crate::version`].
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -17,12 +17,14 @@ const FILE: &str = "format";
 /// A directory with one of these entries holds data.
 const DATA: [&str; 3] = ["identity", "rows", "shards"];
 
-/// Checks that a build of `format` may use the data directory `dir`. Never modifies anything.
+/// Checks that a build with data format `format` may use the data directory `dir`, without modifying it.
 ///
 /// A directory that does not exist, or holds no data yet, passes.
 ///
 /// # Errors
-/// [`StartError::IncompatibleFormat`] if the directory has another format, and [`StartError::Storage`] if its format cannot be read.
+///
+/// Returns [`StartError::IncompatibleFormat`] if the directory has another format, and [`StartError::Storage`] if its
+/// format cannot be read.
 pub fn check_data_dir(dir: &Path, format: u16) -> Result<(), StartError> {
     match format_of(dir)? {
         Some(found) if found != format => Err(StartError::IncompatibleFormat {

@@ -1,4 +1,4 @@
-//! What reads the bytes of other nodes, for `cargo xtask suite fuzz` alone.
+//! Entry points for fuzzing the decoders of peer traffic. Used only by `cargo xtask suite fuzz`.
 
 use bytes::Bytes;
 use futures::FutureExt;
@@ -6,10 +6,11 @@ use futures::FutureExt;
 use crate::raft::frames::{ChangeFrame, OpenFrame, ProposeFrame, unpack};
 use crate::transport::{PeerAddress, read_all};
 
-/// As a link takes them, before and after the other side has proved who it is; then as the router reads what is in them.
+/// Parses `bytes` as frames from an unauthenticated peer and from an authenticated one, then decodes their bodies as
+/// requests.
 pub fn frames(bytes: &[u8]) {
     for is_trusted in [false, true] {
-        // All is there: nothing has to be waited for.
+        // The input is in memory, so the future is ready at once.
         for body in read_all(bytes, is_trusted).now_or_never().unwrap_or_default() {
             read(&body);
         }

@@ -1,4 +1,4 @@
-//! Which cluster a node belongs to, which replicas it has, and where the others are; kept in one small file.
+//! The identity file, which records a node's cluster, its replicas and its peers' addresses.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -19,26 +19,26 @@ use crate::transport::{NodeId, PeerAddress};
 const MAGIC: &[u8; 4] = b"KAI2";
 const MAX_BYTES: usize = 1 << 20;
 
-/// What is kept.
+/// The content of the identity file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Membership {
     pub(crate) node: NodeId,
     pub(crate) cluster: ClusterId,
-    /// All that the cluster has.
+    /// All shards of the cluster.
     pub(crate) shards: BTreeSet<ShardId>,
     pub(crate) nodes: BTreeMap<NodeId, PeerAddress>,
-    /// Shards without a replica here: others hold them.
+    /// The shards that have no replica on this node.
     pub(crate) remote_shards: BTreeSet<ShardId>,
 }
 
 impl Membership {
-    /// Shards that this node holds.
+    /// Returns the shards that have a replica on this node.
     pub(crate) fn held(&self) -> impl Iterator<Item = ShardId> {
         self.shards.difference(&self.remote_shards).copied()
     }
 }
 
-/// The identity of one node.
+/// A node's identity file, with its content cached in memory.
 pub(crate) struct Identity {
     file: Arc<dyn IdentityFile>,
     known: Mutex<Option<Membership>>,
@@ -49,7 +49,12 @@ impl Identity {
         let known = match file.load()? {
             None => None,
             Some(bytes) => {
-                let unreadable = |what: String| io::Error::new(io::ErrorKind::InvalidData, format!("identity: {what}"));
+                let unreadable = |what: String| {
+                    io::Error::new(
+                        io::ErrorKind::InvalidData,
+                        format!("cannot read the identity file: {what}"),
+                    )
+                };
                 let content = checked(&bytes).map_err(unreadable)?;
                 let known = codec::decode(content, MAX_BYTES);
                 Some(known.map_err(|error| unreadable(error.to_string()))?)
@@ -65,12 +70,12 @@ impl Identity {
         self.known.lock().clone()
     }
 
-    /// Replaces it on disk, then in memory; does nothing when nothing changes.
+    /// Replaces the identity on disk, then in memory. Does nothing if it is unchanged.
     pub(crate) fn set(&self, wanted: Membership) -> io::Result<()> {
         self.replace(&mut self.known.lock(), wanted)
     }
 
-    /// The same with what `how` makes of it; `None`: this node belongs to no cluster.
+    /// Modifies the identity with `how` and saves it. Returns `None` if this node belongs to no cluster.
     pub(crate) fn change<T>(&self, how: impl FnOnce(&mut Membership) -> T) -> io::Result<Option<T>> {
         let mut known = self.known.lock();
         let Some(mut wanted) = known.clone() else {
@@ -94,12 +99,12 @@ impl Identity {
     }
 }
 
-/// What follows the checksum, if it fits.
+/// Verifies the magic number and checksum, and returns the content that follows them.
 fn checked(bytes: &[u8]) -> Result<&[u8], String> {
     match bytes.strip_prefix(MAGIC).and_then(|rest| rest.split_first_chunk()) {
         Some((sum, content)) if u32::from_le_bytes(*sum) == crc32fast::hash(content) => Ok(content),
         _ => Err(
-            "damaged, its checksum does not fit: restore the file, or replace this node by one with a new id"
+            "it is damaged (checksum mismatch); restore the file, or replace this node with one that has a new id"
                 .to_owned(),
         ),
     }
@@ -134,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_held_elsewhere_is_kept() {
+    fn remote_shards_are_persisted() {
         let file = Arc::new(InMemory::default());
         let identity = Identity::load(file.clone()).unwrap();
         assert_eq!(identity.change(|known| known.remote_shards.clear()).unwrap(), None);
@@ -147,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn any_flipped_bit_is_noticed() {
+    fn any_flipped_bit_is_detected() {
         let file = Arc::new(InMemory::default());
         Identity::load(file.clone()).unwrap().set(membership()).unwrap();
         assert_eq!(Identity::load(file.clone()).unwrap().get(), Some(membership()));

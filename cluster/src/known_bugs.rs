@@ -1,14 +1,14 @@
-//! Bugs that a store of this kind could have. Tests put them back in, to see that they are found.
+//! Deliberate bugs that tests enable to prove that the test suites detect them.
 //!
-//! Each is named where it would be made. They are switched by crate `fail`: in a test by `fail::cfg(name, "return")`, in a
-//! process by `FAILPOINTS="name=return"` and `fail::FailScenario::setup()`. Without the feature `failpoints`, which is on
-//! for tests alone, nothing of this is compiled.
+//! Each bug is a named failpoint of the `fail` crate. Enable one in a test with `fail::cfg(name, "return")`, or in a
+//! process with `FAILPOINTS="name=return"` and `fail::FailScenario::setup()`. The bugs are compiled out without the
+//! `failpoints` feature, which only tests use.
 
-/// Whether the bug of this name is put in.
+/// Returns whether the named bug is enabled.
 #[inline]
 pub(crate) fn put_in(name: &str) -> bool {
     fail::fail_point!(name, |_| true);
-    // Without the feature the macro is empty.
+    // Without the `failpoints` feature, the macro expands to nothing.
     let _ = name;
     false
 }

@@ -1,10 +1,12 @@
-//! Replication of opaque bytes. This crate knows nothing of conversations.
+//! Replicates a state machine across nodes with sharded Raft. Commands are opaque bytes.
 //!
-//! A **shard** is one Raft group. Its **log** is a sequence of entries, each a batch of commands stamped once by the
-//! **leader** of the **term**; an entry is *committed* when a majority of **voters** has it on disk (fdatasync), and
-//! every **replica** then applies it, in order, to a [`state_machine::StateMachine`] that the user brings. From time to
-//! time a replica writes a **snapshot**: the state as a checksummed file, beside the rows that the state machine put
-//! into the row store; then the log before it may be purged.
+//! A **shard** is one Raft group. Each entry of its log is a batch of commands with one timestamp from the leader. An
+//! entry is committed once a quorum of voters has synced it to disk. Every **replica** then applies it, in order, to a
+//! [`state_machine::StateMachine`] that the application provides.
+//!
+//! A state machine can also emit **rows**, which are key-value pairs for data that should not stay in memory. They go
+//! to the node's **row store**. Each replica periodically writes its state to a checksummed **snapshot** file, after
+//! which older log entries can be purged.
 //!
 //! ```text
 //!   propose(bytes) ──► proposer ──► raft (openraft) ──► log engine ──► fdatasync ──► quorum ──► apply ──► reply
@@ -12,8 +14,33 @@
 //!                                       └── transport: links between nodes, mutual TLS           └── rows ──► sled
 //! ```
 //!
-//! Absent on purpose: lease reads (reads go by ReadIndex, which is what makes dropping a dead leader's lease safe),
-//! any acknowledgement before the flush, any type of `openraft`, `raft-log` or `sled` in a public signature.
+//! # Example
+//!
+//! This function increments a replicated counter on a running node. See [`shards::Shards`] for how to implement the
+//! state machine and start the node.
+//!
+//! ```
+//! use std::time::Duration;
+//!
+//! use bytes::Bytes;
+//! use cluster::error::ProposeError;
+//! use cluster::shards::{Lane, Shards};
+//! use cluster::state_machine::ShardId;
+//!
+//! async fn increment(shards: &Shards) -> Result<Bytes, ProposeError> {
+//!     let command = Bytes::from("increment");
+//!     // Completes when a quorum has the command on disk and the leader has applied it.
+//!     let applied = shards.propose(ShardId(1), 0, Lane::Client, command, Duration::from_secs(10)).await?;
+//!     Ok(applied.reply)
+//! }
+//! ```
+//!
+//! # Non-goals
+//!
+//! - The crate knows nothing about conversations, tenants or routing.
+//! - There are no lease reads. Reads use ReadIndex, which makes it safe to drop a dead leader's lease early.
+//! - No write is acknowledged before it is on disk.
+//! - No type of `openraft`, `raft-log` or `sled` appears in a public signature.
 
 #[cfg(not(tokio_unstable))]
 compile_error!("build with --cfg tokio_unstable: .cargo/config.toml sets it for the whole workspace");

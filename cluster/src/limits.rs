@@ -1,135 +1,150 @@
-//! Every limit of this crate, on one page, with the relations between them asserted.
+//! The limits and timeouts of this crate, with compile-time checks of the relations between them.
 
 use std::time::Duration;
 
-/// Commands in one log entry.
+/// Maximum number of commands in one log entry.
 pub const BATCH_MAX_COMMANDS: usize = 256;
-/// Bytes of commands in one log entry (one larger command makes an entry of its own).
+/// Maximum total size of the commands in one log entry, in bytes.
 pub const BATCH_MAX_BYTES: usize = 256 << 10;
-/// Commands that make another batch worth sending while so many (the place in the list) are proposed and not yet applied. With
-/// as many batches as places none goes out: a batch costs an entry, two appends and three flushes, whatever is in it.
+/// Minimum number of queued commands needed to propose another batch, indexed by the number of batches in flight.
+///
+/// The array's length is the maximum number of batches in flight. Small batches are delayed because every batch costs
+/// one log entry, two appends and three flushes, regardless of its size.
 pub const BATCH_MIN_COMMANDS: [usize; 8] = [1, 4, 32, 64, 128, 128, 256, 256];
-/// Commands that wait in a proposer before a caller is told `overloaded`.
+/// Maximum number of commands queued on a shard's leader. Further commands are rejected as overloaded.
 pub const PROPOSER_QUEUE: usize = 16_384;
-/// Places of [`PROPOSER_QUEUE`] kept for decisions and timers.
+/// Number of slots in [`PROPOSER_QUEUE`] that are reserved for routing decisions and timers.
 pub const PROPOSER_RESERVED: usize = 2_048;
-/// One command, in bytes.
+/// Maximum size of one command, in bytes.
 pub const COMMAND_MAX_BYTES: usize = 128 << 10;
-/// One frame between nodes, in bytes.
+/// Maximum size of one frame between nodes, in bytes.
 pub const FRAME_MAX_BYTES: usize = 8 << 20;
-/// Frames that wait for one link before a caller is told `busy`.
+/// Maximum number of frames queued for one peer connection. Further sends fail as busy.
 pub const LINK_QUEUE: usize = 8_192;
-/// Bytes that wait for one link before a caller is told `busy` (one frame always fits).
+/// Maximum number of bytes queued for one peer connection. Further sends fail as busy, but an empty queue always
+/// accepts one frame.
 pub const LINK_QUEUE_BYTES: usize = 64 << 20;
-/// Calls of one link without a reply before a caller is told `busy`; the called side holds the same bound.
+/// Maximum number of unanswered RPCs on one peer connection, enforced by both sides. Further calls fail as busy.
 pub const LINK_CALLS_MAX: usize = 16_384;
-/// Bytes of calls of one connection that its handler has not answered, before a caller is told `busy`.
+/// Maximum total size of the unanswered incoming RPCs on one peer connection, in bytes. Further calls fail as busy.
 pub const LINK_CALLS_MAX_BYTES: usize = 64 << 20;
-/// A hello or a reason, in bytes: all that a stranger may send.
+/// Maximum size of a handshake message or a close reason, in bytes. Unauthenticated peers may send nothing larger.
 pub const HELLO_MAX_BYTES: usize = 1 << 10;
-/// Connections that have not said hello yet; for one more, the oldest of them is closed.
+/// Maximum number of pending handshakes from unknown addresses. A new connection evicts the oldest.
 pub const HANDSHAKES_MAX: usize = 128;
-/// The same, from addresses of members.
+/// Maximum number of pending handshakes from the addresses of cluster members. A new connection evicts the oldest.
 pub const HANDSHAKES_OF_MEMBERS_MAX: usize = 128;
-/// Connections accepted from other nodes.
+/// Maximum number of inbound connections from other nodes.
 pub const INBOUND_MAX: usize = 1_024;
-/// Entries read for one append frame, in bytes (the last one may go beyond).
+/// Maximum size of the log entries read for one AppendEntries request, in bytes. The last entry may exceed it.
 pub const READ_MAX_BYTES: usize = 1 << 20;
-/// Commands that wait in a proposer, in bytes.
+/// Maximum total size of the commands queued on a shard's leader, in bytes.
 pub const PROPOSER_QUEUE_BYTES: usize = 64 << 20;
-/// Appends of one shard that are on their way to one follower.
+/// Maximum number of AppendEntries requests in flight to one follower of a shard.
 pub const APPENDS_IN_FLIGHT: usize = 32;
-/// While entries flow, a follower may learn so much later that one of them is committed.
+/// Maximum delay before a follower is notified of a commit while entries are being replicated.
 pub const COMMIT_NOTIFY_DELAY: Duration = Duration::from_millis(10);
-/// Appends of one shard from one leader that wait for the raft core.
+/// Capacity of a follower's queue of AppendEntries requests, per shard and leader.
 pub const APPEND_LANE: usize = 128;
-/// One chunk of a snapshot in transfer, in bytes.
+/// Size of one chunk of a snapshot transfer, in bytes.
 pub const SNAPSHOT_CHUNK_BYTES: usize = 1 << 20;
-/// A thread that builds a snapshot gives way to everybody else by so much (`nice`): of a million conversations it takes seconds of a core.
+/// The `nice` value of the thread that builds a snapshot. A million conversations take seconds of CPU time.
 pub const SNAPSHOT_NICE: i32 = 10;
-/// A snapshot that is written is brought to disk each time that so much of it has gathered, in bytes.
+/// Number of bytes written to a snapshot file between syncs, so that one large sync does not delay log flushes.
 pub const SNAPSHOT_PACE_BYTES: usize = 2 << 20;
-/// One value in the row store, in bytes: far above it sled 0.34 would use blobs, which it never syncs. A larger one ends the process.
+/// Maximum size of a value in the row store, in bytes. Writing a larger one is a fatal storage error.
+///
+/// sled 0.34 would store much larger values in blob files, which it never syncs.
 pub const ROW_VALUE_MAX_BYTES: usize = 128 << 10;
-/// Bytes appended to one shard's log that wait for the disk before `append` blocks.
+/// Number of unflushed bytes in a shard's log above which `append` blocks.
 pub const LOG_UNFLUSHED_MAX_BYTES: usize = 64 << 20;
-/// One file of a shard's log, in bytes; entries in the newest file are always in memory.
+/// Maximum size of one log file, in bytes. Entries in the newest file are always cached in memory.
 pub const LOG_CHUNK_BYTES: usize = 8 << 20;
-/// Records that fill a file of the log, to have another, are written so many at a time: entries wait meanwhile.
+/// Number of padding records (not bytes) written per flush when a log file is filled to force a rotation. Appends wait
+/// during each step.
 pub const LOG_PREALLOCATE_BYTES: usize = 1_000;
-/// Entries of a shard's log kept in memory beyond those of the newest file, in bytes.
+/// Size of a shard's log entry cache, in bytes, not counting the entries of the newest file.
 pub const LOG_CACHE_BYTES: usize = 8 << 20;
-/// One key in the row store, in bytes.
+/// Maximum size of a key in the row store, in bytes.
 pub const ROW_KEY_MAX_BYTES: usize = 1 << 10;
-/// Rows that wait to be written, in bytes (keys and values), before `RowStore::write` blocks.
+/// Size of the queued keys and values, in bytes, above which `RowStore::write` blocks.
 pub const ROWS_PENDING_MAX_BYTES: usize = 64 << 20;
-/// The row store's writer gives way to everybody else by so much (`nice`): nobody waits for it as long as there is room.
+/// The `nice` value of the row store's writer thread. Writes do not wait for this thread unless its queue is full.
 pub const ROWS_WRITER_NICE: i32 = 5;
-/// Runs in one batch that the row store writes: it locks readers out meanwhile. A row that is in no run counts as
-/// [`ROWS_RUN_TYPICAL`].
+/// Maximum number of runs (groups of consecutive rows stored as one value) in one write batch of the row store.
+///
+/// Readers are blocked while a batch is written. A row outside a run counts as [`ROWS_RUN_TYPICAL`] runs.
 pub const ROWS_BATCH_MAX: usize = 16_384;
-/// The same in bytes; the last write of a batch may go beyond.
+/// Maximum size of one write batch of the row store, in bytes. The batch's last write may exceed it.
 pub const ROWS_BATCH_MAX_BYTES: usize = 8 << 20;
-/// Rows of a run that are usually kept together under load.
+/// Typical number of consecutive rows that the row store packs into one value under load.
 pub const ROWS_RUN_TYPICAL: usize = 8;
-/// Rows of a run that are kept together, in bytes.
+/// Maximum size of the consecutive rows that the row store packs into one value, in bytes.
 pub const ROWS_RUN_MAX_BYTES: usize = 16 << 10;
-/// How long the row store waits for more rows before it writes a batch, unless somebody waits for that batch, or it is full.
-/// Meanwhile they are read from memory; after a crash they are made again from the log.
+/// How long the row store collects rows before writing a batch, unless the batch is full or a caller is waiting for it.
+///
+/// Queued rows are read from memory. After a crash they are rebuilt from the log.
 pub const ROWS_BATCH_DELAY: Duration = Duration::from_secs(2);
-/// Rows that one call of `export` looks at.
+/// Maximum number of stored values that one call to `RowStore::export` scans.
 pub const ROWS_EXPORT_SCAN_MAX: usize = 50_000;
-/// sled's page cache, in bytes.
+/// Size of sled's page cache, in bytes.
 pub const ROWS_CACHE_BYTES: u64 = 32 << 20;
-/// Operations after which sled looks for memory to give back.
+/// Minimum number of dummy reads after each write batch. sled reclaims memory only once per this many operations.
 pub const ROWS_OPERATIONS_MIN: usize = 128;
-/// Between two questions to the other nodes which versions they read.
+/// Interval at which other nodes are polled for the log versions that they support.
 pub const VERSION_POLL_INTERVAL: Duration = Duration::from_secs(10);
-/// Between two comparisons of the replicas of a shard.
+/// Interval at which the state digests of a shard's replicas are compared.
 pub const DIGEST_CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// A replica that was filled anew and diverges again is not filled a third time before this: its fault is not the state's.
+/// Minimum time between resyncs of a replica. Repeated divergence suggests a fault that a resync cannot repair.
 pub const RESYNC_BACKOFF: Duration = Duration::from_secs(600);
-/// Digests of its last states that a replica remembers; they are compared a second or two later.
+/// Number of recent state digests that a replica retains for comparison with other replicas.
 pub const DIGESTS_RETAINED: usize = 4_096;
-/// Between two looks at the room on the disk of the data folder.
+/// Interval at which the free space on the data directory's disk is checked.
 pub const DISK_CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// Between two counts of what is in the data folder: each looks at every file.
+/// Interval at which the data directory's size is measured. Each measurement visits every file.
 pub const DISK_USAGE_INTERVAL: Duration = Duration::from_secs(10);
-/// With less than this part of the disk free, within the two bounds below, a node leads only when nobody else can.
+/// Divisor of the disk's size that gives the low-space threshold, which is clamped to [`DISK_LOW_MIN_BYTES`] and
+/// [`DISK_LOW_MAX_BYTES`].
+///
+/// A node with less free space leads a shard only if no other node can.
 pub const DISK_LOW_DIVISOR: u64 = 100;
-/// See [`DISK_LOW_DIVISOR`]; a new file of a log for some shards, and a segment of the rows.
+/// Lower bound of the low disk space threshold, in bytes. It leaves space for several new log files and a row store
+/// segment.
 pub const DISK_LOW_MIN_BYTES: u64 = 64 << 20;
-/// See [`DISK_LOW_DIVISOR`].
+/// Upper bound of the low disk space threshold, in bytes.
 pub const DISK_LOW_MAX_BYTES: u64 = 1 << 30;
-/// A node with little room stands for election when a shard has had no leader for so long.
+/// How long a shard must be without a leader before a node that is low on disk space stands for election.
 pub const DISK_LOW_ELECTION_DELAY: Duration = Duration::from_secs(3);
-/// Seconds with flushes whose median tells how fast a shard's log is.
+/// Number of one-second samples whose median estimates the flush latency of a shard's log.
 pub const FLUSH_SECONDS: usize = 5;
-/// With fewer of them within [`FLUSH_WINDOW`] it is not known.
+/// Minimum number of one-second samples within [`FLUSH_WINDOW`] needed to estimate the flush latency.
 pub const FLUSH_SECONDS_MIN: usize = 3;
-/// Flushes longer ago tell nothing.
+/// Maximum age of a flush latency sample.
 pub const FLUSH_WINDOW: Duration = Duration::from_secs(10);
-/// A leader whose log takes longer than this for a flush hands leadership over, if a successor's log is much faster.
+/// Flush latency above which a leader transfers leadership, if another voter's disk is much faster.
 pub const SLOW_FLUSH: Duration = Duration::from_millis(100);
-/// So many times faster.
+/// How many times faster another voter's disk must be for a leader with a slow disk to transfer leadership to it.
 pub const SLOW_DISK_RATIO: u32 = 4;
-/// It must have been slow for so long.
+/// How long a leader's disk must stay slow before it transfers leadership.
 pub const SLOW_DISK_DURATION: Duration = Duration::from_secs(3);
-/// Between two hand-overs of a shard for that reason, by whichever node: two that are slow when they lead must not play
-/// ping-pong.
+/// Minimum time between a shard's leadership transfers for a slow disk, across all nodes. It prevents two slow nodes
+/// from passing leadership back and forth.
 pub const SLOW_DISK_COOLDOWN: Duration = Duration::from_secs(30);
-/// Between two attempts at opening again what ended for want of room; doubled each time, up to the longest.
+/// Initial delay between attempts to reopen a replica that closed, for example on a full disk. It doubles up to
+/// [`RECOVERY_BACKOFF_MAX`].
 pub const RECOVERY_BACKOFF_MIN: Duration = Duration::from_millis(500);
-/// See [`RECOVERY_BACKOFF_MIN`].
+/// Maximum delay between attempts to reopen a closed replica.
 pub const RECOVERY_BACKOFF_MAX: Duration = Duration::from_secs(30);
-/// A leader asks the voters whether it still leads, for the reads that wait, for at most so long at a time.
+/// Timeout for one round in which a leader confirms its leadership with a quorum before serving reads.
 pub const QUORUM_ROUND_TIMEOUT: Duration = Duration::from_millis(500);
-/// A follower waits so long for the answer to its reads: the round that is under way, and its own.
+/// How long a follower waits for a read index from the leader. It covers the quorum round in progress and the next one.
 pub const READ_INDEX_TIMEOUT: Duration = QUORUM_ROUND_TIMEOUT.saturating_mul(2);
-/// A leader whose clock is further than this from the median of its peers hands leadership over, in milliseconds.
+/// Maximum difference between a leader's clock and the cluster's median, in milliseconds. Beyond it, the leader
+/// transfers leadership.
 pub const CLOCK_SKEW_MAX_MS: u64 = 500;
 
-// One row of the largest size beside a full run: sled must not take it for a blob (a quarter of a segment for 16 of them).
+// sled stores a page of 16 values as a blob if it exceeds a quarter of a segment. Even 16 full runs, each with a row of
+// the maximum size, must stay below that.
 const _: () = assert!(16 * (ROWS_RUN_MAX_BYTES + ROW_VALUE_MAX_BYTES + ROW_KEY_MAX_BYTES + 64) < (16 << 20) / 4);
 const _: () =
     assert!(BATCH_MIN_COMMANDS[0] == 1 && BATCH_MIN_COMMANDS[BATCH_MIN_COMMANDS.len() - 1] <= BATCH_MAX_COMMANDS);

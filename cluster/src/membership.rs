@@ -1,7 +1,7 @@
-//! Changing who is a member: the leader's side of each step, one at a time.
+//! The leader's side of membership changes, which are applied one step at a time.
 //!
-//! A new node is added as a learner, and made a voter when it has caught up. A node that leads hands over before it is
-//! removed. What would leave a shard without a safe quorum is refused.
+//! A new node joins as a learner and is promoted to voter once it has caught up. A leader transfers leadership before
+//! it is removed. Changes that would leave a shard without a safe quorum are rejected.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -17,23 +17,23 @@ use crate::raft::{TypeConfig, node_at};
 use crate::shard::{Replica, TransferReason};
 use crate::transport::{NodeId, PeerAddress};
 
-/// A learner that lacks no more entries than this has caught up: it gets the rest while it becomes a voter.
+/// Maximum number of entries by which a learner may lag when it is promoted.
 const CAUGHT_UP_ENTRIES: u64 = 64;
-/// For one step to be committed.
+/// Timeout for committing one step.
 const STEP: Duration = Duration::from_secs(10);
-/// Fewer voters than this survive no failure.
+/// Minimum number of voters that tolerates one failure.
 const SAFE_VOTERS: usize = 3;
 
 impl Replica {
-    /// One step, on the shard's leader.
+    /// Performs one step of a membership change. `node` is this node, which must lead the shard.
     pub(crate) async fn change(&self, node: NodeId, step: ChangeFrame) -> ChangeResponse {
         let leader = self.leader();
         if leader != Some(node) {
             return ChangeResponse::NotLeader(leader);
         }
-        // openraft follows a membership before it is committed: what seems to be done already may yet be undone.
+        // openraft uses a membership before it is committed, so a step that looks complete could still be rolled back.
         if !self.membership_is_committed() && !matches!(step, ChangeFrame::Transfer(_)) {
-            return ChangeResponse::Failed("another change is on its way".into());
+            return ChangeResponse::Failed("another membership change is in progress".into());
         }
         let change = async {
             if !matches!(step, ChangeFrame::Transfer(_)) {
@@ -52,18 +52,20 @@ impl Replica {
                 ChangeFrame::Switch(to) => self.checkpoint(to).await,
             }
         };
-        let failed = ChangeResponse::Failed("not committed in time".into());
+        let failed = ChangeResponse::Failed("the change was not committed in time".into());
         tokio::time::timeout(STEP, change).await.unwrap_or(failed)
     }
 
-    /// Writes an entry without commands, of this version, and waits until it is applied here.
+    /// Proposes an empty entry with the given log version and waits until it is applied locally.
     pub(crate) async fn checkpoint(&self, version: u16) -> ChangeResponse {
         let entry = CommandBatch::new(version, self.clock.now_ms(), std::iter::empty());
         done(self.raft.client_write(entry).await.map(drop))
     }
 
-    /// Ends a change of voters that a leader before this one began: until then a quorum of the old voters is needed beside one
-    /// of the new, so that a single failure may stop the shard.
+    /// Completes a joint consensus that a previous leader left unfinished.
+    ///
+    /// A joint configuration needs quorums of both the old and the new voters, so a single failure could stop the
+    /// shard.
     async fn leave_joint(&self) -> ChangeResponse {
         let is_joint = {
             let metrics = self.raft.server_metrics();
@@ -97,7 +99,8 @@ impl Replica {
         done(self.raft.add_learner(new.0, node_at(&address), false).await.map(drop))
     }
 
-    /// Who answers there has proved its name: see `shards/maintenance/address_change.rs`.
+    /// Updates a member's address. `shards/maintenance/address_change.rs` has already verified the node's identity at
+    /// that address.
     async fn relocate(&self, moved: NodeId, address: &PeerAddress) -> ChangeResponse {
         match self.members().get(&moved) {
             None => return ChangeResponse::Unknown,
@@ -148,18 +151,21 @@ impl Replica {
         let left: BTreeSet<u64> = voters.iter().copied().filter(|&voter| voter != old.0).collect();
         let left_answering = left.iter().filter(|voter| answering.contains(voter)).count();
         if left_answering < left.len() / 2 + 1 {
-            let reason = format!("of the {} voters left only {left_answering} answer", left.len());
+            let reason = format!(
+                "of the {} remaining voters, only {left_answering} are responding",
+                left.len()
+            );
             return ChangeResponse::QuorumAtRisk(reason);
         }
         if left.len() < SAFE_VOTERS && answering.contains(&old.0) {
-            let reason = format!("{} voters would be left, fewer than {SAFE_VOTERS}", left.len());
+            let reason = format!("{} voters would remain, fewer than {SAFE_VOTERS}", left.len());
             return ChangeResponse::QuorumAtRisk(reason);
         }
         let change = ChangeMembers::RemoveVoters(BTreeSet::from([old.0]));
         done(self.raft.change_membership(change, false).await.map(drop))
     }
 
-    /// Voters that answered a moment ago, this node included.
+    /// Returns the voters that recently acknowledged a heartbeat, including this node.
     fn responsive_voters(&self) -> BTreeSet<u64> {
         let recent = Duration::from_millis(3 * self.raft.config().election_timeout_max);
         let metrics = self.raft.metrics();
@@ -184,22 +190,22 @@ impl Replica {
             return ChangeResponse::Unknown;
         }
         if !self.responsive_voters().contains(&to.0) {
-            return ChangeResponse::Failed(format!("node {to} does not answer"));
+            return ChangeResponse::Failed(format!("node {to} is not responding"));
         }
         match self
             .transfer_leadership(to, TransferReason::Requested, Instant::now() + STEP / 2)
             .await
         {
             true => ChangeResponse::NotLeader(self.leader()),
-            false => ChangeResponse::Failed(format!("node {to} did not take over")),
+            false => ChangeResponse::Failed(format!("node {to} did not take over leadership")),
         }
     }
 
-    /// The node to be removed leads: somebody else must, first.
+    /// Transfers leadership away from `old`, the current leader, so that it can be removed.
     async fn step_down(&self, old: NodeId) -> ChangeResponse {
         let (_, voters) = self.member_sets();
         if voters.len() <= SAFE_VOTERS {
-            let reason = format!("{} voters would be left, fewer than {SAFE_VOTERS}", voters.len() - 1);
+            let reason = format!("{} voters would remain, fewer than {SAFE_VOTERS}", voters.len() - 1);
             return ChangeResponse::QuorumAtRisk(reason);
         }
         let answering = self.responsive_voters();
@@ -209,7 +215,7 @@ impl Replica {
             .find(|voter| *voter != old && answering.contains(&voter.0));
         match successor {
             Some(to) => self.transfer(old, to).await,
-            None => ChangeResponse::QuorumAtRisk("no other voter answers".into()),
+            None => ChangeResponse::QuorumAtRisk("no other voter is responding".into()),
         }
     }
 }

@@ -1,11 +1,9 @@
-//! What this program writes is for its own user alone: keys, what people said, and logs and snapshots with both in them.
+//! File permissions that keep keys, messages, logs and snapshots private to the process's user.
 //!
-//! ```text
-//!   at the start of the process    umask 077: whatever is written, by whichever library, is 0600, and folders are 0700
-//!   before a data folder is used   what an earlier build left open to everybody is closed, or it is said how to close it
-//! ```
+//! At startup the process sets umask 077, so every library creates files with mode 0600 and directories with mode 0700.
+//! Before a data directory is used, any access for other users is removed, or a warning explains how to remove it.
 //!
-//! An operator who has let a group in, and nobody else (`UMask=0027`, `chmod 750`), meant it: that is left alone.
+//! Access that an operator granted only to a group (`UMask=0027`, `chmod 750`) is left unchanged.
 
 use std::fs::{self, DirBuilder, Metadata, Permissions};
 use std::io;
@@ -17,10 +15,12 @@ use rustix::process::{geteuid, umask};
 
 const FOLDER: u32 = 0o700;
 const FILE: u32 = 0o600;
-/// What everybody may do, who is neither the owner nor in the group.
+/// The permission bits for users other than the owner and the group.
 const OTHERS: u32 = 0o007;
 
-/// From now on this process, and those that it starts, write for their own user alone. Call it before there are threads.
+/// Sets the umask of this process and its children to 077, unless it already denies all access to other users.
+///
+/// Call this before starting any threads.
 pub fn restrict_umask() {
     let before = umask(Mode::RWXG | Mode::RWXO);
     if before.contains(Mode::RWXO) {
@@ -28,18 +28,27 @@ pub fn restrict_umask() {
     }
 }
 
-/// Makes a folder, with its parents, that only its user can enter. One that is there stays as it is.
+/// Creates a directory and any missing parents with mode 0700. Existing directories are left unchanged.
+///
+/// # Errors
+///
+/// Returns an error if a directory cannot be created.
 pub fn create_folder(folder: &Path) -> io::Result<()> {
     DirBuilder::new().recursive(true).mode(FOLDER).create(folder)
 }
 
-/// Closes a folder that everybody can enter. When it is not ours, as the root of a container's volume may not be, what is in it is
-/// closed instead.
+/// Restricts a directory to its owner if users outside its group have access to it.
 ///
-/// `Err` says what stays open and how to close it: that is no reason not to start.
+/// If another user owns the directory, as is common for the root of a container volume, its entries are restricted
+/// instead.
+///
+/// # Errors
+///
+/// Returns a message that names an entry that is still accessible and the command that fixes it. Callers should treat
+/// this as a warning.
 pub fn close(folder: &Path) -> Result<(), String> {
     let Ok(about) = fs::metadata(folder) else {
-        return Ok(()); // it is made later, and private
+        return Ok(()); // It will be created later, with private permissions.
     };
     if about.mode() & OTHERS == 0 {
         return Ok(());
@@ -47,7 +56,7 @@ pub fn close(folder: &Path) -> Result<(), String> {
     if shut(folder, &about) {
         tracing::warn!(
             folder = %folder.display(), was = format!("{:o}", about.mode() & 0o7777),
-            "every user of this machine could read this folder; now only its owner can"
+            "all local users could read this directory; now only its owner can"
         );
         return Ok(());
     }
@@ -59,22 +68,21 @@ pub fn close(folder: &Path) -> Result<(), String> {
     match entries.filter(still_open).map(|entry| entry.path()).next() {
         None => Ok(()),
         Some(path) => Err(format!(
-            "every user of this machine can read {}, and it belongs to another user than this process: run `chmod -R go= {}` as \
-             its owner",
+            "all local users can read {}, and another user owns it: run `chmod -R go= {}` as its owner",
             path.display(),
             folder.display()
         )),
     }
 }
 
-/// Whether everybody can read a file that holds one of `secrets`.
+/// Returns whether `file` is readable by all local users and contains one of `secrets`.
 pub fn is_world_readable<'a>(file: &Path, secrets: impl IntoIterator<Item = &'a str>) -> bool {
     let is_open = allows(file, 0o004) && fs::canonicalize(file).is_ok_and(|file| is_reached(&file));
     let text = is_open.then(|| fs::read_to_string(file).unwrap_or_default());
     text.is_some_and(|text| secrets.into_iter().any(|secret| text.contains(secret)))
 }
 
-/// Nobody reads what lies in a folder that they cannot enter.
+/// Returns whether all users can traverse every ancestor directory of `file`.
 fn is_reached(file: &Path) -> bool {
     file.ancestors().skip(1).all(|folder| allows(folder, 0o001))
 }
@@ -101,10 +109,10 @@ mod tests {
     }
 
     #[test]
-    fn what_everybody_can_enter_is_closed_and_a_group_that_was_let_in_stays() {
+    fn world_access_is_removed_and_group_only_access_is_kept() {
         let dir = tempfile::tempdir().unwrap();
         let folder = dir.path().join("a/data");
-        assert_eq!(close(&folder), Ok(()), "it is not there yet");
+        assert_eq!(close(&folder), Ok(()), "a missing directory is accepted");
         create_folder(&folder).unwrap();
         assert_eq!((mode(&folder), mode(folder.parent().unwrap())), (0o700, 0o700));
         for (was, is) in [(0o755, 0o700), (0o777, 0o700), (0o750, 0o750), (0o700, 0o700)] {
@@ -115,19 +123,19 @@ mod tests {
     }
 
     #[test]
-    fn a_file_with_a_key_in_it_is_known() {
+    fn world_readable_secret_is_detected() {
         let dir = tempfile::tempdir().unwrap();
         chmod(dir.path(), 0o755);
         let file = dir.path().join("node.toml");
         fs::write(&file, "key = \"0123456789abcdef\"").unwrap();
         chmod(&file, 0o644);
-        // Where temporary files are a user's own, nobody gets there anyway.
+        // The result depends on whether the system's temporary directory is private.
         assert_eq!(is_world_readable(&file, ["0123456789abcdef"]), is_reached(&file));
         assert!(!is_world_readable(&file, ["from the environment"]));
         chmod(dir.path(), 0o700);
         assert!(
             !is_world_readable(&file, ["0123456789abcdef"]),
-            "nobody else gets there"
+            "the parent directory is private"
         );
         chmod(dir.path(), 0o755);
         chmod(&file, 0o640);

@@ -1,9 +1,10 @@
-//! The proposer of a shard: gathers commands into batches, one log entry each, stamped once.
+//! Collects a shard's commands into batches. Each batch becomes one log entry with one timestamp.
 //!
-//! Wanted: no batch waits for company while the log is idle, and small ones do not crowd it when it is not (what has gathered
-//! while others were on their way goes out together); decisions
-//! and timers go first, but leave clients half of every batch; no client group starves another; everything is bounded,
-//! and whoever finds the bound is told when to come back.
+//! - A command is proposed immediately if no batch is in flight. Otherwise commands accumulate, so that small batches
+//!   do not flood the log.
+//! - Routing decisions and timers have priority, but leave half of each batch to waiting clients.
+//! - Client groups are served round-robin, so none can starve another.
+//! - The queue is bounded, and a rejected caller receives a retry delay.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -31,7 +32,7 @@ use crate::scheduling::yield_now;
 use crate::state_machine::ShardId;
 use crate::transport::{NodeId, Reply};
 
-/// What a caller at the bound is told to wait.
+/// The retry delay suggested to callers when the queue is full.
 const RETRY_AFTER_MS: u64 = 100;
 
 struct Waiting {
@@ -40,15 +41,15 @@ struct Waiting {
     answer: Answer,
 }
 
-/// Who waits for an answer. When it is dropped they read "outcome unknown".
+/// The destination of a command's response. If it is dropped, the caller sees an unknown outcome.
 pub(crate) enum Answer {
-    /// Somebody on this node.
+    /// A caller on this node.
     Here(oneshot::Sender<ProposeResponse>),
-    /// Another node, for the command at this position of its bundle. That node keeps the deadline, so no task waits here.
+    /// A position in a bundle of commands from another node. That node enforces the deadline, so no task waits here.
     InBundle(Arc<BundleReplies>, usize),
 }
 
-/// The answers to a bundle; they are sent when no command of it waits any more.
+/// The responses to a bundle of forwarded commands. They are sent on drop, once no command is pending.
 pub(crate) struct BundleReplies {
     shard: ShardId,
     answers: Mutex<Vec<ProposeResponse>>,
@@ -63,7 +64,8 @@ impl Drop for BundleReplies {
     }
 }
 
-/// What [`Answer::Here`] is told in time.
+/// Waits for the response sent to an [`Answer::Here`]. The outcome is unknown if the deadline passes or the sender is
+/// dropped.
 pub(crate) async fn answer_within(deadline: Instant, answered: oneshot::Receiver<ProposeResponse>) -> ProposeResponse {
     match tokio::time::timeout_at(deadline, answered).await {
         Ok(Ok(answer)) => answer,
@@ -72,7 +74,7 @@ pub(crate) async fn answer_within(deadline: Instant, answered: oneshot::Receiver
 }
 
 impl Answer {
-    /// One for each command of a bundle.
+    /// Returns one destination for each command of a bundle.
     pub(crate) fn of_bundle(shard: ShardId, commands: usize, reply: Reply) -> impl Iterator<Item = Self> {
         let all = Arc::new(BundleReplies {
             shard,
@@ -84,7 +86,7 @@ impl Answer {
 
     pub(crate) fn send(self, answer: ProposeResponse) {
         match self {
-            // A caller that stopped waiting is no error.
+            // The caller may have stopped waiting.
             Self::Here(to) => _ = to.send(answer),
             Self::InBundle(all, place) => all.answers.lock()[place] = answer,
         }
@@ -95,7 +97,7 @@ impl Answer {
 struct Queues {
     decisions: VecDeque<Waiting>,
     groups: BTreeMap<u64, VecDeque<Waiting>>,
-    /// Groups with something waiting, in the order of their turns.
+    /// The groups that have queued commands, in round-robin order.
     turns: VecDeque<u64>,
     commands: usize,
     bytes: usize,
@@ -135,7 +137,8 @@ impl Queues {
         waiting
     }
 
-    /// The next batch. Decisions first, but never more than half of it while clients wait.
+    /// Removes the next batch and rejects expired commands. Decisions come first, but take at most half of the batch
+    /// while clients are waiting.
     fn take_batch(&mut self, now: Instant) -> Vec<Waiting> {
         let mut batch = Vec::with_capacity(self.commands.min(BATCH_MAX_COMMANDS));
         let mut bytes = 0;
@@ -177,7 +180,7 @@ impl Queues {
     }
 }
 
-/// Takes commands on the shard's leader.
+/// Queues commands on a shard's leader and proposes them in batches.
 pub(crate) struct Proposer {
     shard: ShardId,
     queues: Mutex<Queues>,
@@ -193,7 +196,8 @@ impl Proposer {
         }
     }
 
-    /// Queues a command; the answer comes when it is applied or refused, or at once when there is no room for it.
+    /// Queues a command. `answer` receives the response when the command is applied or rejected, or immediately if the
+    /// queue is full.
     pub(crate) fn offer(&self, group: u64, lane: Lane, command: Bytes, deadline: Instant, answer: Answer) {
         if command.len() > COMMAND_MAX_BYTES {
             return answer.send(ProposeResponse::TooLarge);
@@ -224,12 +228,12 @@ impl Proposer {
         answer.send(refused);
     }
 
-    /// Commands that wait.
+    /// Returns the number of queued commands.
     pub(crate) fn pending(&self) -> usize {
         self.queues.lock().commands
     }
 
-    /// Refuses everything that waits: it was certainly not proposed.
+    /// Rejects all queued commands with `NotLeader`. None of them has been proposed.
     pub(crate) fn refuse_all(&self, leader: Option<NodeId>) {
         let all = self.queues.lock().take_all();
         for waiting in all {
@@ -237,7 +241,7 @@ impl Proposer {
         }
     }
 
-    /// Proposes what arrives, until `stop`.
+    /// Proposes queued commands until `stop` is canceled.
     pub(crate) async fn run(
         self: Arc<Self>,
         raft: Raft,
@@ -265,10 +269,10 @@ impl Proposer {
         }
         self.queues.lock().closed = true;
         self.refuse_all(None);
-        // What is on its way is dropped, which its callers read as "outcome unknown".
+        // Batches in flight are dropped, so their callers see an unknown outcome.
     }
 
-    /// Whether another batch may go out while so many are on their way.
+    /// Returns whether enough commands are queued to propose another batch while `in_flight` batches are pending.
     fn may_propose(&self, in_flight: usize) -> bool {
         BATCH_MIN_COMMANDS
             .get(in_flight)
@@ -294,7 +298,8 @@ impl Instruments {
     }
 }
 
-/// Hands a batch to openraft, under a version and a time; the future that is returned waits for its outcome and answers everybody.
+/// Submits a batch to openraft with the given log version and timestamp. The returned future waits for the outcome and
+/// responds to every caller.
 async fn propose(
     raft: &Raft,
     (version, at_ms): (u16, u64),
@@ -316,7 +321,7 @@ async fn propose(
     }
 }
 
-/// What comes of a batch, as metrics call it.
+/// The values of the `result` label of `kaiwa_raft_proposals_total`.
 pub(crate) const RESULTS: [&str; 3] = ["applied", "not_leader", "unknown"];
 
 type Outcome = openraft::raft::ClientWriteResult<crate::raft::TypeConfig>;
@@ -330,7 +335,7 @@ fn answer_all(batch: Vec<Waiting>, outcome: Option<Outcome>) -> &'static str {
             }
             return "applied";
         }
-        // openraft says so before it appends anything.
+        // openraft returns this error before it appends anything.
         Some(Err(ClientWriteError::ForwardToLeader(to))) => {
             (ProposeResponse::NotLeader(to.leader_id.map(NodeId)), "not_leader")
         }
@@ -405,7 +410,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn clients_find_the_bound_while_decisions_have_room() {
+    async fn full_client_queue_still_accepts_decisions() {
         let commands = vec![(1, Lane::Client, &b"c"[..]); PROPOSER_QUEUE - PROPOSER_RESERVED];
         let (proposer, _answers) = filled(&commands);
         let later = Instant::now() + std::time::Duration::from_secs(60);
@@ -413,14 +418,14 @@ mod tests {
         let overloaded = Some(ProposeResponse::Overloaded { retry_after_ms: 100 });
         assert_eq!(refused(Lane::Client), overloaded);
         for _ in 0..PROPOSER_RESERVED {
-            // Nothing yet; its other end is let go, which is no matter here.
+            // The command is queued, so there is no response yet. Dropping the receiver is harmless.
             assert_eq!(refused(Lane::Decision), None);
         }
         assert_eq!(refused(Lane::Decision), overloaded);
     }
 
     #[tokio::test]
-    async fn small_batches_do_not_crowd_the_log() {
+    async fn small_batches_wait_while_others_are_in_flight() {
         let (proposer, _answers) = filled(&[(1, Lane::Client, &b"c"[..]); 10]);
         let may: Vec<_> = (0..10).map(|in_flight| proposer.may_propose(in_flight)).collect();
         assert_eq!(
@@ -431,13 +436,13 @@ mod tests {
         assert!((0..BATCH_MIN_COMMANDS.len()).all(|in_flight| proposer.may_propose(in_flight)));
         assert!(
             !proposer.may_propose(BATCH_MIN_COMMANDS.len()),
-            "as many as there may be"
+            "the in-flight limit is reached"
         );
-        assert!(!Proposer::new(ShardId(1)).may_propose(0), "of nothing");
+        assert!(!Proposer::new(ShardId(1)).may_propose(0), "the queue is empty");
     }
 
     #[tokio::test]
-    async fn a_batch_keeps_its_bytes_and_large_commands_are_refused() {
+    async fn batch_and_command_size_limits_are_enforced() {
         let big: &'static [u8] = &[7; COMMAND_MAX_BYTES];
         let (proposer, _answers) = filled(&[(1, Lane::Client, big), (1, Lane::Client, big), (1, Lane::Client, big)]);
         let first: usize = batch(&proposer).iter().map(Bytes::len).sum();
@@ -449,7 +454,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_waited_too_long_is_certainly_not_proposed() {
+    async fn expired_command_is_not_proposed() {
         let proposer = Proposer::new(ShardId(1));
         let answer = offer(&proposer, 1, Lane::Client, b"x", Instant::now());
         assert!(batch(&proposer).is_empty());

@@ -6,19 +6,20 @@ use tokio::sync::oneshot;
 use crate::raft::frames::ReadResponse;
 use crate::scheduling::yield_now;
 
-/// Reads of one shard that wait for the next round.
+/// The reads of one shard that are waiting for the next round.
 #[derive(Default)]
 pub(crate) struct Rounds(Mutex<Waiting>);
 
 #[derive(Default)]
 struct Waiting {
     reads: Vec<oneshot::Sender<ReadResponse>>,
-    /// A round runs, and another begins after it if anybody waits.
+    /// Whether a task is running rounds. It starts another one if any reads are waiting.
     runs: bool,
 }
 
 impl Rounds {
-    /// Waits for the next round; the answer comes by the receiver. `true`: nobody runs rounds, so the caller must.
+    /// Registers a read for the next round. Returns the receiver of its response, and whether the caller must start
+    /// [`Self::run`].
     pub(crate) fn join(&self) -> (oneshot::Receiver<ReadResponse>, bool) {
         let (read, answer) = oneshot::channel();
         let waiting = &mut *self.0.lock();
@@ -26,7 +27,7 @@ impl Rounds {
         (answer, !std::mem::replace(&mut waiting.runs, true))
     }
 
-    /// Those whom the round that begins now answers; `None` when nobody waits, and the rounds end.
+    /// Takes the reads for the round that starts now. Returns `None` if there are none, which ends the rounds.
     pub(crate) fn next(&self) -> Option<Vec<oneshot::Sender<ReadResponse>>> {
         let waiting = &mut *self.0.lock();
         waiting.reads.retain(|read| !read.is_closed());
@@ -34,13 +35,13 @@ impl Rounds {
         waiting.runs.then(|| std::mem::take(&mut waiting.reads))
     }
 
-    /// One round after the other, as long as somebody waits.
+    /// Runs one round after another until no reads are waiting.
     pub(crate) async fn run<Round: Future<Output = ReadResponse>>(&self, mut round: impl FnMut() -> Round) {
         yield_now().await;
         while let Some(reads) = self.next() {
             let answer = round().await;
             for read in reads {
-                // Whose deadline has passed hears nothing more.
+                // The reader may have timed out.
                 let _ = read.send(answer.clone());
             }
         }

@@ -1,8 +1,10 @@
-//! The way back when a majority is lost for good: one node that is left goes on alone, as a new cluster of one.
+//! Disaster recovery after a permanent loss of quorum, which turns a surviving node into a new single-node cluster.
 //!
-//! Offline, on its data folder: each shard's log gets one more entry, which says that this node is the only member, above everything that
-//! any leader can have written. What the lost nodes had and this one lacks is gone. What this one has and nobody had confirmed counts from now on;
-//! clients that were never answered find it done.
+//! Recovery runs offline on the node's data directory. It appends a membership entry to each shard's log that makes
+//! this node the only member, in a term above any that the node has seen.
+//!
+//! Entries that only the lost nodes had are gone. Uncommitted entries on this node become committed, so commands that
+//! were never acknowledged may take effect.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -19,33 +21,39 @@ use crate::state_machine::ShardId;
 use crate::status::ClusterId;
 use crate::storage::{LogPosition, flushed};
 
-/// Why nothing was done, or not all.
+/// An error from inspecting or recovering a data directory.
 #[derive(Debug, thiserror::Error)]
 pub enum RecoveryError {
-    /// There is nothing to go on with.
-    #[error("the data folder belongs to no cluster")]
+    /// The data directory does not belong to a cluster.
+    #[error("the data directory does not belong to a cluster")]
     NoCluster,
-    /// The rest of the cluster is not here.
-    #[error("this node does not hold {0}: what is in them would be lost. Restore a backup, which has them all")]
+    /// This node lacks replicas of the listed shards, whose data would be lost.
+    #[error("this node has no replica of {0}, so that data would be lost: restore a backup instead")]
     Partial(String),
-    /// The folder does not open: the node must be stopped.
+    /// The data directory could not be opened, for example because the node is still running.
     #[error(transparent)]
     Open(#[from] StartError),
-    /// The disk.
+    /// A disk operation failed.
     #[error(transparent)]
     Io(#[from] io::Error),
 }
 
-/// Where a shard's log on this node ends.
+/// The extent of a shard's log on a surviving node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SurvivingLog {
-    /// Last entry.
+    /// The index of the last entry, or 0 if there is none.
     pub last_index: u64,
-    /// Last entry that is known to be at a majority; later ones may have been acknowledged or not.
+    /// The index of the last entry known to be committed. Later entries may or may not have been acknowledged.
     pub committed_index: u64,
 }
 
-/// What this node has, by shard: of several that are left, the one with the highest indexes goes on. Changes nothing.
+/// Returns the extent of each shard's log on this stopped node, without changing its membership.
+///
+/// If several nodes survive, recover the one with the highest indexes.
+///
+/// # Errors
+///
+/// Returns an error if the data directory cannot be opened or read, or does not belong to a cluster.
 pub fn inspect(config: &Config) -> Result<BTreeMap<ShardId, SurvivingLog>, RecoveryError> {
     let environment = Environment::open(config)?;
     let known = Identity::load(environment.identity.clone())?.get();
@@ -62,7 +70,13 @@ pub fn inspect(config: &Config) -> Result<BTreeMap<ShardId, SurvivingLog>, Recov
     left.collect()
 }
 
-/// Makes this node the only member of all its shards, in a cluster of its own. May be repeated when it was cut short.
+/// Makes this stopped node the only member of a new cluster, and returns that cluster's ID. It is safe to repeat after
+/// an interruption.
+///
+/// # Errors
+///
+/// Returns an error if the data directory cannot be opened or written, does not belong to a cluster, or lacks a replica
+/// of any shard.
 pub fn force_new_cluster(config: &Config) -> Result<ClusterId, RecoveryError> {
     let environment = Environment::open(config)?;
     let identity = Identity::load(environment.identity.clone())?;
@@ -92,7 +106,7 @@ pub fn force_new_cluster(config: &Config) -> Result<ClusterId, RecoveryError> {
         flushed(|done| log.save_vote(vote_bytes(&Vote::new(term, config.node.0)), done))?;
         flushed(|done| log.append(vec![(at, entry_bytes(&alone))], done))?;
     }
-    // Those who were lost, and come back after all, are not let in.
+    // A new cluster ID keeps the lost nodes out if they ever return.
     let cluster = ClusterId(rand::rng().random());
     identity.set(identity::Membership {
         cluster,

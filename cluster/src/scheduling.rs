@@ -1,9 +1,11 @@
-//! Letting others go first, without a timer and without a call to the system.
+//! Helpers that let other tasks and threads run first.
 
 use std::task::Poll;
 
-/// Goes on when the tasks that are ready now have had their turn: at once, if there are none. tokio runs a task that is woken before
-/// all others, so that who gathers work would find one piece at a time.
+/// Yields to the tasks that are already runnable, without a timer or a system call.
+///
+/// Tokio runs a newly woken task before all others. A task that batches work should yield first, or it would find only
+/// one item at a time.
 pub async fn yield_now() {
     let mut has_waited = false;
     std::future::poll_fn(|context| {
@@ -16,10 +18,10 @@ pub async fn yield_now() {
     .await;
 }
 
-/// Lowers the priority of this thread alone, and of those that it starts. For good: few may raise it again.
+/// Lowers the priority of the current thread and the threads that it spawns. An unprivileged process cannot undo this.
 pub(crate) fn yield_to_foreground(nice: i32) {
-    // To Linux a thread is a process of this kind, and 0 the caller.
+    // On Linux, `PRIO_PROCESS` applies to a single thread, and ID 0 means the caller.
     if let Err(error) = rustix::process::setpriority_process(None, nice) {
-        tracing::debug!(%error, "a thread keeps its priority");
+        tracing::debug!(%error, "failed to lower the thread's priority");
     }
 }

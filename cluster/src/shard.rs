@@ -1,4 +1,4 @@
-//! One replica of one shard: its raft core, its proposer, its clock, and who leads it.
+//! A replica of one shard, with its Raft instance, proposer, clock and leadership state.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -34,27 +34,27 @@ use crate::storage::{LogEngine, RowStore};
 use crate::transport::{NodeId, PeerAddress, Transport};
 use crate::version::Versions;
 
-/// Why leadership is handed over.
+/// The reason for a leadership transfer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum TransferReason {
-    /// An operator, a membership change or an actor that fails asked for it.
+    /// An operator, a membership change or a repeatedly failing actor requested the transfer.
     Requested,
-    /// The node drains.
+    /// The leader is draining.
     Drain,
-    /// Its disk is nearly full.
+    /// The leader's disk is nearly full.
     NoSpace,
-    /// Its disk is slow.
+    /// The leader's disk is slow.
     SlowDisk,
-    /// Its clock is off.
+    /// The leader's clock is skewed.
     Clock,
-    /// Its state is not that of the majority.
+    /// The leader's state differs from that of the majority.
     Diverged,
-    /// Others lead less.
+    /// Other nodes lead fewer shards.
     Rebalance,
 }
 
 impl TransferReason {
-    /// As metrics call it.
+    /// Returns the value of the `reason` metric label.
     fn label(self) -> &'static str {
         match self {
             Self::Requested => "requested",
@@ -68,7 +68,7 @@ impl TransferReason {
     }
 }
 
-/// What a replica is made of.
+/// The dependencies needed to open a [`Replica`].
 pub(crate) struct Parts {
     pub(crate) shard: ShardId,
     pub(crate) settings: Arc<openraft::Config>,
@@ -82,13 +82,13 @@ pub(crate) struct Parts {
     pub(crate) streams: Arc<AtomicU64>,
     pub(crate) tasks: TaskTracker,
     pub(crate) stop: CancellationToken,
-    /// What this build reads.
+    /// The log versions that this build supports.
     pub(crate) reads: Versions,
-    /// Outlives the replica, for those who watch it.
+    /// Outlives the replica, so that subscriptions survive when it is reopened.
     pub(crate) leadership: watch::Sender<Leadership>,
-    /// Told when a raft core ends by itself.
+    /// Notified when a Raft instance stops unexpectedly.
     pub(crate) ended: Arc<tokio::sync::Notify>,
-    /// Told whenever the shard's members change.
+    /// Notified whenever the shard's membership changes.
     pub(crate) members_changed: Arc<tokio::sync::Notify>,
 }
 
@@ -101,37 +101,37 @@ pub(crate) struct Replica {
     pub(crate) clock: Arc<ShardClock>,
     pub(crate) leadership: watch::Sender<Leadership>,
     pub(crate) mark: watch::Sender<AppliedMark>,
-    /// Term of the last leader whose process was found gone.
+    /// The term of the last leader that was detected as dead.
     pub(crate) campaigned_against: AtomicU64,
-    /// What the storage told openraft.
+    /// The first storage error that was reported to openraft.
     pub(crate) failure: FailureSlot,
-    /// How long the log takes for its flushes.
+    /// Recent flush latencies of the log.
     pub(crate) flush_times: FlushTimes,
     pub(crate) promised: Promised,
-    /// Reads that wait until this node is known to lead.
+    /// Reads that are waiting for a quorum to confirm this node's leadership.
     pub(crate) rounds: Rounds,
-    /// Reads that wait for the ReadIndex of another node.
+    /// Reads that are waiting for a read index from a remote leader.
     pub(crate) questions: Rounds,
     pub(crate) digests: Digests,
     pub(crate) links: Links,
-    /// Not kept from being closed.
+    /// A weak reference, so that it does not keep the log open.
     pub(crate) log: Weak<dyn LogEngine>,
-    /// Of the storage, as long as openraft works on it: after a stop, too.
+    /// Alive while openraft uses the storage, which can continue after a stop.
     in_use: Weak<()>,
-    /// A member is added, or a version switched on: one at a time, for each asks what the other changes.
+    /// Serializes adding a member and enabling a log version, because each checks what the other changes.
     pub(crate) one_step: tokio::sync::Mutex<()>,
-    /// The raft core ended by itself.
+    /// Whether the Raft instance stopped unexpectedly.
     ended: AtomicBool,
-    /// Somebody leads it whom a majority confirms, as of the last look.
+    /// Whether the shard had a quorum-confirmed leader at the last health check.
     pub(crate) is_served: AtomicBool,
-    /// There is no room for what clients want to add, here or with another that could lead.
+    /// Whether client commands are rejected because the disk is nearly full and no other node can lead.
     pub(crate) refuses_clients: AtomicBool,
     stop: CancellationToken,
     node: NodeId,
 }
 
 impl Replica {
-    /// Opens a replica: restores the newest snapshot, replays the log, and takes part from then on.
+    /// Opens a replica by restoring the newest snapshot and replaying the log, and starts its background tasks.
     pub(crate) async fn open(parts: Parts) -> Result<Arc<Self>, StartError> {
         let shard = parts.shard;
         let node = parts.transport.node();
@@ -212,7 +212,7 @@ impl Replica {
         Ok(replica)
     }
 
-    /// Keeps [`Leadership`] up to date, until `stop`.
+    /// Keeps [`Leadership`] up to date until `stop` is canceled or the Raft instance stops.
     async fn follow(
         self: Arc<Self>,
         members_changed: Arc<tokio::sync::Notify>,
@@ -242,7 +242,8 @@ impl Replica {
                 };
                 (now, has(&server.membership_config, self.node))
             };
-            // Who is no member hears of no leader, and remembers an old one: `shards/maintenance/placement.rs` asks the others.
+            // A non-member receives no leader updates, so its view is stale. `shards/maintenance/placement.rs` asks
+            // other nodes instead.
             if is_member || self.leader() == Some(self.node) {
                 self.lead_or_follow(now);
             }
@@ -256,8 +257,8 @@ impl Replica {
         }
         let by_itself = !stop.is_cancelled();
         if by_itself {
-            // Fail-stop: a storage error or a bug ended it. What comes of it is decided in `shards/maintenance/replica_recovery.rs`.
-            tracing::error!(shard = %self.shard, cause = ?self.failure.cause(), "the raft core ended by itself");
+            // A storage error or a bug stopped Raft. `shards/maintenance/replica_recovery.rs` decides how to recover.
+            tracing::error!(shard = %self.shard, cause = ?self.failure.cause(), "the Raft instance stopped unexpectedly");
             self.ended.store(true, Ordering::Relaxed);
         }
         let last = *self.leadership.borrow();
@@ -271,7 +272,7 @@ impl Replica {
         }
     }
 
-    /// The raft core ended by itself.
+    /// Returns whether the Raft instance stopped unexpectedly.
     pub(crate) fn has_ended(&self) -> bool {
         self.ended.load(Ordering::Relaxed)
     }
@@ -290,7 +291,7 @@ impl Replica {
             }
         }
         if (before.leader, before.term) != (now.leader, now.term) {
-            tracing::info!(shard = %self.shard, leader = ?now.leader, term = now.term, "leadership");
+            tracing::info!(shard = %self.shard, leader = ?now.leader, term = now.term, "leadership changed");
             metrics::counter!("kaiwa_raft_leader_changes_total", "shard" => self.shard.to_string()).increment(1);
         }
         self.leadership.send_replace(now);
@@ -299,12 +300,12 @@ impl Replica {
         }
     }
 
-    /// Has no strong references left when nothing of this replica can write any more.
+    /// Returns a handle whose strong count drops to zero once this replica can no longer write to storage.
     pub(crate) fn in_use(&self) -> Weak<()> {
         self.in_use.clone()
     }
 
-    /// The version in force, as far as is applied here.
+    /// Returns the log version that is enabled as of the last applied entry.
     pub(crate) fn version(&self) -> u16 {
         self.mark.borrow().version
     }
@@ -313,7 +314,7 @@ impl Replica {
         self.leadership.borrow().leader
     }
 
-    /// Proposes on this node, which must lead.
+    /// Proposes a command and waits for its response. This node must be the leader.
     pub(crate) async fn propose(
         &self,
         group: u64,
@@ -326,7 +327,7 @@ impl Replica {
         answer_within(deadline, answered).await
     }
 
-    /// The same for who waits elsewhere.
+    /// Validates and queues a command without waiting. The response is sent to `answer`.
     pub(crate) fn offer(&self, group: u64, lane: Lane, command: bytes::Bytes, deadline: Instant, answer: Answer) {
         let leader = self.leader();
         if leader == Some(self.node) && lane == Lane::Client && self.refuses_clients.load(Ordering::Relaxed) {
@@ -341,14 +342,15 @@ impl Replica {
         }
     }
 
-    /// Checks that every build of the version in force can decode a command. Local and forwarded commands both pass here.
+    /// Checks that every build that supports the enabled log version can decode a command. Applies to both local and
+    /// forwarded commands.
     fn validate(&self, command: &[u8]) -> Result<(), InvalidCommand> {
-        // The proposer refuses it for its size.
+        // The proposer rejects oversized commands.
         if command.len() > COMMAND_MAX_BYTES {
             return Ok(());
         }
         let needs = (self.validator)(command).map_err(|error| {
-            tracing::error!(shard = %self.shard, %error, "refused a command that this build cannot decode");
+            tracing::error!(shard = %self.shard, %error, "rejected a command that this build cannot decode");
             InvalidCommand::Undecodable(error.to_string())
         })?;
         // The version never decreases, so the entry that will hold the command has at least this one.
@@ -359,21 +361,24 @@ impl Replica {
         Ok(())
     }
 
-    /// Waits until `index` is applied here.
+    /// Waits until `index` is applied locally. Returns `false` if the deadline passes first.
     pub(crate) async fn wait_applied(&self, index: u64, deadline: Instant) -> bool {
         let mut mark = self.mark.subscribe();
         let applied = mark.wait_for(|mark| mark.index >= index);
         matches!(tokio::time::timeout_at(deadline, applied).await, Ok(Ok(_)))
     }
 
-    /// Whether this node is a member, as far as it knows. One that was filled, and is to be added, is none yet.
+    /// Returns whether this node is in the membership that it knows. A node that has received the shard's data but has
+    /// not been added yet is not.
     pub(crate) fn is_member(&self) -> bool {
         let metrics = self.raft.server_metrics();
         has(&metrics.borrow_watched().membership_config, self.node)
     }
 
-    /// Every member's address, as the shard's effective membership has it; empty before the first. Read where [`Self::follow`] watches for
-    /// changes: openraft tells its other metrics later.
+    /// Returns the address of each member in the effective membership, or an empty map before the first membership
+    /// entry.
+    ///
+    /// Reads the server metrics that [`Self::follow`] watches, because openraft updates its other metrics later.
     pub(crate) fn members(&self) -> BTreeMap<NodeId, PeerAddress> {
         let metrics = self.raft.server_metrics();
         let metrics = metrics.borrow_watched();
@@ -383,7 +388,7 @@ impl Replica {
             .collect()
     }
 
-    /// The voters of the effective membership; two sets while it is a joint one.
+    /// Returns the voters of the effective membership. There are two sets during joint consensus.
     pub(crate) fn voter_sets(&self) -> Vec<BTreeSet<NodeId>> {
         let metrics = self.raft.server_metrics();
         let metrics = metrics.borrow_watched();
@@ -393,7 +398,7 @@ impl Replica {
             .collect()
     }
 
-    /// Voters other than this node, those that have most of the log first.
+    /// Returns the other voters, most up-to-date first. The list is empty unless this node is the leader.
     pub(crate) fn successors(&self) -> Vec<NodeId> {
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
@@ -416,7 +421,7 @@ impl Replica {
         voters.into_iter().map(|(_, voter)| NodeId(voter)).collect()
     }
 
-    /// Hands leadership to `to` and waits until this node does not lead any more.
+    /// Transfers leadership to `to`. Returns whether this node stopped leading before the deadline.
     pub(crate) async fn transfer_leadership(&self, to: NodeId, why: TransferReason, deadline: Instant) -> bool {
         let mut leadership = self.leadership.subscribe();
         while leadership.borrow_and_update().leader == Some(self.node) {
@@ -435,7 +440,7 @@ impl Replica {
         true
     }
 
-    /// Hands leadership to the first of [`Self::successors`] that takes it.
+    /// Tries to transfer leadership to each of [`Self::successors`] in turn. Returns whether a transfer succeeded.
     pub(crate) async fn transfer_leadership_to_any(&self, why: TransferReason, deadline: Instant) -> bool {
         for to in self.successors() {
             if self.transfer_leadership(to, why, deadline).await {
@@ -500,11 +505,11 @@ impl Replica {
         }
     }
 
-    /// Stops the tasks and the raft core.
+    /// Stops the background tasks and the Raft instance.
     pub(crate) async fn stop(&self) {
         self.stop.cancel();
         if let Err(error) = self.raft.shutdown().await {
-            tracing::warn!(shard = %self.shard, %error, "raft core did not stop well");
+            tracing::warn!(shard = %self.shard, %error, "the Raft instance did not shut down cleanly");
         }
     }
 }

@@ -13,14 +13,15 @@ thread_local! {
     pub(crate) static GATE: RefCell<Option<Gate>> = const { RefCell::new(None) };
 }
 
-/// From now on the randomness of openraft on this thread (election timeouts) follows from `seed`: for a simulation that
-/// runs on this one thread.
+/// Makes openraft's randomness on this thread, such as election timeouts, deterministic. Intended for single-threaded
+/// simulations.
 pub fn seed_this_thread(seed: u64) {
     SEED.set(Some(seed));
 }
 
-/// Lets the raft cores of a simulated node stand still, as a stopped process would: while it is shut they do nothing, and
-/// when it opens they find that all their timers have passed. Clones are the same gate.
+/// A switch that pauses the Raft tasks of a simulated node, like `SIGSTOP`.
+///
+/// Time keeps passing while the gate is shut, so timers may have expired when it opens. Clones share the same state.
 #[derive(Clone, Default)]
 pub struct Gate(Arc<Mutex<GateState>>);
 
@@ -31,19 +32,19 @@ struct GateState {
 }
 
 impl Gate {
-    /// Nothing within goes on.
+    /// Pauses all futures that run under this gate.
     pub fn shut(&self) {
         self.0.lock().shut = true;
     }
 
-    /// Everything within goes on.
+    /// Resumes all futures that run under this gate.
     pub fn open(&self) {
         let mut state = self.0.lock();
         state.shut = false;
         state.waiting.drain(..).for_each(Waker::wake);
     }
 
-    /// Puts a future within, with every task that openraft spawns from it.
+    /// Runs `future` under this gate, along with every task that openraft spawns from it.
     pub async fn within<T>(self, future: impl Future<Output = T>) -> T {
         let mut future = pin!(future);
         std::future::poll_fn(|context| {

@@ -1,4 +1,4 @@
-//! What a user replicates: bytes in, bytes out.
+//! The interface between this crate and the application's replicated state machine.
 
 use std::io::{self, Read, Write};
 use std::sync::Arc;
@@ -7,7 +7,7 @@ use bytes::Bytes;
 
 use crate::codec::CodecError;
 
-/// Which shard (Raft group). Shard 0 is the directory.
+/// The ID of a shard, which is one Raft group. Shard 0 holds the cluster metadata.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize)]
 pub struct ShardId(pub u32);
 
@@ -17,38 +17,40 @@ impl std::fmt::Display for ShardId {
     }
 }
 
-/// One committed entry: commands that share an index and a stamp.
+/// A committed log entry: a batch of commands that share an index and a timestamp.
 pub struct Batch<'a> {
     /// Index of the entry in the shard's log.
     pub index: u64,
-    /// Term of the leader that stamped it.
+    /// The Raft term of the leader that proposed the entry.
     pub term: u64,
-    /// The leader's stamp, Unix milliseconds; never smaller than that of an earlier entry.
+    /// The leader's timestamp in Unix milliseconds. It never decreases from one entry to the next.
     pub at_ms: u64,
-    /// The version in force here ([`crate::version`]); never smaller than that of an earlier entry, and always one that this
-    /// build reads: a replica that meets another stops before it.
+    /// The [log version](crate::version) that is enabled at this entry. It never decreases, and this build always
+    /// supports it.
     pub version: u16,
-    /// The commands, in order; none at a checkpoint.
+    /// The encoded commands, in order. Empty for a consistency check or a version change.
     pub commands: &'a [Bytes],
 }
 
-/// Tables from this number on hold runs: their keys end in a number of eight bytes, big-endian, and rows whose keys differ
-/// in it alone follow on each other (a conversation's entries). Such a row is written once, and neither replaced nor removed;
-/// the store keeps neighbours together, which makes them many times cheaper.
+/// The first table number whose rows are stored in runs, which makes append-only data much cheaper to write.
+///
+/// A run packs consecutive rows, such as a conversation's messages, into one stored value. Keys in these tables must
+/// end in a big-endian 8-byte sequence number. Their rows cannot be overwritten or individually deleted.
 pub const RUN_TABLES_FROM: u8 = 128;
 
-/// A row for the row store: written with the entry that made it, durable before a snapshot covers that entry.
+/// A write to the row store, the node's on-disk key-value store. It becomes durable before a snapshot covers the log
+/// entry that produced it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Row {
-    /// Which table; the user numbers them.
+    /// The table number, chosen by the application.
     pub table: u8,
-    /// Key within (shard, table); rows are ordered by it, bytewise.
+    /// The key within the shard and table. Rows are sorted bytewise by key.
     pub key: Vec<u8>,
-    /// `None` removes the row. At most [`crate::limits::ROW_VALUE_MAX_BYTES`].
+    /// The new value, of at most [`crate::limits::ROW_VALUE_MAX_BYTES`], or `None` to delete the row.
     pub value: Option<Bytes>,
 }
 
-/// What applying a [`Batch`] gave.
+/// The result of applying a [`Batch`].
 #[derive(Default)]
 pub struct Applied {
     /// One reply per command, in order.
@@ -57,38 +59,49 @@ pub struct Applied {
     pub rows: Vec<Row>,
 }
 
-/// Writes a captured state; runs beside `apply`, on a blocking thread.
+/// A function that serializes a captured state. It runs on a blocking thread, concurrently with
+/// [`StateMachine::apply`].
 pub type SnapshotWriter = Box<dyn FnOnce(&mut dyn Write) -> io::Result<()> + Send>;
 
-/// Decodes a command without applying it. Returns the first version that has the command, or the decoder's error.
+/// A function that decodes a command without applying it. Returns the first log version that supports the command, or
+/// the decoder's error.
 pub type Validator = Arc<dyn Fn(&[u8]) -> Result<u16, CodecError> + Send + Sync>;
 
-/// One replica's state. Calls come one at a time, from the shard's apply task; equal batches must give equal states.
+/// The application state of one replica.
+///
+/// The shard's apply task calls these methods one at a time. Implementations must be deterministic, so that the same
+/// batches always produce the same state.
 pub trait StateMachine: Send + 'static {
     /// Applies one committed batch.
     ///
     /// # Errors
-    /// A command does not decode. The state must be unchanged, so decode the whole batch before applying any of it. The replica
-    /// stops at this entry, because skipping a command that other builds apply would make replicas diverge.
+    ///
+    /// Returns an error if a command cannot be decoded. The state must then be unchanged, so decode the whole batch
+    /// before applying any of it. The replica stops at this entry, because skipping a command that other builds apply
+    /// would make replicas diverge.
     fn apply(&mut self, batch: Batch<'_>) -> Result<Applied, CodecError>;
     /// Returns the check that the leader runs on every command before proposing it. It must fail for every command that
     /// [`Self::apply`] fails on. The default accepts all commands.
     fn validator(&self) -> Validator {
         Arc::new(|_| Ok(crate::version::FIRST))
     }
-    /// A digest of the state, comparable between replicas at equal index. Cheap: called after every batch.
+    /// Returns a hash of the state that is equal on all replicas at the same log index. It is called after every batch,
+    /// so it must be cheap.
     fn digest(&self) -> u64;
-    /// Captures the state quickly; the returned writer serialises it later, as builds of the version in force read it. Equal
-    /// states must give equal bytes: replicas are compared by them.
+    /// Captures the state quickly, and returns a function that serializes it later in the format of the enabled log
+    /// version.
+    ///
+    /// Equal states must produce identical bytes, because consistency checks compare them.
     fn snapshot(&mut self) -> SnapshotWriter;
-    /// Replaces the state by one that a snapshot writer wrote.
+    /// Replaces the state with one that a [`SnapshotWriter`] serialized.
     ///
     /// # Errors
-    /// `from` fails, or the state does not decode. The state must be unchanged in both cases.
+    ///
+    /// Returns an error if reading fails or the state cannot be decoded. The state must be unchanged in both cases.
     fn restore(&mut self, from: &mut dyn Read) -> io::Result<()>;
-    /// Told after a restore or a start: the index that the state stands at (0 = empty).
+    /// Receives the log index of the current state after startup or a restore. The index is 0 for an empty state.
     fn restored_at(&mut self, _index: u64) {}
 }
 
-/// Makes the state machine of a shard when its replica opens on this node.
+/// A function that creates a shard's state machine when its replica opens on this node.
 pub type StateMachineFactory = Arc<dyn Fn(ShardId) -> Box<dyn StateMachine> + Send + Sync>;

@@ -1,4 +1,4 @@
-//! What a node can tell about itself and its shards.
+//! Status information about a node and its shards.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,7 +8,7 @@ use crate::state_machine::ShardId;
 use crate::transport::{NodeId, PeerAddress};
 use crate::version::{Unreadable, Versions};
 
-/// A cluster's number, made once by `init`; 128 random bits, written as hexadecimal.
+/// A 128-bit cluster ID, assigned when the cluster is created and displayed in hexadecimal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ClusterId(pub u128);
 
@@ -39,55 +39,55 @@ impl<'de> Deserialize<'de> for ClusterId {
     }
 }
 
-/// Who leads a shard, as this node knows it.
+/// The leadership of a shard, as this node sees it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Leadership {
     /// The leader, if one is known.
     pub leader: Option<NodeId>,
-    /// The term.
+    /// The current Raft term.
     pub term: u64,
-    /// This node leads, and the first entry of its term is applied here.
+    /// Whether this node is the leader and has applied the first entry of its term.
     pub ready: bool,
 }
 
-/// What a replica is at the moment.
+/// The current Raft role of a replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Role {
-    /// Leads the shard.
+    /// The replica leads the shard.
     Leader,
-    /// Follows, with a vote.
+    /// The replica follows the leader and can vote.
     Follower,
-    /// Stands for election.
+    /// The replica is standing for election.
     Candidate,
-    /// Follows without a vote.
+    /// The replica follows the leader but cannot vote.
     Learner,
-    /// Stopped.
+    /// The replica is closed or has shut down.
     Stopped,
 }
 
-/// Why a replica is closed. Clients of its node are served by way of the others.
+/// The reason why a replica is closed. Its node serves clients through other nodes in the meantime.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Closed {
-    /// It opens again when there is room.
-    #[error("there is no room on the disk, or too many files are open")]
+    /// The node ran out of disk space or file descriptors. The replica reopens when they are available again.
+    #[error("the disk is full or too many files are open")]
     NoSpace,
-    /// It opens again when a newer build runs.
+    /// This build cannot read the replica's log or snapshot. The replica reopens under a newer build.
     #[error(transparent)]
     Unreadable(Unreadable),
-    /// It opens again when the leader has sent all of it.
-    #[error("its state was not that of the other replicas; it is filled anew from the leader")]
+    /// The replica diverged. It reopens once it has been resynchronized from the leader.
+    #[error("the replica diverged from the others and is being resynchronized from the leader")]
     Resync,
-    /// It opens again when the node is started again.
-    #[error("a fault of this program ended its replica: start the node again, and tell us, with its log")]
+    /// An internal error stopped the replica. It reopens when the node restarts.
+    #[error("an internal error stopped the replica: restart the node and report the bug with the node's log")]
     Fault,
 }
 
 impl Closed {
-    /// All that [`Self::reason`] gives.
+    /// All values that [`Self::reason`] can return.
     pub(crate) const REASONS: [&str; 4] = ["disk_full", "unreadable", "resync", "internal_error"];
 
-    /// As metrics have it.
+    /// Returns the value of the `reason` metric label.
     pub(crate) fn reason(&self) -> &'static str {
         match self {
             Self::NoSpace => "disk_full",
@@ -98,65 +98,65 @@ impl Closed {
     }
 }
 
-/// A newer version that all nodes read, and that is not on everywhere.
+/// A newer log version that all nodes support but that is not yet enabled on every shard.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Upgrade {
-    /// The version.
+    /// The log version that can be enabled.
     pub to: u16,
-    /// When it is switched on by itself, in milliseconds from now; `None`: only an operator does.
+    /// Milliseconds until the version is enabled automatically, or `None` if an operator must enable it.
     pub due_ms: Option<u64>,
 }
 
-/// How far the leader knows a peer's replica to be.
+/// The replication progress of another replica, as the leader sees it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PeerProgress {
-    /// Last index known to be on the peer's disk.
+    /// The last log index known to be on the peer's disk.
     pub matched: u64,
-    /// Entries it lacks.
+    /// The number of log entries by which the peer is behind the leader.
     pub lag: u64,
 }
 
-/// One local replica.
+/// The status of one replica on this node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ShardStatus {
-    /// The shard.
+    /// The shard that this replica belongs to.
     pub shard: ShardId,
-    /// Current term.
+    /// The current Raft term.
     pub term: u64,
-    /// The leader, if there is one whom a majority confirms.
+    /// The shard's leader, or `None` if no leader is confirmed by a quorum.
     pub leader: Option<NodeId>,
-    /// This replica's part.
+    /// The replica's current Raft role.
     pub role: Role,
-    /// Members with a vote.
+    /// The shard's voting members.
     pub voters: Vec<NodeId>,
-    /// Members without one.
+    /// The shard's non-voting members.
     pub learners: Vec<NodeId>,
-    /// Last index in the log.
+    /// The index of the last entry in the local log.
     pub last_index: u64,
-    /// Last index known to be committed.
+    /// The last log index known to be committed.
     pub commit_index: u64,
-    /// Last index applied.
+    /// The last log index applied to the state machine.
     pub applied_index: u64,
-    /// Index of the newest snapshot.
+    /// The last log index that the newest snapshot covers, or 0 if there is no snapshot.
     pub snapshot_index: u64,
-    /// Last index purged from the log.
+    /// The last index purged from the log, or 0 if nothing has been purged.
     pub purged_index: u64,
     /// The index at which `digest` was taken, at most `applied_index`.
     pub digest_index: u64,
-    /// Digest of the state at `digest_index`.
+    /// The hash of the state at `digest_index`, for comparison with other replicas.
     pub digest: u64,
-    /// The version in force ([`crate::version`]).
+    /// The enabled [log version](crate::version).
     pub version: u16,
-    /// Why it is closed, if it is.
+    /// The reason why the replica is closed, or `None` if it is open.
     pub closed: Option<Closed>,
-    /// Commands waiting in the proposer.
+    /// The number of commands that are queued to be proposed.
     pub pending: u64,
-    /// On the leader only: every other member's progress.
+    /// The replication progress of every other member. Empty unless this replica is the leader.
     pub peers: BTreeMap<NodeId, PeerProgress>,
 }
 
 impl ShardStatus {
-    /// Of a replica that did not open.
+    /// Returns the status of a closed replica.
     pub(crate) fn closed(shard: ShardId, why: Closed) -> Self {
         Self {
             shard,
@@ -183,18 +183,18 @@ impl ShardStatus {
 /// One node's view of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterStatus {
-    /// This node.
+    /// The ID of the reporting node.
     pub node: NodeId,
-    /// The cluster, once it is made or joined.
+    /// The cluster's ID, or `None` until this node creates or joins a cluster.
     pub cluster: Option<ClusterId>,
-    /// Every node that this one knows, itself included.
+    /// The address of every known node, including this one.
     pub nodes: BTreeMap<NodeId, PeerAddress>,
-    /// What the build of each node reads, of those that answer.
+    /// The log versions that each responding node supports.
     pub versions: BTreeMap<NodeId, Versions>,
-    /// What could be switched on.
+    /// The log version upgrade that is available, if any.
     pub upgrade: Option<Upgrade>,
     /// The replicas on this node.
     pub shards: Vec<ShardStatus>,
-    /// Shards that other nodes hold, and this one does not, or not yet.
+    /// The shards that have no replica on this node.
     pub remote_shards: BTreeSet<ShardId>,
 }

@@ -1,14 +1,14 @@
-//! All fsync discipline of the project lives here: the log engine, snapshot files, and the row store (sled).
+//! Durable storage: Raft logs, snapshot files and the row store (a key-value store on sled).
 //!
-//! | what | where | durable when |
+//! | Data | Store | Durable once |
 //! |---|---|---|
-//! | vote, entries, committed index, purge mark | [`LogEngine`], one per shard | its callback is called (after fdatasync) |
-//! | snapshots | checksummed files, one folder per shard | published: written, fsynced, renamed, folder fsynced |
-//! | rows | [`RowStore`], one per node | [`RowStore::barrier`] returned |
+//! | Vote, entries, committed index, purge position | [`LogEngine`], one per shard | The callback runs, after fdatasync |
+//! | Snapshots | Checksummed files, one directory per shard | The file is synced and renamed, and the directory is synced |
+//! | Rows | [`RowStore`], one per node | [`RowStore::barrier`] returns |
 //!
-//! An fsync that failed is never tried again: the engine answers every later call with the first error (fail-stop). What
-//! failed is opened anew, as after a crash, or not at all. A page whose writing failed may stay in the page cache, clean, as
-//! if it were on the disk: so whatever is opened is first forgotten there and read from the disk.
+//! A failed fsync is never retried. The store returns the first error from every later call (fail-stop), and can only
+//! be reopened as after a crash. A page that failed to write may remain in the page cache, marked as clean. Files are
+//! therefore evicted from the cache before they are opened.
 
 pub(crate) mod durable_file;
 pub(crate) mod flush_times;
@@ -31,18 +31,18 @@ use crate::known_bugs::put_in;
 use crate::limits;
 use crate::state_machine::{Row, ShardId};
 
-/// Rows that [`RowStore::count`] holds at a time.
+/// Number of rows that [`RowStore::count`] reads per page.
 const COUNT_PAGE_ROWS: usize = 1_000;
 
-/// Whether an operation failed only because there was no room for it: on the disk, or among the files that may be open.
+/// Returns whether `error` was caused by a lack of disk space, disk quota or file descriptors.
 pub fn is_full(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded) || lacks_descriptors(error)
 }
 
-/// Whether there were too many open files, in this process or in the system. That is no damage.
+/// Returns whether `error` means that the process or the system has too many open files.
 ///
-/// The standard library has no kind for it, and what was passed on by `raft-log`, by sled's panics or by [`durable_file::FailStop`]
-/// has lost its number: so the system's words count as well.
+/// The standard library has no error kind for this. `raft-log`, sled's panics and [`durable_file::FailStop`] also
+/// discard the error number, so the message is checked as well.
 fn lacks_descriptors(error: &io::Error) -> bool {
     [rustix::io::Errno::MFILE, rustix::io::Errno::NFILE]
         .iter()
@@ -54,33 +54,33 @@ fn lacks_descriptors(error: &io::Error) -> bool {
         })
 }
 
-/// Why something on disk could not be opened.
+/// An error from opening a log, a snapshot directory or the row store.
 #[derive(Debug, thiserror::Error)]
 pub enum StorageError {
-    /// The log or the vote in it is damaged beyond a torn tail: what this node promised to its peers is no longer known.
+    /// The Raft log is damaged beyond an incomplete last write, so votes or acknowledged entries may be lost.
     #[error(
         "the log in {folder} is damaged ({reason}); it cannot be repaired in place, because votes and acknowledged \
-         entries may be missing: remove this node from the cluster, empty its data folder, and let it rejoin under a new \
+         entries may be missing: remove this node from the cluster, empty its data directory, and let it rejoin under a new \
          node id"
     )]
     DamagedLog {
-        /// The shard's log folder.
+        /// The shard's log directory.
         folder: PathBuf,
-        /// What is wrong with it.
+        /// A description of the damage.
         reason: String,
     },
-    /// Another process has the folder open.
+    /// Another process has locked the directory.
     #[error("{folder} is in use by another process")]
     InUse {
-        /// The folder.
+        /// The locked directory.
         folder: PathBuf,
     },
-    /// The disk or the file system refused; nothing says that data is damaged.
-    #[error("{folder}: {source}")]
+    /// An I/O operation failed, with no sign that the data is damaged.
+    #[error("cannot open {folder}: {source}")]
     Io {
-        /// The folder.
+        /// The directory that was being opened.
         folder: PathBuf,
-        /// What the system said.
+        /// The underlying I/O error.
         source: io::Error,
     },
 }
@@ -96,20 +96,24 @@ impl From<StorageError> for io::Error {
     }
 }
 
-/// Called once, after fdatasync or with the error that stopped the engine. Runs on the engine's thread: must be quick,
-/// and must not call the engine.
+/// A callback that runs once, after fdatasync or with the error that stopped the log engine.
 ///
-/// When the call that took it fails by itself, it is dropped without being called.
+/// It runs on the engine's thread, so it must be quick and must not call the engine. If the method that received it
+/// returns an error, it may be dropped without being called.
 pub type OnFlushed = Box<dyn FnOnce(io::Result<()>) + Send>;
 
-/// Calls, and waits until it is on the disk. Blocks: for tools that work on a stopped node.
+/// Runs a log operation and blocks until it is durable. Intended for offline tools.
+///
+/// # Errors
+///
+/// Returns an error if `call` or the flush fails, or if the callback is dropped without being called.
 pub fn flushed(call: impl FnOnce(OnFlushed) -> io::Result<()>) -> io::Result<()> {
     let (done, is_done) = mpsc::channel();
     call(Box::new(move |result| _ = done.send(result)))?;
     is_done.recv().map_err(io::Error::other)?
 }
 
-/// A known bug (see [`crate::known_bugs`]): calls back before the flush.
+/// Runs the callback before the flush if that bug is injected (see [`crate::known_bugs`]).
 fn early_if_bug_enabled(flushed: OnFlushed) -> OnFlushed {
     if !put_in("cluster::ack_before_fsync") {
         return flushed;
@@ -118,62 +122,120 @@ fn early_if_bug_enabled(flushed: OnFlushed) -> OnFlushed {
     Box::new(|_| {})
 }
 
-/// Index and term of an entry, as the log keeps it (openraft's standard leader id: one leader per term).
+/// The position of an entry in a Raft log. It corresponds to openraft's log ID, with one leader per term.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize)]
 pub struct LogPosition {
-    /// Term of the entry's leader.
+    /// The term in which the entry was proposed.
     pub term: u64,
-    /// Node id of the entry's leader.
+    /// The node ID of the leader that proposed the entry.
     pub leader: u64,
-    /// Index of the entry.
+    /// The entry's index in the log.
     pub index: u64,
 }
 
-/// What a log engine knows when it opens.
+/// The saved vote and the boundary positions of a Raft log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LogState {
-    /// The vote as last saved, opaque.
+    /// The last saved Raft vote, in encoded form.
     pub vote: Option<Bytes>,
-    /// Last committed position as last saved; never past `last`.
+    /// The last saved commit position. It is never past `last`.
     pub committed: Option<LogPosition>,
-    /// Last purged position.
+    /// The position of the last purged entry, or `None` if nothing has been purged.
     pub purged: Option<LogPosition>,
-    /// Last position (the purged one when the log is empty).
+    /// The position of the last entry, or `purged` if the log is empty.
     pub last: Option<LogPosition>,
 }
 
-/// One shard's durable log. Votes and entries go through one ordered queue; recent entries are read from memory.
+/// The durable Raft log of one shard.
+///
+/// Votes and entries are written in call order, and recent entries are read from memory. After a failed write, the
+/// engine is stopped and every fallible method returns that first error.
 pub trait LogEngine: Send + Sync + 'static {
-    /// Where the log stands.
+    /// Returns the saved vote and the log's boundary positions.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if an earlier failure stopped the engine.
     fn state(&self) -> io::Result<LogState>;
-    /// Appends entries with consecutive indexes. They are readable on return; `flushed` is called after fdatasync.
+    /// Appends entries with consecutive indexes. They are readable on return, and `flushed` is called once they are
+    /// durable.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`io::ErrorKind::InvalidInput`] if the entries do not continue the log. Also fails if the write fails or
+    /// the engine has stopped.
     fn append(&self, entries: Vec<(LogPosition, Bytes)>, flushed: OnFlushed) -> io::Result<()>;
-    /// Removes everything after `position` (everything, when `None`).
+    /// Removes all entries after `position`, or all entries if it is `None`. `flushed` is called once the change is
+    /// durable.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`io::ErrorKind::InvalidInput`] if `position` conflicts with the log or precedes the committed or purged
+    /// position. Also fails if the write fails or the engine has stopped.
     fn truncate_after(&self, position: Option<LogPosition>, flushed: OnFlushed) -> io::Result<()>;
-    /// Forgets everything up to and including `position`.
+    /// Removes all entries up to and including `position`. `flushed` is called once the change is durable.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`io::ErrorKind::InvalidInput`] if `position` conflicts with committed entries. Also fails if the write
+    /// fails or the engine has stopped.
     fn purge(&self, position: LogPosition, flushed: OnFlushed) -> io::Result<()>;
-    /// Saves the vote, in order with the entries.
+    /// Saves the Raft vote, in order with the entries. `flushed` is called once it is durable.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the write fails or the engine has stopped.
     fn save_vote(&self, vote: Bytes, flushed: OnFlushed) -> io::Result<()>;
-    /// Saves the committed position, in order with the entries; need not be flushed by itself.
+    /// Saves the commit position, in order with the entries. It may not be durable until the next flush.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the write fails or the engine has stopped.
     fn save_committed(&self, position: Option<LogPosition>) -> io::Result<()>;
-    /// The entries of a half-open range of indexes that are present, in order.
+    /// Returns the stored entries with indexes in `from..until`, in order.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if an entry is damaged or unreadable, or if the engine has stopped.
     fn read(&self, from: u64, until: u64) -> io::Result<Vec<(LogPosition, Bytes)>>;
-    /// Begins a new file, so that the one before can go as a whole. Blocks.
+    /// Starts a new log file, so that a purge can delete the previous one entirely. Blocks the calling thread.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if a write fails or the engine has stopped.
     fn begin_file(&self) -> io::Result<()> {
         Ok(())
     }
-    /// Bytes on disk, for the metrics.
+    /// Returns the log's size on disk, in bytes.
     fn bytes(&self) -> u64;
 }
 
-/// One node's store of rows, for all of its shards. Reads see every row given to `write`, flushed or not.
+/// A key-value store that all shards of a node share.
+///
+/// Reads see every written row, even before it is durable. After a storage failure, the store is stopped and returns
+/// that first error until it is reopened.
 pub trait RowStore: Send + Sync + 'static {
-    /// Takes the rows that applying `index` made. They are written in the background, coalesced, in order,
-    /// each with the index that wrote it, and the shard's applied index with them.
+    /// Queues the rows produced by applying log entry `index`.
+    ///
+    /// Rows are written in order, in background batches, together with the shard's applied index. An index that was
+    /// already written is ignored.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`io::ErrorKind::InvalidInput`] if a row is too large or is invalid for its table. Also fails if the
+    /// store has stopped.
     fn write(&self, shard: ShardId, index: u64, rows: Vec<Row>) -> io::Result<()>;
-    /// One row.
+    /// Returns the value of a row, or `None` if the row does not exist.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the read fails, the row is damaged, or the store has stopped.
     fn get(&self, shard: ShardId, table: u8, key: &[u8]) -> io::Result<Option<Bytes>>;
-    /// Rows whose key lies in `[from, until)`, in order, at most `limit`.
+    /// Returns up to `limit` key-value pairs with keys in `from..until`, in key order.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the read fails, a row is damaged, or the store has stopped.
     fn scan(
         &self,
         shard: ShardId,
@@ -182,30 +244,51 @@ pub trait RowStore: Send + Sync + 'static {
         until: &[u8],
         limit: usize,
     ) -> io::Result<Vec<(Vec<u8>, Bytes)>>;
-    /// How many rows have keys that begin so, and their bytes, keys included. Reads them all.
+    /// Returns the number of rows whose keys start with `prefix`, and the total size of their keys and values in bytes.
+    /// Reads every matching row.
+    ///
+    /// # Errors
+    ///
+    /// Fails in the same cases as [`Self::scan`].
     fn count(&self, shard: ShardId, table: u8, prefix: &[u8]) -> io::Result<(u64, u64)> {
         let (mut count, mut bytes) = (0, 0);
         let mut from = prefix.to_vec();
-        // No key is so long.
+        // This bound sorts after every key with the prefix.
         let until = [prefix, &[u8::MAX; limits::ROW_KEY_MAX_BYTES]].concat();
         loop {
             let page = self.scan(shard, table, &from, &until, COUNT_PAGE_ROWS)?;
             let sizes = page.iter().map(|(key, value)| (key.len() + value.len()) as u64);
             (count, bytes) = (count + page.len() as u64, bytes + sizes.sum::<u64>());
             match page.into_iter().nth(COUNT_PAGE_ROWS - 1) {
-                // The next key that there can be.
+                // Continue at the smallest key after `last`.
                 Some((last, _)) => from = [&last[..], &[0]].concat(),
                 None => return Ok((count, bytes)),
             }
         }
     }
-    /// Blocks until every row of `shard` up to `index` is durable, and `durable_index` with them. Everything up to
-    /// `index` must have been given to `write` or `import` before; indexes without rows may be left out.
+    /// Blocks until all rows of `shard` up to log index `index` are durable and [`Self::durable_index`] has reached it.
+    ///
+    /// All those rows must already have been passed to `write` or `import`. Indexes without rows may be skipped.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if a write or sync fails, or if the store has stopped.
     fn barrier(&self, shard: ShardId, index: u64) -> io::Result<()>;
-    /// The applied index that is durable for `shard` (0 = none).
+    /// Returns the last log index whose rows are durable for `shard`, or 0 if there is none.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the store has stopped.
     fn durable_index(&self, shard: ShardId) -> io::Result<u64>;
-    /// Rows of all tables of `shard` written by an index in `(after, up_to]`, from `cursor` on, about `max_bytes`
-    /// of them: for a replica that lacks them. Returns the next cursor, `None` at the end.
+    /// Exports a page of the rows of `shard` that were written at log indexes in `(after, up_to]`, for a backup or
+    /// another replica.
+    ///
+    /// Pass `None` as the first `cursor`. Returns an encoded page of about `max_bytes` and the next cursor, which is
+    /// `None` after the last page.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the read fails, a row is damaged, or the store has stopped.
     fn export(
         &self,
         shard: ShardId,
@@ -214,20 +297,44 @@ pub trait RowStore: Send + Sync + 'static {
         cursor: Option<Vec<u8>>,
         max_bytes: usize,
     ) -> io::Result<(Vec<u8>, Option<Vec<u8>>)>;
-    /// Takes what `export` gave; `barrier` at the snapshot's index makes it durable.
+    /// Imports a page from [`Self::export`]. Call [`Self::barrier`] with the snapshot's index to make it durable.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`io::ErrorKind::InvalidData`] if the page is damaged. Also fails if the store has stopped.
     fn import(&self, shard: ShardId, exported: &[u8]) -> io::Result<()>;
-    /// Forgets every row of `shard` and its durable index, durably: before the shard is filled anew, or leaves this node.
+    /// Durably deletes all rows of `shard` and its durable index, before the shard is resynchronized or removed from
+    /// this node.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if a write or sync fails, or if the store has stopped.
     fn clear(&self, shard: ShardId) -> io::Result<()>;
-    /// Forgets runs of a table whose rows lie in `[from, until)`, oldest first; one that reaches beyond stays whole. For what is too old on
-    /// every replica alike: nobody is told of it, and a replica that is filled anew may have it again.
+    /// Deletes expired rows with keys in `from..until` from a table that packs consecutive rows into runs.
+    ///
+    /// Only whole runs are deleted, so rows at the end of the range may remain. The deletion is not replicated, and a
+    /// resync may bring the rows back.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if a read or write fails, or if the store has stopped.
     fn forget_runs(&self, shard: ShardId, table: u8, from: &[u8], until: &[u8]) -> io::Result<()>;
-    /// Bytes on disk, for the metrics.
+    /// Returns the store's size on disk, in bytes.
     fn bytes(&self) -> u64;
-    /// The first failure, once there was one: the store takes nothing more until it is opened again.
+    /// Checks that the store has not stopped after a failure.
+    ///
+    /// # Errors
+    ///
+    /// Returns the failure that stopped the store.
     fn check(&self) -> io::Result<()> {
         Ok(())
     }
-    /// Opens a store that failed again, as after a crash: what was not durable may be gone. No replica may be using it.
+    /// Reopens a failed store as after a crash, so rows that were not durable may be lost. No replica may be using the
+    /// store.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the store is still in use, is damaged, or cannot be opened.
     fn reopen(&self) -> io::Result<()> {
         Ok(())
     }
@@ -238,7 +345,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn too_many_open_files_are_known_however_they_are_passed_on() {
+    fn fd_exhaustion_is_detected_in_wrapped_errors() {
         for errno in [rustix::io::Errno::MFILE, rustix::io::Errno::NFILE] {
             let plain = || io::Error::from(errno);
             let first = durable_file::FailStop::default().fail(&plain());

@@ -1,15 +1,15 @@
-//! Versions: how a log is written, and who can read it.
+//! Log versions, which make rolling upgrades possible.
 //!
-//! ```text
-//!   every member reads n ──► switched on: by an operator, or after a while ──► an entry of version n
-//!                                                                                      │
-//!   a build that reads less than n stops there, and goes on when it is replaced  ◄─────┴──► all later entries are of n
-//! ```
+//! A log version covers everything that a build may propose: the application's commands, their behavior, and this
+//! crate's own formats.
 //!
-//! One number stands for all that a build may propose: the user's commands and what they do, and this crate's own formats. Each
-//! entry begins with the version that was in force when it was proposed, so a replica knows what it cannot read before it
-//! reads it. What is in force never falls, and is the same on all replicas at the same index. Until a version is switched
-//! on, nothing of it is in a log or a snapshot, and every node may go back to the build before.
+//! 1. Every member is upgraded to a build that supports version `n`.
+//! 2. An operator or a timer enables `n`, which appends an entry of that version. All later entries have version `n`.
+//! 3. A build that does not support `n` stops at that entry, and resumes once it is upgraded.
+//!
+//! Each entry starts with the version that was enabled when it was proposed, so a replica can reject it before decoding
+//! it. The enabled version never decreases and is the same on all replicas at the same index. Until a version is
+//! enabled, no log or snapshot uses it, and any node can roll back to the previous build.
 
 use std::io;
 
@@ -18,32 +18,36 @@ use serde::{Deserialize, Serialize};
 /// The format of builds from before formats were recorded. Their backups and handshakes contain this number.
 pub(crate) const UNRECORDED: u16 = 1;
 
-/// The version at which every cluster starts.
+/// The log version at which every cluster starts.
 pub const FIRST: u16 = 1;
 
-/// What a build can read, and propose once it is switched on.
+/// The inclusive range of log versions that a build supports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Versions {
-    /// The oldest.
+    /// The oldest supported log version.
     pub oldest: u16,
-    /// The newest.
+    /// The newest supported log version.
     pub newest: u16,
 }
 
 impl Versions {
-    /// All from the first to `newest`.
+    /// Returns the range from [`FIRST`] to `newest`.
+    ///
+    /// # Panics
+    ///
+    /// Panics if `newest` is greater than 250.
     pub const fn up_to(newest: u16) -> Self {
-        // The codec writes it in one byte, which is read before anything else.
-        assert!(newest <= 250, "versions end at 250");
+        // The version must encode as one byte, which is read before anything else.
+        assert!(newest <= 250, "a log version must not exceed 250");
         Self { oldest: FIRST, newest }
     }
 
-    /// Whether this one is among them.
+    /// Returns whether `version` is in the supported range.
     pub fn include(self, version: u16) -> bool {
         (self.oldest..=self.newest).contains(&version)
     }
 
-    /// Refuses what is of another version.
+    /// Fails with [`Unreadable::Version`] if `version` is not supported.
     pub(crate) fn must_include(self, version: u16) -> io::Result<()> {
         if self.include(version) {
             return Ok(());
@@ -67,7 +71,7 @@ impl std::fmt::Display for Versions {
 pub enum Unreadable {
     /// An entry or a snapshot has a version that this build does not support.
     #[error(
-        "the log is of version {needs} and this build reads {reads}: run a build that reads {needs}, the data are kept"
+        "the log has version {needs}, but this build supports {reads}: the data is kept; run a build that reads {needs}"
     )]
     Version {
         /// The version of the entry or snapshot.
@@ -100,7 +104,7 @@ pub enum Unreadable {
 }
 
 impl Unreadable {
-    /// Found in an error of storage.
+    /// Extracts the `Unreadable` that a storage error wraps, if any.
     pub(crate) fn within(error: &io::Error) -> Option<Self> {
         error.get_ref()?.downcast_ref().cloned()
     }
@@ -117,7 +121,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_not_read_says_what_is_needed() {
+    fn unsupported_version_error_names_required_version() {
         let reads = Versions::up_to(2);
         assert!(reads.must_include(1).is_ok() && reads.must_include(2).is_ok());
         let error = reads.must_include(3).unwrap_err();
@@ -127,7 +131,7 @@ mod tests {
         );
         assert_eq!(
             error.to_string(),
-            "the log is of version 3 and this build reads 1–2: run a build that reads 3, the data are kept"
+            "the log has version 3, but this build supports 1–2: the data is kept; run a build that reads 3"
         );
         assert_eq!(Unreadable::within(&io::Error::other("else")), None);
         assert_eq!(Versions::up_to(FIRST).to_string(), "1");

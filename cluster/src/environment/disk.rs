@@ -1,14 +1,14 @@
-//! The real thing: the data folder, links over TCP, the system's clock.
+//! The production environment: a data directory, TCP connections and the system clock.
 //!
 //! ```text
-//!   <data>/format            the data format, written first
-//!   <data>/identity          which cluster, which replicas
-//!   <data>/shards/<n>/log    raft-log
+//!   <data>/format                the data format, written first
+//!   <data>/identity              the cluster ID and the local replicas
+//!   <data>/shards/<n>/log        the Raft log (raft-log)
 //!   <data>/shards/<n>/snapshots
-//!   <data>/shards/<n>/refill     what its replica must be filled with anew, if it must
-//!   <data>/rows              sled
-//!   <data>/rows-lost         why this node must be replaced, if it must
-//!   <data>/storage-failed    why it stopped, until the next start has said so (`node/server/src/lib.rs`)
+//!   <data>/shards/<n>/refill     the scope of a pending resync, if any
+//!   <data>/rows                  the row store (sled)
+//!   <data>/rows-lost             why this node must be replaced, if it must
+//!   <data>/storage-failed        why the node stopped, until the next start logs it (`node/server/src/lib.rs`)
 //! ```
 
 use std::fs::{self, File};
@@ -38,17 +38,24 @@ use crate::transport::Transport;
 use crate::transport::tcp::TcpTransport;
 use crate::transport::tls::TlsError;
 
-/// Says why the rows cannot be made again, at every start: the damage itself was set aside at the first.
+/// A file that explains why the rows cannot be rebuilt. The first start quarantines the damaged store, so later starts
+/// rely on this file.
 const ROWS_LOST: &str = "rows-lost";
-/// Beside a shard's snapshots: its replica must be filled anew, and with what.
+/// A file next to a shard's snapshot directory that holds the scope of a pending resync.
 const RESYNC_MARKER: &str = "refill";
 const RESYNC_STATE: &str = "state";
 const RESYNC_ALL: &str = "state and rows";
-/// Snapshots kept per shard: the newest, and one more in case that one turns out to be damaged.
+/// Snapshots retained per shard: the newest, and a fallback in case the newest is damaged.
 const SNAPSHOTS_RETAINED: usize = 2;
 
 impl Environment {
-    /// The environment of a real node.
+    /// Opens the data directory, creating it if needed, and returns the production environment.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`StartError::IncompatibleFormat`] if the directory has another data format. Returns
+    /// [`StartError::Storage`] if it is in use, cannot be read or written, or has lost rows that the logs cannot
+    /// rebuild.
     pub fn open(config: &Config) -> Result<Self, StartError> {
         let data = config.data_dir.clone();
         prepare_data_dir(&data, config.format)?;
@@ -90,8 +97,10 @@ fn shard_dir(data: &Path, shard: ShardId) -> PathBuf {
     data.join("shards").join(shard.to_string())
 }
 
-/// Opens the rows. Damaged ones are set aside with the snapshots that stand on them; then the node can only go on when
-/// its logs still hold everything, and rows and states are made again from those.
+/// Opens the row store.
+///
+/// A damaged store is quarantined along with the snapshots that depend on it. The rows and states are then rebuilt from
+/// the logs, which fails if any log has been purged.
 fn open_rows(data: &Path) -> Result<Arc<dyn RowStore>, StartError> {
     let mark = data.join(ROWS_LOST);
     let must_be_replaced = |why: String| StartError::Storage(io::Error::new(io::ErrorKind::InvalidData, why));
@@ -105,7 +114,7 @@ fn open_rows(data: &Path) -> Result<Arc<dyn RowStore>, StartError> {
             quarantine,
             reason,
         } => {
-            tracing::error!(reason, ?quarantine, "the rows are damaged and set aside");
+            tracing::error!(reason, ?quarantine, "quarantined the damaged row store");
             (rows, Some(reason))
         }
     };
@@ -134,10 +143,10 @@ fn open_rows(data: &Path) -> Result<Arc<dyn RowStore>, StartError> {
         snapshots.quarantine_all()?;
         let log = WalLog::open(&folder.path().join("log")).map_err(io::Error::from)?;
         if log.state()?.purged.is_some() {
-            let reason = lost.clone().unwrap_or_else(|| "rows are missing".into());
+            let reason = lost.clone().unwrap_or_else(|| "the row store is missing data".into());
             let why = format!(
-                "shard {shard}: {reason}, and its log no longer holds everything: remove this node from the cluster, \
-                 empty its data folder, and add it again under a new node id"
+                "shard {shard}: {reason}, and the log no longer has the entries to rebuild it: remove this node from the \
+                 cluster, empty its data directory, and add it again under a new node id"
             );
             fs::write(&mark, &why)?;
             return Err(must_be_replaced(why));
@@ -146,7 +155,7 @@ fn open_rows(data: &Path) -> Result<Arc<dyn RowStore>, StartError> {
     Ok(Arc::new(ReopenedRows::new(data.join("rows"), rows)))
 }
 
-/// Bytes that a node's data take on the disk, by kind: `log`, `snapshots`, `kv`. What cannot be read counts as nothing.
+/// Returns the disk usage in bytes for each of `log`, `snapshots` and `kv`. Unreadable files count as 0.
 pub(crate) fn bytes_by_kind(data: &Path) -> [(&'static str, u64); 3] {
     let shards: Vec<PathBuf> = entries(&data.join("shards")).map(|shard| shard.path()).collect();
     let of_all = |kind: &str| shards.iter().map(|shard| bytes_in(&shard.join(kind))).sum();
@@ -164,7 +173,7 @@ fn entries(folder: &Path) -> impl Iterator<Item = fs::DirEntry> {
 fn bytes_in(folder: &Path) -> u64 {
     let bytes = |entry: fs::DirEntry| match entry.metadata() {
         Ok(about) if about.is_dir() => bytes_in(&entry.path()),
-        // As the file system counts, in pieces of 512 bytes: files are made larger than what is in them.
+        // Count allocated 512-byte blocks, because a file's length can differ from the space that it uses.
         Ok(about) => about.blocks() * 512,
         Err(_) => 0,
     };
@@ -212,7 +221,8 @@ impl SnapshotFiles for DirSnapshots {
     }
 
     fn mark_resync_pending(&self, what: Resync) -> io::Result<()> {
-        // First the note: a crash in between must not leave a node that lacks its snapshots and does not know why.
+        // Write the marker first, so that a crash cannot leave a replica without snapshots and without a pending
+        // resync.
         let note = match what {
             Resync::State => RESYNC_STATE,
             Resync::StateAndRows => RESYNC_ALL,
@@ -236,7 +246,7 @@ impl SnapshotFiles for DirSnapshots {
     fn is_resync_pending(&self) -> io::Result<Option<Resync>> {
         match fs::read_to_string(self.resync_marker()) {
             Ok(note) if note == RESYNC_STATE => Ok(Some(Resync::State)),
-            // Whatever else is in it: more is never wrong.
+            // A full resync is always safe, so use it for any other content.
             Ok(_) => Ok(Some(Resync::StateAndRows)),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             Err(error) => Err(error),
@@ -244,7 +254,7 @@ impl SnapshotFiles for DirSnapshots {
     }
 
     fn spool(&self) -> io::Result<Box<dyn Spool>> {
-        // Without a name from the start, so that it goes with the last handle, whatever happens.
+        // Unlink the file at once, so that it disappears with its last handle, even after a crash.
         let path = self
             .folder
             .join(format!("arriving-{:016x}", rand::rng().random::<u64>()));

@@ -1,5 +1,4 @@
-//! The two steps that make a name durable, reading from the disk for certain, and an error that can be given out again and
-//! again.
+//! File system helpers for durability: directory syncs, page cache eviction and fail-stop errors.
 
 use std::fs::{self, File};
 use std::io;
@@ -11,15 +10,15 @@ use parking_lot::Mutex;
 
 use super::lacks_descriptors;
 
-/// How long an open file may be missing.
+/// How long to retry opening a file while no file descriptors are available.
 const DESCRIPTOR_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Opens a file or folder for reading; see [`retry_on_fd_exhaustion`].
+/// Opens a file or directory for reading, with [`retry_on_fd_exhaustion`].
 pub(crate) fn open(path: &Path) -> io::Result<File> {
     retry_on_fd_exhaustion(|| File::open(path))
 }
 
-/// Opens something, and tries again while too many files are open: nothing has happened yet, and others close theirs.
+/// Calls `open`, and retries for up to [`DESCRIPTOR_TIMEOUT`] while too many files are open.
 pub(crate) fn retry_on_fd_exhaustion(open: impl Fn() -> io::Result<File>) -> io::Result<File> {
     let until = Instant::now() + DESCRIPTOR_TIMEOUT;
     loop {
@@ -32,12 +31,12 @@ pub(crate) fn retry_on_fd_exhaustion(open: impl Fn() -> io::Result<File>) -> io:
     }
 }
 
-/// Makes the names in a folder durable.
+/// Syncs a directory, which makes the creation, renaming and removal of its entries durable.
 pub(crate) fn sync_dir(folder: &Path) -> io::Result<()> {
     open(folder)?.sync_all()
 }
 
-/// Creates a folder with its parents, each name durable.
+/// Durably creates a directory and any missing parents.
 pub(super) fn create_folder(folder: &Path) -> io::Result<()> {
     if folder.is_dir() {
         return Ok(());
@@ -53,32 +52,32 @@ pub(super) fn create_folder(folder: &Path) -> io::Result<()> {
     sync_dir(parent.unwrap_or(Path::new(".")))
 }
 
-/// Makes sure that a file is read from the disk and not from memory, where a page whose writing failed may still be, clean.
+/// Evicts a file from the page cache, which may hold pages that failed to write but are marked as clean.
 ///
-/// The sync is no second try of one that failed, and its success proves nothing: it only waits until nothing is being
-/// written, for what is in writing is not forgotten.
+/// The sync is not a retry of a failed one, and its success proves nothing. It only waits for writeback to finish,
+/// because pages under writeback cannot be evicted.
 pub(super) fn forget_cached(file: &Path) -> io::Result<()> {
     let file = open(file)?;
     file.sync_data()?;
     if let Err(error) = rustix::fs::fadvise(&file, 0, None, rustix::fs::Advice::DontNeed) {
-        tracing::debug!(%error, "this file system does not forget what it has in memory");
+        tracing::debug!(%error, "failed to evict a file from the page cache");
     }
     Ok(())
 }
 
-/// The first error of an engine: from then on its only answer.
+/// Stores a storage engine's first error, so that every later call can return it.
 #[derive(Default)]
 pub(super) struct FailStop(Mutex<Option<(io::ErrorKind, String)>>);
 
 impl FailStop {
-    /// Keeps `error` unless there is one already; gives the first.
+    /// Records `error` unless an error is already stored, and returns the first one.
     pub(super) fn fail(&self, error: &io::Error) -> io::Error {
         let mut first = self.0.lock();
         let (kind, text) = first.get_or_insert_with(|| (error.kind(), error.to_string()));
         io::Error::new(*kind, text.clone())
     }
 
-    /// The first error, if there was one.
+    /// Fails with the first error, if one was recorded.
     pub(super) fn check(&self) -> io::Result<()> {
         match &*self.0.lock() {
             Some((kind, text)) => Err(io::Error::new(*kind, text.clone())),

@@ -1,4 +1,4 @@
-//! How long a shard's log takes to bring to disk what it is given: the figure by which a leader on a slow disk is known.
+//! Measures the flush latency of a shard's log, to detect a leader with a slow disk.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -10,18 +10,18 @@ use tokio::time::Instant;
 use super::OnFlushed;
 use crate::limits::{FLUSH_SECONDS, FLUSH_SECONDS_MIN, FLUSH_WINDOW};
 
-/// One time is kept for each of these.
+/// The duration that one sample covers.
 const SECOND: Duration = Duration::from_secs(1);
 
-/// Times from a call of the log to its callback. A cheap clone, on which both sides of it work.
+/// Latencies from log writes to their flush callbacks. Clones share the same samples.
 #[derive(Clone, Default)]
 pub(crate) struct FlushTimes(Arc<Mutex<Times>>);
 
 #[derive(Default)]
 struct Times {
-    /// The last seconds in which a flush ended.
+    /// Samples for the most recent seconds in which a flush completed.
     seconds: VecDeque<Second>,
-    /// When each call was made whose callback was not called yet.
+    /// The start time of each write that has not been flushed yet.
     in_progress: BTreeMap<u64, Instant>,
     calls: u64,
 }
@@ -32,14 +32,14 @@ struct Second {
     took: Duration,
 }
 
-/// A call of the log. Dropped when it is flushed, or when it failed by itself.
+/// A write in progress. It is dropped when the write is flushed or fails.
 struct Call {
     times: FlushTimes,
     number: u64,
 }
 
 impl FlushTimes {
-    /// Measures until `flushed` is called.
+    /// Wraps `flushed` so that the time until it is called is recorded.
     pub(crate) fn measured(&self, flushed: OnFlushed) -> OnFlushed {
         let call = self.call();
         Box::new(move |result| {
@@ -51,8 +51,10 @@ impl FlushTimes {
         })
     }
 
-    /// What a flush takes now: the median of the last few seconds with flushes, or, if that is more, what the oldest that
-    /// is under way has taken so far, so that a disk that hangs is seen too. `None` when too little was flushed to tell.
+    /// Returns the current flush latency, or `None` if there are too few samples.
+    ///
+    /// The result is the median of the recent one-second means or the age of the oldest pending flush, whichever is
+    /// greater. The latter detects a hung disk.
     pub(crate) fn typical(&self) -> Option<Duration> {
         let now = Instant::now();
         let times = self.0.lock();
@@ -60,7 +62,7 @@ impl FlushTimes {
         let median = times.median(now);
         match (median, oldest) {
             (Some(median), oldest) => Some(median.max(oldest.unwrap_or_default())),
-            // A moment under way tells nothing yet, a second does.
+            // Without a median, a pending flush counts only after a full second.
             (None, oldest) => oldest.filter(|oldest| *oldest >= SECOND),
         }
     }
@@ -133,14 +135,14 @@ mod tests {
 
     const MS: fn(u64) -> Duration = Duration::from_millis;
 
-    /// Begins and ends a flush.
+    /// Simulates one flush of the given duration.
     async fn flush(times: &FlushTimes, takes: Duration) {
         let flushed = times.measured(Box::new(|_| {}));
         tokio::time::sleep(takes).await;
         flushed(Ok(()));
     }
 
-    /// Flushes of the same length for so many seconds.
+    /// Simulates back-to-back flushes of equal duration for `seconds`.
     async fn flush_for(times: &FlushTimes, takes: Duration, seconds: u64) {
         let until = Instant::now() + SECOND * seconds as u32;
         while Instant::now() < until {
@@ -164,20 +166,20 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_flush_that_does_not_end_counts_while_it_is_under_way() {
+    async fn hung_flush_counts_while_pending() {
         let times = FlushTimes::default();
         flush_for(&times, MS(10), 5).await;
         let hangs = times.measured(Box::new(|_| {}));
         tokio::time::sleep(MS(400)).await;
         assert_eq!(times.typical(), Some(MS(400)));
         tokio::time::sleep(MS(60_000)).await;
-        assert_eq!(times.typical(), Some(MS(60_400)), "also when all others are long ago");
+        assert_eq!(times.typical(), Some(MS(60_400)), "even after all samples expired");
         hangs(Ok(()));
         assert_eq!(times.typical(), None);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn what_failed_is_neither_measured_nor_under_way() {
+    async fn failed_flush_is_ignored() {
         let times = FlushTimes::default();
         let refused = times.measured(Box::new(|_| {}));
         let failed = times.measured(Box::new(|_| {}));
@@ -189,7 +191,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn few_flushes_and_old_ones_tell_nothing() {
+    async fn too_few_or_expired_samples_give_no_estimate() {
         let times = FlushTimes::default();
         flush(&times, MS(300)).await;
         tokio::time::sleep(MS(1_000)).await;

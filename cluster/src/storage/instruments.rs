@@ -1,24 +1,24 @@
-//! The metrics of this module, one function each.
+//! Helpers that record storage metrics.
 
 use std::io;
 use std::time::Duration;
 
-/// `kind`: `log`, `kv` or `snapshot`.
+/// Records the duration of an fsync. `kind` is `log`, `kv` or `snapshot`.
 pub(super) fn record_fsync(kind: &'static str, took: Duration) {
     metrics::histogram!("kaiwa_storage_fsync_duration_seconds", "kind" => kind).record(took.as_secs_f64());
 }
 
-/// From the call of `append` to its callback.
+/// Records the time from a call to `append` until its callback.
 pub(super) fn record_append(took: Duration) {
     metrics::histogram!("kaiwa_storage_append_duration_seconds").record(took.as_secs_f64());
 }
 
-/// An operation failed; `kind` is the system's kind of error.
+/// Counts a failed operation, labeled with its I/O error kind.
 pub(super) fn failed(op: &'static str, error: &io::Error) {
     metrics::counter!("kaiwa_storage_errors_total", "op" => op, "kind" => error.kind().to_string()).increment(1);
 }
 
-/// Damage was found; `file`: `log`, `kv` or `snapshot`.
+/// Counts detected corruption. `file` is `log`, `kv` or `snapshot`.
 pub(super) fn corruption(file: &'static str) {
     metrics::counter!("kaiwa_storage_corruptions_total", "file" => file).increment(1);
 }

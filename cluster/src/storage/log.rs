@@ -1,7 +1,7 @@
-//! The log on disk, over the crate `raft-log`: one folder per shard.
+//! The on-disk Raft log, built on the `raft-log` crate, with one directory per shard.
 //!
-//! `raft-log` syncs once per flush that it is asked for. So one flush is under way at a time, and whatever is appended
-//! meanwhile shares the next one: batches grow with the load, and nobody waits for company.
+//! `raft-log` syncs once per requested flush, so this module implements group commit. One flush runs at a time, and all
+//! appends that arrive during it share the next one. Batches grow with the load, without any artificial delay.
 //!
 //! ```text
 //!   append ──► buffer ──► flush (write, fdatasync) ──► callbacks, in order
@@ -27,17 +27,17 @@ use crate::limits;
 
 type RaftLog = raft_log::RaftLog<WalTypes>;
 
-/// Beside the log's own folder; says that there has been a log, so that one that vanished is not taken for a new one.
+/// A marker file next to the WAL directory. It distinguishes a log whose files were lost from a new one.
 const CREATED_MARK: &str = "log-created";
 
-/// The durable log of one shard.
+/// The write-ahead log that stores one shard's Raft entries and vote on disk.
 pub struct WalLog {
     shared: Arc<Shared>,
 }
 
 struct Shared {
     inner: RwLock<Inner>,
-    /// Their records are in the log's buffer; they share the next flush. Locked after `inner`, never before.
+    /// Buffered writes that will share the next flush. Never lock `inner` while holding this lock.
     waiting: Mutex<Vec<Waiter>>,
     fail_stop: FailStop,
     /// Bytes given to `append` and not yet flushed.
@@ -58,7 +58,7 @@ struct Waiter {
     flushed: OnFlushed,
 }
 
-/// One flush under way: its callbacks are called when it ends, and also when `raft-log` drops it because it stopped.
+/// A flush in progress. Its callbacks run when it completes, or with an error if `raft-log` stops and drops it.
 pub(super) struct FlushDone {
     shared: Weak<Shared>,
     started: Instant,
@@ -94,13 +94,13 @@ impl Drop for FlushDone {
     fn drop(&mut self) {
         let waiters = std::mem::take(&mut self.waiters);
         if let Some(shared) = self.shared.upgrade().filter(|_| !waiters.is_empty()) {
-            shared.fail(waiters, &io::Error::other("the log's writer stopped"));
+            shared.fail(waiters, &io::Error::other("the log writer thread stopped"));
         }
     }
 }
 
 impl Shared {
-    /// Calls back, and makes room.
+    /// Wakes blocked appends and runs the waiters' callbacks.
     fn settle(&self, waiters: Vec<Waiter>, result: Result<(), &io::Error>) {
         let bytes: usize = waiters.iter().map(|waiter| waiter.bytes).sum();
         *self.unflushed_bytes.lock() -= bytes;
@@ -113,27 +113,27 @@ impl Shared {
         }
     }
 
-    /// Stops the log for good. May be called with `inner` locked.
+    /// Stops the log permanently and fails all waiters. May be called with `inner` locked.
     fn fail(&self, waiters: Vec<Waiter>, error: &io::Error) {
         instruments::failed("log_flush", error);
-        tracing::error!(%error, "the log cannot be written; it takes nothing more until it is opened again");
+        tracing::error!(%error, "the Raft log failed and rejects writes until it is reopened");
         let first = self.fail_stop.fail(error);
         self.settle(waiters, Err(&first));
         let waiting = std::mem::take(&mut *self.waiting.lock());
         self.settle(waiting, Err(&first));
     }
 
-    /// Runs on the writer's thread when a flush has ended well.
+    /// Starts a flush if writes are waiting. Runs on the writer thread after a successful flush.
     fn start_next_flush(self: &Arc<Self>) {
         let mut inner = self.inner.write();
         inner.in_flight = false;
         if !self.waiting.lock().is_empty() {
-            // Its failure is told to the waiters.
+            // A failure is reported to the waiters.
             let _ = self.flush(&mut inner);
         }
     }
 
-    /// Hands everything in the log's buffer to its writer, with the callbacks of everybody who waits.
+    /// Submits the buffered records to the writer thread, along with the callbacks of all waiters.
     fn flush(self: &Arc<Self>, inner: &mut Inner) -> io::Result<()> {
         let waiters = std::mem::take(&mut *self.waiting.lock());
         let done = FlushDone {
@@ -141,7 +141,7 @@ impl Shared {
             started: Instant::now(),
             waiters,
         };
-        // When there is no log, or it refuses, dropping `done` fails the waiters.
+        // If the log is closed or returns an error, dropping `done` fails the waiters.
         let log = inner
             .log
             .as_mut()
@@ -156,9 +156,15 @@ impl Shared {
 }
 
 impl WalLog {
-    /// Opens the log of one shard, which lives in `folder`; makes a new one when there has never been one.
+    /// Opens the shard log in `folder`, or creates it if it never existed.
     ///
-    /// A torn tail, which was never acknowledged, is cut off. What is read back is durable on return.
+    /// An incomplete last write, which was never acknowledged, is truncated. All remaining entries are durable on
+    /// return.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the log is damaged, its files have disappeared, another process has it open, or an I/O
+    /// operation fails.
     pub fn open(folder: &Path) -> Result<Self, StorageError> {
         let failed = |source| StorageError::Io {
             folder: folder.to_owned(),
@@ -171,7 +177,7 @@ impl WalLog {
         let chunks = chunks(&wal_folder).map_err(failed)?;
         if !is_new && chunks.is_empty() {
             instruments::corruption("log");
-            let reason = "its files are gone".to_owned();
+            let reason = "its files are missing".to_owned();
             return Err(StorageError::DamagedLog {
                 folder: folder.to_owned(),
                 reason,
@@ -194,7 +200,7 @@ impl WalLog {
         let engine = Self {
             shared: Arc::new(shared),
         };
-        // What an earlier process wrote and did not sync is in the page cache only, yet it counts as ours from now on.
+        // Sync now, so that everything that was read back is durable before the node relies on it.
         engine.change_and_wait(|_| Ok(())).map_err(failed)?;
         if is_new {
             fs::write(&mark, b"").and_then(|()| sync_dir(folder)).map_err(failed)?;
@@ -202,16 +208,16 @@ impl WalLog {
         Ok(engine)
     }
 
-    /// Runs a change of the log, and waits until it is on the disk with all before it.
+    /// Applies a change to the log and blocks until it and all earlier changes are durable.
     fn change_and_wait(&self, change: impl FnOnce(&mut RaftLog) -> io::Result<()>) -> io::Result<()> {
         let (sender, receiver) = mpsc::sync_channel(1);
         self.change(0, false, Box::new(move |result| drop(sender.send(result))), change)?;
         receiver
             .recv()
-            .map_err(|_| io::Error::other("the log's writer stopped"))?
+            .map_err(|_| io::Error::other("the log writer thread stopped"))?
     }
 
-    /// Runs a change of the log and puts it into the next flush.
+    /// Applies a change to the log and includes it in the next flush.
     fn change(
         &self,
         bytes: usize,
@@ -239,7 +245,7 @@ impl WalLog {
         if !inner.in_flight {
             return shared.flush(&mut inner);
         }
-        // A failure between the first check and the push did not see this waiter.
+        // The log may have failed between the first check and the push, which would miss this waiter.
         if let Err(first) = shared.fail_stop.check() {
             let waiting = std::mem::take(&mut *shared.waiting.lock());
             shared.settle(waiting, Err(&first));
@@ -248,14 +254,15 @@ impl WalLog {
         Ok(())
     }
 
-    /// A refused change left no trace; anything else leaves the log in doubt.
+    /// Stops the log unless the error is `InvalidInput`. A rejected change has no effect, but any other error leaves
+    /// the log's state unknown.
     fn stop_unless_refused(&self, error: &io::Error) {
         if error.kind() != io::ErrorKind::InvalidInput {
             self.shared.fail(Vec::new(), error);
         }
     }
 
-    /// Blocks while too much waits for the disk.
+    /// Blocks while more than [`limits::LOG_UNFLUSHED_MAX_BYTES`] are waiting to be flushed.
     fn wait_for_capacity(&self) -> io::Result<()> {
         let mut unflushed = self.shared.unflushed_bytes.lock();
         while *unflushed > limits::LOG_UNFLUSHED_MAX_BYTES {
@@ -280,14 +287,14 @@ impl WalLog {
 }
 
 impl Drop for WalLog {
-    /// Flushes what is left, and waits for it; so the log can be opened again at once.
+    /// Flushes pending writes and waits for them, so that the log can be reopened immediately.
     fn drop(&mut self) {
         let mut inner = self.shared.inner.write();
         if !self.shared.waiting.lock().is_empty() {
             let _ = self.shared.flush(&mut inner);
         }
         let log = inner.log.take();
-        // The writer's last callbacks look at `inner`.
+        // The writer's last callbacks lock `inner`.
         drop(inner);
         drop(log);
     }
@@ -345,7 +352,9 @@ impl LogEngine for WalLog {
                 return Err(refused(format!("cannot truncate after {keep:?}: no such entry")));
             }
             if keep < state.committed().map(|committed| committed.0) {
-                return Err(refused(format!("cannot truncate after {keep:?}: more is committed")));
+                return Err(refused(format!(
+                    "cannot truncate after {keep:?}: later entries are committed"
+                )));
             }
             log.truncate(keep.map_or(0, |keep| keep.index + 1)).map(drop)
         })
@@ -364,10 +373,10 @@ impl LogEngine for WalLog {
                 .is_some_and(|settled| position.index > settled.index && position < settled)
             {
                 return Err(refused(format!(
-                    "cannot purge up to {position:?}: a later term is committed before it"
+                    "cannot purge up to {position:?}: an earlier entry has a higher committed term"
                 )));
             }
-            // A snapshot may stand for another history than our uncommitted tail: that tail goes first.
+            // The snapshot may conflict with the uncommitted tail of the log. If so, truncate the tail first.
             let conflicts = match state.last() {
                 Some(last) if last.0.index >= position.index => position_at(log, position.index)? != Some(position),
                 Some(last) => last.0 > position,
@@ -376,7 +385,7 @@ impl LogEngine for WalLog {
             if conflicts {
                 if purged < state.committed().map(|committed| committed.0) {
                     return Err(refused(format!(
-                        "cannot purge up to {position:?}: another history is committed"
+                        "cannot purge up to {position:?}: it conflicts with committed entries"
                     )));
                 }
                 log.truncate(purged.map_or(0, |purged| purged.index + 1))?;
@@ -392,8 +401,8 @@ impl LogEngine for WalLog {
         })
     }
 
-    /// Goes to disk with the next flush. A position that this log does not hold (yet) is left out: the saved one is
-    /// never ahead of what can be read back.
+    /// Saves the commit position with the next flush. A position that is not in this log is ignored, so the saved
+    /// position never exceeds the readable entries.
     fn save_committed(&self, position: Option<LogPosition>) -> io::Result<()> {
         let Some(position) = position else { return Ok(()) };
         let mut inner = self.shared.inner.write();
@@ -430,7 +439,8 @@ impl LogEngine for WalLog {
         })
     }
 
-    /// `raft-log` begins one when one is full, and only then: it is filled with what it knows. A little at a time, for entries wait behind it.
+    /// Pads the current file with state records, because `raft-log` only rotates a full file. The padding is written in
+    /// small steps, since appends wait behind it.
     fn begin_file(&self) -> io::Result<()> {
         let newest = || self.with_log(|log| Ok(log.stat().open_chunk.chunk_id));
         let before = newest()?;
@@ -464,9 +474,10 @@ fn wal_config(wal_folder: &Path) -> raft_log::Config {
     config.log_cache_capacity = Some(limits::LOG_CACHE_BYTES);
     config.wal.chunk_max_size = Some(limits::LOG_CHUNK_BYTES);
     config.wal.read_buffer_size = Some(1 << 20);
-    // Its default waits a millisecond for company; here company gathers while the flush before is under way.
+    // The default waits 1 ms to batch writes. Here writes accumulate during the previous flush instead.
     config.wal.flush_batch_wait = Some(Duration::ZERO);
-    // The bound is ours (`wait_for_capacity`): its own would block the writer's thread, which starts the next flush.
+    // `wait_for_capacity` applies backpressure. The crate's own limit would block the writer thread, which starts the
+    // next flush.
     config.wal.flush_queue_max_bytes = Some(usize::MAX / 2);
     config
 }
@@ -482,7 +493,7 @@ fn chunks(wal_folder: &Path) -> io::Result<Vec<PathBuf>> {
     Ok(chunks)
 }
 
-/// Tells damage from a refusing system.
+/// Classifies an error from opening the log as a lock conflict, an I/O error or damage.
 fn open_error(folder: &Path, error: io::Error) -> StorageError {
     use io::ErrorKind as Kind;
     let folder = folder.to_owned();
@@ -496,7 +507,7 @@ fn open_error(folder: &Path, error: io::Error) -> StorageError {
         | Kind::OutOfMemory
         | Kind::InvalidInput => StorageError::Io { folder, source: error },
         _ if is_full(&error) => StorageError::Io { folder, source: error },
-        // Unreadable sectors too come as "other".
+        // Unreadable sectors also end up here.
         _ => {
             instruments::corruption("log");
             StorageError::DamagedLog {

@@ -1,15 +1,17 @@
-//! The rows on disk, over sled 0.34: one database per node, one tree, so that one batch covers rows and applied index.
+//! The on-disk row store, built on sled 0.34.
+//!
+//! Each node has one database with one tree, so a single batch updates both the rows and the applied index.
 //!
 //! ```text
-//!   write ──► gathered batches ──► writer thread ──► sled     reads look into the batches, then into sled
-//!   barrier: the writer has come so far ──► flush ──► fdatasync on our own descriptor
+//!   write ──► pending batches ──► writer thread ──► sled     reads check the batches, then sled
+//!   barrier: wait for the writer ──► flush ──► fdatasync on our own descriptor
 //! ```
 //!
-//! What sled costs is the number of its rows, not their bytes. So rows of a run (see [`RUN_TABLES_FROM`](crate::state_machine::RUN_TABLES_FROM)) gather for a while and
-//! are kept together, several under the key of the first.
+//! sled's cost depends on the number of keys rather than their size. Consecutive rows are therefore collected into a
+//! run (see [`RUN_TABLES_FROM`](crate::state_machine::RUN_TABLES_FROM)) and stored under the first row's key.
 //!
-//! sled's `flush` is not durable: it ends with `sync_file_range`. The barrier therefore syncs sled's file itself. Values
-//! stay small and segments large, because what sled puts into its blobs folder is never synced by anybody.
+//! sled's `flush` ends with `sync_file_range` and is not durable, so the barrier syncs sled's file itself. Values are
+//! kept small and segments large, because sled's blob files are never synced.
 
 mod opening;
 mod reopen;
@@ -37,43 +39,44 @@ use super::{RowStore, instruments};
 use crate::limits;
 use crate::state_machine::{Row, ShardId};
 
-/// The node's rows, in sled.
+/// A [`RowStore`] backed by a sled database.
 pub struct SledRows {
     shared: Arc<Shared>,
     writer: Option<JoinHandle<()>>,
-    /// Held as long as the store is open.
+    /// The directory lock, held while the store is open.
     _lock: File,
 }
 
-/// What opening the rows gave.
+/// The result of opening the row store.
 ///
-/// Whoever opens must also compare [`RowStore::durable_index`] with the local snapshot of each shard: when it is lower,
-/// the node stopped between setting rows aside and being refilled, and the snapshot must go aside too.
+/// The caller must also compare [`RowStore::durable_index`] with each shard's newest snapshot. A lower index means that
+/// the node stopped before a rebuild finished, and that the snapshot must be quarantined too.
 pub enum RowsOpened {
-    /// As they were, or new.
+    /// The store is intact or newly created.
     Ready(SledRows),
-    /// The rows were damaged and are set aside; the store is empty. Local snapshots must be set aside with them, and the
-    /// node must neither lead nor serve until it is refilled from its peers.
+    /// The store was damaged, so it was quarantined and replaced with an empty one.
+    ///
+    /// The caller must also quarantine the local snapshots. The node must not lead or serve until the rows are rebuilt.
     Resync {
         /// The new, empty store.
         rows: SledRows,
-        /// Where the damaged one went, if there was anything left of it.
+        /// The new path of the damaged database, or `None` if its directory was missing.
         quarantine: Option<PathBuf>,
-        /// What was wrong.
+        /// A description of the damage.
         reason: String,
     },
 }
 
 struct Shared {
     db: sled::Db,
-    /// The same inode as sled's own file.
+    /// A second descriptor for sled's data file, used for fdatasync.
     file: File,
     queue: Mutex<Queue>,
-    /// There is work for the writer, or it shall stop.
+    /// Signals that the writer has work or should stop.
     work: Condvar,
-    /// The writer shall not wait for more.
+    /// Signals that the writer should stop waiting for more rows.
     hurry: Condvar,
-    /// The writer has written something, or failed.
+    /// Signals that the writer finished a batch or failed.
     written: Condvar,
     sync: Mutex<SyncState>,
     synced: Condvar,
@@ -83,18 +86,18 @@ struct Shared {
 
 #[derive(Default)]
 struct Queue {
-    /// Takes the next write.
+    /// The batch that receives the next write.
     open: WriteBatch,
-    /// Oldest first; each stays until sled has it.
+    /// Complete batches, oldest first. Each remains here until it is written to sled.
     closed: VecDeque<Arc<WriteBatch>>,
     bytes: usize,
-    /// Number of the last write that was queued, and of the last that sled has.
+    /// The sequence numbers of the last queued write and of the last write stored in sled.
     queued: u64,
     written: u64,
-    /// Applied index per shard: of what was queued, and of what sled has.
+    /// Each shard's applied index, as of the queued writes and as of those stored in sled.
     applied_queued: BTreeMap<ShardId, u64>,
     applied_written: BTreeMap<ShardId, u64>,
-    /// Callers that wait until everything is written.
+    /// The number of callers that are waiting for the queue to be written.
     waiting: usize,
     is_closing: bool,
 }
@@ -113,11 +116,11 @@ impl Queue {
     }
 }
 
-/// Rows of a range as they are stored, removed ones too, out of the places that may have them.
+/// The rows of a key range, including tombstones, merged from the pending batches and sled.
 struct Found<'a> {
     from: &'a [u8],
     until: &'a [u8],
-    /// Up to so many that are not removed, `rows` is right; beyond them it may lack some.
+    /// `rows` is complete only up to this many live rows.
     limit: usize,
     rows: BTreeMap<Vec<u8>, Bytes>,
 }
@@ -134,7 +137,8 @@ impl Found<'_> {
         Ok(())
     }
 
-    /// Takes the rows of a place that is older than those before it, in order; says whether more are wanted.
+    /// Returns a function that merges the sorted rows of one source and returns whether more are needed. Sources must
+    /// be visited newest first.
     fn taker(&mut self) -> impl FnMut(&[u8], &[u8]) -> io::Result<bool> {
         let mut present = 0;
         move |key, stored| {
@@ -158,15 +162,15 @@ struct SyncState {
 }
 
 impl Shared {
-    /// The first error is the only answer from then on; wakes everybody who waits.
+    /// Stops the store, wakes all waiters, and returns the first error.
     fn fail(&self, op: &'static str, error: &io::Error) -> io::Error {
         instruments::failed(op, error);
         if error.kind() == io::ErrorKind::InvalidData {
             instruments::corruption("kv");
         }
-        tracing::error!(op, %error, "the row store takes nothing more until it is opened again");
+        tracing::error!(op, %error, "the row store failed and rejects requests until it is reopened");
         let first = self.fail_stop.fail(error);
-        // Taking each lock once makes sure that nobody is between its check and its wait.
+        // Taking each lock once ensures that no thread is between its check and its wait.
         drop(self.queue.lock());
         drop(self.sync.lock());
         self.written.notify_all();
@@ -174,15 +178,15 @@ impl Shared {
         first
     }
 
-    /// Runs sled; its errors and panics stop the store.
+    /// Runs a sled operation. An error or a panic stops the store.
     fn with_sled<T>(&self, op: &'static str, act: impl FnOnce(&sled::Db) -> sled::Result<T>) -> io::Result<T> {
         self.fail_stop.check()?;
         let result = run_sled(|| act(&self.db));
         result.map_err(|error| self.fail(op, &error))
     }
 
-    /// Queues a write, when there is room for it. An index that is queued already is left out: its rows are here. Rows
-    /// that came from another replica have none.
+    /// Queues a write, blocking while the queue is full. A write whose index is already queued is skipped. Imported
+    /// rows have no index.
     fn enqueue(&self, shard: ShardId, index: Option<u64>, put: impl FnOnce(&mut WriteBatch)) -> io::Result<()> {
         let mut queue = self.queue.lock();
         self.fail_stop.check()?;
@@ -213,7 +217,7 @@ impl Shared {
         Ok(())
     }
 
-    /// Waits until sled has everything that is queued by now.
+    /// Blocks until all writes queued so far are stored in sled.
     fn wait_until_written(&self) -> io::Result<()> {
         let mut queue = self.queue.lock();
         let queued = queue.queued;
@@ -232,7 +236,7 @@ impl Shared {
         result
     }
 
-    /// Makes durable what sled has by now; callers that come meanwhile share the next one.
+    /// Makes everything stored in sled so far durable. Callers that arrive during a sync share the next one.
     fn sync(&self) -> io::Result<()> {
         let mut sync = self.sync.lock();
         let wanted = sync.started + 1;
@@ -283,7 +287,8 @@ impl Shared {
         Ok(found.rows.into_values().next())
     }
 
-    /// Of the rows that wait. They are looked at first: a batch is let go only when sled has it.
+    /// Scans the pending batches. Call this before reading sled, because a batch is released only after it is stored
+    /// there.
     fn scan_pending<'a>(&self, from: &'a [u8], until: &'a [u8], limit: usize) -> io::Result<Found<'a>> {
         let rows = BTreeMap::new();
         let mut found = Found {
@@ -301,12 +306,12 @@ impl Shared {
         Ok(found)
     }
 
-    /// Adds those that sled has.
+    /// Adds the matching rows from sled to `found`.
     fn add_written(&self, op: &'static str, found: &mut Found<'_>) -> io::Result<()> {
         let (from, until) = (found.from, found.until);
         let mut take = found.taker();
         let damage = self.with_sled(op, |db| {
-            // A run that begins before the range may reach into it.
+            // A run that starts before the range may extend into it.
             let before = if rows_codec::is_in_run(from) {
                 run_before(db, from)?
             } else {
@@ -330,12 +335,12 @@ impl Shared {
     }
 }
 
-/// The last run of the table that begins at `key` or before it.
+/// Returns the table's last run that starts at or before `key`.
 fn run_before(db: &sled::Db, key: &[u8]) -> sled::Result<Option<(sled::IVec, sled::IVec)>> {
     db.range(&key[..5]..=key).next_back().transpose()
 }
 
-/// sled's errors as the system's; its panics too, which damaged files can cause.
+/// Runs a sled operation and converts its errors to I/O errors. Also catches panics, which damaged files can cause.
 fn run_sled<T>(act: impl FnOnce() -> sled::Result<T>) -> io::Result<T> {
     match catch_unwind(AssertUnwindSafe(act)) {
         Ok(Ok(value)) => Ok(value),
@@ -401,7 +406,7 @@ impl RowStore for SledRows {
     }
 
     fn barrier(&self, shard: ShardId, index: u64) -> io::Result<()> {
-        // Without rows of its own, the index still becomes the applied one.
+        // Advance the applied index even if the entry produced no rows.
         self.shared.enqueue(shard, Some(index), |_| {})?;
         self.shared.wait_until_written()?;
         self.shared.sync()
@@ -412,7 +417,7 @@ impl RowStore for SledRows {
         Ok(self.shared.durable.read().get(&shard).copied().unwrap_or(0))
     }
 
-    /// Reads what sled has: call it after a barrier at `up_to`.
+    /// Reads only the rows stored in sled, so call `barrier` with `up_to` first.
     fn export(
         &self,
         shard: ShardId,
@@ -469,7 +474,7 @@ impl RowStore for SledRows {
     fn clear(&self, shard: ShardId) -> io::Result<()> {
         let shared = &self.shared;
         shared.wait_until_written()?;
-        // First the index: rows without it are no harm, it without rows would be.
+        // Remove the index first. Rows without an index are harmless, but an index without its rows is not.
         shared.with_sled("kv_clear", |db| db.remove(rows_codec::applied_key(shard)))?;
         {
             let mut queue = shared.queue.lock();
@@ -505,7 +510,7 @@ impl RowStore for SledRows {
         loop {
             let forgotten = self.shared.with_sled("kv_erase", |db| {
                 let (mut batch, mut count) = (sled::Batch::default(), 0);
-                // A run ends where the next begins. The last is let be: more may come to it.
+                // A run ends where the next one starts. Keep the last run, which may extend past the range.
                 let mut runs = db.range(from.clone()..until.clone()).keys();
                 let mut run = runs.next().transpose()?;
                 while let (Some(first), Some(next)) = (run, runs.next().transpose()?) {
@@ -534,13 +539,13 @@ impl RowStore for SledRows {
 }
 
 impl Drop for SledRows {
-    /// Lets the writer finish what is queued.
+    /// Waits for the writer to finish the queued batches.
     fn drop(&mut self) {
         self.shared.queue.lock().is_closing = true;
         self.shared.work.notify_all();
         self.shared.hurry.notify_all();
         if let Some(writer) = self.writer.take() {
-            // Its panic was caught and told by then.
+            // Any panic in sled has already been caught and reported.
             let _ = writer.join();
         }
     }

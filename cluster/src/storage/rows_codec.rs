@@ -1,14 +1,16 @@
-//! Keys and values of rows as they are stored, and rows in transfer.
+//! The encoding of rows in storage and in export pages.
 //!
-//! | key | value |
+//! Sizes are in bytes, and all numbers are big-endian.
+//!
+//! | Key | Value |
 //! |---|---|
-//! | `"k"` | schema of this store, u16 |
-//! | shard (4) | applied index of the shard (8) |
-//! | shard (4), table (1), key | index that wrote the row (8), value |
-//! | the same, of a table of runs | neighbours from that key on: number (8), length (4), index and value as above; … |
+//! | `"k"` | Schema version (2) |
+//! | Shard (4) | The shard's applied index (8) |
+//! | Shard (4), table (1), key | Log index of the write (8), value |
+//! | The same, in a table of runs | For each row of the run: sequence number (8), length (4), log index and value |
 //!
-//! All numbers are big-endian. A removed row stays as an index with its highest bit set and no value, so that a replica
-//! which has the row learns of the removal.
+//! A deleted row remains as a tombstone, so that exports carry the deletion to other replicas. A tombstone is an index
+//! with its highest bit set and no value.
 
 use std::io;
 
@@ -21,7 +23,7 @@ pub(super) const SCHEMA_KEY: &[u8] = b"k";
 pub(super) const SCHEMA: u16 = 2;
 const EXPORT_SCHEMA: u16 = 1;
 const REMOVED: u64 = 1 << 63;
-/// Number and length of a row in a run.
+/// The size of the sequence number and length that precede each row in a run.
 pub(super) const IN_RUN_HEAD_BYTES: usize = 12;
 
 pub(super) fn applied_key(shard: ShardId) -> [u8; 4] {
@@ -34,7 +36,7 @@ pub(super) fn row_key(shard: ShardId, table: u8, key: &[u8]) -> Vec<u8> {
     row_key
 }
 
-/// The same in place of what `room` had.
+/// Replaces the content of `room` with a row's full key.
 pub(super) fn put_row_key(room: &mut Vec<u8>, shard: ShardId, table: u8, key: &[u8]) {
     room.clear();
     room.extend_from_slice(&applied_key(shard));
@@ -42,25 +44,25 @@ pub(super) fn put_row_key(room: &mut Vec<u8>, shard: ShardId, table: u8, key: &[
     room.extend_from_slice(key);
 }
 
-/// The first key after those of `shard`; `None` when there is none.
+/// Returns the first key after those of `shard`, or `None` for the highest shard ID.
 pub(super) fn shard_end(shard: ShardId) -> Option<[u8; 4]> {
     shard.0.checked_add(1).map(u32::to_be_bytes)
 }
 
-/// Whether the row with this whole key is kept in a run.
+/// Returns whether the row with this full key belongs to a table of runs.
 pub(super) fn is_in_run(key: &[u8]) -> bool {
     key.get(4).is_some_and(|table| *table >= RUN_TABLES_FROM)
 }
 
-/// What a run's rows share, and the number in which they differ.
+/// Splits a key into the prefix that the rows of a run share and the row's sequence number.
 pub(super) fn split_run_key(key: &[u8]) -> io::Result<(&[u8], u64)> {
     match key.split_last_chunk::<8>() {
         Some((shared, number)) if shared.len() >= 5 => Ok((shared, u64::from_be_bytes(*number))),
-        _ => Err(damaged("a key of a run has no number")),
+        _ => Err(damaged("a row key is missing its sequence number")),
     }
 }
 
-/// Appends a row to a run; what is stored of it comes in two parts.
+/// Appends a row to a run. The stored value is passed in two parts.
 pub(super) fn add_to_run(run: &mut Vec<u8>, number: u64, [head, value]: [&[u8]; 2]) {
     let length = head.len() + value.len();
     run.reserve(IN_RUN_HEAD_BYTES + length);
@@ -71,7 +73,7 @@ pub(super) fn add_to_run(run: &mut Vec<u8>, number: u64, [head, value]: [&[u8]; 
     run.extend_from_slice(value);
 }
 
-/// The rows of a run, in order: number, and what is stored.
+/// Returns the sequence number and stored value of each row of a run, in order.
 fn read_run(mut run: &[u8]) -> impl Iterator<Item = io::Result<(u64, &[u8])>> {
     std::iter::from_fn(move || {
         if run.is_empty() {
@@ -88,11 +90,12 @@ fn read_run(mut run: &[u8]) -> impl Iterator<Item = io::Result<(u64, &[u8])>> {
         if row.is_none() {
             run = &[];
         }
-        Some(row.ok_or_else(|| damaged("a run is cut short")))
+        Some(row.ok_or_else(|| damaged("a stored group of rows is truncated")))
     })
 }
 
-/// Takes what sled keeps under a key apart into rows with their whole keys; `give` says whether to go on.
+/// Calls `give` with the full key and stored value of each row in a sled value. Stops and returns `false` if `give`
+/// returns `false`.
 pub(super) fn each_row<'a>(
     key: &[u8],
     kept: &'a [u8],
@@ -113,14 +116,14 @@ pub(super) fn each_row<'a>(
     Ok(true)
 }
 
-/// The row as it is stored.
+/// Validates a row and returns its full key and stored value.
 pub(super) fn stored_row(shard: ShardId, index: u64, row: &Row) -> io::Result<(Vec<u8>, Vec<u8>)> {
     check(row)?;
     let (head, value) = stored_parts(index, row);
     Ok((row_key(shard, row.table, &row.key), [&head, value].concat()))
 }
 
-/// What is stored of a row: one part behind the other.
+/// Returns a row's stored value as the encoded log index and the payload.
 pub(super) fn stored_parts(index: u64, row: &Row) -> ([u8; 8], &[u8]) {
     match &row.value {
         Some(value) => (index.to_be_bytes(), value),
@@ -128,29 +131,32 @@ pub(super) fn stored_parts(index: u64, row: &Row) -> ([u8; 8], &[u8]) {
     }
 }
 
-/// Whether the row can be stored.
+/// Checks a row against the size limits and the rules for tables of runs.
 pub(super) fn check(row: &Row) -> io::Result<()> {
     let value_len = row.value.as_ref().map_or(0, |value| value.len());
     if value_len > limits::ROW_VALUE_MAX_BYTES || row.key.len() > limits::ROW_KEY_MAX_BYTES {
         let reason = format!(
-            "row of table {}: key of {} or value of {value_len} bytes",
+            "a row in table {} is too large: its key has {} bytes and its value has {value_len} bytes",
             row.table,
             row.key.len()
         );
         return Err(io::Error::new(io::ErrorKind::InvalidInput, reason));
     }
     if row.table >= RUN_TABLES_FROM && (row.key.len() < 8 || row.value.is_none()) {
-        let reason = format!("row of table {}, which holds runs: no number, or a removal", row.table);
+        let reason = format!(
+            "a row in append-only table {} needs a value and a sequence number",
+            row.table
+        );
         return Err(io::Error::new(io::ErrorKind::InvalidInput, reason));
     }
     Ok(())
 }
 
-/// A stored row: the index that wrote it, and its value unless it was removed.
+/// Decodes a stored row into the log index that wrote it and its value, which is `None` for a tombstone.
 pub(super) fn read_row(stored: &[u8]) -> io::Result<(u64, Option<&[u8]>)> {
     let (head, value) = stored
         .split_first_chunk::<8>()
-        .ok_or_else(|| damaged("a row is too short"))?;
+        .ok_or_else(|| damaged("a stored row is truncated"))?;
     let index = u64::from_be_bytes(*head);
     if index & REMOVED == 0 {
         Ok((index, Some(value)))
@@ -163,7 +169,7 @@ pub(super) fn read_number(stored: &[u8]) -> io::Result<u64> {
     Ok(u64::from_be_bytes(
         stored
             .try_into()
-            .map_err(|_| damaged("an applied index is not eight bytes"))?,
+            .map_err(|_| damaged("a stored applied index is not 8 bytes long"))?,
     ))
 }
 
@@ -171,8 +177,10 @@ pub(super) fn damaged(what: &str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, what.to_owned())
 }
 
-/// Rows in transfer: schema (2); per row length and bytes of the key (without the shard) and of the stored value, lengths
-/// in four bytes; checksum (8).
+/// A page of exported rows.
+///
+/// It holds a 2-byte schema version, the rows, and an 8-byte checksum. Each row is its key (without the shard) and its
+/// stored value, each prefixed with a 4-byte length.
 pub(super) struct ExportPage {
     bytes: Vec<u8>,
     after: u64,
@@ -192,17 +200,17 @@ impl ExportPage {
         self.bytes.len()
     }
 
-    /// Takes a row with its whole key, if it is one of those wanted.
+    /// Adds a row, given its full key, if it was written within the page's range of log indexes.
     pub(super) fn offer(&mut self, key: &[u8], stored: &[u8]) -> io::Result<()> {
         let (index, value) = read_row(stored)?;
-        // Who has nothing needs to be told of no removal.
+        // A full export needs no tombstones.
         let is_wanted = index > self.after && index <= self.up_to && (value.is_some() || self.after > 0);
         if is_wanted { self.take(key, stored) } else { Ok(()) }
     }
 
     fn take(&mut self, key: &[u8], stored: &[u8]) -> io::Result<()> {
         for part in [&key[4..], stored] {
-            let length = u32::try_from(part.len()).map_err(|_| damaged("a row is too long"))?;
+            let length = u32::try_from(part.len()).map_err(|_| damaged("a row is too large to export"))?;
             self.bytes.extend_from_slice(&length.to_be_bytes());
             self.bytes.extend_from_slice(part);
         }
@@ -216,7 +224,7 @@ impl ExportPage {
     }
 }
 
-/// An [`ExportPage`] without the rows of which this is not true; it gets the table and the key in it.
+/// Filters an [`ExportPage`], keeping the rows for whose table and key `is_wanted` returns `true`.
 pub(crate) fn rows_that(shard: ShardId, exported: &[u8], is_wanted: impl Fn(u8, &[u8]) -> bool) -> io::Result<Vec<u8>> {
     let mut page = ExportPage::new(0, u64::MAX);
     for (key, stored) in read_export(shard, exported)? {
@@ -227,19 +235,19 @@ pub(crate) fn rows_that(shard: ShardId, exported: &[u8], is_wanted: impl Fn(u8, 
     Ok(page.finish())
 }
 
-/// The rows of an [`ExportPage`]: whole keys for `shard`, and stored values.
+/// Verifies an [`ExportPage`] and returns its rows as full keys for `shard` and stored values.
 pub(super) fn read_export(shard: ShardId, exported: &[u8]) -> io::Result<Vec<(Vec<u8>, Vec<u8>)>> {
     let (body, checksum) = exported
         .split_last_chunk::<8>()
-        .ok_or_else(|| damaged("exported rows are cut short"))?;
+        .ok_or_else(|| damaged("a page of exported rows is truncated"))?;
     if xxh3_64(body) != u64::from_be_bytes(*checksum) {
-        return Err(damaged("exported rows have a wrong checksum"));
+        return Err(damaged("a page of exported rows has an invalid checksum"));
     }
     let (schema, mut rest) = body
         .split_first_chunk::<2>()
-        .ok_or_else(|| damaged("exported rows are cut short"))?;
+        .ok_or_else(|| damaged("a page of exported rows is truncated"))?;
     if u16::from_be_bytes(*schema) != EXPORT_SCHEMA {
-        return Err(damaged("exported rows are of an unknown schema"));
+        return Err(damaged("a page of exported rows has an unsupported schema"));
     }
     let mut part = || -> io::Result<Option<&[u8]>> {
         let Some((length, bytes)) = rest.split_first_chunk::<4>() else {
@@ -248,7 +256,7 @@ pub(super) fn read_export(shard: ShardId, exported: &[u8]) -> io::Result<Vec<(Ve
         let length = u32::from_be_bytes(*length) as usize;
         let (part, after) = bytes
             .split_at_checked(length)
-            .ok_or_else(|| damaged("an exported row is cut short"))?;
+            .ok_or_else(|| damaged("an exported row is truncated"))?;
         rest = after;
         Ok(Some(part))
     };

@@ -1,10 +1,10 @@
-//! A disk that exists in memory, for the simulation: it survives crashes of its node, but what was not flushed does not.
+//! An in-memory disk for deterministic simulation. Only flushed data is guaranteed to survive a simulated crash.
 //!
-//! It can be slow, full, damaged, and fail to flush. What it finds damaged it says when it is opened, as the real engines do,
-//! whose checksums are not simulated.
+//! The disk can be slow, full or damaged, and its flushes can fail. Checksums are not simulated, but damage is reported
+//! on open, as the real engines do.
 //!
-//! Nothing here has a thread or reads a clock: an fsync is a sleep of tokio, whose length comes from the seed, so with
-//! paused time a run depends on its seed alone.
+//! It uses no threads and no real clock. An fsync is a Tokio sleep with a seeded duration, so with paused time a run
+//! depends only on its seed.
 
 mod disk_log;
 mod disk_rows;
@@ -24,14 +24,15 @@ pub use self::disk_rows::SimulatedRows;
 use super::StorageError;
 use crate::state_machine::ShardId;
 
-/// How a disk behaves.
+/// The latency and fault settings of a simulated disk.
 #[derive(Clone, Debug)]
 pub struct DiskBehavior {
-    /// Shortest fsync, microseconds.
+    /// The minimum duration of an fsync, in microseconds.
     pub fsync_min_us: u64,
-    /// Longest fsync, microseconds.
+    /// The maximum duration of an fsync, in microseconds.
     pub fsync_max_us: u64,
-    /// A fault put in on purpose, to see that the simulation finds it: callbacks are called before the flush.
+    /// Whether writes are acknowledged before they are flushed. Tests inject this fault to prove that the simulation
+    /// detects it.
     pub acknowledge_before_flush: bool,
 }
 
@@ -45,7 +46,7 @@ impl Default for DiskBehavior {
     }
 }
 
-/// One node's disk; clones are the same disk.
+/// The simulated disk of one node. Clones share the same disk.
 #[derive(Clone)]
 pub struct SimulatedDisk {
     disk: Arc<Mutex<Disk>>,
@@ -54,13 +55,13 @@ pub struct SimulatedDisk {
 struct Disk {
     behavior: DiskBehavior,
     random: SmallRng,
-    /// Grows with every crash: engines opened before are dead.
+    /// Incremented by every crash, which invalidates the engines opened before it.
     lives: u64,
-    /// The next flush fails, and with it its engine.
+    /// Whether flushes fail, which stops their engine.
     fail_flushes: bool,
-    /// There is no room: nothing more is written.
+    /// Whether the disk is full.
     full: bool,
-    /// Failures that an engine has met: flushes that failed, and writes without room.
+    /// The number of log flushes and writes that failed because of an injected fault.
     failures: u64,
     logs: BTreeMap<ShardId, LogFile>,
     rows: RowFile,
@@ -78,7 +79,7 @@ impl Disk {
 }
 
 impl SimulatedDisk {
-    /// An empty disk.
+    /// Creates an empty disk whose random behavior is determined by `seed`.
     pub fn new(seed: u64, behavior: DiskBehavior) -> Self {
         let disk = Disk {
             behavior,
@@ -95,24 +96,28 @@ impl SimulatedDisk {
         }
     }
 
-    /// Opens the log of a shard as the disk has it. Its flushes run on the current tokio runtime.
+    /// Opens a shard's log on this disk. Its flushes run on the current Tokio runtime.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`StorageError::DamagedLog`] if [`Self::damage_log`] was called for the shard.
     pub fn open_log(&self, shard: ShardId) -> Result<SimulatedLog, StorageError> {
         SimulatedLog::open(self.disk.clone(), shard)
     }
 
-    /// Opens the rows of the node as the disk has them. Damaged ones must be set aside first.
+    /// Opens the row store on this disk. Call [`Self::quarantine_damaged_rows`] first if it may be damaged.
     pub fn open_rows(&self) -> SimulatedRows {
         SimulatedRows::open(self.disk.clone())
     }
 
-    /// The node loses power: whatever was not flushed is gone, and the engines opened so far answer with errors and call
-    /// nobody back any more.
+    /// Simulates a power failure that loses all unflushed data. Engines opened earlier return errors and never run
+    /// their pending callbacks.
     pub fn crash(&self) {
         self.crash_keeping(|_, _| 0);
     }
 
-    /// Like [`Self::crash`], but of what was not flushed a random beginning had reached the disk by itself. The record in
-    /// which it ends is torn, which its checksum tells: it is cut off, and so the entries of one append may be kept in part.
+    /// Simulates a power failure like [`Self::crash`], except that a random prefix of the unflushed records survives.
+    /// An append may be partially kept.
     pub fn crash_torn(&self) {
         self.crash_keeping(|random, waiting| random.random_range(0..=waiting));
     }
@@ -133,42 +138,42 @@ impl SimulatedDisk {
         rows.crash(|waiting| kept(random, waiting));
     }
 
-    /// From now on (or no longer) flushes fail; an engine that met such a failure never recovers.
+    /// Sets whether flushes fail. A log whose flush failed stays stopped until the next crash.
     pub fn fail_flushes(&self, fail: bool) {
         self.disk.lock().fail_flushes = fail;
     }
 
-    /// From now on there is no room (or there is again); an engine that met that takes nothing more until it is opened again.
+    /// Sets whether the disk is full. A log that hits a full disk stays stopped until the next crash.
     pub fn fill(&self, full: bool) {
         self.disk.lock().full = full;
     }
 
-    /// Whether there is no room.
+    /// Returns whether the disk is simulating a lack of space.
     pub fn is_full(&self) -> bool {
         self.disk.lock().full
     }
 
-    /// Failed flushes, and writes without room, that an engine has met so far.
+    /// Returns the number of log flushes and writes that have failed because of an injected fault.
     pub fn failures(&self) -> u64 {
         self.disk.lock().failures
     }
 
-    /// Bits of a shard's log (or of the vote in it) have rotted: it cannot be opened any more.
+    /// Marks a shard's log as damaged, so that it can no longer be opened.
     pub fn damage_log(&self, shard: ShardId) {
         self.disk.lock().logs.entry(shard).or_default().damage();
     }
 
-    /// Bits of the rows have rotted.
+    /// Marks the row store as damaged.
     pub fn damage_rows(&self) {
         self.disk.lock().rows.damage();
     }
 
-    /// Sets damaged rows aside, which leaves none; says whether they were damaged.
+    /// Empties the row store if it is damaged, and returns whether it was.
     pub fn quarantine_damaged_rows(&self) -> bool {
         self.disk.lock().rows.quarantine_if_damaged()
     }
 
-    /// Changes how fast it is, and whether it lies.
+    /// Replaces the disk's latency and fault settings.
     pub fn set_behavior(&self, behavior: DiskBehavior) {
         self.disk.lock().behavior = behavior;
     }

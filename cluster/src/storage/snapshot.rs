@@ -1,10 +1,8 @@
-//! Snapshot files of one shard: a checksummed header, the state, its checksum.
+//! The snapshot files of one shard. Each holds a checksummed header, the state, and the state's checksum.
 //!
-//! ```text
-//!   write <name>.partial ──► fsync ──► rename to <name>.snapshot ──► fsync the folder      published
-//!                                                    │
-//!                          damage found at opening ──┴──► <name>.snapshot.damaged, and the next older one is used
-//! ```
+//! A snapshot is published by writing `<n>.partial`, syncing it, renaming it to `<name>.snapshot` and syncing the
+//! directory. If a snapshot is found damaged on open, it is renamed to `<name>.snapshot.damaged` and the next older one
+//! is used.
 
 mod format;
 
@@ -28,29 +26,29 @@ use crate::state_machine::{ShardId, SnapshotWriter};
 const SUFFIX: &str = "snapshot";
 const PARTIAL_SUFFIX: &str = "partial";
 
-/// What a snapshot stands for.
+/// The metadata in a snapshot file's header.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SnapshotMeta {
-    /// The last entry that was applied.
+    /// The position of the last log entry that the snapshot includes.
     pub position: LogPosition,
-    /// The membership in force there; opaque here.
+    /// The encoded Raft membership at that position. The snapshot store does not interpret it.
     pub membership: Bytes,
-    /// [`crate::state_machine::StateMachine::digest`] of the state.
+    /// The state's [digest](crate::state_machine::StateMachine::digest).
     pub digest: u64,
 }
 
-/// A published snapshot.
+/// A description of a complete, durable snapshot file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SnapshotInfo {
-    /// What it stands for.
+    /// The metadata from the file's header.
     pub meta: SnapshotMeta,
-    /// The whole file, in bytes.
+    /// The size of the whole file, in bytes.
     pub file_bytes: u64,
-    /// Where it is.
+    /// The path of the snapshot file.
     pub path: PathBuf,
 }
 
-/// The snapshots of one shard on this node; clones are the same store.
+/// The snapshot files of one shard on this node. Clones share the same store.
 #[derive(Clone)]
 pub struct SnapshotStore {
     inner: Arc<Inner>,
@@ -66,7 +64,13 @@ struct Inner {
 }
 
 impl SnapshotStore {
-    /// Opens the folder of a shard's snapshots. The newest whole one is read through once; damaged ones are set aside.
+    /// Opens a shard's snapshot directory, creating it if needed.
+    ///
+    /// Verifies the newest snapshot in full. If it is damaged, it is quarantined and the next older one is verified.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`StorageError::Io`] if an I/O operation fails or a snapshot has an unsupported schema.
     pub fn open(folder: &Path, shard: ShardId) -> Result<Self, StorageError> {
         let failed = |source| StorageError::Io {
             folder: folder.to_owned(),
@@ -95,14 +99,17 @@ impl SnapshotStore {
         Ok(Self { inner: Arc::new(inner) })
     }
 
-    /// The newest published snapshot.
+    /// Returns the newest published snapshot, if any.
     pub fn latest(&self) -> Option<SnapshotInfo> {
         self.inner.published.lock().last().cloned()
     }
 
-    /// Writes and publishes a snapshot; durable on return. Blocks: call it from a blocking thread.
+    /// Writes a snapshot and blocks until it is durable. The rows up to its position must already be durable.
     ///
-    /// The rows up to its position must be durable before.
+    /// # Errors
+    ///
+    /// Returns an error if `state` or an I/O operation fails. Once the final sync or rename has failed, every later
+    /// call fails too.
     pub fn publish(&self, meta: SnapshotMeta, state: SnapshotWriter) -> io::Result<SnapshotInfo> {
         self.inner.fail_stop.check()?;
         let result = self.write(meta, state);
@@ -142,7 +149,13 @@ impl SnapshotStore {
             .ok_or_else(|| io::Error::new(io::ErrorKind::NotFound, format!("no snapshot at {position:?}")))
     }
 
-    /// Reads the state of a snapshot; the reader gives an error instead of the end when the checksum is wrong.
+    /// Opens a reader for the state in the snapshot at `position`. If the checksum is wrong, the reader returns an
+    /// error instead of end of file.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`io::ErrorKind::NotFound`] if there is no such snapshot. Also fails if the file cannot be opened or its
+    /// header is damaged.
     pub fn open_reader(&self, position: LogPosition) -> io::Result<SnapshotReader> {
         let info = self.find(position)?;
         let mut file = BufReader::with_capacity(256 << 10, open(&info.path)?);
@@ -154,7 +167,12 @@ impl SnapshotStore {
         })
     }
 
-    /// Opens the file of a snapshot for sending it; stays readable when the snapshot is pruned meanwhile.
+    /// Opens the snapshot file at `position` for sending to another replica. It stays readable even if the snapshot is
+    /// pruned.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if there is no such snapshot or its file cannot be opened.
     pub fn open_file(&self, position: LogPosition) -> io::Result<SnapshotFile> {
         let info = self.find(position)?;
         Ok(SnapshotFile {
@@ -163,7 +181,11 @@ impl SnapshotStore {
         })
     }
 
-    /// Removes all but the newest `keep` snapshots.
+    /// Deletes all but the newest `keep` snapshots.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if a file cannot be deleted or the directory cannot be synced.
     pub fn prune(&self, keep: usize) -> io::Result<()> {
         let mut published = self.inner.published.lock();
         let surplus = published.len().saturating_sub(keep);
@@ -177,7 +199,12 @@ impl SnapshotStore {
         }
     }
 
-    /// Renames every snapshot out of the way: the rows that belong to them are lost.
+    /// Renames every snapshot so that it is no longer used. Call this when the rows that the snapshots depend on are
+    /// lost.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if a file cannot be renamed or the directory cannot be synced.
     pub fn quarantine_all(&self) -> io::Result<()> {
         let mut published = self.inner.published.lock();
         for info in published.drain(..) {
@@ -186,7 +213,11 @@ impl SnapshotStore {
         sync_dir(&self.inner.folder)
     }
 
-    /// Begins to take the file of another replica's snapshot.
+    /// Starts receiving a snapshot file from another replica.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the temporary file cannot be created, or if an earlier sync failure stopped the store.
     pub fn begin_receive(&self) -> io::Result<SnapshotReceiver> {
         self.inner.fail_stop.check()?;
         Ok(SnapshotReceiver {
@@ -196,7 +227,7 @@ impl SnapshotStore {
     }
 }
 
-/// The state of a snapshot, checked while it is read.
+/// A reader for a snapshot's state that verifies the checksum when it reaches the end.
 pub struct SnapshotReader {
     left: u64,
     state: Hashing<BufReader<File>>,
@@ -204,7 +235,11 @@ pub struct SnapshotReader {
 }
 
 impl SnapshotReader {
-    /// Reads what is left and checks it: for a user who stops at the last byte that it needs.
+    /// Reads any remaining bytes and verifies the checksum. Call this if you stopped reading before end of file.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the read fails, the file is truncated, or the checksum does not match.
     pub fn finish(mut self) -> io::Result<()> {
         io::copy(&mut self, &mut io::sink()).map(drop)
     }
@@ -216,7 +251,7 @@ impl Read for SnapshotReader {
         if most > 0 {
             let count = self.state.read(&mut to[..most])?;
             if count == 0 {
-                return Err(format::damaged("the state is cut short"));
+                return Err(format::damaged("the snapshot is truncated"));
             }
             self.left -= count as u64;
             return Ok(count);
@@ -229,19 +264,23 @@ impl Read for SnapshotReader {
     }
 }
 
-/// The file of a snapshot, for sending.
+/// An open snapshot file that can be sent to another replica in chunks.
 pub struct SnapshotFile {
     file: File,
     info: SnapshotInfo,
 }
 
 impl SnapshotFile {
-    /// Which snapshot it is.
+    /// Returns the snapshot's metadata, size and path.
     pub fn info(&self) -> &SnapshotInfo {
         &self.info
     }
 
-    /// Bytes from `offset` on, at most `max_bytes`; none at the end.
+    /// Reads up to `max_bytes` starting at `offset`. Returns an empty buffer at the end of the file.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the read fails or the file is shorter than its recorded size.
     pub fn read_chunk(&self, offset: u64, max_bytes: usize) -> io::Result<Bytes> {
         let left = usize::try_from(self.info.file_bytes.saturating_sub(offset)).unwrap_or(usize::MAX);
         let mut chunk = vec![0; left.min(max_bytes)];
@@ -250,17 +289,22 @@ impl SnapshotFile {
     }
 }
 
-/// A snapshot that arrives; dropped unfinished, it leaves nothing.
+/// A snapshot file that is being received in chunks. Dropping it before it is finished deletes the file.
 pub struct SnapshotReceiver {
     partial: Partial,
     received: u64,
 }
 
 impl SnapshotReceiver {
-    /// Takes the next chunk; `offset` must be where the last one ended.
+    /// Appends the next chunk to the file.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`io::ErrorKind::InvalidInput`] if `offset` is not where the previous chunk ended. Also fails if the
+    /// write fails.
     pub fn append_chunk(&mut self, offset: u64, chunk: &[u8]) -> io::Result<()> {
         if offset != self.received {
-            let reason = format!("chunk at {offset}, but {} bytes are here", self.received);
+            let reason = format!("snapshot chunk has offset {offset}, expected {}", self.received);
             return Err(io::Error::new(io::ErrorKind::InvalidInput, reason));
         }
         (&self.partial.file).write_all(chunk)?;
@@ -268,12 +312,16 @@ impl SnapshotReceiver {
         Ok(())
     }
 
-    /// Bytes taken so far.
+    /// Returns the number of bytes received so far, which is the offset of the next chunk.
     pub fn received_bytes(&self) -> u64 {
         self.received
     }
 
-    /// Checks the whole file and its shard, and publishes it; durable on return.
+    /// Verifies the received file and publishes it. The snapshot is durable on return.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the file is incomplete, damaged or from another shard, or if an I/O operation fails.
     pub fn finish(self) -> io::Result<SnapshotInfo> {
         let verified = verify(&self.partial.path, self.partial.inner.shard);
         let meta = verified.inspect_err(|error| instruments::failed("snapshot_receive", error))?;
@@ -281,7 +329,7 @@ impl SnapshotReceiver {
     }
 }
 
-/// A file that is not published yet; removed when dropped.
+/// An unpublished snapshot file, which is deleted on drop.
 struct Partial {
     inner: Arc<Inner>,
     file: File,
@@ -325,7 +373,7 @@ impl Partial {
 
 impl Drop for Partial {
     fn drop(&mut self) {
-        // Published, it has another name by now.
+        // This fails harmlessly if the file was published, because it has been renamed.
         let _ = fs::remove_file(&self.path);
     }
 }
@@ -339,12 +387,12 @@ fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
 
 fn quarantine(path: &Path, error: &io::Error) -> io::Result<()> {
     instruments::corruption("snapshot");
-    tracing::error!(path = %path.display(), %error, "a snapshot is damaged; it is set aside");
+    tracing::error!(path = %path.display(), %error, "quarantining a damaged snapshot");
     fs::rename(path, with_suffix(path, "damaged"))?;
     sync_dir(path.parent().unwrap_or(Path::new(".")))
 }
 
-/// Removes what was not finished, and reads the headers of what was.
+/// Deletes partial files and reads the headers of the published snapshots. Files with damaged headers are quarantined.
 fn find_published(folder: &Path, shard: ShardId) -> io::Result<Vec<SnapshotInfo>> {
     let mut published = Vec::new();
     for entry in fs::read_dir(folder)? {
@@ -371,25 +419,25 @@ fn find_published(folder: &Path, shard: ShardId) -> io::Result<Vec<SnapshotInfo>
     Ok(published)
 }
 
-/// Reads a whole file and checks all of it.
+/// Reads a whole snapshot file, verifies its checksums and length, and returns its metadata.
 fn verify(path: &Path, shard: ShardId) -> io::Result<SnapshotMeta> {
     let mut file = BufReader::with_capacity(256 << 10, open(path)?);
     let header = Header::read(&mut file, shard)?;
     let mut state = Hashing::new(file);
     let state_bytes = io::copy(&mut (&mut state).take(header.state_bytes), &mut io::sink())?;
     if state_bytes != header.state_bytes {
-        return Err(format::damaged("the state is cut short"));
+        return Err(format::damaged("the snapshot is truncated"));
     }
     state.check_trailer()?;
     let mut file = state.into_inner();
     let end = file.stream_position()?;
     if file.seek(SeekFrom::End(0))? != end {
-        return Err(format::damaged("there is something behind the checksum"));
+        return Err(format::damaged("the snapshot has trailing data after its checksum"));
     }
     Ok(header.meta)
 }
 
-/// Brings what it writes to disk bit by bit. Hundreds of megabytes at once would stand before every flush of the logs.
+/// A writer that syncs incrementally. Syncing hundreds of megabytes at once would stall log flushes.
 struct Paced<'a> {
     file: &'a File,
     unsynced: usize,

@@ -94,7 +94,7 @@ async fn a_replica_stops_at_an_undecodable_snapshot_whether_received_or_stored()
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_leader_refuses_local_and_forwarded_commands_that_would_stop_replicas() {
     let cluster = Cluster::start(1, 10_000).await;
-    let undecodable = InvalidCommand::Undecodable("not readable: unknown command".to_owned());
+    let undecodable = InvalidCommand::Undecodable("malformed data: unknown command".to_owned());
     let too_new = InvalidCommand::VersionNotEnabled { needs: 2, on: 1 };
     for node in 1..=3 {
         for (command, why) in [("garbage", &undecodable), ("needs version 2", &too_new)] {

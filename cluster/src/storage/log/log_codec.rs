@@ -1,9 +1,8 @@
-//! How positions, entries and votes lie in the records of `raft-log`.
+//! The encoding of positions, entries and votes in `raft-log` records.
 //!
-//! That crate checksums whole records and takes "the file ends within a record" for a torn tail, which it cuts off. A
-//! flipped bit in a length or in a record's type must not look like that, or it would silently cost the acknowledged
-//! records behind it. So every part begins with a mark and a header with a checksum of its own: damage is found there,
-//! as damage, before any length is believed.
+//! `raft-log` checksums whole records, and truncates a file that ends in the middle of one. A flipped bit in a length
+//! or a record type could look the same and silently discard the acknowledged records after it. Each part therefore
+//! starts with a marker and a header with its own checksum, which is verified before any length is trusted.
 
 use std::cmp::Ordering;
 use std::io::{self, Read, Write};
@@ -16,13 +15,13 @@ use crate::storage::LogPosition;
 
 const POSITION_MARK: u8 = b'P';
 const ENTRY_MARK: u8 = b'E';
-/// Long, so that the shortest vote is no shorter than a position: see [`read_header`].
+/// Long enough that the shortest vote is no shorter than a position; see [`read_header`].
 pub(super) const VOTE_MARK: [u8; 8] = *b"kaiwa-vo";
 
-/// Reads a part's fixed header, the last four bytes of which are the checksum of the rest.
+/// Reads and verifies a fixed-size header whose last four bytes are a CRC-32 of the rest.
 ///
-/// A header is never longer than the shortest record of another type, so a flipped type ends in a wrong checksum here
-/// and not in the end of the file.
+/// A header is never longer than the shortest record of another type. A corrupted type therefore causes a checksum
+/// error instead of an unexpected end of file.
 fn read_header<const N: usize>(mut from: impl Read, mark: &[u8], what: &str) -> io::Result<[u8; N]> {
     let mut header = [0; N];
     from.read_exact(&mut header)?;
@@ -60,10 +59,10 @@ fn read_bytes(mut from: impl Read, length: u32) -> io::Result<Bytes> {
 }
 
 fn length_u32(bytes: &Bytes) -> io::Result<u32> {
-    u32::try_from(bytes.len()).map_err(|_| io::Error::new(io::ErrorKind::InvalidInput, "more than 4 GiB in one record"))
+    u32::try_from(bytes.len()).map_err(|_| io::Error::new(io::ErrorKind::InvalidInput, "log record exceeds 4 GiB"))
 }
 
-/// A position in the log, on disk 29 bytes.
+/// A log position, encoded in 29 bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct WalPosition(pub LogPosition);
 
@@ -92,7 +91,7 @@ impl Decode for WalPosition {
     }
 }
 
-/// The bytes of an entry.
+/// The payload of a log entry.
 #[derive(Clone, Debug)]
 pub(super) struct WalEntry(pub Bytes);
 
@@ -106,17 +105,17 @@ impl Encode for WalEntry {
 
 impl Decode for WalEntry {
     fn decode<R: Read>(mut from: R) -> io::Result<Self> {
-        let header = read_header::<9>(&mut from, &[ENTRY_MARK], "length of an entry")?;
+        let header = read_header::<9>(&mut from, &[ENTRY_MARK], "entry length")?;
         Ok(Self(read_bytes(from, u32::from_be_bytes(array(&header[1..5])))?))
     }
 }
 
-/// A vote, and how many flushes there were: each flush ends with one (see `log/torn.rs`).
+/// A vote with a flush counter. Every flush ends with one such record (see `log/torn.rs`).
 ///
-/// The user's bytes have no order, which `raft-log` asks for, so it gets a number: later is greater.
+/// `raft-log` requires ordered votes, but the vote's bytes are opaque, so each record carries an increasing number.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct WalVote {
-    /// The vote's own count, then [`FLUSH_BITS`] for that of the flushes.
+    /// The vote counter in the high bits, and the flush counter in the low [`FLUSH_BITS`].
     number: u64,
     pub bytes: Bytes,
 }
@@ -125,14 +124,14 @@ pub(super) struct WalVote {
 const FLUSH_BITS: u32 = 40;
 
 impl WalVote {
-    /// What follows `before`.
+    /// Creates a vote that is ordered after `before`.
     pub(super) fn after(before: Option<&Self>, bytes: Bytes) -> Self {
         let (votes, flush) = before.map_or((0, 0), |vote| (vote.number >> FLUSH_BITS, vote.flush()));
         let number = (votes + 1) << FLUSH_BITS | flush;
         Self { number, bytes }
     }
 
-    /// The same vote, at the end of the next flush.
+    /// Returns the same vote with the flush counter incremented.
     pub(super) fn next_flush(&self) -> Self {
         Self {
             number: self.number + 1,
@@ -140,7 +139,7 @@ impl WalVote {
         }
     }
 
-    /// The number of the flush.
+    /// Returns the flush counter.
     pub(super) fn flush(&self) -> u64 {
         self.number & ((1 << FLUSH_BITS) - 1)
     }
@@ -180,7 +179,7 @@ impl Decode for WalVote {
     }
 }
 
-/// The types of the log of a shard.
+/// The `raft-log` type configuration for a shard's log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct WalTypes;
 

@@ -18,18 +18,20 @@ fn entry(term: u64, index: u64) -> (LogPosition, Bytes) {
     )
 }
 
-/// In memory where there is such a place: these tests ask what is written, not whether the disk keeps it.
+/// Creates a temporary directory, in memory if possible. These tests check content, not durability.
 fn folder() -> tempfile::TempDir {
     tempfile::tempdir_in("/dev/shm")
         .or_else(|_| tempfile::tempdir())
         .unwrap()
 }
 
-/// Calls, and waits for the callback.
+/// Runs a log operation and waits for its callback.
 fn flushed(call: impl FnOnce(OnFlushed) -> io::Result<()>) -> io::Result<()> {
     let (sender, receiver) = mpsc::sync_channel(1);
     call(Box::new(move |result| drop(sender.send(result))))?;
-    receiver.recv_timeout(Duration::from_secs(30)).expect("called back")
+    receiver
+        .recv_timeout(Duration::from_secs(30))
+        .expect("the callback should run")
 }
 
 fn append(log: &WalLog, entries: impl IntoIterator<Item = (LogPosition, Bytes)>) -> io::Result<()> {
@@ -107,7 +109,7 @@ fn callbacks_come_in_order_and_appends_share_flushes() {
 }
 
 #[test]
-fn what_cannot_be_is_refused_and_changes_nothing() {
+fn invalid_changes_are_rejected_without_effect() {
     let folder = folder();
     let log = WalLog::open(folder.path()).unwrap();
     append(&log, (0..5).map(|index| entry(2, index))).unwrap();
@@ -127,7 +129,7 @@ fn what_cannot_be_is_refused_and_changes_nothing() {
 }
 
 #[test]
-fn committed_is_never_ahead_of_what_can_be_read() {
+fn commit_position_never_exceeds_stored_entries() {
     let folder = folder();
     let log = WalLog::open(folder.path()).unwrap();
     append(&log, (0..5).map(|index| entry(1, index))).unwrap();
@@ -141,7 +143,7 @@ fn committed_is_never_ahead_of_what_can_be_read() {
 }
 
 #[test]
-fn a_snapshot_of_another_history_replaces_the_uncommitted_tail() {
+fn conflicting_snapshot_replaces_uncommitted_tail() {
     for (snapshot, rest) in [
         (position(3, 3), None),
         (position(2, 20), None),
@@ -161,7 +163,7 @@ fn a_snapshot_of_another_history_replaces_the_uncommitted_tail() {
 }
 
 #[test]
-fn files_that_are_purged_go_away() {
+fn purged_files_are_deleted() {
     let folder = folder();
     let log = WalLog::open(folder.path()).unwrap();
     let large = Bytes::from(vec![7; 4 << 20]);
@@ -171,7 +173,7 @@ fn files_that_are_purged_go_away() {
     assert_eq!(
         log.read(0, 1).unwrap()[0].1,
         large,
-        "from disk, when no longer in memory"
+        "evicted entries are read from disk"
     );
     let before = log.bytes();
     assert!(wal_files(folder.path()).len() > 1);
@@ -182,8 +184,8 @@ fn files_that_are_purged_go_away() {
 }
 
 #[test]
-fn a_torn_tail_is_cut_off() {
-    /// Type, header, a vote of one byte, checksum.
+fn torn_tail_is_truncated() {
+    /// The size of a flush marker: record type, header, one-byte vote and checksum.
     const MARK_BYTES: u64 = 4 + 24 + 1 + 8;
     let folder = folder();
     let (file, whole) = {
@@ -211,7 +213,7 @@ fn a_torn_tail_is_cut_off() {
         bytes.resize(bytes.len() + zeros, 0);
         fs::write(&file, bytes).unwrap();
         let log = WalLog::open(folder.path()).unwrap();
-        // Behind the last entry there is only the mark that ends a flush.
+        // Only the flush marker follows the last entry.
         let whole = if torn + MARK_BYTES < length { 2 } else { 3 };
         let expected: Vec<_> = (0..whole).map(|index| entry(1, index)).collect();
         assert_eq!(log.read(0, 9).unwrap(), expected, "torn at {torn} of {length}");
@@ -220,9 +222,9 @@ fn a_torn_tail_is_cut_off() {
     }
 }
 
-/// A power cut keeps some pages of what was not yet synced. The same holes in older records are damage.
+/// A power failure persists only some unsynced pages. The same holes in older records are corruption.
 #[test]
-fn a_flush_that_lacks_pages_is_cut_off_and_rot_is_not() {
+fn torn_flush_is_truncated_but_corruption_is_reported() {
     const PAGE: usize = 4096;
     let large = |index| (position(1, index), Bytes::from(vec![b'a' + index as u8; 2_500]));
     let folder = folder();
@@ -240,7 +242,7 @@ fn a_flush_that_lacks_pages_is_cut_off_and_rot_is_not() {
         let log = WalLog::open(folder.path());
         log.map(|log| log.state().unwrap().last.unwrap().index)
     };
-    // Each page arrived or did not; the last one did, or it would only be short.
+    // `choice` is a bitmask of lost pages. The last page is always kept, since losing it would only shorten the file.
     let holes = |synced: &[u8], whole: &[u8], choice: usize| {
         let mut torn = whole.to_vec();
         let pages = (synced.len() / PAGE..whole.len() / PAGE).enumerate();
@@ -262,9 +264,9 @@ fn a_flush_that_lacks_pages_is_cut_off_and_rot_is_not() {
     }
 }
 
-/// Whatever bit is flipped: the log says that it is damaged, or it still holds all that was acknowledged.
+/// Flipping any single bit must make the log report damage when it is opened.
 #[test]
-fn no_flipped_bit_goes_unnoticed() {
+fn every_flipped_bit_is_detected() {
     let folder = folder();
     let write = |last: &dyn Fn(&WalLog)| {
         let _ = fs::remove_dir_all(folder.path().join("wal"));
@@ -303,7 +305,7 @@ fn no_flipped_bit_goes_unnoticed() {
 }
 
 #[test]
-fn a_log_that_vanished_is_not_taken_for_a_new_one() {
+fn missing_log_files_are_reported_as_damage() {
     let folder = folder();
     drop(WalLog::open(folder.path()).unwrap());
     fs::remove_dir_all(folder.path().join("wal")).unwrap();
@@ -313,7 +315,7 @@ fn a_log_that_vanished_is_not_taken_for_a_new_one() {
 }
 
 #[test]
-fn a_log_opens_once() {
+fn open_log_is_locked() {
     let folder = folder();
     let _log = WalLog::open(folder.path()).unwrap();
     assert!(matches!(WalLog::open(folder.path()), Err(StorageError::InUse { .. })));
@@ -324,7 +326,7 @@ fn after_a_failure_every_call_gives_the_first_error() {
     let folder = folder();
     let log = WalLog::open(folder.path()).unwrap();
     append(&log, [entry(1, 0)]).unwrap();
-    // The next file cannot be created in a folder that is gone.
+    // Removing the directory makes the creation of the next file fail.
     fs::remove_dir_all(folder.path().join("wal")).unwrap();
     let large = Bytes::from(vec![0; limits::LOG_CHUNK_BYTES]);
     append(&log, [(position(1, 1), large)]).unwrap_err();
@@ -340,7 +342,7 @@ fn after_a_failure_every_call_gives_the_first_error() {
     assert_eq!(log.save_committed(Some(position(1, 0))).unwrap_err().to_string(), first);
 }
 
-/// The log of the simulation takes, refuses and answers what the real one does, or the simulation proves nothing.
+/// The simulation is only meaningful if its log accepts, rejects and returns the same things as the real one.
 #[tokio::test(start_paused = true)]
 async fn the_simulated_log_behaves_like_the_real_one() {
     for seed in 0..60 {
@@ -353,7 +355,7 @@ async fn the_simulated_log_behaves_like_the_real_one() {
         for step in 0..60 {
             term += u64::from(random.random_bool(0.1));
             let last = real.state().unwrap().last.map_or(0, |last| last.index);
-            // Mostly what makes sense, sometimes not.
+            // Most operations are valid, but some are not.
             let held = real.read(0, last + 1).unwrap();
             let near = last.saturating_sub(random.random_range(0..8)) + random.random_range(0..3);
             let known = held
@@ -385,7 +387,7 @@ async fn the_simulated_log_behaves_like_the_real_one() {
                 "seed {seed}, step {step}, choice {choice}, {some:?}"
             );
             if random.random_bool(0.1) {
-                // A clean stop of the one is a pause of the other.
+                // Reopening the real log corresponds to flushing and then crashing the simulated one.
                 drop(real);
                 real = WalLog::open(folder.path()).unwrap();
                 simulated

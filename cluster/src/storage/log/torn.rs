@@ -1,19 +1,19 @@
-//! A flush that a power cut tore apart.
+//! Recovery from a flush that was torn by a power failure.
 //!
-//! The disk takes the pages of a flush in any order. When the power fails, the file may be as long as it should be and lack a
-//! page in the middle: it reads as zeros, with whole records behind it. Nothing of that flush was acknowledged, so it can be
-//! cut off. But a page of acknowledged records that rots away later looks the same, and must not be cut off.
+//! A disk writes the pages of a flush in any order. After a power failure, a file can have its full length but contain
+//! a zeroed page followed by intact records. That flush was never acknowledged, so it can be truncated. Later
+//! corruption of an acknowledged page looks the same, but must not be truncated.
 //!
-//! Flushes tell the two apart. They come one after the other, each ends with its number, and so a number behind the hole that
-//! is not the next one proves that the flush with the hole had reached the disk:
+//! Flush numbers distinguish the two cases. Flushes are sequential, and each ends with its number. If a later flush's
+//! number follows the hole, the flush with the hole had reached the disk:
 //!
 //! ```text
 //!   … records, 7 │ records, [hole], records, 8           torn: 8 was never acknowledged
 //!   … records, 7 │ records, [hole], records, 8 │ …, 9    damaged: 9 began when 8 was on disk
 //! ```
 //!
-//! The marks are what Alagappan and others, "Protocol-Aware Recovery for Consensus-Based Storage" (FAST 2018), call persist
-//! records.
+//! These markers are the persist records of Alagappan et al., "Protocol-Aware Recovery for Consensus-Based Storage"
+//! (FAST 2018).
 
 use std::fs::{self, OpenOptions};
 use std::io;
@@ -26,12 +26,13 @@ use raft_log::{RaftLogAction, RaftLogRecord, WALRecord};
 use super::RaftLog;
 use super::log_codec::{VOTE_MARK, WalTypes, WalVote};
 
-/// What a disk writes whole or not at all, and what a file system keeps in memory.
+/// The page size, which is assumed to be the unit of atomic disk writes.
 const PAGE: usize = 4096;
-/// Every record begins with its type, mostly zeros: so few zeros before a page's end prove nothing.
+/// The size of a record's type field. It is mostly zeros, so this many zeros at the end of a page do not indicate a
+/// hole.
 const TYPE_BYTES: usize = 4;
 
-/// Opens the log; a last flush that a power cut tore apart is cut off first.
+/// Opens the log, truncating the last flush if a power failure tore it.
 pub(super) fn open(wal_folder: &Path) -> io::Result<RaftLog> {
     let config = Arc::new(super::wal_config(wal_folder));
     let error = match RaftLog::open(config.clone()) {
@@ -43,16 +44,16 @@ pub(super) fn open(wal_folder: &Path) -> io::Result<RaftLog> {
     };
     tracing::warn!(
         bytes,
-        "a power cut tore the log's last flush, which nobody was told of: it is cut off"
+        "truncated the log's last flush, which was torn by a power failure and never acknowledged"
     );
     RaftLog::open(config)
 }
 
-/// Cuts off the last flush when a power cut took pages out of it; how many bytes that were.
+/// Truncates a torn last flush and returns the number of bytes removed.
 ///
-/// `None` when it is none of this: then the log is damaged, and nothing was changed.
+/// Returns `None` and changes nothing if a torn flush does not explain the damage.
 fn cut_off(wal_folder: &Path) -> io::Result<Option<usize>> {
-    // The file before the newest is synced before the newest begins.
+    // Only the newest file can be torn, because each file is synced before the next is created.
     let Some(newest) = super::chunks(wal_folder)?.into_iter().max() else {
         return Ok(None);
     };
@@ -69,7 +70,7 @@ fn cut_off(wal_folder: &Path) -> io::Result<Option<usize>> {
     Ok(Some(bytes.len() - end))
 }
 
-/// Where the first record begins that cannot be read, and the number of the last flush before it.
+/// Returns the offset of the first unreadable record and the number of the last flush before it.
 fn whole_records(bytes: &[u8]) -> Option<(usize, u64)> {
     let mut rest = bytes;
     let mut last_flush = None;
@@ -87,7 +88,7 @@ fn whole_records(bytes: &[u8]) -> Option<(usize, u64)> {
     None
 }
 
-/// Whether a page is all zeros, from `start` on, and more follows it.
+/// Returns whether a zeroed page, or the zeroed rest of one, lies at or after `start` and is followed by more data.
 fn lacks_a_page(bytes: &[u8], mut start: usize) -> bool {
     loop {
         let end = (start / PAGE + 1) * PAGE;
@@ -101,7 +102,7 @@ fn lacks_a_page(bytes: &[u8], mut start: usize) -> bool {
     }
 }
 
-/// The highest number of a flush among records of which not all can be read.
+/// Returns the highest flush number found by scanning partly unreadable records.
 fn newest_flush(bytes: &[u8]) -> Option<u64> {
     let starts = (0..bytes.len()).filter(|at| bytes[*at..].starts_with(&VOTE_MARK));
     starts

@@ -1,4 +1,4 @@
-//! Opens the rows, or sets them aside when they are damaged.
+//! Opens the row store, and quarantines it if it is damaged.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -16,18 +16,24 @@ use super::{Queue, RowsOpened, Shared, SledRows, SyncState, run_sled, writer};
 use crate::limits;
 use crate::state_machine::ShardId;
 
-/// sled's own folder.
+/// The subdirectory that holds sled's files.
 const SLED_DIR: &str = "sled";
-/// sled's own file in it.
+/// sled's data file within [`SLED_DIR`].
 const SLED_FILE: &str = "db";
-/// Says that there has been a store, so that one that vanished is not taken for a new one.
+/// A marker file that distinguishes a store whose files were lost from a new one.
 const CREATED_MARK: &str = "rows-created";
 const LOCK_FILE: &str = "lock";
-/// A closed sled may hold its file for so long.
+/// How long to wait for a closed sled instance to release its file lock.
 const SLED_RELEASE_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl SledRows {
-    /// Opens the rows of this node, which live in `folder`; makes a new store when there has never been one.
+    /// Opens the row store in `folder`, or creates it if it never existed. A damaged store is quarantined and replaced
+    /// with an empty one.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`StorageError::InUse`] if the store is already open. Returns [`StorageError::Io`] if an I/O operation
+    /// fails or the store's schema is unsupported.
     pub fn open(folder: &Path) -> Result<RowsOpened, StorageError> {
         let failed = |source| StorageError::Io {
             folder: folder.to_owned(),
@@ -39,7 +45,7 @@ impl SledRows {
         let mark = folder.join(CREATED_MARK);
         if !mark.exists() {
             if path.exists() {
-                // Its creation was interrupted; nothing in it was ever promised.
+                // Creation was interrupted, so the store holds no acknowledged data.
                 fs::remove_dir_all(&path).map_err(failed)?;
             }
             let rows = Self::create(&path, lock).map_err(failed)?;
@@ -57,7 +63,7 @@ impl SledRows {
         };
         instruments::corruption("kv");
         let quarantine = quarantine(&path).map_err(failed)?;
-        tracing::error!(folder = %folder.display(), %error, "the rows are damaged; they are set aside, to be refilled");
+        tracing::error!(folder = %folder.display(), %error, "the row store is damaged and must be rebuilt");
         let rows = Self::create(&path, lock).map_err(failed)?;
         Ok(RowsOpened::Resync {
             rows,
@@ -75,7 +81,7 @@ impl SledRows {
         Ok(rows)
     }
 
-    /// What was read back counts from now on: it is made durable, wherever an earlier process left it.
+    /// Syncs the database, so that everything an earlier process wrote is durable, and starts the writer thread.
     fn start(path: &Path, db: sled::Db, applied: BTreeMap<ShardId, u64>, lock: File) -> io::Result<Self> {
         let file = File::open(path.join(SLED_FILE))?;
         let queue = Queue {
@@ -108,7 +114,7 @@ impl SledRows {
     }
 }
 
-/// sled's error about its lock cannot be told from others, so we have a lock of our own.
+/// Takes an exclusive lock on the directory. sled has its own lock, but no distinct error for a conflict.
 fn lock(folder: &Path) -> Result<File, StorageError> {
     let failed = |source| StorageError::Io {
         folder: folder.to_owned(),
@@ -133,12 +139,12 @@ fn lock(folder: &Path) -> Result<File, StorageError> {
 fn open_sled(path: &Path) -> io::Result<sled::Db> {
     let config = sled::Config::new()
         .path(path)
-        // Above a quarter of a segment sled would put a page into a blob, which nobody syncs.
+        // sled stores pages larger than a quarter of a segment as blobs, which are never synced.
         .segment_size(16 << 20)
-        // Durability is the barrier's; sled's own flushes would only disturb it.
+        // The barrier provides durability. Periodic flushes would only interfere with it.
         .flush_every_ms(None)
         .cache_capacity(limits::ROWS_CACHE_BYTES);
-    // Our own lock is ours by now, so whoever still has sled's is a store that was closed: sled lets go in the background.
+    // We hold the directory lock, so only a closed store can hold sled's lock. sled releases it in the background.
     let until = Instant::now() + SLED_RELEASE_TIMEOUT;
     loop {
         match run_sled(|| config.open()) {
@@ -150,33 +156,33 @@ fn open_sled(path: &Path) -> io::Result<sled::Db> {
     }
 }
 
-/// Opens sled and checks what must be there.
+/// Opens an existing database, checks its schema, and returns it with each shard's applied index.
 fn open_existing(path: &Path) -> io::Result<(sled::Db, BTreeMap<ShardId, u64>)> {
     let file_bytes = fs::metadata(path.join(SLED_FILE)).map(|metadata| metadata.len());
     match file_bytes {
         Ok(bytes) if bytes > 0 => {}
-        Ok(_) => return Err(rows_codec::damaged("sled's file is empty")),
+        Ok(_) => return Err(rows_codec::damaged("the row store's data file is empty")),
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
-            return Err(rows_codec::damaged("sled's file is gone"));
+            return Err(rows_codec::damaged("the row store's data file is missing"));
         }
         Err(error) => return Err(error),
     }
     forget_cached(&path.join(SLED_FILE))?;
     let db = open_sled(path)?;
     let schema = run_sled(|| db.get(rows_codec::SCHEMA_KEY))?;
-    let schema = schema.ok_or_else(|| rows_codec::damaged("the schema's row is gone"))?;
+    let schema = schema.ok_or_else(|| rows_codec::damaged("the row store's schema version is missing"))?;
     if *schema != rows_codec::SCHEMA.to_be_bytes() {
-        // Not damage: an older version of the program must not set a newer store aside.
+        // Not reported as damage, because an older build must not quarantine a newer store.
         return Err(io::Error::new(
             io::ErrorKind::Unsupported,
-            format!("rows of schema {schema:?}"),
+            format!("unsupported row store schema {schema:?}"),
         ));
     }
     let applied = read_applied(&db)?;
     Ok((db, applied))
 }
 
-/// The applied index of every shard that has one.
+/// Returns the applied index of every shard that has one.
 fn read_applied(db: &sled::Db) -> io::Result<BTreeMap<ShardId, u64>> {
     let mut applied = BTreeMap::new();
     let mut from = vec![0; 4];
@@ -197,7 +203,7 @@ fn read_applied(db: &sled::Db) -> io::Result<BTreeMap<ShardId, u64>> {
     Ok(applied)
 }
 
-/// Damage is told from a system that refuses. What sled cannot read comes as damage, or as the end of a file.
+/// Returns whether `error` indicates damaged data rather than a system failure.
 fn is_damage(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof) && !is_full(error)
 }

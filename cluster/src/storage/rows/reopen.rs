@@ -1,4 +1,4 @@
-//! Rows that are opened again after the disk was full, behind the same handle.
+//! A row store that can be reopened behind the same handle after the disk was full.
 
 use std::io;
 use std::path::PathBuf;
@@ -13,20 +13,20 @@ use super::super::RowStore;
 use super::{RowsOpened, SledRows};
 use crate::state_machine::{Row, ShardId};
 
-/// How long calls that are under way may hold a store that failed.
+/// How long to wait for calls in progress to release a failed store.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The node's rows; what is behind it changes when they are opened again.
+/// A [`RowStore`] that replaces its underlying database when it is reopened.
 pub(crate) struct ReopenedRows {
     folder: PathBuf,
-    /// `None` while there is none: the old one was closed, and a new one could not be opened.
+    /// `None` if the old store was closed and a new one could not be opened.
     open: RwLock<Option<Arc<SledRows>>>,
-    /// One opens at a time.
+    /// Serializes calls to `reopen`.
     opening: Mutex<()>,
 }
 
 impl ReopenedRows {
-    /// Over `rows`, which live in `folder`.
+    /// Wraps `rows`, which were opened from `folder`.
     pub(crate) fn new(folder: PathBuf, rows: SledRows) -> Self {
         Self {
             folder,
@@ -39,7 +39,7 @@ impl ReopenedRows {
         self.open.read().clone().ok_or_else(closed)
     }
 
-    /// Waits for those who are still in it; its failure has woken all who waited inside.
+    /// Closes the store once all calls in progress have returned. Its failure has already woken any blocked callers.
     fn close(&self) -> io::Result<()> {
         let Some(rows) = self.open.write().take() else {
             return Ok(());
@@ -55,7 +55,10 @@ impl ReopenedRows {
                 }
                 Err(held) => {
                     *self.open.write() = Some(held);
-                    return Err(io::Error::new(io::ErrorKind::ResourceBusy, "the rows are still in use"));
+                    return Err(io::Error::new(
+                        io::ErrorKind::ResourceBusy,
+                        "the row store is still in use",
+                    ));
                 }
             }
         }
@@ -63,9 +66,12 @@ impl ReopenedRows {
     }
 }
 
-/// The kind of what closed them, so that who meets it waits for room as well.
+/// Returns the error for a closed store. Its kind is `StorageFull`, so that callers also wait for disk space.
 fn closed() -> io::Error {
-    io::Error::new(io::ErrorKind::StorageFull, "the rows are closed until there is room")
+    io::Error::new(
+        io::ErrorKind::StorageFull,
+        "the row store is closed until disk space is available",
+    )
 }
 
 impl RowStore for ReopenedRows {
@@ -135,7 +141,7 @@ impl RowStore for ReopenedRows {
         self.close()?;
         match SledRows::open(&self.folder)? {
             RowsOpened::Ready(rows) => *self.open.write() = Some(Arc::new(rows)),
-            // With them go snapshots, and perhaps the whole node: that is for the start of a node to say.
+            // Recovering from damage affects snapshots and possibly the whole node, so it is left to the next startup.
             RowsOpened::Resync { reason, .. } => return Err(io::Error::new(io::ErrorKind::InvalidData, reason)),
         }
         Ok(())
@@ -161,16 +167,16 @@ mod tests {
     }
 
     #[test]
-    fn rows_that_found_no_room_are_opened_again_with_what_was_durable() {
+    fn reopening_after_full_disk_keeps_durable_rows() {
         let folder = tempfile::tempdir().unwrap();
         let RowsOpened::Ready(store) = SledRows::open(folder.path()).unwrap() else {
-            panic!("a new store is whole");
+            panic!("a new store should be intact");
         };
         let rows = ReopenedRows::new(folder.path().to_owned(), store);
         rows.write(SHARD, 1, row(1)).unwrap();
         rows.barrier(SHARD, 1).unwrap();
         rows.reopen().unwrap();
-        assert_eq!(held(&rows), [1], "what is well is left alone");
+        assert_eq!(held(&rows), [1], "a healthy store is unchanged");
 
         let full = io::Error::from(io::ErrorKind::StorageFull);
         rows.rows().unwrap().shared.fail("test", &full);
@@ -178,7 +184,7 @@ mod tests {
         assert!(rows.write(SHARD, 2, row(2)).is_err());
         assert!(rows.durable_index(SHARD).is_err());
 
-        // Somebody who is still in it is waited for.
+        // Reopening waits for a reader that still holds the store.
         let held_by_a_reader = rows.rows().unwrap();
         let reader = thread::spawn(move || {
             thread::sleep(Duration::from_millis(50));

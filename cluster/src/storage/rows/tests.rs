@@ -13,7 +13,7 @@ const SHARD: ShardId = ShardId(3);
 fn open(folder: &Path) -> SledRows {
     match SledRows::open(folder).unwrap() {
         RowsOpened::Ready(rows) => rows,
-        RowsOpened::Resync { reason, .. } => panic!("refill: {reason}"),
+        RowsOpened::Resync { reason, .. } => panic!("unexpected damage: {reason}"),
     }
 }
 
@@ -62,14 +62,14 @@ fn rows_and_applied_index_survive_a_restart() {
     assert_eq!(rows.get(SHARD, 0, b"a").unwrap(), None);
     assert_eq!(rows.get(SHARD, 0, b"b").unwrap().as_deref(), Some(&b"2"[..]));
     assert_eq!(rows.get(SHARD, 1, b"").unwrap().as_deref(), Some(&b"other table"[..]));
-    // The log is applied again from an older snapshot: what is there stays.
+    // Replaying the log from an older snapshot does not overwrite newer rows.
     rows.write(SHARD, 1, vec![row(0, b"a", Some("1")), row(0, b"b", Some("2"))])
         .unwrap();
     assert_eq!(rows.get(SHARD, 0, b"a").unwrap(), None);
     assert_eq!(rows.durable_index(ShardId(u32::MAX)).unwrap(), 0);
 }
 
-/// Reads equal those of a plain map, whether rows are still queued or in sled, for any range and limit.
+/// Reads match a `BTreeMap` model for any range and limit, whether rows are queued or in sled.
 #[test]
 fn reads_see_everything_that_was_written() {
     let folder = tempfile::tempdir().unwrap();
@@ -111,7 +111,7 @@ fn reads_see_everything_that_was_written() {
     }
 }
 
-/// Rows of runs, kept together or alone, with gaps, over restarts and in another replica: all reads equal those of a plain map.
+/// Reads of runs match a `BTreeMap` model, with gaps, across restarts and after an export to another replica.
 #[test]
 fn runs_read_like_rows() {
     const TABLE: u8 = RUN_TABLES_FROM;
@@ -143,7 +143,7 @@ fn runs_read_like_rows() {
             )
             .unwrap();
         }
-        // A neighbouring table must not be taken for this one.
+        // Rows of the adjacent table must not appear in this one.
         rows.write(
             SHARD,
             {
@@ -253,7 +253,7 @@ fn exported_rows_make_a_replica_equal() {
 }
 
 #[test]
-fn a_cleared_shard_is_empty_and_the_others_stay() {
+fn clear_affects_only_one_shard() {
     let folder = tempfile::tempdir().unwrap();
     {
         let rows = open(folder.path());
@@ -280,7 +280,7 @@ fn a_cleared_shard_is_empty_and_the_others_stay() {
 }
 
 #[test]
-fn what_is_too_large_is_refused_and_harms_nothing() {
+fn oversized_rows_are_rejected_without_effect() {
     let folder = tempfile::tempdir().unwrap();
     let rows = open(folder.path());
     let most = "v".repeat(limits::ROW_VALUE_MAX_BYTES);
@@ -299,7 +299,7 @@ fn what_is_too_large_is_refused_and_harms_nothing() {
 }
 
 #[test]
-fn a_flood_waits_for_the_disk_and_memory_stays_bounded() {
+fn backpressure_bounds_queued_bytes() {
     let folder = tempfile::tempdir().unwrap();
     let rows = open(folder.path());
     let value = "v".repeat(60_000);
@@ -324,13 +324,13 @@ fn a_flood_waits_for_the_disk_and_memory_stays_bounded() {
     assert_eq!(
         fs::read_dir(folder.path().join("sled/blobs")).unwrap().count(),
         0,
-        "nothing may go into blobs"
+        "sled must not create blob files"
     );
     assert!(rows.shared.queue.lock().is_empty());
 }
 
 #[test]
-fn damaged_rows_are_set_aside() {
+fn damaged_store_is_quarantined() {
     let damages: [&dyn Fn(&Path); 4] = [
         &|sled| fs::remove_dir_all(sled).unwrap(),
         &|sled| fs::write(sled.join("db"), b"").unwrap(),
@@ -356,7 +356,7 @@ fn damaged_rows_are_set_aside() {
         }
         damage(&folder.path().join("sled"));
         match SledRows::open(folder.path()).unwrap() {
-            RowsOpened::Ready(_) => panic!("case {case}: damage was not noticed"),
+            RowsOpened::Ready(_) => panic!("case {case}: damage was not detected"),
             RowsOpened::Resync { rows, quarantine, .. } => {
                 assert_eq!(quarantine.is_some_and(|aside| aside.is_dir()), case > 0, "case {case}");
                 assert_eq!(rows.durable_index(SHARD).unwrap(), 0);
@@ -370,7 +370,7 @@ fn damaged_rows_are_set_aside() {
 }
 
 #[test]
-fn the_store_opens_once() {
+fn open_store_is_locked() {
     let folder = tempfile::tempdir().unwrap();
     let _rows = open(folder.path());
     assert!(matches!(SledRows::open(folder.path()), Err(StorageError::InUse { .. })));
@@ -398,7 +398,7 @@ fn after_a_failure_every_call_gives_the_first_error() {
 }
 
 #[test]
-fn runs_that_are_too_old_are_forgotten_and_others_stay() {
+fn forget_runs_deletes_only_whole_runs_in_range() {
     const TABLE: u8 = RUN_TABLES_FROM + 1;
     let folder = tempfile::tempdir().unwrap();
     let key = |whose: u8, number: u64| [&[whose][..], &number.to_be_bytes()].concat();
@@ -418,16 +418,16 @@ fn runs_that_are_too_old_are_forgotten_and_others_stay() {
             rows.barrier(SHARD, part + 1).unwrap();
         }
         rows.forget_runs(SHARD, TABLE, &key(1, 0), &key(1, 55)).unwrap();
-        assert_eq!(numbers(&rows, 1), (50..100).collect::<Vec<_>>(), "a run stays whole");
+        assert_eq!(numbers(&rows, 1), (50..100).collect::<Vec<_>>(), "runs are not split");
         rows.barrier(SHARD, 11).unwrap();
     }
     let rows = open(folder.path());
     assert_eq!(numbers(&rows, 1), (50..100).collect::<Vec<_>>());
-    assert_eq!(numbers(&rows, 2), (0..100).collect::<Vec<_>>(), "another's");
-    rows.forget_runs(SHARD, TABLE, &key(2, 0), &key(2, u64::MAX)).unwrap();
     assert_eq!(
         numbers(&rows, 2),
-        (90..100).collect::<Vec<_>>(),
-        "more may come to the last"
+        (0..100).collect::<Vec<_>>(),
+        "other prefixes are kept"
     );
+    rows.forget_runs(SHARD, TABLE, &key(2, 0), &key(2, u64::MAX)).unwrap();
+    assert_eq!(numbers(&rows, 2), (90..100).collect::<Vec<_>>(), "the last run is kept");
 }

@@ -1,4 +1,4 @@
-//! Rows that wait for sled, in the form in which sled will keep them: a row of a run is copied once, to the end of its run.
+//! Pending rows, held in the layout that sled will store. A row of a run is copied only once, onto the end of that run.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -9,29 +9,29 @@ use super::super::rows_codec;
 use crate::limits;
 use crate::state_machine::ShardId;
 
-/// What a row of sled takes here beside its key and value, in bytes.
+/// The approximate memory overhead per key, in bytes.
 const ROW_OVERHEAD_BYTES: usize = 128;
 
-/// One batch of sled: whole writes, and the indexes that they come up to.
+/// The writes for one sled batch, and the applied indexes that they reach.
 #[derive(Default)]
 pub(super) struct WriteBatch {
-    /// Number of the last write in it; 0: there is none.
+    /// The sequence number of the batch's last write, or 0 if it is empty.
     pub(super) last_write: u64,
     pub(super) applied: BTreeMap<ShardId, u64>,
-    /// What it takes of memory, about.
+    /// The approximate memory use.
     pub(super) bytes: usize,
-    /// Against [`limits::ROWS_BATCH_MAX`].
+    /// The size that counts toward [`limits::ROWS_BATCH_MAX`].
     weight: usize,
-    /// By sled's key: the place in `values`.
+    /// Maps each sled key to its index in `values`.
     places: BTreeMap<Vec<u8>, usize>,
     values: Vec<Value>,
-    /// By what the keys of a run share: the place of the run with the highest numbers.
+    /// Maps a run's key prefix to the index of the run with the highest sequence numbers.
     runs: HashMap<Vec<u8>, usize>,
 }
 
 struct Value {
     kept: Vec<u8>,
-    /// Of a run: the number of its last row.
+    /// For a run, the sequence number of its last row.
     last: u64,
 }
 
@@ -40,17 +40,17 @@ impl WriteBatch {
         self.last_write == 0
     }
 
-    /// Whether the next write belongs into another batch.
+    /// Returns whether the next write should start a new batch.
     pub(super) fn is_full(&self) -> bool {
         self.weight >= limits::ROWS_BATCH_MAX || self.bytes >= limits::ROWS_BATCH_MAX_BYTES
     }
 
-    /// Takes a row: its whole key, and what is stored, in two parts.
+    /// Adds a row, given its full key and its stored value in two parts.
     pub(super) fn put(&mut self, key: &[u8], stored: [&[u8]; 2]) {
         self.bytes += rows_codec::IN_RUN_HEAD_BYTES + stored[0].len() + stored[1].len();
         match rows_codec::is_in_run(key).then(|| rows_codec::split_run_key(key)) {
             Some(Ok((shared, number))) => self.put_in_run(key, (shared, number), stored),
-            // Keys were checked when the rows were taken.
+            // Keys were validated when the rows were accepted.
             Some(Err(_)) => {}
             None => {
                 let known = self.places.get(key).copied();
@@ -60,13 +60,14 @@ impl WriteBatch {
         }
     }
 
-    /// Neighbours together, up to a size; a gap begins another run, so that the run of a row is the last that begins before it.
+    /// Appends a row to its run. A gap or the size limit starts a new run, so a row is always in the last run that
+    /// starts at or before it.
     fn put_in_run(&mut self, key: &[u8], (shared, number): (&[u8], u64), stored: [&[u8]; 2]) {
         let highest = self.runs.get(shared).map(|&place| (place, &self.values[place]));
         let has_disk_space = |run: &Value| run.kept.len() + stored[1].len() <= limits::ROWS_RUN_MAX_BYTES;
         let place = match highest {
             Some((place, run)) if run.last.checked_add(1) == Some(number) && has_disk_space(run) => place,
-            // Another replica's rows, and the own log, may bring the same row; it never changes.
+            // An import and the local log may both supply the same row. Rows of runs are immutable, so skip duplicates.
             Some((_, run)) if number <= run.last => match self.before(key) {
                 Some((first, run)) if first.starts_with(shared) && number <= run.last => return,
                 _ => self.begin(key, 1),
@@ -91,13 +92,13 @@ impl WriteBatch {
         place
     }
 
-    /// The last that begins at `key` or before it.
+    /// Returns the last key and value at or before `key`.
     fn before(&self, key: &[u8]) -> Option<(&[u8], &Value)> {
         let mut up_to = self.places.range::<[u8], _>((Bound::Unbounded, Bound::Included(key)));
         up_to.next_back().map(|(key, &place)| (&key[..], &self.values[place]))
     }
 
-    /// Keys and values as sled keeps them, in order; from the one on that may hold the row of `key`.
+    /// Returns the sled keys and values in order, starting with the one that may contain the row `key`.
     pub(super) fn reaching<'a>(&'a self, key: &'a [u8]) -> impl Iterator<Item = (&'a [u8], &'a [u8])> {
         let first = self.before(key).map_or(key, |(first, _)| first);
         let rest = self.places.range::<[u8], _>((Bound::Included(first), Bound::Unbounded));
@@ -111,7 +112,7 @@ mod tests {
     use crate::state_machine::RUN_TABLES_FROM;
 
     #[test]
-    fn runs_never_overlap_however_their_rows_come() {
+    fn runs_never_overlap_in_any_insertion_order() {
         let mut write_batch = WriteBatch::default();
         for number in [4u64, 5, 1, 5, 2, 4, 6, 9, 1, 10] {
             let key = rows_codec::row_key(ShardId(1), RUN_TABLES_FROM, &number.to_be_bytes());

@@ -7,9 +7,10 @@ use super::{Shared, WriteBatch};
 use crate::limits;
 use crate::scheduling::yield_to_foreground;
 
-/// Writes batch after batch, until the store closes and the queue is empty, or a write fails.
+/// Writes batches until the store is closed and the queue is empty, or until a write fails.
 pub(super) fn run(shared: &Arc<Shared>) {
-    // With the threads of sled that it starts. The bursts of three nodes on two cores were seen in the p99 of messages.
+    // Also applies to sled threads spawned from here. With three nodes on two cores, write bursts raised the p99
+    // message latency.
     yield_to_foreground(limits::ROWS_WRITER_NICE);
     while let Some(write_batch) = next_batch(shared) {
         let mut batch = sled::Batch::default();
@@ -28,14 +29,16 @@ pub(super) fn run(shared: &Arc<Shared>) {
     }
 }
 
-/// With so many rows, at most. sled gives back the memory of what it has replaced a little at a time, at every 128th operation, and a batch
-/// is one operation: without others behind it, each row would cost four kilobytes for good (`findings/sled_batches_keep_memory.sh`).
+/// Applies a batch of at most `rows` rows, then performs dummy reads so that sled frees memory.
+///
+/// sled reclaims a little memory on every 128th operation, and a batch counts as one operation. Without the reads, each
+/// row would leak 4 kB (`findings/sled_batches_keep_memory.sh`).
 pub(super) fn apply(db: &sled::Db, batch: sled::Batch, rows: usize) -> sled::Result<()> {
     db.apply_batch(batch)?;
     (0..rows.max(limits::ROWS_OPERATIONS_MIN)).try_for_each(|_| db.contains_key(b"").map(drop))
 }
 
-/// The oldest batch, once it is full or has waited for long enough.
+/// Returns the oldest batch once it is full or has waited long enough, or `None` when the store is closed and drained.
 fn next_batch(shared: &Shared) -> Option<Arc<WriteBatch>> {
     let mut queue = shared.queue.lock();
     while queue.is_empty() {
@@ -44,7 +47,7 @@ fn next_batch(shared: &Shared) -> Option<Arc<WriteBatch>> {
         }
         shared.work.wait(&mut queue);
     }
-    // sled wakes all of its threads for every batch, however small.
+    // Wait for more rows, because sled wakes all of its threads for every batch, however small.
     if !queue.hurries() {
         shared.hurry.wait_for(&mut queue, limits::ROWS_BATCH_DELAY);
     }
@@ -54,7 +57,7 @@ fn next_batch(shared: &Shared) -> Option<Arc<WriteBatch>> {
     queue.closed.front().cloned()
 }
 
-/// sled has the oldest batch.
+/// Removes the oldest batch from the queue after it was stored in sled, and wakes the waiters.
 fn finish(shared: &Shared, write_batch: &WriteBatch) {
     let mut queue = shared.queue.lock();
     queue.closed.pop_front();

@@ -1,4 +1,4 @@
-//! A simulated disk's logs.
+//! The Raft logs of a simulated disk.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -29,16 +29,16 @@ enum Change {
     Committed(LogPosition),
 }
 
-/// One shard's log: what is on the disk, what its process sees, and the changes between the two.
+/// One shard's log: the durable content, the content that the process sees, and the unflushed changes between them.
 #[derive(Default)]
 pub(super) struct LogFile {
     durable: Content,
     current: Content,
     waiting: VecDeque<(Change, Option<OnFlushed>)>,
     is_flushing: bool,
-    /// What stopped this life of it.
+    /// The kind of error that stopped the log since the last crash, if any.
     failed: Option<io::ErrorKind>,
-    /// A flush failed, which only an engine with a bug survives: what comes after it cannot be read back.
+    /// Whether an injected bug ignored a failed flush. Nothing written after it becomes durable.
     has_hole: bool,
     damaged: bool,
 }
@@ -69,7 +69,7 @@ impl LogFile {
         self.damaged = true;
     }
 
-    /// Fail-stop: takes nothing more; whoever waits is to be told.
+    /// Stops the log and returns the pending callbacks, which the caller must fail.
     fn fail(&mut self, kind: io::ErrorKind) -> Vec<OnFlushed> {
         self.failed = Some(kind);
         self.waiting.drain(..).filter_map(|(_, callback)| callback).collect()
@@ -77,7 +77,7 @@ impl LogFile {
 }
 
 impl Change {
-    /// How many records of the log it is.
+    /// Returns the number of log records that this change writes.
     fn records(&self) -> usize {
         match self {
             Self::Append(entries) => entries.len(),
@@ -91,7 +91,7 @@ impl Content {
         self.entries.get(&index).map(|(position, _)| *position)
     }
 
-    /// What a real log would refuse.
+    /// Rejects the same changes as the real log.
     fn check(&self, change: &Change) -> io::Result<()> {
         let refused = |reason: String| Err(io::Error::new(io::ErrorKind::InvalidInput, reason));
         match change {
@@ -125,11 +125,13 @@ impl Content {
                 let settled = self.purged.max(self.committed);
                 if settled.is_some_and(|settled| position.index > settled.index && *position < settled) {
                     return refused(format!(
-                        "cannot purge up to {position:?}: a later term is committed before it"
+                        "cannot purge up to {position:?}: an earlier entry has a higher committed term"
                     ));
                 }
                 if self.conflicts_with(*position) && self.purged < self.committed {
-                    return refused(format!("cannot purge up to {position:?}: another history is committed"));
+                    return refused(format!(
+                        "cannot purge up to {position:?}: it conflicts with committed entries"
+                    ));
                 }
             }
             Change::Vote(_) | Change::Committed(_) => {}
@@ -181,7 +183,7 @@ impl Content {
     }
 }
 
-/// A log on a simulated disk.
+/// A [`LogEngine`] on a simulated disk.
 pub struct SimulatedLog {
     disk: Arc<Mutex<Disk>>,
     shard: ShardId,
@@ -196,7 +198,7 @@ impl SimulatedLog {
             if disk.logs.entry(shard).or_default().damaged {
                 return Err(StorageError::DamagedLog {
                     folder: format!("simulated shard {shard}").into(),
-                    reason: "bits have rotted".into(),
+                    reason: "simulated corruption".into(),
                 });
             }
             lives
@@ -207,7 +209,7 @@ impl SimulatedLog {
     fn with_file<T>(&self, act: impl FnOnce(&mut LogFile) -> io::Result<T>) -> io::Result<T> {
         let mut disk = self.disk.lock();
         if disk.lives != self.life {
-            return Err(io::Error::other("the node of this log has crashed"));
+            return Err(io::Error::other("the simulated node crashed after this log was opened"));
         }
         let file = disk.logs.entry(self.shard).or_default();
         if let Some(kind) = file.failed {
@@ -216,7 +218,7 @@ impl SimulatedLog {
         act(file)
     }
 
-    /// When there is no room: stops, tells whoever waits, and fails.
+    /// If the disk is full, stops the log, fails the pending callbacks and returns an error.
     fn check_disk_space(&self) -> io::Result<()> {
         let callbacks = {
             let mut disk = self.disk.lock();
@@ -261,15 +263,16 @@ impl SimulatedLog {
 }
 
 fn failure(kind: io::ErrorKind) -> io::Error {
-    io::Error::new(kind, "simulated failure of a disk")
+    io::Error::new(kind, "simulated disk failure")
 }
 
-/// Known bugs (see [`crate::known_bugs`]), which come to the same on a simulated disk: a second fsync says that all is well.
+/// Returns whether an injected bug (see [`crate::known_bugs`]) hides failed flushes. Ignoring and retrying are
+/// equivalent here, because a second fsync reports success.
 fn survives_failures() -> bool {
     put_in("cluster::fsync_error_ignored") || put_in("cluster::fsync_retried")
 }
 
-/// One flush after another, each with all that has gathered, as long as something waits.
+/// Flushes the accumulated changes in groups until none are pending.
 async fn flush_while_waiting(disk: Arc<Mutex<Disk>>, shard: ShardId, life: u64) {
     loop {
         let (count, took) = {
@@ -302,7 +305,7 @@ async fn flush_while_waiting(disk: Arc<Mutex<Disk>>, shard: ShardId, life: u64) 
             if fails && !survives_failures() {
                 (file.fail(io::ErrorKind::Other), true)
             } else {
-                // After a failed flush the system takes the lost pages for written.
+                // After a failed flush, the kernel treats the lost pages as written.
                 file.has_hole |= fails;
                 let mut callbacks = Vec::new();
                 let count = count.min(file.waiting.len());

@@ -1,4 +1,4 @@
-//! A simulated disk's rows: they become durable with a barrier, at once and all together.
+//! The row store of a simulated disk. A barrier makes all pending rows durable at once.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
@@ -46,7 +46,7 @@ impl Content {
     }
 }
 
-/// The node's rows: what is on the disk, what its process sees, and the changes between the two.
+/// A node's rows: the durable content, the content that the process sees, and the unflushed changes between them.
 #[derive(Default)]
 pub(super) struct RowFile {
     durable: Content,
@@ -87,7 +87,7 @@ impl RowFile {
     }
 }
 
-/// Rows on a simulated disk.
+/// A [`RowStore`] on a simulated disk.
 pub struct SimulatedRows {
     disk: Arc<Mutex<Disk>>,
     life: u64,
@@ -102,7 +102,9 @@ impl SimulatedRows {
     fn with_file<T>(&self, act: impl FnOnce(&mut RowFile) -> io::Result<T>) -> io::Result<T> {
         let mut disk = self.disk.lock();
         if disk.lives != self.life {
-            return Err(io::Error::other("the node of these rows has crashed"));
+            return Err(io::Error::other(
+                "the simulated node crashed after this row store was opened",
+            ));
         }
         act(&mut disk.rows)
     }
@@ -172,7 +174,7 @@ impl RowStore for SimulatedRows {
         };
         self.with_file(|file| {
             if let Some(kind) = fails {
-                return Err(io::Error::new(kind, "simulated failure of a disk"));
+                return Err(io::Error::new(kind, "simulated disk failure"));
             }
             if file.current.applied(shard) < index {
                 file.take(Change {

@@ -39,7 +39,7 @@ fn row(key: &str) -> Row {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_crash_keeps_what_was_acknowledged_and_nothing_else() {
+async fn crash_keeps_only_acknowledged_writes() {
     let disk = SimulatedDisk::new(1, DiskBehavior::default());
     let flushed = Arc::new(AtomicU64::new(0));
     let log = disk.open_log(SHARD).unwrap();
@@ -56,7 +56,7 @@ async fn a_crash_keeps_what_was_acknowledged_and_nothing_else() {
     disk.crash();
     assert!(log.state().is_err());
     tokio::time::sleep(Duration::from_millis(10)).await;
-    assert_eq!(flushed.load(Ordering::Relaxed), 2, "the dead call nobody back");
+    assert_eq!(flushed.load(Ordering::Relaxed), 2, "no callbacks run after a crash");
 
     let log = disk.open_log(SHARD).unwrap();
     assert_eq!(log.read(0, 9).unwrap(), [entry(0), entry(1)]);
@@ -67,7 +67,7 @@ async fn a_crash_keeps_what_was_acknowledged_and_nothing_else() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_disk_that_lies_loses_what_it_acknowledged() {
+async fn early_acknowledgment_loses_writes_in_crash() {
     let behavior = DiskBehavior {
         acknowledge_before_flush: true,
         ..DiskBehavior::default()
@@ -99,7 +99,7 @@ async fn a_failed_flush_stops_the_log_until_it_is_opened_after_a_crash() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_torn_crash_keeps_a_beginning() {
+async fn torn_crash_keeps_a_prefix() {
     let mut kept = std::collections::BTreeSet::new();
     for seed in 0..40 {
         let disk = SimulatedDisk::new(seed, DiskBehavior::default());
@@ -116,7 +116,7 @@ async fn a_torn_crash_keeps_a_beginning() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn rows_are_durable_from_their_barrier_on() {
+async fn rows_are_durable_after_barrier() {
     let disk = SimulatedDisk::new(1, DiskBehavior::default());
     let rows = disk.open_rows();
     rows.write(SHARD, 1, vec![row("a")]).unwrap();
@@ -172,7 +172,7 @@ async fn a_full_disk_stops_the_log_and_loses_nothing() {
     disk.fill(false);
     assert!(
         log.append(vec![entry(1)], counting(&flushed)).is_err(),
-        "until it is opened again"
+        "the log stays stopped until it is reopened"
     );
     assert_eq!((disk.failures(), flushed.load(Ordering::Relaxed)), (1, 1));
     disk.crash();
@@ -180,7 +180,7 @@ async fn a_full_disk_stops_the_log_and_loses_nothing() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn damage_is_found_when_it_is_opened() {
+async fn damage_is_detected_on_open() {
     let disk = SimulatedDisk::new(1, DiskBehavior::default());
     let rows = disk.open_rows();
     rows.write(SHARD, 1, vec![row("a")]).unwrap();

@@ -1,15 +1,15 @@
-//! The bytes of a snapshot file. All numbers are big-endian.
+//! The layout of a snapshot file. All numbers are big-endian.
 //!
-//! | part | bytes |
+//! | Part | Bytes |
 //! |---|---|
-//! | magic | 8 |
-//! | schema, shard | 2, 4 |
-//! | term, leader and index of the last entry applied | 8, 8, 8 |
-//! | digest, length of the state, length of the membership | 8, 8, 4 |
-//! | membership | as said |
-//! | checksum of all that | 8 |
-//! | state | as said |
-//! | checksum of the state | 8 |
+//! | Magic number | 8 |
+//! | Schema, shard | 2, 4 |
+//! | Term, leader and index of the last applied entry | 8, 8, 8 |
+//! | Digest, state length, membership length | 8, 8, 4 |
+//! | Membership | variable |
+//! | Header checksum | 8 |
+//! | State | variable |
+//! | State checksum | 8 |
 
 use std::io::{self, Read, Write};
 
@@ -63,29 +63,29 @@ impl Header {
         Ok(header)
     }
 
-    /// Reads and checks a header; that of another shard counts as damaged.
+    /// Reads and verifies a header. A header from another shard counts as damage.
     pub(super) fn read(from: &mut impl Read, shard: ShardId) -> io::Result<Self> {
         let mut header = vec![0; FIXED_BYTES];
         from.read_exact(&mut header)?;
         let membership_bytes = u32::from_be_bytes(array(&header[54..58]));
         if header[..8] != MAGIC || membership_bytes > MEMBERSHIP_MAX_BYTES {
-            return Err(damaged("this is not a snapshot"));
+            return Err(damaged("the file is not a snapshot"));
         }
         header.resize(FIXED_BYTES + membership_bytes as usize, 0);
         from.read_exact(&mut header[FIXED_BYTES..])?;
         if read_checksum(from)? != xxh3_64(&header) {
-            return Err(damaged("the header's checksum is wrong"));
+            return Err(damaged("the snapshot header's checksum does not match"));
         }
         let schema = u16::from_be_bytes(array(&header[8..10]));
         if schema != SCHEMA {
-            // Not damage: an older version of the program must not set newer snapshots aside.
+            // Not reported as damage, because an older build must not quarantine newer snapshots.
             return Err(io::Error::new(
                 io::ErrorKind::Unsupported,
-                format!("snapshot of schema {schema}"),
+                format!("unsupported snapshot schema {schema}"),
             ));
         }
         if u32::from_be_bytes(array(&header[10..14])) != shard.0 {
-            return Err(damaged("it belongs to another shard"));
+            return Err(damaged("the snapshot belongs to another shard"));
         }
         let number = |at: usize| u64::from_be_bytes(array(&header[at..at + 8]));
         let position = LogPosition {
@@ -122,12 +122,12 @@ pub(super) fn damaged(what: &str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, what.to_owned())
 }
 
-/// Damage is told from a disk or system that refuses; a file that ends too early is damaged.
+/// Returns whether `error` indicates a damaged or truncated file rather than a system failure.
 pub(super) fn is_damage(error: &io::Error) -> bool {
     matches!(error.kind(), io::ErrorKind::InvalidData | io::ErrorKind::UnexpectedEof)
 }
 
-/// Reads or writes the state, and keeps its checksum and length.
+/// A reader or writer that computes the checksum of the data passing through, and counts the bytes written.
 pub(super) struct Hashing<F> {
     file: F,
     hash: Xxh3,
@@ -147,7 +147,7 @@ impl<F> Hashing<F> {
         self.file
     }
 
-    /// The file, the length and the checksum.
+    /// Returns the inner writer, the number of bytes written and their checksum.
     pub(super) fn finish(self) -> (F, u64, u64) {
         let checksum = self.hash.digest();
         (self.file, self.bytes, checksum)
@@ -155,12 +155,12 @@ impl<F> Hashing<F> {
 }
 
 impl<F: Read> Hashing<F> {
-    /// Reads the checksum behind the state and compares.
+    /// Reads the checksum that follows the state and verifies it.
     pub(super) fn check_trailer(&mut self) -> io::Result<()> {
         if read_checksum(&mut self.file)? == self.hash.digest() {
             Ok(())
         } else {
-            Err(damaged("the state's checksum is wrong"))
+            Err(damaged("the snapshot state's checksum does not match"))
         }
     }
 }

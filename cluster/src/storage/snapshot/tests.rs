@@ -2,7 +2,7 @@ use super::*;
 
 const SHARD: ShardId = ShardId(2);
 
-/// In memory where there is such a place: these tests ask what is written, not whether the disk keeps it.
+/// Creates a temporary directory, in memory if possible. These tests check content, not durability.
 fn folder() -> tempfile::TempDir {
     tempfile::tempdir_in("/dev/shm")
         .or_else(|_| tempfile::tempdir())
@@ -76,7 +76,7 @@ fn snapshots_survive_a_restart_and_old_ones_are_pruned() {
 }
 
 #[test]
-fn an_empty_state_is_a_state() {
+fn empty_state_round_trips() {
     let folder = folder();
     let store = SnapshotStore::open(folder.path(), SHARD).unwrap();
     store.publish(meta(1), Box::new(|_| Ok(()))).unwrap();
@@ -85,7 +85,7 @@ fn an_empty_state_is_a_state() {
 }
 
 #[test]
-fn a_failed_writer_leaves_nothing() {
+fn failed_write_leaves_no_file() {
     let folder = folder();
     let store = SnapshotStore::open(folder.path(), SHARD).unwrap();
     store.publish(meta(1), writer(1)).unwrap();
@@ -103,7 +103,7 @@ fn a_failed_writer_leaves_nothing() {
 }
 
 #[test]
-fn whatever_bit_is_flipped_the_older_snapshot_is_used() {
+fn any_corruption_falls_back_to_older_snapshot() {
     let folder = folder();
     let (path, bytes) = {
         let store = SnapshotStore::open(folder.path(), SHARD).unwrap();
@@ -137,7 +137,7 @@ fn whatever_bit_is_flipped_the_older_snapshot_is_used() {
 }
 
 #[test]
-fn damage_that_comes_later_is_found_while_reading() {
+fn damage_after_open_is_detected_while_reading() {
     let folder = folder();
     let store = SnapshotStore::open(folder.path(), SHARD).unwrap();
     let info = store.publish(meta(1), writer(1)).unwrap();
@@ -196,7 +196,7 @@ fn a_snapshot_is_received_in_chunks() {
 }
 
 #[test]
-fn all_can_be_set_aside() {
+fn quarantine_all_hides_every_snapshot() {
     let folder = folder();
     let store = SnapshotStore::open(folder.path(), SHARD).unwrap();
     store.publish(meta(1), writer(1)).unwrap();

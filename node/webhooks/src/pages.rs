@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -14,9 +14,9 @@ use engine::query::{self, FileState, Query, Replica};
 use engine::store::state_machine::SharedState;
 use parking_lot::Mutex;
 use policy::resources::{Resource, id_of};
-use routing::feed::FeedItem;
 use routing::files::parts;
 use routing::ids::{FileId, Millis, TenantId};
+use routing::keys::Keys;
 use routing::resources::ResourceId;
 use routing::state::State;
 
@@ -29,13 +29,44 @@ const PAGES_MAX: usize = 32;
 
 type CachedPage = Arc<[Arc<OutboundEvent>]>;
 
+/// The cached pages, which are valid only for as long as the tenant's keys stay the same.
+#[derive(Default)]
+struct RecentPages {
+    /// The keys that the pages were read with. Every erasure or purge changes them with [`Arc::make_mut`], which detaches weak
+    /// pointers. A strong pointer would keep erased keys in memory.
+    keys: Weak<Keys>,
+    pages: BTreeMap<u64, CachedPage>,
+}
+
+impl RecentPages {
+    /// Returns the page after the number `begin`. Drops all pages first if they were read with other keys.
+    fn get(&mut self, keys: &Weak<Keys>, begin: u64) -> Option<CachedPage> {
+        if !self.keys.ptr_eq(keys) {
+            self.keys = Weak::clone(keys);
+            self.pages.clear();
+        }
+        self.pages.get(&begin).cloned()
+    }
+
+    /// Caches a page, unless another reader has seen different keys in the meantime.
+    fn insert(&mut self, keys: &Weak<Keys>, begin: u64, page: CachedPage) {
+        if self.keys.ptr_eq(keys) {
+            self.pages.insert(begin, page);
+        }
+        while self.pages.len() > PAGES_MAX {
+            // Evict the oldest page, which only lagging destinations need.
+            self.pages.pop_first();
+        }
+    }
+}
+
 /// Recent pages of one tenant's feed, rendered once for all of its destinations.
 pub struct FeedCache {
     state: SharedState,
     rows: Arc<dyn RowStore>,
     shard: ShardId,
     feed: Feed,
-    recent: Mutex<BTreeMap<u64, CachedPage>>,
+    recent: Mutex<RecentPages>,
     /// For each destination, the time of its oldest undelivered event, and when it reported that.
     undelivered: Mutex<BTreeMap<ResourceId, (Millis, Instant)>>,
 }
@@ -118,12 +149,15 @@ impl FeedCache {
     }
 
     async fn page(&self, begin: u64) -> io::Result<(u64, CachedPage)> {
-        let (first, last) = {
+        let (keys, (first, last)) = {
             let state = self.state.read();
-            state.tenant(self.feed.tenant).map_or((1, 0), |tenant| tenant.feed())
+            let tenant = state.tenant(self.feed.tenant);
+            tenant.map_or((Weak::new(), (1, 0)), |tenant| {
+                (Arc::downgrade(tenant.keys()), tenant.feed())
+            })
         };
         let ends = last.min(begin + PAGE_SIZE);
-        let known = self.recent.lock().get(&begin).cloned();
+        let known = self.recent.lock().get(&keys, begin);
         let mut after = known
             .as_deref()
             .and_then(<[_]>::last)
@@ -134,20 +168,12 @@ impl FeedCache {
             Some(known) => known.to_vec(),
             None => Vec::new(),
         };
-        let mut has_erasure = false;
         while after < ends {
             let limit = (ends - after) as usize;
             let read = self.ask(query::Feed { after, limit })?;
             let Some(until) = read.items.last().map(|item| item.number) else {
                 break;
             };
-            let mut items = read.items.iter();
-            if !has_erasure && items.any(|record| matches!(record.item, FeedItem::Erased { .. })) {
-                // The part that was read earlier may contain what was erased.
-                (has_erasure, after) = (true, begin);
-                events.clear();
-                continue;
-            }
             after = until;
             events.extend(read.items.into_iter().map(|record| {
                 let (number, at_ms) = (record.number, record.at_ms);
@@ -164,17 +190,7 @@ impl FeedCache {
             tokio::task::yield_now().await;
         }
         let page: CachedPage = events.into();
-        let mut recent = self.recent.lock();
-        if has_erasure {
-            // Cached events may contain what was erased.
-            recent.clear();
-        } else {
-            recent.insert(begin, page.clone());
-        }
-        while recent.len() > PAGES_MAX {
-            // Whoever is far behind makes room for those who are not.
-            recent.pop_first();
-        }
+        self.recent.lock().insert(&keys, begin, page.clone());
         Ok((first, page))
     }
 }
@@ -198,8 +214,8 @@ mod tests {
             .any(|event| String::from_utf8_lossy(&event.body).contains(text))
     }
 
-    #[tokio::test]
-    async fn erased_content_is_not_served_from_a_cached_page() {
+    /// Caches a message on the first page, and erases it after `later_messages` more. Asserts that the cache no longer serves it.
+    async fn erase_cached_message(later_messages: u64) -> FeedCache {
         const TEXT: &str = "Your code is 4711.";
         let rig = TestNode::new(Vec::new()).await;
         let cache = FeedCache {
@@ -214,6 +230,10 @@ mod tests {
         let (path, aiko) = (format!("/v1/conversations/{id}"), agent("aiko"));
         let message = json!({ "body": { "text": TEXT }, "epoch": epoch });
         rig.post(&format!("{path}/messages"), &aiko, message).await.ok();
+        for _ in 0..later_messages {
+            let message = json!({ "body": { "text": "Hello?" }, "epoch": epoch });
+            rig.post(&format!("{path}/messages"), &aiko, message).await.ok();
+        }
         let body = json!({ "epoch": epoch });
         rig.post(&format!("{path}/close"), &aiko, body.clone()).await.ok();
         rig.post(&format!("{path}/wrap-up/finish"), &aiko, body).await;
@@ -221,6 +241,18 @@ mod tests {
 
         rig.call("DELETE", &path, &supervisor(), json!(null)).await.ok();
         assert!(!serves(&cache, TEXT).await);
+        cache
+    }
+
+    #[tokio::test]
+    async fn erased_content_is_not_served_from_a_cached_page() {
+        let cache = erase_cached_message(0).await;
         assert!(serves(&cache, "conversation.erased").await);
+    }
+
+    #[tokio::test]
+    async fn erased_content_is_not_served_to_a_reader_that_has_not_reached_the_erasure() {
+        let cache = erase_cached_message(PAGE_SIZE).await;
+        assert!(!serves(&cache, "conversation.erased").await);
     }
 }

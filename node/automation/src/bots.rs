@@ -68,20 +68,6 @@ impl Sink for BotSink {
         host.run(subscription).await;
         Ok(())
     }
-
-    /// Signs out the agent of a deleted bot, which no run may have been there to see.
-    fn ended(&self, subscription: &Subscription) {
-        let leader = &subscription.leader;
-        let orphan = leader.state.read().tenant(subscription.tenant).and_then(|tenant| {
-            let agent = tenant.agent_named(&subscription.resource.name)?;
-            let view = tenant.agent(agent)?;
-            let is_signed_in = view.presence != Presence::Offline;
-            (is_signed_in && view.settings.is_bot() && !tenant.is_hosted_bot(agent)).then_some(agent)
-        });
-        if let Some(agent) = orphan {
-            leader.propose(subscription.tenant, Command::SignOut { agent });
-        }
-    }
 }
 
 /// Runs one bot.
@@ -103,10 +89,8 @@ impl BotHost {
         let mut changes = Changes::default();
         let mut presence_retry_at = Instant::now();
         loop {
-            // Read before the state, so that the last pass sees the deletion that stopped the subscription.
-            let is_stopping = subscription.is_stopping();
             self.find_agent(&name, &mut hosted);
-            if is_stopping {
+            if subscription.is_stopping() {
                 // Turns in flight finish in their actors, and the next run's turns queue behind them.
                 return;
             }
@@ -174,10 +158,12 @@ impl BotHost {
 
     /// Returns the command that makes the agent available or offline, unless it already is.
     fn presence_change(&self, agent: AgentId, available: bool) -> Option<Command> {
-        let view = self.read(|tenant| tenant.agent(agent)).flatten()?;
+        let (view, is_hosted) = self.read(|tenant| (tenant.agent(agent), tenant.is_hosted_bot(agent)))?;
+        let view = view?;
         if available {
+            // The bot may have been deleted, and so signed out, since the caller looked.
             let presence = PresenceChange::Available;
-            (view.presence != Presence::Available).then_some(Command::SignIn { agent, presence })
+            (is_hosted && view.presence != Presence::Available).then_some(Command::SignIn { agent, presence })
         } else {
             (view.presence != Presence::Offline).then_some(Command::SignOut { agent })
         }

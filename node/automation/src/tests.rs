@@ -1,5 +1,6 @@
 //! Tests of this crate's routes on the in-memory backend.
 
+mod bots;
 mod routes;
 
 use std::sync::Arc;

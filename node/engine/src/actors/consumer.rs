@@ -251,8 +251,8 @@ impl Consumer {
             let started = Instant::now();
             let result = AssertUnwindSafe(sink.run(&mut subscription)).catch_unwind().await;
             match result {
-                Ok(Ok(())) => break,
-                Ok(Err(_)) if subscription.is_stopping() => break,
+                Ok(Ok(())) => return,
+                Ok(Err(_)) if subscription.is_stopping() => return,
                 Ok(Err(error)) => tracing::warn!(%tenant, %resource, %error, "a subscription failed and will restart"),
                 Err(_) => {
                     tracing::error!(%tenant, %resource, "a subscription panicked and will restart");
@@ -262,7 +262,6 @@ impl Consumer {
             subscription.reconfigured = false;
             subscription.sleep(policy.failed(started.elapsed())).await;
         }
-        sink.ended(&subscription);
     }
 }
 

@@ -40,11 +40,6 @@ pub trait Sink: Send + Sync + 'static {
     /// # Errors
     /// After an error or a panic, the consumer calls `run` again with backoff.
     async fn run(&self, subscription: &mut Subscription) -> anyhow::Result<()>;
-
-    /// Cleans up after a subscription has ended, even if it was stopped during backoff or before its first run.
-    ///
-    /// It is not called when the leadership term ends.
-    fn ended(&self, _subscription: &Subscription) {}
 }
 
 /// What has changed in a tenant. It can be empty, for example after a change to an agent or a checkpoint.

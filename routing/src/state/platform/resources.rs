@@ -8,9 +8,9 @@ use crate::command::Principal;
 use crate::event::{Event, Receipt};
 use crate::limits;
 use crate::rejection::Rejection;
-use crate::resources::{Checkpoint, Needed, ResourceChange, ResourceContent, ResourceId, ResourceVersion};
+use crate::resources::{BOT_KIND, Checkpoint, Needed, ResourceChange, ResourceContent, ResourceId, ResourceVersion};
 use crate::state::draft::Draft;
-use crate::state::validate;
+use crate::state::{presence, validate};
 
 /// The metadata of a configuration resource. The state does not store the resource's body, which is emitted in an event
 /// with this version.
@@ -84,10 +84,27 @@ pub(crate) fn change(
     }
     validate::at_most("number of resources", d.resources().count(), limits::RESOURCES_MAX)?;
     check_dependencies(d, changes)?;
+    sign_out_deleted_bots(d, changes)?;
     Ok(Receipt {
         seq: Some(version),
         ..d.receipt()
     })
+}
+
+/// Signs out the agent of each deleted bot. The leader cannot do this reliably afterward, because the agent then looks like an
+/// external bot.
+fn sign_out_deleted_bots(d: &mut Draft<'_>, changes: &[ResourceChange]) -> Result<(), Rejection> {
+    let before = d.base();
+    for change in changes {
+        if change.content.is_none()
+            && change.resource.kind == BOT_KIND
+            && let Some(agent) = before.agent_named(&change.resource.name)
+            && before.is_hosted_bot(agent)
+        {
+            presence::sign_out(d, agent)?;
+        }
+    }
+    Ok(())
 }
 
 /// Replaces a resource's checkpoint if its revision is `expected`. This emits no event and does not change the

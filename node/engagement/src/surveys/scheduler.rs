@@ -38,8 +38,9 @@ const RETRY_AFTER: Duration = Duration::from_secs(2);
 const CHECKPOINT_INTERVAL_ITEMS: u64 = 1_000;
 /// The number of feed items or versions that are read at once.
 const PAGE_SIZE: usize = 100;
-/// How often an invitation is submitted again to an unavailable conversation actor. All later invitations wait meanwhile.
-const RESUBMISSIONS_MAX: u32 = 10;
+/// How often an invitation is retried after an internal error or while its conversation's actor is unavailable. All later
+/// invitations wait meanwhile.
+const RETRIES_MAX: u32 = 10;
 
 /// The sink for surveys that are sent after a delay. Each invitation is sent by the actor of the conversation that it asks about.
 pub(crate) struct DelayedSurveys {
@@ -113,41 +114,55 @@ async fn invite_when_due(
     let (tenant, conversation, ended_at_ms) = (sender.tenant, end.conversation, end.at_ms);
     let due_ms = ended_at_ms.saturating_add(sender.later.after_ms);
     let mut delay = Duration::from_millis(due_ms.saturating_sub(now_ms()));
-    let mut resubmissions = 0;
+    let mut retries = 0;
     while subscription.sleep(delay).await {
         let shared = sender.clone();
         let invite = move || {
             let sender = shared.clone();
             async move { sender.invite(conversation, ended_at_ms, number).await }
         };
-        delay = match subscription.effects.perform(conversation, invite).await {
+        let problem = match subscription.effects.perform(conversation, invite).await {
             Ok(Ok(())) => return true,
-            // The campaign's hours or pace, or busy agents.
-            Ok(Err(problem)) if problem.status == 429 => {
-                let asked = problem.retry_after_ms.map_or(RETRY_AFTER, Duration::from_millis);
-                if problem.code == "outside_hours" {
-                    asked
-                } else {
-                    asked.min(RETRY_AFTER)
+            Ok(Err(problem)) => problem,
+            Err(error) => {
+                if error == EffectError::Panicked {
+                    // The effect has already been retried.
+                    retries = RETRIES_MAX;
+                }
+                Problem {
+                    detail: error.to_string(),
+                    ..Problem::internal()
                 }
             }
-            Ok(Err(problem)) => {
-                tracing::warn!(%tenant, survey = sender.name, why = problem.detail, "a survey is not sent now");
-                RETRY_AFTER
-            }
-            Err(EffectError::Unavailable) if resubmissions < RESUBMISSIONS_MAX => {
-                resubmissions += 1;
-                RETRY_AFTER
-            }
-            // Further retries would hold up every later customer.
-            Err(error) => {
-                tracing::error!(%tenant, survey = sender.name, %conversation, %error, "skipped a survey invitation");
-                metrics::effect_skipped(Survey::KIND);
-                return true;
-            }
         };
+        let Some(next) = retry_delay(&problem, &mut retries) else {
+            tracing::error!(%tenant, survey = sender.name, %conversation, error = problem.detail, "skipped a survey invitation");
+            metrics::effect_skipped(Survey::KIND);
+            return true;
+        };
+        if problem.status != 429 {
+            tracing::warn!(%tenant, survey = sender.name, why = problem.detail, "a survey is not sent now");
+        }
+        delay = next;
     }
     false
+}
+
+/// Returns the delay before a failed invitation is tried again, or `None` if it must be skipped. Counts internal errors in `retries`.
+fn retry_delay(problem: &Problem, retries: &mut u32) -> Option<Duration> {
+    let asked = problem.retry_after_ms.map_or(RETRY_AFTER, Duration::from_millis);
+    match problem.status {
+        429 if problem.code == "outside_hours" => Some(asked),
+        // The campaign's pace, or busy agents.
+        429 => Some(asked.min(RETRY_AFTER)),
+        // An internal error may be specific to this invitation, which must not hold up every later customer.
+        500 => {
+            *retries += 1;
+            (*retries <= RETRIES_MAX).then_some(RETRY_AFTER)
+        }
+        // The cluster is unavailable or the campaign is misconfigured, so later invitations would fail too.
+        _ => Some(RETRY_AFTER),
+    }
 }
 
 /// Whose conversation ended before, while it was asked in the chat, is not written to.
@@ -282,7 +297,7 @@ impl InvitationSender {
         }))
     }
 
-    /// An error: it is tried again, and all behind it wait.
+    /// Sends the invitation, or skips it if it is rejected. Returns an error if a retry may succeed.
     async fn send(&self, to: CampaignRecipient, number: u64) -> Result<(), Problem> {
         let identity = Administrator(Survey::KIND.to_owned()).within(self.tenant);
         let instance = xxh3_64(self.name.as_bytes());
@@ -304,9 +319,31 @@ impl InvitationSender {
 
 #[cfg(test)]
 mod tests {
+    use runtime::error::EngineError;
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn an_invitation_is_skipped_after_repeated_internal_errors_but_not_during_an_outage() {
+        let mut retries = 0;
+        for outage in [
+            EngineError::NoLeader,
+            EngineError::Stopping,
+            EngineError::OutcomeUnknown,
+            EngineError::DiskFull,
+            EngineError::Overloaded { retry_after_ms: 5_000 },
+        ] {
+            let problem = Problem::from(outage);
+            for _ in 0..=RETRIES_MAX {
+                assert_eq!(retry_delay(&problem, &mut retries), Some(RETRY_AFTER), "{problem:?}");
+            }
+        }
+        for _ in 0..RETRIES_MAX {
+            assert_eq!(retry_delay(&Problem::internal(), &mut retries), Some(RETRY_AFTER));
+        }
+        assert_eq!(retry_delay(&Problem::internal(), &mut retries), None);
+    }
 
     #[test]
     fn an_invitation_gets_only_the_values_that_it_uses() {

@@ -22,6 +22,9 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// The time that all leaderships must be unchanged before one is moved, which avoids transfers during a rolling
 /// restart.
 const STABLE_FOR: Duration = Duration::from_secs(30);
+/// The time for which a shard is not returned to a node that gave it up because of a slow disk. It is long because a
+/// disk may be slow only under a leader's load.
+const SLOW_DISK_EXCLUSION: Duration = Duration::from_secs(600);
 const RPC_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Periodically transfers one leadership away from this node if it leads the most shards.
@@ -74,19 +77,23 @@ fn next_transfer(led: &BTreeMap<ShardId, (NodeId, LedShard)>) -> Option<(ShardId
 }
 
 impl Inner {
-    /// Returns whether `node` is fit to lead `shard`.
-    ///
-    /// The node must respond, have a fast disk with enough space, not be draining, and not have given up the shard
-    /// because of a slow disk.
+    /// Returns whether `node` responds and is fit to lead `shard`.
     async fn may_lead(&self, node: NodeId, shard: ShardId) -> bool {
         let answer: Option<FlushesResponse> = self.ask_peer(node, shard, kind::FLUSHES, &(), RPC_TIMEOUT).await;
-        answer.is_some_and(|answer| {
-            let is_fast = answer
-                .took_ms
-                .is_none_or(|took_ms| u128::from(took_ms) <= SLOW_FLUSH.as_millis());
-            answer.has_disk_space && answer.stepped_down_ms_ago.is_none() && is_fast
-        })
+        answer.is_some_and(is_fit_to_lead)
     }
+}
+
+/// Returns whether a voter has a fast disk with enough space, is not draining, and has not given up the shard because of
+/// a slow disk within [`SLOW_DISK_EXCLUSION`].
+fn is_fit_to_lead(answer: FlushesResponse) -> bool {
+    let is_fast = answer
+        .took_ms
+        .is_none_or(|took_ms| u128::from(took_ms) <= SLOW_FLUSH.as_millis());
+    let is_excluded = answer
+        .stepped_down_ms_ago
+        .is_some_and(|ago_ms| u128::from(ago_ms) < SLOW_DISK_EXCLUSION.as_millis());
+    answer.has_disk_space && is_fast && !is_excluded
 }
 
 #[cfg(test)]
@@ -107,6 +114,21 @@ mod tests {
         next_transfer(&all)
             .filter(|(_, from, _)| from.0 == own)
             .map(|(shard, _, to)| (shard.0, to.0))
+    }
+
+    #[test]
+    fn slow_disk_step_down_excludes_a_node_only_for_a_while() {
+        let is_fit = |took_ms, stepped_down_ms_ago| {
+            is_fit_to_lead(FlushesResponse {
+                took_ms: Some(took_ms),
+                has_disk_space: true,
+                stepped_down_ms_ago,
+            })
+        };
+        assert!(is_fit(5, None));
+        assert!(!is_fit(5, Some(599_999)));
+        assert!(is_fit(5, Some(600_000)));
+        assert!(!is_fit(300, Some(600_000)), "the disk is still slow");
     }
 
     #[test]

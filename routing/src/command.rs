@@ -32,7 +32,7 @@ pub const COMMAND_SCHEMA: u16 = 2;
 /// Builds with different formats refuse each other's data directories, backups and connections. Until the first release, increment
 /// this for every change of the format. The tests in `node/tests/frozen_format.rs` and `routing/tests/scripts.rs` fail until you do.
 /// Builds from before this identifier count as format 1.
-pub const FORMAT: u16 = 2;
+pub const FORMAT: u16 = 3;
 
 /// The newest log version of this build.
 ///

@@ -33,7 +33,7 @@ pub const REDACTION_RULES: u16 = 1007;
 
 /// Call: waits for a tenant's feed to grow. The [`TenantId`] and the last known number → whether the node could wait.
 ///
-/// The caller treats any failure, including an unknown kind, as `false`. The call is therefore not part of the data format.
+/// The caller treats any failure, including an unknown kind, as `false`.
 pub const WAIT_FOR_FEED: u16 = 1008;
 
 /// Frame: for the other end of a call between browsers. [`SignalFrame`].

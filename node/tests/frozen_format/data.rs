@@ -67,6 +67,7 @@ fn add_frames(all: &mut Description) {
         rpc::QUERY_SETTINGS,
         rpc::RIGHTS,
         rpc::REDACTION_RULES,
+        rpc::WAIT_FOR_FEED,
         rpc::SIGNAL,
     ];
     all.0.insert(format!("frame kinds = {kinds:?}"));

@@ -170,7 +170,7 @@ await play("supervisor", async (scene) => {
   });
   await asks("who is free?", () => sue.sees("ken", ".agents .free").then(() => sue.sees("mia", ".agents .busy")));
   await sue.look(shot("wallboard"));
-  await asks("why does this customer wait?", () => sue.hits("#longest tbody button", "gus").then(() => sue.sees("Nobody could take it now", "#why")));
+  await asks("why does this customer wait?", () => sue.hits("#longest tbody button", "gus").then(() => sue.sees("No agent can take the conversation now", "#why")));
   await asks("why not that agent?", () => sue.hits("dialog button", "ken").then(() => sue.has("the reason", `/ken .*support/.test(${sue.$("#why-not")}.innerText)`)));
   await sue.look(shot("why"));
   await asks("can he have it all the same?", () => sue.hits("dialog button", "Give it to ken").then(() => sue.sees("Busy 2", "#presences")));
@@ -223,7 +223,7 @@ await play("supervisor", async (scene) => {
   await asks("why did the longest wait?", async () => {
     await sue.hits("#longest tbody button");
     assert.equal(await sue.reads("dialog h2"), "bob");
-    assert.match(await sue.reads("#why"), /up to 2 waited in this queue and 1 were served.*\nmia was chosen among 1 member/);
+    assert.match(await sue.reads("#why"), /up to 2 waited in this queue and 1 were served.*\nmia was chosen from 1 member/);
   });
   await sue.press("Escape");
 

@@ -59,7 +59,7 @@ async fn an_export_that_was_tampered_with_is_found_out() {
 
     let number = 1 + text.lines().position(|line| line.contains(&looked)).unwrap();
     let (code, said) = verified(&text.replace(&looked, &looked.replace("view", "like")));
-    let fault = format!("record {number} is not as it was written");
+    let fault = format!("record {number} was modified");
     assert!(code == Some(1) && said.contains(&fault), "{said}");
     let without: String = text
         .split_inclusive('\n')

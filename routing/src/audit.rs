@@ -1,16 +1,17 @@
-//! The audit log of a tenant: who changed what is set, and who looked at a conversation that is not theirs.
+//! A tenant's tamper-evident audit log. It records configuration changes, supervisor actions and access to other
+//! agents' conversations.
 //!
-//! Each record is one line of JSON, and leaves as that:
+//! Each record is stored and exported as one line of JSON:
 //!
 //! ```text
 //! {"number":7,"at_ms":1766280665000,"by":"admin root","action":"put_queue","queue":"que_…","name":"support","prev_hash":"<hash of record 6>","hash":"<hash>"}
 //! ```
 //!
-//! `hash` is the SHA-256 of the line up to `,"hash"`. The hash before it is in there: whoever changes a record changes all that follow. The
-//! state keeps the last number and the last hash alone.
+//! `hash` is the SHA-256 of the line up to `,"hash"`. That text includes `prev_hash`, so changing one record
+//! invalidates all later ones. The replicated state holds only the record count and the last hash.
 //!
-//! The text is put together by hand, so that it is the same on all replicas and in all builds. It has ids, names and versions: no secrets, nothing
-//! that customers said, and no customers.
+//! Lines are formatted without a serializer, so that they are identical on all replicas and in all builds. They contain
+//! IDs, names and versions, but no secrets, customer messages or customer IDs.
 
 use std::fmt::Write as _;
 use std::sync::Arc;
@@ -25,17 +26,17 @@ use crate::feed::FeedCount;
 use crate::ids::Millis;
 use crate::limits;
 
-/// Between what is hashed and its hash.
+/// The separator between the hashed part of a line and its hash.
 const BEFORE_HASH: &str = ",\"hash\":\"";
 
-/// How far a log has come.
+/// The head of an audit log's hash chain: the record count and the hash of the last record.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct AuditChain {
     pub count: FeedCount,
     hash: [u8; 32],
 }
 
-/// What was done: a stable word, and to what, in the order in which it is written.
+/// An audited action: a stable action name and its fields, in output order.
 pub(crate) struct AuditAction<'a> {
     did: &'a str,
     to: Vec<(&'static str, Value)>,
@@ -56,7 +57,7 @@ impl<'a> AuditAction<'a> {
     }
 }
 
-/// What a command has done that is to be noted, by what it has told. Most do nothing of the kind.
+/// Returns the actions to record for a command, given the events that it emitted. Most commands are not audited.
 pub(crate) fn actions<'a>(command: &'a Command, told: &[Event]) -> Vec<AuditAction<'a>> {
     let deed = match command {
         Command::PutTenant { name } => AuditAction::new("put_tenant").to("name", name),
@@ -92,10 +93,10 @@ pub(crate) fn actions<'a>(command: &'a Command, told: &[Event]) -> Vec<AuditActi
             .on("role", role.as_str()),
         Command::RecordView { conversation, .. } => AuditAction::new("view").to("conversation", conversation),
         Command::RecordChange { did, to, .. } => AuditAction::new(did).to("to", to),
-        // One record each: a thousand would have no room in a row.
+        // One record per resource, because a single record for a large batch would exceed the size of a row.
         Command::ChangeResources { .. } => return told.iter().filter_map(resource).collect(),
         Command::Erase { customers, .. } => {
-            // Who they were is forgotten, too.
+            // Record only the number of customers, because their IDs are erased too.
             let count = (!customers.is_empty()).then(|| AuditAction::new("erase").on("customers", customers.len()));
             return count.into_iter().chain(told.iter().filter_map(erased)).collect();
         }
@@ -136,7 +137,8 @@ fn changed(change: &Override) -> &'static str {
     }
 }
 
-/// As the API says elsewhere who has changed something. `Null`: nobody has said so.
+/// Returns the `by` field of a record, in the format that the API uses for principals. It is `null` if the command has
+/// no principal.
 fn actor_json(envelope: &Envelope) -> Value {
     let by = match &envelope.command {
         Command::JoinAs { agent, .. } => return agent.to_string().into(),
@@ -158,7 +160,7 @@ fn actor_json(envelope: &Envelope) -> Value {
 }
 
 impl AuditChain {
-    /// Notes what a command has done.
+    /// Appends one record per action to the chain and returns the records as events.
     pub(crate) fn note(&mut self, actions: Vec<AuditAction<'_>>, envelope: &Envelope, at_ms: Millis) -> Vec<Event> {
         let by = actor_json(envelope);
         let kept = (limits::AUDIT_RETENTION_MS, limits::AUDIT_PART_MS);
@@ -185,21 +187,38 @@ fn hex(hash: &[u8]) -> String {
     })
 }
 
-/// What is wrong with an exported log, at the first place where something is.
+/// The first problem found while verifying an exported audit log.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[allow(missing_docs)]
 pub enum AuditError {
-    #[error("line {line} is no record of an audit log")]
-    NoRecord { line: u64 },
-    #[error("record {number} is not as it was written")]
-    Changed { number: u64 },
-    #[error("record {missing} is missing: {found} is in its place")]
-    Missing { missing: u64, found: u64 },
-    #[error("record {number} does not follow on what is before it: there, something was written anew")]
-    Torn { number: u64 },
+    /// A line could not be parsed as an audit record.
+    #[error("line {line} is not an audit log record")]
+    NoRecord {
+        /// The line number in the export, starting at 1.
+        line: u64,
+    },
+    /// A record's content does not match its hash.
+    #[error("record {number} was modified: its content does not match its hash")]
+    Changed {
+        /// The number of the modified record.
+        number: u64,
+    },
+    /// The record numbers are not consecutive.
+    #[error("record {missing} is missing: found record {found} instead")]
+    Missing {
+        /// The record number that was expected next.
+        missing: u64,
+        /// The record number that was read instead.
+        found: u64,
+    },
+    /// A record's `prev_hash` does not match the hash of the preceding record.
+    #[error("the hash chain is broken at record {number}: its `prev_hash` does not match the previous record")]
+    Torn {
+        /// The number of the record whose `prev_hash` does not match.
+        number: u64,
+    },
 }
 
-/// Reads an exported log, line by line.
+/// Verifies the hash chain of an exported audit log, one line at a time.
 #[derive(Clone, Debug, Default)]
 pub struct AuditVerifier {
     lines: u64,
@@ -216,10 +235,11 @@ struct ChainFields {
 }
 
 impl AuditVerifier {
-    /// The next line, without its end.
+    /// Verifies the next line of the export. The line must not include its line terminator.
     ///
     /// # Errors
-    /// It is not what was written there.
+    /// Returns an error if the line is not an audit record, was modified, or does not directly follow the previous
+    /// record.
     pub fn read(&mut self, line: &str) -> Result<(), AuditError> {
         self.lines += 1;
         let no_record = || AuditError::NoRecord { line: self.lines };
@@ -233,7 +253,7 @@ impl AuditVerifier {
             return Err(AuditError::Changed { number });
         }
         if self.lines == 1 {
-            // Older records may be kept no longer; before the first there were none.
+            // Older records may have expired, so trust the first `prev_hash`. For record 1 it must be all zeros.
             self.first = number;
             self.hash = if number == 1 { hex(&[0; 32]) } else { prev_hash.clone() };
         } else if number != self.last + 1 {
@@ -247,12 +267,13 @@ impl AuditVerifier {
         Ok(())
     }
 
-    /// The first and the last number that were read; both 0: there was nothing.
+    /// Returns the numbers of the first and last records read, or `(0, 0)` if none were read.
     pub fn numbers(&self) -> (u64, u64) {
         (self.first, self.last)
     }
 
-    /// The last hash: whoever has noted it finds it in every later export.
+    /// Returns the hash of the last verified record, in hexadecimal. Save it to check later that the log was not
+    /// rewritten up to that record.
     pub fn hash(&self) -> &str {
         &self.hash
     }
@@ -264,7 +285,7 @@ mod tests {
     use crate::command::COMMAND_SCHEMA;
     use crate::ids::{ConversationId, TenantId};
 
-    /// Names may be whatever people think of.
+    /// A name that needs escaping and contains the hash separator.
     const NAME: &str = "\"Wörter\",\"hash\":\"\n";
 
     fn log(names: &[&str]) -> Vec<String> {
@@ -295,9 +316,9 @@ mod tests {
         Ok(verifier.numbers())
     }
 
-    /// Whoever has an export of today verifies it in ten years: this text never changes.
+    /// Old exports must remain verifiable, so the record format must never change.
     #[test]
-    fn a_record_is_written_as_ever() {
+    fn record_format_is_stable() {
         let before = "0".repeat(64);
         let text =
             format!(r#"{{"number":1,"at_ms":5,"by":null,"action":"put_tenant","name":"acme","prev_hash":"{before}""#);
@@ -306,10 +327,10 @@ mod tests {
     }
 
     #[test]
-    fn whatever_is_changed_is_found_where_it_is() {
+    fn verifier_locates_tampering() {
         let lines = log(&["a", NAME, "c", "d"]);
         assert_eq!(verified(&lines), Ok((1, 4)));
-        assert_eq!(verified(&lines[2..]), Ok((3, 4)), "the beginning may be kept no longer");
+        assert_eq!(verified(&lines[2..]), Ok((3, 4)), "older records may have expired");
         assert_eq!(verified(&[]), Ok((0, 0)));
 
         let with = |at: usize, line: String| {
@@ -328,7 +349,7 @@ mod tests {
     }
 
     #[test]
-    fn what_people_say_is_not_noted() {
+    fn customer_activity_is_not_audited() {
         let conversation = ConversationId(1);
         let command = Command::CustomerLeft { conversation };
         assert!(actions(&command, &[]).is_empty());

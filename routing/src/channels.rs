@@ -1,4 +1,4 @@
-//! Customers who are not connected: what comes from them by a channel's account, and what becomes of what is sent to them.
+//! Types for asynchronous channels such as email and SMS: addresses, provider message IDs and delivery status.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -10,44 +10,48 @@ use crate::limits::REMARK_MAX_BYTES;
 use crate::payload::{Body, Schedule, Value};
 use crate::settings::Classification;
 
-/// The resource kind of channel accounts.
+/// The resource kind of channel accounts, such as a mailbox or an SMS number.
 pub const ACCOUNT_KIND: &str = "channel";
 
-/// Attribute with what a message is about, where its channel has such a thing: those about something else are another conversation.
+/// The conversation attribute that holds an email's subject. An inbound message with a different subject starts a new
+/// conversation, unless it replies to an existing thread.
 pub const SUBJECT: &str = "subject";
 
-/// Attribute of what a program wrote: why it is taken for that; otherwise false.
+/// The conversation attribute that marks the latest inbound message as automated, such as an out-of-office reply. Its
+/// value is the reason for that classification, or `false`.
 pub const AUTOMATIC: &str = "automatic";
 
-/// Attribute with the address that a customer of the chat left.
+/// The conversation attribute that holds the email address that a web chat customer provided.
 pub const EMAIL: &str = "email";
 
-/// Attribute of what began with a message to a customer who had not written: the name of its campaign.
+/// The conversation attribute that holds the name of the outbound campaign that started the conversation.
 pub const CAMPAIGN: &str = "staff.campaign";
 
-/// Attribute of a telephone call: the name of its line. Nobody can change it.
+/// The read-only conversation attribute that holds the name of the voice line that a call uses.
 pub const TELEPHONE_LINE: &str = "token.telephone_line";
 
-/// Attribute of a chat whose customer and owner are in a call, with the epoch of that assignment: so it ends with a transfer.
+/// The conversation attribute that marks a chat whose customer and assignee are in a call. Its value is the
+/// assignment's epoch, so a transfer invalidates it.
 pub const IN_CALL: &str = "staff.in_call";
 
-/// Where a customer was last heard from.
+/// A customer's or external participant's address, together with the channel account that is used to reach it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ChannelAddress {
-    /// The account: a resource of the kind `channel`.
+    /// The name of the channel account, which is a resource of kind `channel`.
     pub account: Arc<str>,
-    /// Theirs there.
+    /// The recipient's address on that channel, such as an email address or a phone number.
     pub address: Arc<str>,
 }
 
 /// The delivery state of one transcript entry, as [`crate::state::Tenant::route`] returns it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DeliveryState<'a> {
-    /// It must be sent to this address.
+    /// The entry must still be sent to this address.
     Unsent(&'a ChannelAddress),
-    /// It must not be sent: the provider accepted it, it failed, or it is not meant for the customer.
+    /// The entry must not be sent, because the provider already accepted it, delivery failed, or it is not meant for
+    /// the customer.
     Settled,
-    /// It was written in a web chat, so the state does not track its delivery.
+    /// The entry was written in a web chat, so its delivery is not tracked.
     Untracked,
 }
 
@@ -55,61 +59,74 @@ pub enum DeliveryState<'a> {
 ///
 /// It is queued like any other conversation. The queue's greeting and offline message are left out, because the customer has not written.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[allow(missing_docs)] // The other fields are those of `Command::StartConversation`.
 pub struct OutboundStart {
     /// The account and address that messages are sent to. The account must exist.
     pub to: ChannelAddress,
+    /// The ID for the new conversation. It must not be in use.
     pub conversation: ConversationId,
+    /// The channel of the new conversation, such as `email` or `sms`.
     pub channel: Channel,
+    /// The customer to contact.
     pub customer: CustomerId,
+    /// The conversation's initial attributes, by name.
     pub attributes: BTreeMap<String, Value>,
+    /// The names of the conversation's initial tags.
     pub tags: BTreeSet<String>,
+    /// The queues, priority and skills that the routing rules selected.
     pub classification: Classification,
+    /// The first message to the customer, if any.
     pub message: Option<Body>,
+    /// When the conversation joins its queue. `None` queues it immediately.
     pub schedule: Option<Schedule>,
+    /// A phone number or address at which the customer can be called back.
     pub callback: Option<String>,
 }
 
-/// What a provider calls a message, as a number ([`provider_id`]).
+/// A 64-bit hash of the ID that a channel provider assigned to a message. See [`provider_id`].
 pub type ProviderId = u64;
 
-/// Of what a provider calls a message at one of its accounts.
+/// Hashes a provider's message ID together with the channel account's name, using XXH3.
 pub fn provider_id(account: &str, id: &str) -> ProviderId {
     xxhash_rust::xxh3::xxh3_64_with_seed(id.as_bytes(), xxhash_rust::xxh3::xxh3_64(account.as_bytes()))
 }
 
-/// Which message that was sent.
+/// A reference to an outbound message whose delivery status is being reported.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[allow(missing_docs)]
 pub enum SentMessage {
+    /// A message identified by its position in a transcript.
     Entry {
+        /// The conversation that contains the message.
         conversation: ConversationId,
+        /// The message's sequence number in the transcript.
         seq: Seq,
     },
-    /// As its provider calls it, to whom it went.
+    /// A message identified by its recipient and the provider's message ID.
     ByProviderId {
+        /// The customer to whom the message was sent.
         customer: CustomerId,
+        /// The hash of the provider's message ID.
         id: ProviderId,
     },
 }
 
-/// What became of it. Each says more than the one before; a failure is final.
+/// The delivery status of an outbound message. It advances from `Accepted` through `Delivered` to `Read`. `Failed` is
+/// final.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum DeliveryStatus {
-    /// The provider has taken it, and calls it this.
+    /// The provider accepted the message. Contains the provider's message ID, if it returned one.
     Accepted(Option<ProviderId>),
-    /// The customer's device has it.
+    /// The message reached the customer's device.
     Delivered,
-    /// They have read it.
+    /// The customer has read the message.
     Read,
-    /// They will not get it: why.
+    /// The message cannot be delivered to the customer. Contains the reason.
     Failed(String),
-    /// Somebody who takes part beside them will not: who, and why.
+    /// The message cannot be delivered to an external participant. Contains the participant's name and the reason.
     Missed(String),
 }
 
 impl DeliveryStatus {
-    /// With as much of a reason as there is room for.
+    /// Truncates the failure reason, if any, to [`REMARK_MAX_BYTES`] at a character boundary.
     #[must_use]
     pub fn fit(mut self) -> Self {
         if let Self::Failed(why) | Self::Missed(why) = &mut self {
@@ -124,9 +141,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_long_reason_is_cut_between_characters() {
+    fn long_reason_is_truncated_at_char_boundary() {
         let DeliveryStatus::Failed(why) = DeliveryStatus::Failed("届".repeat(REMARK_MAX_BYTES)).fit() else {
-            unreachable!("it stays what it was")
+            unreachable!("truncation preserves the variant")
         };
         assert!(why.len() <= REMARK_MAX_BYTES && why.len() > REMARK_MAX_BYTES - 3);
         assert_eq!(

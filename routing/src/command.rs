@@ -1,4 +1,4 @@
-//! The commands of the log, and the identifiers of its format.
+//! The commands that change the replicated state, and the format and version numbers of the log that stores them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -24,7 +24,7 @@ pub use crate::payload::{Body, Principal, Schedule, ScheduleUntil, Value};
 
 mod timer;
 
-/// Schema of the binary form of [`Envelope`].
+/// The schema number of the binary encoding of [`Envelope`]. The state rejects envelopes with any other number.
 pub const COMMAND_SCHEMA: u16 = 2;
 
 /// Identifies everything that a build stores or sends to its peers: commands and their effects, snapshots, rows and frames.
@@ -40,539 +40,868 @@ pub const FORMAT: u16 = 3;
 /// return it from [`Command::since`] for every command that needs it.
 pub const VERSION: u16 = 1;
 
-/// So begin the names of attributes that a customer's signed token says, and not whoever sends the command.
+/// The name prefix of conversation attributes that come from the customer's signed token instead of from the request.
 pub const TOKEN_ATTRIBUTES: &str = "token.";
-/// The prefix of attributes that customers can neither see nor set.
+/// The name prefix of conversation attributes that customers can neither see nor set.
 pub const STAFF_ATTRIBUTES: &str = "staff.";
 
-/// What the log carries.
+/// A command together with its tenant and idempotency key, as stored in the replicated log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Envelope {
-    /// [`COMMAND_SCHEMA`].
+    /// The schema number of the encoding. Must be [`COMMAND_SCHEMA`].
     pub schema: u16,
-    /// Whose.
+    /// The tenant that the command applies to.
     pub tenant: TenantId,
-    /// Makes a retry safe on any node.
+    /// The key that makes it safe to retry the command on any node. Commands without a key are not deduplicated.
     pub key: Option<IdempotencyKey>,
-    /// What.
+    /// The command to apply.
     pub command: Command,
 }
 
-/// Names one command of one client for ever. `number` grows by one with each new command of (principal, instance).
+/// Uniquely identifies one command of one client. A retry with the same key returns the original result without
+/// applying the command again.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct IdempotencyKey {
-    /// Who.
+    /// The customer, agent or administrator who sent the command.
     pub principal: Principal,
-    /// Which of their client instances.
+    /// Distinguishes clients of the same principal, such as two browser tabs.
     pub instance: u64,
-    /// Which command of that instance.
+    /// The command's sequence number. The client increments it for each new command and reuses it for a retry.
     pub number: u64,
 }
 
-/// What a supervisor may change of one conversation, effective at once.
+/// A supervisor's change to the routing of one conversation. It takes effect immediately.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Override {
-    /// Raise or lower.
+    /// Sets the conversation's priority, from 0 (lowest) to 9 (highest).
     Priority(u8),
-    /// To the front, before every priority.
+    /// Moves a waiting conversation to the front of its queue, ahead of all priorities.
     Expedite,
-    /// To another queue; age kept.
+    /// Moves a waiting conversation to another queue. It keeps its accumulated wait time.
     Move(QueueId),
-    /// What it asks for from now on, in the place of what it asked for; age and place kept.
+    /// Replaces the skill requirements of a waiting conversation. It keeps its wait time and queue position.
     Skills {
-        /// Needed.
+        /// The skills that an agent must have.
         required: Vec<Requirement>,
-        /// Wished.
+        /// The skills that make an agent a better match but are not required.
         preferred: Vec<Requirement>,
     },
 }
 
-/// Where to.
+/// The destination of a cold transfer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum TransferTarget {
-    /// To one agent: offered to them first, for `wait_ms`, then to the queue it came from.
+    /// Transfers to a specific agent. If that agent does not take the conversation in time, any agent of its current
+    /// queue can.
     Agent {
-        /// Who.
+        /// The agent who should receive the conversation.
         agent: AgentId,
-        /// How long only them.
+        /// How long the conversation is reserved for that agent, in milliseconds.
         wait_ms: u64,
     },
-    /// To a queue; original age kept.
+    /// Transfers to a queue. The conversation keeps its accumulated wait time.
     Queue(QueueId),
 }
 
-/// What an agent says of themself.
+/// A presence status that an agent can select.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum PresenceChange {
-    /// Ready for work.
+    /// The agent is ready to receive offers.
     Available,
-    /// Not ready, for a reason; keeps what is assigned.
+    /// The agent receives no offers but keeps their assigned conversations. Contains the reason, such as `lunch`.
     Away(String),
-    /// Finishes what is assigned, then away.
+    /// The agent receives no offers, and is set to away once their assigned conversations are finished.
     Draining,
 }
 
-/// One choice of the queue manager, and why.
+/// A record of how the queue manager chose an agent for a conversation.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Explanation {
-    /// Version of the tenant's policy that was in force for whoever chose.
+    /// The version of the tenant's routing policy that the decision was based on.
     pub policy_version: u64,
-    /// Agents that were considered (members of the queue).
+    /// The number of queue members that were considered.
     pub considered: u32,
-    /// What removed the others: predicate (`presence`, `skill:billing`, `capacity`, `excluded`, `preference`) and how many.
+    /// The checks that ruled agents out, as (predicate, number of agents). Predicates include `presence`,
+    /// `skill:billing`, `capacity`, `excluded` and `preference`.
     pub removed: Vec<(String, u32)>,
-    /// The best few, best first, with their scores (higher is better).
+    /// The top candidates as (agent, score), best first. A higher score is better.
     pub best: Vec<(AgentId, i64)>,
-    /// What decided among them, in words (`longest idle`, …).
+    /// A description of the criterion that decided among the candidates, such as `longest idle`.
     pub tie_break: String,
-    /// What was estimated when it began to wait.
+    /// The wait time that was estimated when the conversation was queued, if any.
     pub estimate: Option<WaitEstimate>,
-    /// How many conversations were matched together (0: it was alone).
+    /// The number of conversations that were matched together in one batch, or 0 if this one was matched alone.
     pub batch: u8,
-    /// Its part of how much the batch's scores were better than one by one. The parts of a batch's choices add up to that.
+    /// This decision's share of the score that batch matching gained over matching one at a time. The shares of a batch
+    /// add up to its total gain.
     pub batch_gain: u32,
 }
 
-/// How long a conversation will wait from when it began to.
+/// An estimate of how long a conversation will wait for an agent.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct WaitEstimate {
-    /// Half wait no longer.
+    /// The median (50th percentile) wait, in milliseconds.
     pub p50_ms: u64,
-    /// Nine of ten wait no longer.
+    /// The 90th percentile wait, in milliseconds.
     pub p90_ms: u64,
 }
 
-/// What somebody beside customer and owner may do in a conversation. The state enforces it.
+/// The role of an agent or supervisor who takes part in a conversation in addition to its assignee. The role determines
+/// who receives their messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 #[schema(as = ParticipantRole)]
 pub enum Role {
-    /// An agent asked for advice: reads all, writes to agents only; the customer does not see them. Takes capacity.
+    /// An agent who was invited to advise. They are hidden from the customer and can write only to other agents. The
+    /// conversation counts against their capacity.
     Consult,
-    /// An agent who joined: reads all, writes to everybody; the customer sees them. Takes capacity.
+    /// An agent who was invited to join. They are visible to the customer and can write to everyone. The conversation
+    /// counts against their capacity.
     Conference,
-    /// A supervisor who reads all and writes nothing; the customer does not see them.
+    /// A supervisor who reads the conversation but cannot write. They are hidden from the customer.
     Monitor,
-    /// A supervisor who reads all and writes to agents only; the customer does not see them.
+    /// A supervisor who can write only to agents. They are hidden from the customer.
     Whisper,
-    /// A supervisor who writes to everybody; the customer sees them.
+    /// A supervisor who can write to everyone. They are visible to the customer.
     Barge,
 }
 
-/// A command.
+/// A request to change a tenant's replicated state.
+///
+/// [`crate::state::State::apply`] either applies a command atomically and emits events, or rejects it with a
+/// [`crate::rejection::Rejection`]. Commands that act on an offer or an assignment carry its [`Epoch`], so that a
+/// delayed command cannot affect a later one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[allow(missing_docs)] // fields repeat the words of the design
 pub enum Command {
     // ---- settings
-    /// Makes the tenant, or renames it.
-    PutTenant { name: String },
-    /// Makes or replaces a queue.
-    PutQueue { queue: QueueId, settings: QueueSettings },
-    /// Removes a queue that nothing waits in and nobody serves.
-    RemoveQueue { queue: QueueId },
-    /// Makes a skill known.
-    PutSkill { skill: SkillName, description: String },
-    /// Forgets a skill that nobody has or asks for.
-    RemoveSkill { skill: SkillName },
-    /// Makes or replaces an agent; what is assigned stays.
-    PutAgent { agent: AgentId, settings: AgentSettings },
-    /// Removes an agent who is offline and owns nothing.
-    RemoveAgent { agent: AgentId },
-    /// Replaces the ordered list of rules, and the fallback.
+    /// Creates the tenant, or renames it if it exists.
+    PutTenant {
+        /// The tenant's new name, at most [`crate::limits::NAME_MAX_BYTES`] bytes.
+        name: String,
+    },
+    /// Creates a queue or replaces its settings.
+    PutQueue {
+        /// The queue to create or update.
+        queue: QueueId,
+        /// The queue's complete new settings. The name must be unique within the tenant.
+        settings: QueueSettings,
+    },
+    /// Deletes a queue. Rejected with `in_use` if it has open conversations or members, or if other configuration
+    /// refers to it.
+    RemoveQueue {
+        /// The queue to delete.
+        queue: QueueId,
+    },
+    /// Defines a skill or updates its description.
+    PutSkill {
+        /// The name by which agents and routing rules refer to the skill.
+        skill: SkillName,
+        /// A human-readable description of the skill. It may be empty.
+        description: String,
+    },
+    /// Deletes a skill. Rejected with `in_use` if an agent, conversation, rule or queue refers to it.
+    RemoveSkill {
+        /// The name of the skill to delete.
+        skill: SkillName,
+    },
+    /// Creates an agent or replaces their settings. Existing assignments are kept, even if they exceed the new
+    /// capacity.
+    PutAgent {
+        /// The agent to create or update.
+        agent: AgentId,
+        /// The agent's complete new settings. The name must be unique within the tenant.
+        settings: AgentSettings,
+    },
+    /// Deletes an agent. The agent must be offline and have no conversations.
+    RemoveAgent {
+        /// The agent to delete.
+        agent: AgentId,
+    },
+    /// Replaces the tenant's routing rules and fallback.
     PutRules {
+        /// The new routing rules, in evaluation order.
         rules: Vec<Rule>,
+        /// The classification of conversations that match no rule, if any.
         fallback: Option<Classification>,
     },
 
     // ---- conversations
-    /// A customer comes.
+    /// Starts a conversation and places it in the first candidate queue that admits it.
+    ///
+    /// If a customer sends the command and already has as many open conversations on the channel as the tenant allows,
+    /// their newest one is continued instead. The receipt identifies the conversation that was used.
     StartConversation {
+        /// The ID for the new conversation. It must not be in use.
         conversation: ConversationId,
+        /// The channel of the new conversation, such as `web_chat`.
         channel: Channel,
+        /// The customer to be served.
         customer: CustomerId,
+        /// The conversation's initial attributes, by name.
         attributes: BTreeMap<String, Value>,
+        /// The names of the conversation's initial tags.
         tags: BTreeSet<String>,
+        /// The queues, priority and skills that the routing rules selected.
         classification: Classification,
-        /// The first message, if there is one.
+        /// The conversation's first message, if any.
         message: Option<Body>,
-        /// Begins to wait later.
+        /// When the conversation joins its queue. `None` queues it immediately.
         schedule: Option<Schedule>,
-        /// Where the customer can be called back; who waits for a call need not stay connected.
+        /// A phone number or address for a callback. If it is set, the customer need not stay connected while waiting.
         callback: Option<String>,
     },
-    /// Customer's message, or an agent's (fenced by the epoch of the assignment).
+    /// Appends a message to a conversation. A customer's message also resumes a paused or snoozed conversation, or
+    /// reopens a closed one.
     PostMessage {
+        /// The conversation to post the message in.
         conversation: ConversationId,
+        /// The sender of the message. An assignee must give the current epoch.
         author: Author,
+        /// The text and media type of the message.
         body: Body,
     },
-    /// An agent's or supervisor's note; customers never see it.
+    /// Adds an internal note to a conversation. Customers never see notes.
     PostNote {
+        /// The conversation to add the note to.
         conversation: ConversationId,
+        /// The author, who must be a supervisor, a member of the conversation's queue or involved in the conversation.
         agent: AgentId,
+        /// The text and media type of the note.
         body: Body,
     },
-    /// Read cursor: never goes back.
+    /// Advances a read cursor in a conversation's transcript. A cursor never moves backward.
     MarkRead {
+        /// The conversation that was read.
         conversation: ConversationId,
+        /// The party whose cursor advances.
         reader: Reader,
+        /// The sequence number of the last entry that was read.
         seq: Seq,
     },
-    /// Sets attributes; `None` removes one.
+    /// Sets or removes attributes of a conversation. Attributes that are not listed are unchanged.
     SetAttributes {
+        /// The conversation to update.
         conversation: ConversationId,
+        /// The new values, by attribute name. A value of `None` removes the attribute.
         attributes: BTreeMap<String, Option<Value>>,
     },
-    /// Keeps the owner, frees the capacity.
+    /// Pauses an assigned conversation. It keeps its assignee but no longer counts against their capacity.
     Pause {
+        /// The conversation to pause.
         conversation: ConversationId,
+        /// The conversation's assignee.
         agent: AgentId,
+        /// The epoch of the current assignment. A stale epoch causes the command to be rejected.
         epoch: Epoch,
     },
-    /// Back to the owner, also beyond their capacity? No: refused when they have no room, then it waits for them first (preference), then anybody.
-    Resume { conversation: ConversationId, by: Author },
-    /// Ends it: by its agent (epoch), its customer, or a supervisor.
-    Close {
+    /// Resumes a paused conversation.
+    ///
+    /// If the assignee resumes it and is at capacity, the command is rejected with `no_capacity`. If another party
+    /// resumes it while the assignee is at capacity, the queue's `return_when_full` setting decides where it goes.
+    Resume {
+        /// The paused conversation to resume.
         conversation: ConversationId,
+        /// The party who resumes the conversation: the customer, the assignee, a supervisor or the system.
         by: Author,
+    },
+    /// Closes an open conversation. If it is assigned and its queue has a wrap-up period, wrap-up begins.
+    Close {
+        /// The conversation to close.
+        conversation: ConversationId,
+        /// The party who closes the conversation: the customer, the assignee, a supervisor or the system.
+        by: Author,
+        /// The disposition (wrap-up code) to record, if any.
         disposition: Option<String>,
-        /// Whether the customer was helped, for first contact resolution; `None`: if an agent had answered.
+        /// Whether the customer's issue was resolved, for first contact resolution. `None` infers it from whether an
+        /// agent replied.
         resolved: Option<bool>,
     },
-    /// Within the queue's window; waits again, with the last agent preferred.
-    Reopen { conversation: ConversationId, by: Author },
-    /// The customer's connections are gone.
-    CustomerLeft { conversation: ConversationId },
-    /// They are back.
-    CustomerReturned { conversation: ConversationId },
-    /// By a supervisor or an administrator.
-    OverrideConversation {
+    /// Reopens a closed conversation within its queue's reopening window. It is queued again and briefly reserved for
+    /// its last agent.
+    Reopen {
+        /// The closed conversation to reopen.
         conversation: ConversationId,
+        /// The party who reopens the conversation: the customer, the last assignee, a supervisor or the system.
+        by: Author,
+    },
+    /// Records that the customer has disconnected.
+    ///
+    /// A waiting conversation keeps its position for the queue's `abandon_hold_ms` and is then abandoned. It stays
+    /// queued if it must be served anyway, for example because of a callback request or an unanswered message.
+    CustomerLeft {
+        /// The conversation whose customer disconnected.
+        conversation: ConversationId,
+    },
+    /// Records that the customer has reconnected, which cancels a pending abandonment.
+    CustomerReturned {
+        /// The conversation whose customer reconnected.
+        conversation: ConversationId,
+    },
+    /// Changes a conversation's priority, queue or skill requirements on a supervisor's request.
+    OverrideConversation {
+        /// The open conversation to change.
+        conversation: ConversationId,
+        /// The supervisor or administrator who makes the change.
         by: Principal,
+        /// The change to make to the conversation's routing.
         change: Override,
     },
-    /// Cold transfer.
+    /// Transfers a conversation to another agent or queue without waiting for the recipient to accept (cold transfer).
     Transfer {
+        /// The assigned or paused conversation to transfer.
         conversation: ConversationId,
+        /// The assignee or supervisor who makes the transfer.
         by: AgentId,
+        /// The epoch of the current assignment. A stale epoch causes the command to be rejected.
         epoch: Epoch,
+        /// The agent or queue that should receive the conversation.
         target: TransferTarget,
     },
-    /// An agent with the permission takes a waiting conversation.
+    /// Assigns a waiting or snoozed conversation to the agent who requests it (self-assignment).
     Pull {
+        /// The conversation that the agent picked.
         conversation: ConversationId,
+        /// The requesting agent, who must be a supervisor or have `can_self_assign` enabled.
         agent: AgentId,
     },
-    /// A supervisor or administrator gives it to an agent, by hand.
+    /// Assigns a conversation to a specific agent on a supervisor's request, ending any current offer or assignment.
     AssignManually {
+        /// The open conversation to assign.
         conversation: ConversationId,
+        /// The new assignee, who must be connected and have capacity.
         agent: AgentId,
+        /// The supervisor or administrator who makes the assignment.
         by: Principal,
     },
 
     // ---- agents
-    /// First connection of an agent: lease granted, presence as given.
-    SignIn { agent: AgentId, presence: PresenceChange },
-    /// Goes offline at once: what is assigned is requeued with its age and top priority.
-    SignOut { agent: AgentId },
-    /// An agent is ready, away, or finishing.
-    SetPresence { agent: AgentId, presence: PresenceChange },
-    /// All connections gone: suspect until the hold ends.
-    ConnectionsLost { agent: AgentId },
-    /// Back in time.
-    ConnectionsBack { agent: AgentId },
-    /// An agent takes what they were offered.
-    AcceptOffer {
-        conversation: ConversationId,
+    /// Signs an agent in and sets their presence status.
+    SignIn {
+        /// The agent who signs in.
         agent: AgentId,
+        /// The agent's initial presence status.
+        presence: PresenceChange,
+    },
+    /// Signs an agent out immediately. Their active conversations pass to an agent in the conference, or return to the
+    /// front of their queues.
+    SignOut {
+        /// The agent who signs out.
+        agent: AgentId,
+    },
+    /// Changes a signed-in agent's presence status. Any status other than available withdraws their outstanding offers.
+    SetPresence {
+        /// The agent whose status changes.
+        agent: AgentId,
+        /// The agent's new presence status.
+        presence: PresenceChange,
+    },
+    /// Records that an agent's last connection has closed. The agent is signed out unless they reconnect within
+    /// `disconnect_grace_ms`.
+    ConnectionsLost {
+        /// The agent who disconnected.
+        agent: AgentId,
+    },
+    /// Records that a disconnected agent reconnected within the grace period, and restores their previous presence
+    /// status.
+    ConnectionsBack {
+        /// The agent who reconnected.
+        agent: AgentId,
+    },
+    /// Accepts an offer, which makes the agent the conversation's assignee.
+    AcceptOffer {
+        /// The conversation that was offered.
+        conversation: ConversationId,
+        /// The agent who accepts the offer.
+        agent: AgentId,
+        /// The epoch of the offer. The assignment keeps this epoch.
         epoch: Epoch,
     },
-    /// An agent does not take it.
+    /// Declines an offer. The conversation keeps its queue position and is not offered to this agent for the queue's
+    /// `reoffer_delay_ms`.
     DeclineOffer {
+        /// The conversation that was offered.
         conversation: ConversationId,
+        /// The agent who declines the offer.
         agent: AgentId,
+        /// The epoch of the offer that is declined.
         epoch: Epoch,
+        /// The agent's reason for declining. It may be empty.
         reason: String,
     },
-    /// By hand.
+    /// Ends wrap-up before its deadline and releases the agent's capacity.
     FinishWrapUp {
+        /// The conversation that is in wrap-up.
         conversation: ConversationId,
+        /// The agent who is doing the wrap-up.
         agent: AgentId,
+        /// The epoch of the current assignment. A stale epoch causes the command to be rejected.
         epoch: Epoch,
+        /// The disposition (wrap-up code) to record. `None` keeps any earlier one.
         disposition: Option<String>,
     },
-    /// Wrap-up takes longer.
+    /// Postpones the end of wrap-up. The extensions together must not exceed the queue's `extension_max_ms`.
     ExtendWrapUp {
+        /// The conversation that is in wrap-up.
         conversation: ConversationId,
+        /// The agent who is doing the wrap-up.
         agent: AgentId,
+        /// The epoch of the current assignment. A stale epoch causes the command to be rejected.
         epoch: Epoch,
+        /// The time to add to the deadline, in milliseconds.
         by_ms: u64,
     },
 
     // ---- decisions of the queue manager
-    /// Offers the conversation (or assigns it at once, where the queue says so).
+    /// Offers a waiting conversation to the agent that the queue manager chose, or assigns it directly if the queue has
+    /// `auto_accept` enabled.
     Offer {
+        /// The waiting conversation to offer.
         conversation: ConversationId,
+        /// The chosen agent. The state checks their eligibility and capacity again.
         agent: AgentId,
+        /// The record of why this agent was chosen.
         explanation: Explanation,
     },
-    /// A deadline has passed: do what it calls for. Refused with `not_due` when it has not, `nothing_outstanding` when it is gone.
-    Fire { timer: Timer },
-    /// Offers the conversation to several agents at once, all under one epoch; the first to accept has it.
+    /// Performs the action of an expired timer. Rejected with `not_due` before the deadline, or with
+    /// `nothing_outstanding` if the timer is no longer set.
+    Fire {
+        /// The timer whose deadline has passed.
+        timer: Timer,
+    },
+    /// Offers a waiting conversation to several agents at once, with one epoch and deadline. The first agent to accept
+    /// is assigned.
     OfferToMany {
+        /// The waiting conversation to offer.
         conversation: ConversationId,
+        /// The chosen agents, best first. Those who are no longer eligible are skipped, and the command is rejected if
+        /// none remain.
         agents: Vec<AgentId>,
+        /// The record of why these agents were chosen.
         explanation: Explanation,
     },
-    /// A ring of a queue is shared from now on, or no longer.
+    /// Opens or closes an overflow ring (a group of backup agents) for all conversations in a queue.
     ShareRing {
+        /// The queue that the ring belongs to.
         queue: QueueId,
+        /// The ring's number, starting at 1. The ring must be controlled by a sharing rule.
         ring: u8,
+        /// Whether the ring's agents are eligible from now on.
         shared: bool,
+        /// A human-readable reason for the change.
         why: String,
     },
 
     // ---- policies
-    /// Replaces the whole policy at this index; refused (`stale_version`) when `expected` is not the version in force.
+    /// Replaces the tenant's entire routing policy atomically.
     ActivatePolicy {
+        /// The complete new policy. Queues, skills and calendars that it omits are deleted.
         policy: Box<Policy>,
+        /// The policy version that must be current, or `None` to skip the check. A mismatch is rejected with
+        /// `stale_version`.
         expected: Option<u64>,
+        /// The supervisor or administrator who makes the change.
         by: Principal,
+        /// A description of the change for the version history.
         note: String,
     },
-    /// What holds for the whole tenant.
-    PutRouting { settings: RoutingSettings },
-    /// Makes or replaces a calendar.
-    PutCalendar { calendar: CalendarId, given: Calendar },
-    /// Removes a calendar that no queue has.
-    RemoveCalendar { calendar: CalendarId },
-    /// More of the same calendar's future; refused when its settings are no longer `zone`'s of `version`.
-    ExtendCalendar {
+    /// Replaces the routing settings that apply to the whole tenant.
+    PutRouting {
+        /// The complete new tenant-wide settings.
+        settings: RoutingSettings,
+    },
+    /// Creates or replaces a business hours calendar.
+    PutCalendar {
+        /// The calendar to create or update.
         calendar: CalendarId,
-        /// Of the calendar, as its view has it.
+        /// The calendar's definition and its precomputed opening intervals.
+        given: Calendar,
+    },
+    /// Deletes a business hours calendar. Rejected with `in_use` if a queue uses it.
+    RemoveCalendar {
+        /// The calendar to delete.
+        calendar: CalendarId,
+    },
+    /// Appends precomputed opening intervals to a calendar and drops those that have ended.
+    ExtendCalendar {
+        /// The calendar to extend.
+        calendar: CalendarId,
+        /// The calendar version that the intervals were computed from. A mismatch is rejected with `stale_version`.
         version: u64,
+        /// The additional opening intervals, ascending. They must not start before the end of the period already
+        /// covered.
         hours: Vec<OpenHours>,
+        /// The new end of the period that the calendar covers, in Unix milliseconds.
         covered_until_ms: Millis,
     },
-    /// More of the tenant's days.
-    ExtendDays { starts_ms: Vec<Millis> },
+    /// Appends to the precomputed start times of the tenant's local days and drops those of past days.
+    ExtendDays {
+        /// The day start times in Unix milliseconds, ascending. The first must equal the last one already stored.
+        starts_ms: Vec<Millis>,
+    },
 
     // ---- participants
-    /// The owner asks another agent in, to consult or to confer; offered to them for as long as an offer of the queue.
+    /// Invites another agent to consult on a conversation or join it as a conference. The invitation expires after the
+    /// queue's offer timeout.
     Invite {
+        /// The conversation that the agent is invited to.
         conversation: ConversationId,
+        /// The assignee, who sends the invitation.
         by: AgentId,
+        /// The epoch of the current assignment. A stale epoch causes the command to be rejected.
         epoch: Epoch,
+        /// The agent to invite. If they already take part, their role changes immediately.
         agent: AgentId,
-        /// [`Role::Consult`] or [`Role::Conference`].
+        /// The invited agent's role, either [`Role::Consult`] or [`Role::Conference`].
         role: Role,
     },
-    /// The invited agent's answer.
+    /// Accepts or declines an invitation to take part in a conversation.
     AnswerInvitation {
+        /// The conversation that the agent was invited to.
         conversation: ConversationId,
+        /// The agent who received the invitation.
         agent: AgentId,
+        /// Whether the agent accepts the invitation.
         accept: bool,
     },
-    /// A supervisor comes in, or changes from one role to another.
+    /// Adds a supervisor to a conversation without an invitation, or changes the role in which they take part.
     JoinAs {
+        /// The open conversation to join.
         conversation: ConversationId,
+        /// The supervisor who joins.
         agent: AgentId,
-        /// [`Role::Monitor`], [`Role::Whisper`] or [`Role::Barge`].
+        /// The supervisor's role: [`Role::Monitor`], [`Role::Whisper`] or [`Role::Barge`].
         role: Role,
     },
-    /// A participant goes.
+    /// Removes a participant from a conversation at their own request. The assignee cannot leave this way.
     LeaveConversation {
+        /// The conversation to leave.
         conversation: ConversationId,
+        /// The participating agent or supervisor who leaves.
         agent: AgentId,
     },
-    /// The owner lets a consulted or conferring agent go, or takes an invitation back.
+    /// Removes an invited agent from a conversation, or withdraws their pending invitation. Supervisors cannot be
+    /// removed.
     RemoveParticipant {
+        /// The conversation to remove the agent from.
         conversation: ConversationId,
+        /// The assignee, who requests the removal.
         by: AgentId,
+        /// The epoch of the current assignment. A stale epoch causes the command to be rejected.
         epoch: Epoch,
+        /// The participant or invited agent to remove.
         agent: AgentId,
     },
-    /// Warm transfer: a consulted or conferring agent becomes the owner, under a new epoch.
+    /// Completes a warm transfer by making an agent who already takes part the new assignee, with a new epoch.
     CompleteTransfer {
+        /// The conversation to transfer.
         conversation: ConversationId,
+        /// The current assignee, who hands the conversation over.
         by: AgentId,
+        /// The epoch of the current assignment. A stale epoch causes the command to be rejected.
         epoch: Epoch,
+        /// The new assignee, who must have the consult or conference role.
         to: AgentId,
     },
-    /// To the agents in the conversation: owner, consulted, conferring, supervisors. Customers never see it.
+    /// Posts a whisper, a message for the agents and supervisors in a conversation. Customers never see whispers.
     PostWhisper {
+        /// The open conversation to post the whisper in.
         conversation: ConversationId,
+        /// The author, who must be the assignee or a participant in any role but monitor.
         agent: AgentId,
+        /// The text and media type of the whisper.
         body: Body,
     },
 
-    // ---- later
-    /// Puts an open conversation off.
+    // ---- snoozing, callbacks and ratings
+    /// Snoozes an open conversation until a given time or an agent's return. Any current offer or assignment ends.
     Schedule {
+        /// The conversation to snooze.
         conversation: ConversationId,
+        /// The party who snoozes the conversation. A customer can do so only while it is unassigned.
         by: Author,
+        /// When the conversation returns to its queue, and whether it keeps its position.
         schedule: Schedule,
     },
-    /// What was put off waits now.
-    CancelSchedule { conversation: ConversationId, by: Author },
-    /// A waiting customer asks to be called back: keeps the place and need not stay connected.
-    RequestCallback {
+    /// Ends a snooze early and returns the conversation to its queue.
+    CancelSchedule {
+        /// The snoozed conversation to wake.
         conversation: ConversationId,
+        /// The party who ends the snooze. If it is an agent, the conversation is briefly reserved for them.
         by: Author,
+    },
+    /// Requests a callback for a queued or snoozed conversation. The customer keeps their queue position and need not
+    /// stay connected.
+    RequestCallback {
+        /// The conversation for which the callback is requested.
+        conversation: ConversationId,
+        /// The party who makes the request: the customer, a supervisor or the system.
+        by: Author,
+        /// The phone number or address at which to reach the customer.
         contact: String,
     },
-    /// The customer's rating, 1–5 (CSAT); once, after an agent has answered.
+    /// Records the customer's satisfaction (CSAT) rating. A conversation can be rated once, after it has been assigned
+    /// to an agent.
     Rate {
+        /// The conversation that the customer rates.
         conversation: ConversationId,
+        /// The rating, from 1 (worst) to 5 (best).
         rating: u8,
+        /// The customer's optional comment, at most [`crate::limits::REMARK_MAX_BYTES`] bytes.
         comment: Option<String>,
     },
 
     // ---- resources
-    /// Changes resources: all of them, or none.
+    /// Creates, replaces or deletes configuration resources atomically.
     ChangeResources {
+        /// The changes to apply, at most one per resource.
         changes: Vec<ResourceChange>,
+        /// The supervisor or administrator who makes the changes.
         by: Principal,
+        /// A description of the changes for the version history.
         note: String,
     },
-    /// How far somebody has come who reads the feed for a resource. Refused when somebody has written one since `expected`.
+    /// Saves the progress of a consumer of the event feed, such as a webhook.
     Checkpoint {
+        /// The configuration resource that defines the consumer.
         resource: ResourceId,
+        /// The checkpoint revision that must be current. A mismatch is rejected with `stale_version`.
         expected: u64,
+        /// The consumer's progress, in a format of its own choice.
         content: Arc<str>,
     },
 
-    // ---- customers
-    /// Notes what is known of customers.
+    // ---- contacts
+    /// Records updates to customers' contact records, such as profile fields and addresses.
     UpdateContacts {
+        /// The updates to record, as (customer, update).
         updates: Vec<(CustomerId, ContactUpdate)>,
+        /// The customer, agent or administrator who makes the updates.
         by: Principal,
     },
-    /// A visitor has proved to be this customer: theirs is what the visitor has begun.
-    Identify { visitor: CustomerId, customer: CustomerId },
+    /// Merges an anonymous visitor into an authenticated customer. The visitor's conversations and contact data pass to
+    /// the customer.
+    Identify {
+        /// The ID that the person used before they authenticated.
+        visitor: CustomerId,
+        /// The person's verified customer ID.
+        customer: CustomerId,
+    },
 
     // ---- files
-    /// Announces a file for a conversation.
+    /// Starts the upload of a file attachment.
     BeginFile {
+        /// The ID for the new file.
         file: FileId,
+        /// The conversation that the file will be posted in.
         conversation: ConversationId,
+        /// The sender of the file, who must be allowed to post in the conversation.
         by: Principal,
+        /// The file name that the sender provided.
         name: String,
+        /// The total size of the file in bytes, from 1 to [`crate::limits::FILE_MAX_BYTES`].
         bytes: u64,
     },
-    /// Its next part.
-    AppendFile { file: FileId, offset: u64, content: Blob },
-    /// All of it is there, and was looked at: it is said in its conversation.
-    FinishFile {
+    /// Appends the next part to a file upload.
+    AppendFile {
+        /// The file that is being uploaded.
         file: FileId,
+        /// The part's byte offset. It must equal the number of bytes received so far.
+        offset: u64,
+        /// The part's data. Every part but the last must have exactly [`crate::limits::FILE_PART_MAX_BYTES`] bytes.
+        content: Blob,
+    },
+    /// Completes an upload whose parts have all arrived, and posts the file in its conversation.
+    FinishFile {
+        /// The file whose upload is complete.
+        file: FileId,
+        /// The media (MIME) type of the content, such as `image/png`.
         media_type: String,
+        /// The SHA-256 hash of the whole file.
         sha256: [u8; 32],
-        /// Its bytes have been brought to where the operator keeps files.
+        /// Whether the content was copied to an external file store. If so, the cluster deletes its own copy.
         elsewhere: bool,
     },
-    /// Removes a file of so many bytes, or gives one up that is not whole.
-    RemoveFile { file: FileId, bytes: u64 },
+    /// Deletes a file's content from the cluster, or cancels an unfinished upload.
+    RemoveFile {
+        /// The file or upload to delete.
+        file: FileId,
+        /// The size of the completed file, which is released from the tenant's quota. It is ignored for an unfinished
+        /// upload.
+        bytes: u64,
+    },
 
-    // ---- forgetting
-    /// What is kept of people is sealed from now on, with keys that follow from this seed.
-    InitializeKeys { seed: Seed },
-    /// Forgets for good what was said in conversations, and what is known of customers. Nothing of theirs may be open.
+    // ---- erasure
+    /// Creates the tenant's encryption keys, with which conversation and contact data is encrypted from then on.
+    /// Rejected if the tenant already has keys.
+    InitializeKeys {
+        /// The random root seed from which all of the tenant's keys are derived.
+        seed: Seed,
+    },
+    /// Permanently erases conversations and contact data by discarding their encryption keys. All affected
+    /// conversations must be closed.
     Erase {
+        /// The conversations whose content is erased.
         conversations: Vec<ConversationId>,
+        /// The customers whose contact data is erased, along with their conversations that are not archived yet.
         customers: Vec<CustomerId>,
+        /// The supervisor or administrator who requests the erasure.
         by: Principal,
     },
-    /// Forgets all conversations that a rule keeps and that began before a moment, but for those that are still in the state.
-    PurgeBefore { rule: RuleNumber, before_ms: Millis },
+    /// Enforces a retention rule by permanently erasing the archived conversations that started before a cutoff time.
+    PurgeBefore {
+        /// The retention rule whose conversations are erased.
+        rule: RuleNumber,
+        /// The cutoff time, in Unix milliseconds. It must not be in the future.
+        before_ms: Millis,
+    },
 
     // ---- audit
-    /// Somebody of the staff is about to read a conversation that is not theirs: noted before it is shown.
+    /// Records in the audit log that a staff member is about to view a conversation that is not theirs.
     RecordView {
+        /// The conversation to be viewed. It may be archived.
         conversation: ConversationId,
+        /// The agent or administrator who views the conversation.
         by: Principal,
     },
-    /// An administrator is about to change what is the tenant's and not in its log, a key of tokens say.
-    RecordChange { did: String, to: String, by: Principal },
+    /// Records in the audit log an administrative change that is stored outside the tenant's state, such as a new token
+    /// signing key.
+    RecordChange {
+        /// The name of the action, which becomes the audit record's `action` field.
+        did: String,
+        /// A description of the object that is changed.
+        to: String,
+        /// The supervisor or administrator who makes the change.
+        by: Principal,
+    },
 
-    // ---- colleagues
-    /// A note that asks colleagues to look at the conversation, which they may from then on.
+    // ---- mentions
+    /// Adds an internal note that mentions other agents. They are notified and gain read access to the conversation.
     Mention {
+        /// The conversation to add the note to.
         conversation: ConversationId,
+        /// The agent who writes the note.
         agent: AgentId,
+        /// The text and media type of the note.
         body: Body,
+        /// The mentioned agents, at most [`crate::limits::MENTIONED_MAX`].
         recipients: Vec<AgentId>,
     },
-    /// An agent has seen where they are mentioned, up to this item of their stream.
-    MarkMentionsSeen { agent: AgentId, until: u64 },
+    /// Removes mentions from an agent's list of unseen mentions.
+    MarkMentionsSeen {
+        /// The agent who has seen the mentions.
+        agent: AgentId,
+        /// The position in the agent's event stream up to which mentions are removed, inclusive.
+        until: u64,
+    },
 
-    // ---- people and programs
-    /// The customer wants to talk to no bot any more.
-    RequestHuman { conversation: ConversationId },
+    // ---- bot handoff
+    /// Hands a conversation off from a bot at the customer's request. From then on, only human agents are eligible for
+    /// it.
+    RequestHuman {
+        /// The open conversation whose customer asked for a human agent.
+        conversation: ConversationId,
+    },
 
     // ---- channels
-    /// A customer who is not connected says something: in the conversation that they have, or in a new one.
+    /// Adds an inbound message from an asynchronous channel, such as email or SMS, to a matching conversation or starts
+    /// a new one. Redeliveries are ignored.
     ReceiveMessage {
+        /// The sender's address and the channel account that received the message.
         from: ChannelAddress,
+        /// The hash of the provider's message ID, which is used to detect redeliveries.
         provider: ProviderId,
+        /// The conversation that the message replies to, if the message identifies one.
         thread: Option<ConversationId>,
+        /// Whether the message may reopen a recently closed conversation even if `thread` does not identify it.
         continues_recent: bool,
-        /// Nobody has to read it, if it answers a campaign: STOP.
+        /// Whether the message is an opt-out request such as STOP. An opt-out reply to a campaign is recorded without
+        /// queuing the conversation.
         is_opt_out: bool,
+        /// The ID to use if the message starts a new conversation.
         conversation: ConversationId,
+        /// The channel on which the message arrived, such as `email`.
         channel: Channel,
+        /// The customer that the sender's address belongs to.
         customer: CustomerId,
+        /// The attributes derived from the message, such as its subject.
         attributes: BTreeMap<String, Value>,
+        /// The queues, priority and skills to use if the message starts a new conversation.
         classification: Classification,
+        /// The text and media type of the message.
         body: Body,
     },
-    /// What became of something that was sent to them.
-    UpdateDelivery { sent: SentMessage, status: DeliveryStatus },
-    /// Writes to a customer who has not written first. Refused with `not_due` when the queue that has the answers is to be spared.
+    /// Records the delivery status of an outbound message.
+    UpdateDelivery {
+        /// The message that the status refers to.
+        sent: SentMessage,
+        /// The new status, such as delivered or failed.
+        status: DeliveryStatus,
+    },
+    /// Sends a proactive message, such as a campaign message, in a new conversation. The conversation starts closed and
+    /// is queued only if the customer replies.
     BeginOutbound {
+        /// The recipient's address and the channel account to send from.
         to: ChannelAddress,
+        /// The ID for the new conversation. It must not be in use.
         conversation: ConversationId,
+        /// The channel of the new conversation, such as `sms`.
         channel: Channel,
+        /// The customer who receives the message.
         customer: CustomerId,
+        /// The conversation's initial attributes, by name.
         attributes: BTreeMap<String, Value>,
+        /// The queue that handles the customer's reply.
         queue: QueueId,
+        /// The text and media type of the message.
         body: Body,
-        /// For so long an answer belongs to it.
+        /// How long a reply from the customer reopens this conversation, in milliseconds.
         reply_window_ms: u64,
-        /// So long after it the next may leave for the same queue.
+        /// The minimum delay before the next paced message for the same queue, in milliseconds. An earlier one is
+        /// rejected with `not_due`. 0 exempts this message from pacing.
         pace_ms: u64,
     },
-    /// A bot's answer, or what a model has found.
+    /// Applies a bot's response or an LLM's analysis to a conversation atomically.
     ApplyTurn(Box<crate::turn::Turn>),
-    /// Gives a closed conversation whose queue was deleted a new queue, so that it can be reopened. The node proposes it after
-    /// [`crate::rejection::Rejection::QueueDeleted`]. It has no effect if the conversation's queue exists.
+    /// Gives a closed conversation whose queue was deleted a new queue, so that it can be reopened.
+    ///
+    /// The node proposes this command after [`crate::rejection::Rejection::QueueDeleted`]. It has no effect if the
+    /// conversation's queue exists.
     Reroute {
+        /// The closed conversation that needs a new queue.
         conversation: ConversationId,
         /// The result of the routing rules, or `None` if no rule matches and the tenant has no fallback.
         classification: Option<Classification>,
     },
-    /// Staff start a conversation by email or a messaging service.
+    /// Starts and queues a conversation in which staff contact a customer by email or a messaging service.
     StartOutbound(Box<crate::channels::OutboundStart>),
 
     // ---- feature state
-    /// Removes tags and then adds tags, while the conversation is open or in wrap-up.
+    /// Removes tags from a conversation and then adds tags to it.
     ChangeTags {
+        /// The conversation to tag. It must be open or in wrap-up.
         conversation: ConversationId,
+        /// The names of the tags to add.
         add: BTreeSet<String>,
+        /// The names of the tags to remove.
         remove: BTreeSet<String>,
     },
-    /// Adds, replaces or removes the external participant with this name, while the conversation is open or in wrap-up.
+    /// Adds, replaces or removes an external participant, a third party who takes part through a channel such as email.
     SetExternalParticipant {
+        /// The conversation to change. It must be open or in wrap-up.
         conversation: ConversationId,
+        /// The name that identifies the participant within the conversation.
         name: String,
         /// The participant's address and the contact that writes from it. `None` removes the participant.
         contact: Option<(ChannelAddress, CustomerId)>,
     },
-    /// Replaces the customer's Web Push subscription. `None` removes it.
+    /// Sets or removes the customer's Web Push subscription for a conversation.
     SetPushSubscription {
+        /// The conversation for which the customer receives push notifications.
         conversation: ConversationId,
+        /// The browser's subscription, or `None` to remove the current one.
         subscription: Option<PushSubscription>,
     },
 }
@@ -599,45 +928,45 @@ impl Command {
     }
 }
 
-/// Whose message, or whose act.
+/// The party who writes a message or performs an action in a conversation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Author {
     /// The conversation's customer.
     Customer,
-    /// Its agent, under an epoch; a stale one is refused.
+    /// The conversation's assignee.
     Agent {
-        /// Who.
+        /// The agent who acts as the assignee.
         agent: AgentId,
-        /// Of the assignment.
+        /// The epoch of the agent's assignment. A stale epoch causes the command to be rejected.
         epoch: Epoch,
     },
-    /// A supervisor, or an administrator.
+    /// A supervisor or an administrator, who need not be assigned to the conversation.
     Supervisor(Principal),
-    /// The system itself.
+    /// The platform itself, for example when it posts a queue's greeting.
     System,
-    /// Somebody who takes part beside the owner, with the rights of their role.
+    /// An agent or supervisor who takes part in addition to the assignee. Their [`Role`] determines what they may do.
     Participant {
-        /// Who.
+        /// The participating agent or supervisor.
         agent: AgentId,
     },
     /// An external participant: a third party who takes part through a channel.
     External {
-        /// What they are called in the conversation.
+        /// The participant's name, which is unique within the conversation.
         name: String,
     },
 }
 
-/// Whose read cursor.
+/// The holder of a read cursor, which marks how far a conversation's transcript was read or delivered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Reader {
-    /// The customer.
+    /// The customer, whose cursor marks the last entry that they have read.
     Customer,
-    /// An agent.
+    /// An agent, whose cursor marks the last entry that they have read.
     Agent(AgentId),
-    /// The provider of the customer's channel, up to where it has taken what was said.
+    /// The channel provider, whose cursor marks the last message that it accepted for delivery.
     Provider,
-    /// The customer's device.
+    /// The customer's device, whose cursor marks the last message that was delivered to it.
     Device,
 }

@@ -1,5 +1,7 @@
-//! What is known of customers. The state keeps nothing of it, however many there are: what somebody tells of one is a row, and who wants to know
-//! them reads their rows, oldest first.
+//! Updates to contacts, the stored profiles of customers.
+//!
+//! The replicated state holds no contact data, so its size does not depend on the number of contacts. Each update is
+//! stored as a separate row, and a profile is built by replaying a customer's rows, oldest first.
 
 use std::collections::BTreeMap;
 
@@ -8,76 +10,78 @@ use serde::{Deserialize, Serialize};
 use crate::ids::{AgentId, Channel, ConversationId, CustomerId, Millis};
 use crate::payload::{Principal, Value};
 
-/// Something that is known of a customer from now on.
+/// A change to a customer's contact record.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ContactUpdate {
-    /// What these fields say; `None`: nothing any more.
+    /// Sets profile fields by name. A value of `None` removes the field.
     Fields(BTreeMap<String, Option<Value>>),
-    /// They are reached under an address of a channel; `theirs` false: not any more.
+    /// Adds or removes one of the customer's channel addresses.
     Address {
-        /// Which channel.
+        /// The channel that the address belongs to, such as `email`.
         channel: Channel,
-        /// Theirs there: a mail address, a telephone number, an id that a provider gives them.
+        /// The address, such as an email address, a phone number or a provider's user ID.
         address: String,
-        /// Whether it is theirs.
+        /// Whether the address belongs to the customer. `false` removes it.
         theirs: bool,
     },
-    /// Another id has stood for the same person, and what was told of it holds for this one; `merged` false: that was a mistake.
+    /// Merges another customer ID into this contact, or undoes such a merge. The contact includes the data recorded
+    /// under merged IDs.
     Merge {
-        /// That id.
+        /// The other ID of the same person.
         other: CustomerId,
-        /// Whether it does.
+        /// Whether the IDs are merged. `false` undoes an earlier merge.
         merged: bool,
     },
-    /// What came of a conversation of theirs, which may have left the state long ago. It is kept with that, and is no part of their profile.
+    /// Records feedback on one of the customer's conversations, which may already be archived. It is stored with the
+    /// conversation and is not part of the profile.
     Feedback(Box<Feedback>),
 }
 
-/// What came of a conversation.
+/// A survey response or an order that is attributed to a conversation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Feedback {
-    /// Of which.
+    /// The conversation that the feedback refers to.
     pub conversation: ConversationId,
-    /// Who had it last.
+    /// The conversation's last assignee, if it had one.
     pub agent: Option<AgentId>,
-    /// What.
+    /// The survey response or order.
     pub kind: FeedbackKind,
 }
 
-/// What a customer says of a conversation, or does after it.
+/// The content of feedback on a conversation: a survey response or a resulting order.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum FeedbackKind {
-    /// Answers. They replace earlier ones to the same survey.
+    /// A survey response. It replaces any earlier response to the same survey.
     Survey {
-        /// To which survey; `None`: the rating of the chat itself.
+        /// The name of the survey, or `None` for a rating given in the chat itself.
         survey: Option<String>,
-        /// 1 to 5.
+        /// The customer satisfaction (CSAT) rating, from 1 to 5.
         rating: Option<u8>,
-        /// 0 to 10.
+        /// The Net Promoter Score answer, from 0 to 10.
         nps: Option<u8>,
-        /// By question.
+        /// Free-text answers, keyed by question.
         comments: BTreeMap<String, String>,
     },
-    /// They bought something. It replaces an order of the same id.
+    /// An order that the customer placed. It replaces any earlier order with the same ID.
     Order {
-        /// The shop's.
+        /// The order's ID in the merchant's system.
         id: String,
-        /// What it is worth, in thousandths of the currency.
+        /// The order's value, in thousandths of the currency unit.
         thousandths: u64,
-        /// By ISO 4217.
+        /// The ISO 4217 currency code, such as `USD`.
         currency: String,
     },
 }
 
 impl FeedbackKind {
-    /// Whether it answers this survey.
+    /// Returns whether this is a response to the survey called `name`.
     pub fn answers(&self, name: &str) -> bool {
         matches!(self, Self::Survey { survey: Some(survey), .. } if survey == name)
     }
 
-    /// Its id, if it is an order.
+    /// Returns the order ID, or `None` for a survey response.
     pub fn order(&self) -> Option<&str> {
         match self {
             Self::Order { id, .. } => Some(id),
@@ -86,15 +90,15 @@ impl FeedbackKind {
     }
 }
 
-/// What was told of a customer, by whom and when.
+/// A stored contact update, with its author and timestamp.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ContactUpdateRecord {
-    /// Of whom.
+    /// The customer whose contact record was updated.
     pub customer: CustomerId,
-    /// When.
+    /// The time of the update, in Unix milliseconds.
     pub at_ms: Millis,
-    /// By whom.
+    /// The customer, agent or administrator who made the update.
     pub by: Principal,
-    /// What.
+    /// The change that was made to the contact record.
     pub update: ContactUpdate,
 }

@@ -1,4 +1,4 @@
-//! Numbers with a fraction, exactly and without floats: equal ones are equal on all replicas.
+//! Exact decimal numbers. They avoid floating point, so that all replicas compare them identically.
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -7,26 +7,30 @@ use serde::{Deserialize, Serialize};
 
 use crate::limits::DECIMAL_PLACES_MAX;
 
-/// `digits` / 10^`scale`, never whole and without zeros at the end: equal numbers have one form. Whole numbers are
-/// [`crate::command::Value::Number`].
+/// A non-integer decimal number, stored as `digits` / 10^`scale`.
+///
+/// It has no trailing zeros, so equal numbers have the same representation. Integers use
+/// [`crate::command::Value::Number`] instead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct Decimal {
     digits: i64,
     scale: u8,
 }
 
-/// A number of either kind.
+/// A parsed number, either an integer or a decimal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Number {
-    /// Nothing behind the point but zeros.
+    /// A number without a fractional part.
     Whole(i64),
-    /// Something else.
+    /// A number with a nonzero fractional part.
     Fraction(Decimal),
 }
 
 impl Decimal {
-    /// Reads `-12.50`. It has as many places as 64 bits hold, at most [`DECIMAL_PLACES_MAX`]; the rest is rounded, half away from zero.
-    /// `None`: no number, or one that is beyond 64 bits without its places, too.
+    /// Parses a number such as `-12.50`.
+    ///
+    /// Keeps as many decimal places as fit in 64 bits, up to [`DECIMAL_PLACES_MAX`], and rounds half away from zero.
+    /// Returns `None` if the text is not a plain decimal number or its integer part does not fit in an `i64`.
     pub fn read(text: &str) -> Option<Number> {
         let (negative, text) = match text.strip_prefix('-') {
             Some(rest) => (true, rest),
@@ -59,18 +63,19 @@ impl Decimal {
         })
     }
 
-    /// Whether it is in the one form that [`Self::read`] gives: what came over the wire may not be.
+    /// Returns whether the value is in the canonical form that [`Self::read`] produces. A deserialized value might not
+    /// be.
     pub fn is_normal(self) -> bool {
         (1..=DECIMAL_PLACES_MAX).contains(&self.scale) && self.digits % 10 != 0
     }
 
-    /// Against a whole number.
+    /// Compares this number with an integer exactly.
     pub fn cmp_whole(self, whole: i64) -> Ordering {
         i128::from(self.digits).cmp(&(i128::from(whole) * power(self.scale)))
     }
 }
 
-/// 10^`scale`: with 64 bits of digits it stays within 127.
+/// Returns 10^`scale`. The scale is capped so that multiplying the result by an `i64` cannot overflow.
 fn power(scale: u8) -> i128 {
     10_i128.pow(u32::from(scale.min(DECIMAL_PLACES_MAX)))
 }
@@ -112,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_have_one_form() {
+    fn parsing_normalizes_numbers() {
         assert_eq!(decimal("249.90"), decimal("0249.9"));
         for (text, whole) in [("5.0", 5), ("-3", -3), ("0.0000000000000000004", 0), ("-0.0", 0)] {
             assert_eq!(Decimal::read(text), Some(Number::Whole(whole)), "{text}");
@@ -129,7 +134,7 @@ mod tests {
             assert!(read.is_normal());
         }
         assert_eq!(decimal("0.1234567890123456785").to_string(), "0.123456789012345679");
-        // One more digit than 64 bits hold.
+        // This has one more digit than fits in 64 bits.
         assert_eq!(decimal("93.223372036854775807").to_string(), "93.2233720368547758");
         for wrong in [
             "",
@@ -149,9 +154,9 @@ mod tests {
         assert!(strange.iter().all(|one| !one.is_normal()));
     }
 
-    /// The log's bytes are for ever.
+    /// Decimals are stored in the log, so their encoding must not change.
     #[test]
-    fn in_the_log_it_is_as_it_was() {
+    fn encoding_is_stable() {
         let value = crate::command::Value::number("249.9").unwrap();
         let bytes = bincode::serialize(&value).unwrap();
         assert_eq!(bytes, [3, 0, 0, 0, 0xc3, 0x09, 0, 0, 0, 0, 0, 0, 1]);
@@ -162,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn they_are_ordered_among_each_other_and_with_whole_numbers() {
+    fn decimals_compare_with_decimals_and_integers() {
         let ascending = [
             "-9.5",
             "-0.25",

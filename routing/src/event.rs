@@ -1,4 +1,5 @@
-//! Facts after commit: what the transcript, the listeners, the metrics and the queue manager learn.
+//! The events that applied commands emit. Transcripts, client notifications, metrics and the queue manager are all
+//! driven by them.
 
 use std::sync::Arc;
 
@@ -16,272 +17,453 @@ use crate::resources::ResourceVersion;
 use crate::settings::{Requirement, RoutingSettings, Selector};
 use crate::view::{Demand, Presence, QueueRates, QueueView, Supply};
 
-/// An event of a tenant, as `apply` gives it.
+/// An event and its tenant, as emitted by [`crate::state::State::apply`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TenantEvent {
-    /// Whose.
+    /// The tenant in which the event occurred.
     pub tenant: TenantId,
-    /// What.
+    /// The change that occurred in the tenant.
     pub event: Event,
 }
 
-/// A record of the audit log.
+/// One record of a tenant's audit log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AuditRecord {
-    /// From 1, without gap.
+    /// The record's sequence number. Numbers start at 1 and have no gaps.
     pub number: u64,
-    /// As it is exported, without the end of the line.
+    /// The record as one line of JSON, exactly as it is exported, without a line terminator.
     pub line: String,
 }
 
-/// What happened. The queue manager reads only `Demand`, `DemandEnded`, `Supply`, `SupplyEnded`, `Queue`, `QueueEnded`, `Timer*`, `Routing`, `Rates`;
-/// everything else is for people.
+/// A change to a tenant's state that resulted from applying a command.
+///
+/// The queue manager relies mostly on `Demand`, `DemandEnded`, `Supply`, `SupplyEnded`, `Queue`,
+/// `QueueEnded`, `TimerSet`, `TimerCleared`, `Routing` and `Rates`. The other events are mainly for clients, storage
+/// and metrics.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[allow(missing_docs)]
 pub enum Event {
     // ---- for the queue manager
-    /// A conversation began to wait, or something of its waiting changed.
+    /// A conversation started waiting for an agent, or the routing data of a waiting conversation changed.
     Demand(Demand),
-    /// It waits no longer (offered, assigned, closed …).
-    DemandEnded { conversation: ConversationId },
-    /// An agent's picture changed.
-    Supply(Supply),
-    /// The agent is no more.
-    SupplyEnded { agent: AgentId },
-    /// A queue is new or changed.
-    Queue(QueueView),
-    /// The queue is no more.
-    QueueEnded { queue: QueueId },
-    /// A deadline is set, in the place of an earlier one of the same timer.
-    TimerSet(Due),
-    /// It is no more.
-    TimerCleared { timer: Timer },
-
-    // ---- for people
-    /// Settings of skills or rules, or the tenant itself, changed.
-    SettingsChanged,
-    /// A conversation began.
-    Started {
+    /// A conversation stopped waiting, for example because it was offered, assigned or closed.
+    DemandEnded {
+        /// The conversation that is no longer waiting.
         conversation: ConversationId,
+    },
+    /// An agent was created, or their settings, presence or load changed.
+    Supply(Supply),
+    /// An agent was deleted.
+    SupplyEnded {
+        /// The ID of the deleted agent.
+        agent: AgentId,
+    },
+    /// A queue was created, or its settings or status changed.
+    Queue(QueueView),
+    /// A queue was deleted.
+    QueueEnded {
+        /// The ID of the deleted queue.
+        queue: QueueId,
+    },
+    /// A timer was set. The deadline replaces any earlier one for the same timer.
+    TimerSet(Due),
+    /// A timer fired or was canceled.
+    TimerCleared {
+        /// The timer that is no longer set.
+        timer: Timer,
+    },
+
+    // ---- for clients, storage and metrics
+    /// The tenant's name, skills or routing rules changed, or a calendar was deleted.
+    SettingsChanged,
+    /// A new conversation was created.
+    Started {
+        /// The ID of the new conversation.
+        conversation: ConversationId,
+        /// The customer to be served.
         customer: CustomerId,
+        /// The channel that the conversation takes place on.
         channel: Channel,
+        /// The conversation's initial queue, or `None` if it starts closed.
         queue: Option<QueueId>,
     },
-    /// A durable entry of a conversation.
+    /// An entry, such as a message, was appended to a conversation's transcript.
     Entry(Entry),
-    /// A read cursor moved.
+    /// A read cursor in a conversation's transcript advanced.
     Read {
+        /// The conversation that was read.
         conversation: ConversationId,
+        /// The party whose cursor advanced.
         reader: Reader,
+        /// The sequence number of the last entry that was read.
         seq: Seq,
     },
-    /// The conversation's state, queue, owner, priority, attributes or feature state changed: what a desk or widget shows.
+    /// A conversation's phase, queue, assignee, priority, attributes or feature state changed. Contains the updated
+    /// view.
     Conversation(Box<ConversationView>),
-    /// An item of an agent's own stream.
+    /// A notification was appended to an agent's event stream.
     Agent(AgentItem),
-    /// How an offer ended.
+    /// An offer to one agent ended, whether or not it was accepted.
     OfferEnded {
+        /// The conversation that was offered.
         conversation: ConversationId,
+        /// The queue from which the conversation was offered.
         queue: QueueId,
+        /// The agent who received the offer.
         agent: AgentId,
+        /// The epoch of the offer that ended.
         epoch: Epoch,
+        /// The way in which the offer ended.
         outcome: OfferOutcome,
+        /// The time at which the offer was made, in Unix milliseconds.
         offered_at_ms: Millis,
     },
-    /// A conversation met an agent: `waited_ms` since it began to wait (for the first answer, since it started).
+    /// A conversation was assigned to an agent.
     Assigned {
+        /// The conversation that was assigned.
         conversation: ConversationId,
+        /// The queue that the conversation belongs to.
         queue: QueueId,
+        /// The conversation's new assignee.
         agent: AgentId,
+        /// The epoch of the new assignment.
         epoch: Epoch,
+        /// How long the conversation waited for this assignment, in milliseconds.
         waited_ms: u64,
+        /// Whether this is the first assignment since the conversation was started or reopened.
         first: bool,
     },
-    /// A conversation lost its agent.
+    /// An agent's assignment to a conversation ended.
     Unassigned {
+        /// The conversation that lost its assignee.
         conversation: ConversationId,
+        /// The queue that the conversation belongs to.
         queue: QueueId,
+        /// The conversation's former assignee.
         agent: AgentId,
+        /// The epoch of the assignment that ended.
         epoch: Epoch,
+        /// The reason why the assignment ended.
         reason: UnassignReason,
     },
-    /// The first human reply.
+    /// An agent sent the first reply to the customer.
     FirstReply {
+        /// The conversation that received its first reply.
         conversation: ConversationId,
+        /// The queue that the conversation belongs to.
         queue: QueueId,
+        /// The first response time, measured from the customer's arrival, in milliseconds.
         after_ms: u64,
     },
-    /// A conversation ended. `handled_ms`: from its last assignment to the end of wrap-up; 0 when never assigned.
+    /// A conversation was closed. Wrap-up may still follow.
     Closed {
+        /// The conversation that was closed.
         conversation: ConversationId,
+        /// The conversation's last queue, or `None` if no queue admitted it.
         queue: Option<QueueId>,
+        /// The result of the conversation, such as answered or abandoned.
         outcome: CloseOutcome,
+        /// How long the customer had been waiting for a first reply, in milliseconds, or 0 if they were not waiting for
+        /// one.
         waited_ms: u64,
     },
-    /// Wrap-up is over.
+    /// An agent finished handling a closed conversation, including any wrap-up.
     Handled {
+        /// The conversation that was handled.
         conversation: ConversationId,
+        /// The queue that the conversation belongs to.
         queue: QueueId,
+        /// The conversation's last assignee.
         agent: AgentId,
+        /// The time from the last assignment to the end of wrap-up, in milliseconds.
         handled_ms: u64,
     },
-    /// It has left the state; the final header, for the archive.
+    /// A closed conversation was removed from the replicated state and can no longer be reopened.
     Archived {
+        /// The conversation that was archived.
         conversation: ConversationId,
+        /// The conversation's final status, to be stored in the archive.
         view: Box<ConversationView>,
     },
 
     // ---- for the queue manager
-    /// What holds for the whole tenant changed.
+    /// The tenant-wide routing settings changed. Contains the new settings.
     Routing(Arc<RoutingSettings>),
-    /// What has been observed of a queue's service changed.
+    /// A queue's observed service statistics changed.
     Rates(QueueRates),
 
-    // ---- for people
-    /// The policy changed, in whole or in part.
-    PolicyActivated { version: u64 },
-    /// A calendar's settings or hours changed, or it opened or closed.
-    CalendarChanged { calendar: CalendarId, open: bool },
-    /// A ring of a queue is shared, or no longer.
+    // ---- for clients, storage and metrics
+    /// All or part of the routing policy changed, which created a new version.
+    PolicyActivated {
+        /// The number of the new policy version.
+        version: u64,
+    },
+    /// A business hours calendar was created or changed, or it reached an opening or closing time.
+    CalendarChanged {
+        /// The calendar that changed.
+        calendar: CalendarId,
+        /// Whether the calendar is now within business hours.
+        open: bool,
+    },
+    /// An overflow ring (a group of backup agents) was opened or closed for all conversations in a queue.
     RingShared {
+        /// The queue that the ring belongs to.
         queue: QueueId,
+        /// The ring's number, starting at 1.
         ring: u8,
+        /// Whether the ring's agents are now eligible.
         shared: bool,
+        /// A human-readable reason for the change.
         why: String,
     },
-    /// A step of relaxation was taken.
+    /// A waiting conversation's skill requirements were relaxed by one step.
     Relaxed {
+        /// The conversation whose requirements were relaxed.
         conversation: ConversationId,
+        /// The queue in which the conversation is waiting.
         queue: QueueId,
+        /// The zero-based index into the queue's `relaxations`.
         step: u8,
     },
-    /// A ring opened for a conversation.
+    /// An overflow ring's backup agents became eligible for a waiting conversation.
     RingOpened {
+        /// The conversation for which the ring opened.
         conversation: ConversationId,
+        /// The queue in which the conversation is waiting.
         queue: QueueId,
+        /// The ring's number, starting at 1.
         ring: u8,
     },
-    /// Put off, or (`None`) not any more.
+    /// A conversation was snoozed, or its snooze ended.
     Scheduled {
+        /// The conversation that was snoozed or woken.
         conversation: ConversationId,
+        /// The terms of the snooze, or `None` if the snooze ended.
         schedule: Option<Schedule>,
     },
-    /// Somebody came in, changed role, or (`joined` false) went.
+    /// An agent or supervisor other than the assignee joined a conversation, changed roles or left.
     Participant {
+        /// The conversation whose participants changed.
         conversation: ConversationId,
+        /// The agent or supervisor who joined, changed roles or left.
         agent: AgentId,
+        /// The participant's new role, or their last role if they left.
         role: Role,
+        /// Whether the agent now takes part. It is `false` if they left.
         joined: bool,
     },
-    /// A customer's rating.
+    /// A customer gave a satisfaction (CSAT) rating.
     Rated {
+        /// The conversation that was rated.
         conversation: ConversationId,
+        /// The conversation's queue at the time of the rating, if any.
         queue: Option<QueueId>,
+        /// The conversation's last assignee, to whom the rating is attributed.
         agent: Option<AgentId>,
+        /// The rating, from 1 (worst) to 5 (best).
         rating: u8,
     },
-    /// KPIs leave the state: of an old quarter hour, or news of one that has left before. Rows of equal key add up.
-    ReportClosed { key: RowKey, figures: Arc<Metrics> },
-    /// A customer has had the first word of an agent since they came to the queue: `waited_ms` until that agent had them.
+    /// A row of metrics was flushed from the replicated state for storage. Late data can produce more rows with the
+    /// same key, which must be summed.
+    ReportClosed {
+        /// The 15-minute interval and the subject that the row covers.
+        key: RowKey,
+        /// The metrics to add to any that are already stored under the key.
+        figures: Arc<Metrics>,
+    },
+    /// A customer received the first agent reply since their conversation entered its current queue.
     Answered {
+        /// The conversation that was answered.
         conversation: ConversationId,
+        /// The queue in which the conversation waited.
         queue: QueueId,
+        /// The conversation's assignee at the time of the reply.
         agent: AgentId,
+        /// How long the conversation waited until it was assigned to that agent, in milliseconds.
         waited_ms: u64,
     },
-    /// A resource changed, or was removed.
+    /// A configuration resource was created, replaced or deleted.
     Resource(Arc<ResourceVersion>),
-    /// Something else is known of a customer.
+    /// A customer's contact record was updated.
     Customer(Arc<ContactUpdateRecord>),
-    /// The next part of a file.
+    /// The next part of a file upload was received and must be stored.
     FilePart {
+        /// The file that is being uploaded.
         file: FileId,
+        /// The conversation that the file is attached to.
         conversation: ConversationId,
+        /// The part's offset within the file, in bytes.
         offset: u64,
+        /// The part's data, at most [`crate::limits::FILE_PART_MAX_BYTES`] bytes.
         content: Blob,
     },
-    /// A file is whole.
+    /// A file upload finished. Contains the file's metadata.
     File(Arc<FileHead>),
-    /// It is there no longer, or never became whole.
-    FileRemoved { file: FileId, bytes: u64 },
-    /// What was said in it is forgotten, for good.
-    Erased { conversation: ConversationId },
-    /// There are other keys, or fewer.
+    /// A file's parts were removed from the cluster, because it was deleted, its upload was abandoned, or it moved to
+    /// an external file store.
+    FileRemoved {
+        /// The file whose parts were removed.
+        file: FileId,
+        /// The number of bytes that had been stored for the file.
+        bytes: u64,
+    },
+    /// A conversation's content was permanently erased.
+    Erased {
+        /// The conversation whose content was erased.
+        conversation: ConversationId,
+    },
+    /// The tenant's encryption keys were created, or some of them were discarded.
     KeysChanged,
-    /// The audit log has a record more.
+    /// A record was appended to the tenant's audit log.
     Audit(Arc<AuditRecord>),
 }
 
-/// A durable entry: all kinds share one `seq` in their conversation.
+/// An entry in a conversation's transcript, such as a message, a note or a status change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Entry {
-    /// Which conversation.
+    /// The conversation that the entry belongs to.
     pub conversation: ConversationId,
-    /// From 1.
+    /// The entry's sequence number. It starts at 1, and all kinds of entry in a conversation share one sequence.
     pub seq: Seq,
-    /// The last seq before it that the customer may see (0: none).
+    /// The sequence number of the previous entry that the customer may see, or 0 if there is none. Clients use it to
+    /// detect gaps.
     pub prev_for_customer: Seq,
-    /// When.
+    /// The time at which the entry was written, in Unix milliseconds.
     pub at_ms: Millis,
-    /// What.
+    /// The entry's type and content.
     pub kind: EntryKind,
 }
 
-/// What an entry records.
+/// The type and content of a transcript entry.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[allow(missing_docs)]
 pub enum EntryKind {
-    /// A message.
-    Message { author: Author, body: Body },
-    /// A note; not for customers.
-    Note { agent: AgentId, body: Body },
-    /// Somebody joined.
-    Joined { agent: AgentId },
-    /// Somebody left.
-    Left { agent: AgentId, reason: UnassignReason },
-    /// Moved to a queue (transfer, overflow, override). Not for customers.
-    Moved { queue: QueueId },
-    /// Paused.
-    Paused,
-    /// Resumed.
-    Resumed,
-    /// Closed.
-    Closed { outcome: CloseOutcome },
-    /// Reopened.
-    Reopened,
-    /// To the agents in the conversation. Not for customers.
-    Whisper { agent: AgentId, body: Body },
-    /// Somebody came in beside the owner, or changed role. For customers if the role is.
-    ParticipantJoined { agent: AgentId, role: Role },
-    /// They went.
-    ParticipantLeft { agent: AgentId, role: Role },
-    /// Put off.
-    Scheduled { schedule: Schedule },
-    /// The customer asked to be called back.
-    CallbackRequested { contact: String },
-    /// The customer's rating. Not for customers (they gave it).
-    Rated { rating: u8, comment: Option<String> },
-    /// It is known now who the customer is: until then they had another id. Not for customers.
-    Identified { was: CustomerId },
-    /// A file.
-    File {
+    /// A message that is visible to everyone in the conversation.
+    Message {
+        /// The party who sent the message.
         author: Author,
+        /// The text and media type of the message.
+        body: Body,
+    },
+    /// An internal note. It is hidden from the customer.
+    Note {
+        /// The agent who wrote the note.
+        agent: AgentId,
+        /// The text and media type of the note.
+        body: Body,
+    },
+    /// An agent joined the conversation as its assignee.
+    Joined {
+        /// The conversation's new assignee.
+        agent: AgentId,
+    },
+    /// The assignee left the conversation while it was still open.
+    Left {
+        /// The conversation's former assignee.
+        agent: AgentId,
+        /// The reason why the assignment ended.
+        reason: UnassignReason,
+    },
+    /// The conversation moved to a queue, for example by transfer, escalation or override. This entry is hidden from
+    /// the customer.
+    Moved {
+        /// The conversation's new queue.
+        queue: QueueId,
+    },
+    /// The conversation was paused, either by its assignee or because it was idle.
+    Paused,
+    /// The conversation was resumed after a pause.
+    Resumed,
+    /// The conversation was closed.
+    Closed {
+        /// The result of the conversation, such as answered or abandoned.
+        outcome: CloseOutcome,
+    },
+    /// The conversation was reopened after being closed.
+    Reopened,
+    /// A message for the agents and supervisors in the conversation. It is hidden from the customer.
+    Whisper {
+        /// The agent or supervisor who sent the whisper.
+        agent: AgentId,
+        /// The text and media type of the whisper.
+        body: Body,
+    },
+    /// A participant other than the assignee joined or changed roles. The customer sees this entry only for the
+    /// conference and barge roles.
+    ParticipantJoined {
+        /// The agent or supervisor who joined or changed roles.
+        agent: AgentId,
+        /// The participant's new role.
+        role: Role,
+    },
+    /// A participant other than the assignee left. The customer sees this entry only for the conference and barge
+    /// roles.
+    ParticipantLeft {
+        /// The agent or supervisor who left.
+        agent: AgentId,
+        /// The role that the participant had before leaving.
+        role: Role,
+    },
+    /// The conversation was snoozed.
+    Scheduled {
+        /// When the conversation returns to its queue, and whether it keeps its position.
+        schedule: Schedule,
+    },
+    /// A callback to the customer was requested.
+    CallbackRequested {
+        /// The phone number or address at which to reach the customer.
+        contact: String,
+    },
+    /// The customer gave a satisfaction (CSAT) rating. This entry is hidden from the customer.
+    Rated {
+        /// The rating, from 1 (worst) to 5 (best).
+        rating: u8,
+        /// The customer's comment on the rating, if any.
+        comment: Option<String>,
+    },
+    /// An anonymous visitor authenticated, and the conversation now belongs to their customer ID. This entry is hidden
+    /// from the customer.
+    Identified {
+        /// The visitor ID that the conversation belonged to before.
+        was: CustomerId,
+    },
+    /// A file attachment that is visible to everyone in the conversation.
+    File {
+        /// The party who sent the file.
+        author: Author,
+        /// The ID with which the file can be downloaded.
         file: FileId,
+        /// The file name that the sender provided.
         name: String,
+        /// The media (MIME) type of the content, such as `image/png`.
         media_type: String,
+        /// The size of the file, in bytes.
         bytes: u64,
     },
-    /// A message did not reach the customer. Not for customers.
-    Undelivered { of: Seq, why: String },
-    /// Somebody who is neither the customer nor staff takes part by a channel from now on, or no longer.
-    ExternalParticipant { name: String, joined: bool },
-    /// A participant whom the customer already sees became the owner. Not for customers.
-    TookOver { agent: AgentId },
+    /// A message could not be delivered to the customer or an external participant. This entry is hidden from the
+    /// customer.
+    Undelivered {
+        /// The sequence number of the undelivered message.
+        of: Seq,
+        /// A human-readable reason for the failure.
+        why: String,
+    },
+    /// A third party who takes part through a channel, such as email, was added or removed.
+    ExternalParticipant {
+        /// The name that identifies the participant within the conversation.
+        name: String,
+        /// Whether the participant was added. It is `false` if they were removed.
+        joined: bool,
+    },
+    /// A participant who was already visible to the customer became the assignee. This entry is hidden from the
+    /// customer.
+    TookOver {
+        /// The conversation's new assignee.
+        agent: AgentId,
+    },
 }
 
 impl Role {
-    /// Its name in refusals and reasons, and in the audit log, where it stays as it is.
+    /// Returns the role's name for rejection messages and the audit log. The names must not change.
     pub(crate) fn as_str(self) -> &'static str {
         match self {
             Self::Consult => "consult",
@@ -292,29 +474,29 @@ impl Role {
         }
     }
 
-    /// Whether customers see who has it.
+    /// Returns whether a participant with this role is visible to the customer.
     pub fn for_customer(self) -> bool {
         matches!(self, Self::Conference | Self::Barge)
     }
 
-    /// Whether they may write to the customer.
+    /// Returns whether a participant with this role may send messages to the customer.
     pub fn speaks(self) -> bool {
         self.for_customer()
     }
 
-    /// Whether they may write to the agents in the conversation.
+    /// Returns whether a participant with this role may send whispers, which only the conversation's agents see.
     pub fn whispers(self) -> bool {
         self != Self::Monitor
     }
 
-    /// Whether it is a supervisor's.
+    /// Returns whether only supervisors can have this role.
     pub fn supervises(self) -> bool {
         matches!(self, Self::Monitor | Self::Whisper | Self::Barge)
     }
 }
 
 impl EntryKind {
-    /// Returns the agent who becomes the conversation's owner with this entry, if any.
+    /// Returns the agent who becomes the conversation's assignee with this entry, if any.
     pub fn new_owner(&self) -> Option<AgentId> {
         match *self {
             Self::Joined { agent } | Self::TookOver { agent } => Some(agent),
@@ -322,7 +504,7 @@ impl EntryKind {
         }
     }
 
-    /// Whether customers may see it.
+    /// Returns whether the entry is visible to the customer.
     pub fn for_customer(&self) -> bool {
         match self {
             Self::Note { .. }
@@ -338,241 +520,298 @@ impl EntryKind {
     }
 }
 
-/// How an offer ended.
+/// The way in which an offer or an invitation to an agent ended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[allow(missing_docs)]
 pub enum OfferOutcome {
+    /// The agent accepted the offer.
     Accepted,
+    /// The agent declined the offer.
     Declined {
+        /// The reason that the agent gave. It may be empty.
         reason: String,
     },
-    /// Its deadline passed.
+    /// The agent did not respond before the offer's deadline.
     Expired,
-    /// Taken back: customer gone, closed, pulled, override, agent lost.
+    /// The offer was withdrawn, for example because the customer left or the agent became unavailable.
     Withdrawn {
+        /// A short description of why the offer was withdrawn.
         why: String,
     },
-    /// Offered to several, and another was first.
+    /// The conversation was offered to several agents, and another one accepted first.
     TakenByAnother,
 }
 
-/// Why an agent lost a conversation.
+/// The reason why an agent's assignment to a conversation ended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
-#[allow(missing_docs)]
 #[schema(as = LeaveReason)]
 pub enum UnassignReason {
+    /// The conversation was closed.
     Closed,
+    /// The conversation was transferred to another agent or queue.
     Transferred,
+    /// The agent did not reply to the customer within the queue's time limit.
     NoReply,
+    /// The agent disconnected and did not reconnect within the grace period.
     LeaseLost,
+    /// The agent signed out while the conversation was assigned to them.
     SignedOut,
+    /// A supervisor assigned the conversation to another agent, or it resumed while the agent was away or offline.
     Reassigned,
-    /// Put off.
+    /// The conversation was snoozed.
     Scheduled,
-    /// It went on when its owner had no room.
+    /// The conversation resumed after a pause while the agent was at capacity.
     OwnerFull,
 }
 
-/// How a conversation ended.
+/// The outcome of a closed conversation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
-#[allow(missing_docs)]
 #[schema(as = Outcome)]
 pub enum CloseOutcome {
-    /// Closed after an agent had said something to the customer.
+    /// The conversation was closed after an agent had replied to the customer.
     Answered,
-    /// The customer left before that.
+    /// The customer left before an agent replied.
     Abandoned,
-    /// The same, sooner than the queue's short-abandon time.
+    /// The customer left before an agent replied, after waiting less than the queue's `short_abandon_ms`.
     ShortAbandoned,
-    /// Taken at the cap, for later.
+    /// The conversation was closed with an offline message, because its queue was full or closed.
     Offline,
-    /// Closed before the answer by somebody else.
+    /// Staff or the system closed the conversation before an agent replied.
     Canceled,
-    /// Assigned, and the customer had gone without a sign.
+    /// The conversation was assigned, but the customer never responded to the agent's first message.
     SilentAbandoned,
 }
 
-/// State of a conversation.
+/// The current stage of a conversation's lifecycle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
-#[allow(missing_docs)]
 #[schema(as = ConversationPhase)]
 pub enum Phase {
+    /// The conversation is in a queue, waiting for an agent.
     Waiting,
+    /// The conversation is offered to one or more agents, none of whom has accepted yet.
     Offered,
+    /// An agent is handling the conversation.
     Assigned,
+    /// The conversation keeps its assignee but does not count against their capacity.
     Paused,
+    /// The conversation has ended for the customer, and the agent is doing after-contact work.
     WrapUp,
+    /// The conversation has ended. It can be reopened within its queue's reopening window.
     Closed,
-    /// Waits for its time.
+    /// The conversation is snoozed, or is deferred until its queue can admit it.
     Scheduled,
 }
 
-/// What a desk or a widget shows of a conversation (the bodies are elsewhere).
+/// A snapshot of a conversation's status and routing data, without its transcript.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConversationView {
-    /// Which.
+    /// The ID of the conversation that this view describes.
     pub conversation: ConversationId,
-    /// Its channel.
+    /// The channel that the conversation takes place on, such as `web_chat`.
     pub channel: Channel,
-    /// Whose.
+    /// The customer who is being served.
     pub customer: CustomerId,
-    /// Where in its life.
+    /// The current stage of the conversation's lifecycle.
     pub phase: Phase,
-    /// Which queue (`None`: never admitted to one).
+    /// The conversation's queue, or `None` if no queue ever admitted it.
     pub queue: Option<QueueId>,
-    /// 0–9.
+    /// The priority, from 0 (lowest) to 9 (highest).
     pub priority: u8,
-    /// Who owns it (assigned, paused, wrap-up), or to whom it is offered.
+    /// The assignee (while assigned, paused or in wrap-up), or the agent to whom the conversation is offered.
     pub agent: Option<AgentId>,
-    /// Of the offer or assignment.
+    /// The epoch of the current offer or assignment.
     pub epoch: Epoch,
-    /// Offer's or wrap-up's deadline.
+    /// The time at which the current offer expires or wrap-up ends, in Unix milliseconds. `None` in other phases.
     pub deadline_ms: Option<Millis>,
-    /// Last entry.
+    /// The sequence number of the last transcript entry, or 0 if there is none.
     pub last_seq: Seq,
-    /// Last entry that the customer may see.
+    /// The sequence number of the last transcript entry that the customer may see, or 0 if there is none.
     pub last_seq_for_customer: Seq,
-    /// Began.
+    /// The time at which the conversation started, in Unix milliseconds.
     pub started_at_ms: Millis,
-    /// Began to wait (original age).
+    /// The time from which the conversation's wait is measured, in Unix milliseconds. Transfers and requeues do not
+    /// reset it.
     pub since_ms: Millis,
-    /// The customer is here.
+    /// Whether the customer is present. It is `false` after they disconnect, until they return or write.
     pub customer_present: bool,
-    /// Attributes.
+    /// The conversation's attributes, by name.
     pub attributes: Arc<std::collections::BTreeMap<String, crate::command::Value>>,
     /// Tags, mentions, external participants and other feature state.
     pub features: crate::features::Features,
-    /// Read cursors.
+    /// The read cursors, as (reader, sequence number of the last entry read).
     pub read: Vec<(Reader, Seq)>,
-    /// Why it was offered to whom it was offered last, or how else it came to its agent.
+    /// The reason for the latest offer or assignment, or `None` if there has been none.
     pub explanation: Option<Arc<Explanation>>,
-    /// What its agent wrote down at the end.
+    /// The disposition (wrap-up code) that was recorded on closing or during wrap-up.
     pub disposition: Option<String>,
-    /// To whom else it is offered.
+    /// The agents other than `agent` to whom the conversation is currently offered.
     pub also_offered: Vec<AgentId>,
-    /// Who takes part beside customer and owner, in order of joining.
+    /// The agents and supervisors who take part in addition to the assignee, with their roles, in order of joining.
     pub participants: Vec<(AgentId, Role)>,
-    /// Who is asked in, as what, and until when.
+    /// The pending invitations, as (agent, role, expiry time in Unix milliseconds).
     pub invited: Vec<(AgentId, Role, Millis)>,
-    /// Until when it is put off.
+    /// When the conversation returns to its queue, if it is snoozed.
     pub schedule: Option<Schedule>,
-    /// Where the customer can be called back.
+    /// The phone number or address for a callback, if the customer requested one.
     pub callback: Option<String>,
-    /// The rule that classified it.
+    /// The name of the routing rule that classified the conversation, if one matched.
     pub rule: Option<String>,
-    /// Steps of relaxation taken in this queue, as bits.
+    /// A bit mask of the skill relaxation steps applied in the current queue. Bit n stands for step n.
     pub relaxed: u8,
-    /// CSAT.
+    /// The customer satisfaction (CSAT) rating from 1 to 5, if the customer gave one.
     pub rating: Option<u8>,
-    /// First queue that admitted it.
+    /// The first queue that admitted the conversation, if any.
     pub entered: Option<QueueId>,
-    /// Needed, as asked for at the start (relaxation aside).
+    /// The skills that an agent must have, before any relaxation.
     pub required: Vec<Requirement>,
-    /// Wished, as asked for at the start.
+    /// The skills that make an agent a better match, before any relaxation.
     pub preferred: Vec<Requirement>,
-    /// What the agent must be.
+    /// The conditions that an agent's attributes must satisfy.
     pub selectors: Vec<Selector>,
-    /// When it first met an agent, since it started or was reopened.
+    /// The time of the first assignment since the conversation was started or reopened, in Unix milliseconds.
     pub answered_at_ms: Option<Millis>,
-    /// When it was closed.
+    /// The time at which the conversation was closed, in Unix milliseconds. `None` while it is open.
     pub ended_at_ms: Option<Millis>,
-    /// How it ended.
+    /// The outcome with which the conversation was closed. `None` while it is open.
     pub outcome: Option<CloseOutcome>,
-    /// Time with agents, all assignments that are over together, wrap-up too.
+    /// The total duration of all finished assignments, including wrap-up, in milliseconds.
     pub served_ms: u64,
 }
 
-/// An item of an agent's own stream; `agent_seq` from 1, without gap.
+/// A notification in an agent's personal event stream.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AgentItem {
-    /// Whose.
+    /// The agent who receives the notification.
     pub agent: AgentId,
-    /// Position.
+    /// The position in the agent's stream. Positions start at 1 and have no gaps.
     pub agent_seq: u64,
-    /// When.
+    /// The time of the notification, in Unix milliseconds.
     pub at_ms: Millis,
-    /// What.
+    /// The notification's type and content.
     pub kind: AgentItemKind,
 }
 
-/// What an agent's stream says.
+/// The type and content of a notification in an agent's event stream.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[allow(missing_docs)]
 pub enum AgentItemKind {
-    /// A conversation is offered.
+    /// A conversation is offered to the agent, who can accept or decline it.
     Offered {
+        /// The conversation that is offered.
         conversation: ConversationId,
+        /// The epoch of the offer, which the agent must supply to accept or decline it.
         epoch: Epoch,
+        /// The time at which the offer expires, in Unix milliseconds.
         deadline_ms: Millis,
+        /// The queue from which the conversation is offered.
         queue: QueueId,
+        /// The channel that the conversation takes place on.
         channel: Channel,
+        /// The customer who is waiting.
         customer: CustomerId,
     },
-    /// It is no longer.
+    /// An offer to the agent ended, whether or not it was accepted.
     OfferEnded {
+        /// The conversation that was offered.
         conversation: ConversationId,
+        /// The epoch of the offer that ended.
         epoch: Epoch,
+        /// The way in which the offer ended.
         outcome: OfferOutcome,
     },
-    /// It is yours.
+    /// A conversation was assigned to the agent, or one of their paused conversations resumed.
     Assigned {
+        /// The conversation that the agent now handles.
         conversation: ConversationId,
+        /// The epoch of the assignment, which the agent must supply in commands on the conversation.
         epoch: Epoch,
+        /// The queue that the conversation belongs to.
         queue: QueueId,
+        /// The channel that the conversation takes place on.
         channel: Channel,
+        /// The customer to be served.
         customer: CustomerId,
     },
-    /// It is not yours any more.
+    /// The agent is no longer the assignee of a conversation.
     Unassigned {
+        /// The conversation that the agent was handling.
         conversation: ConversationId,
+        /// The epoch of the assignment that ended.
         epoch: Epoch,
+        /// The reason why the assignment ended.
         reason: UnassignReason,
     },
-    /// Wrap-up began, or was extended.
+    /// The agent's wrap-up of a conversation began or was extended.
     WrapUp {
+        /// The conversation that is in wrap-up.
         conversation: ConversationId,
+        /// The epoch of the assignment that is being wrapped up.
         epoch: Epoch,
+        /// The time at which wrap-up ends automatically, in Unix milliseconds.
         deadline_ms: Millis,
     },
-    /// Wrap-up ended.
-    WrapUpEnded { conversation: ConversationId, epoch: Epoch },
-    /// Presence changed.
-    Presence { presence: Presence },
-    /// Asked in.
+    /// The agent's wrap-up of a conversation ended, which released their capacity.
+    WrapUpEnded {
+        /// The conversation that was in wrap-up.
+        conversation: ConversationId,
+        /// The epoch of the assignment that was wrapped up.
+        epoch: Epoch,
+    },
+    /// The agent's presence status changed.
+    Presence {
+        /// The agent's new presence status.
+        presence: Presence,
+    },
+    /// The agent is invited to consult on a conversation or join it as a conference.
     Invited {
+        /// The conversation that the agent is invited to.
         conversation: ConversationId,
+        /// The role that the agent will have if they accept.
         role: Role,
+        /// The assignee who sent the invitation.
         by: AgentId,
+        /// The time at which the invitation expires, in Unix milliseconds.
         deadline_ms: Millis,
     },
-    /// The invitation is over: answered, expired, taken back.
+    /// An invitation to the agent was answered, expired or was withdrawn.
     InvitationEnded {
+        /// The conversation that the agent was invited to.
         conversation: ConversationId,
+        /// The way in which the invitation ended.
         outcome: OfferOutcome,
     },
-    /// Takes part, with these rights.
-    Joined { conversation: ConversationId, role: Role },
-    /// Takes part no longer.
-    Left {
+    /// The agent joined a conversation as a participant, or their role in it changed.
+    Joined {
+        /// The conversation in which the agent takes part.
         conversation: ConversationId,
+        /// The agent's new role, which determines who receives their messages.
         role: Role,
+    },
+    /// The agent is no longer a participant in a conversation.
+    Left {
+        /// The conversation in which the agent took part.
+        conversation: ConversationId,
+        /// The role that the agent had before leaving.
+        role: Role,
+        /// A short description of why the participation ended.
         why: String,
     },
-    /// A colleague asks them to look at it.
+    /// A note mentioned the agent, or a message in one of their conversations could not be delivered.
     Mentioned {
+        /// The conversation that needs the agent's attention.
         conversation: ConversationId,
+        /// The sequence number of the note or delivery failure in the transcript.
         seq: Seq,
+        /// The author of the note, or the notified agent for a delivery failure.
         by: AgentId,
     },
 }
 
 impl AgentItemKind {
-    /// Who is named in it.
+    /// Returns the customer that the notification names. Only offers and assignments name one.
     pub fn customer(&self) -> Option<&CustomerId> {
         match self {
             Self::Offered { customer, .. } | Self::Assigned { customer, .. } => Some(customer),
@@ -588,17 +827,17 @@ impl AgentItemKind {
     }
 }
 
-/// The answer to a command that was applied, remembered by the idempotency window.
+/// The result of a successfully applied command. A retry with the same idempotency key returns the same values.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Receipt {
-    /// The stamp.
+    /// The command's timestamp in the log, in Unix milliseconds.
     pub at_ms: Millis,
-    /// The conversation it made or touched.
+    /// The conversation that the command created or acted on, if any.
     pub conversation: Option<ConversationId>,
-    /// The entry it made, or the version of resources.
+    /// The sequence number of the transcript entry that the command wrote, or the new version if it changed resources.
     pub seq: Option<Seq>,
-    /// The epoch it made or confirmed.
+    /// The epoch of the offer or assignment that the command created or acted on, if any.
     pub epoch: Option<Epoch>,
-    /// A repeat: this is the first answer.
+    /// Whether the command was a duplicate and was therefore not applied again.
     pub repeated: bool,
 }

@@ -1,87 +1,90 @@
-//! Decisions in words: why this agent, why not that one, why it still waits; for people who do not read codes.
+//! Human-readable explanations of routing decisions: why an agent was or was not chosen, and why a conversation is
+//! still waiting.
 //!
-//! Pure: from an [`Explanation`] (what the log has of an offer) or a [`WaitDiagnosis`] (what a queue manager says of one that waits) to
-//! sentences. Names of agents and queues are the caller's to resolve.
+//! The functions turn an [`Explanation`] of a past offer, or the queue manager's [`WaitDiagnosis`] of a waiting
+//! conversation, into English sentences. The caller supplies agent and queue names through [`Names`].
 
 use crate::command::{Explanation, WaitEstimate};
 use crate::ids::{AgentId, Millis, QueueId};
 use crate::queue_manager::{FailedPredicate, NextStep, WaitDiagnosis};
 use crate::view::NoCapacity;
 
-/// Who an id is, in words.
+/// Resolves agent and queue IDs to display names.
 pub trait Names {
-    /// An agent.
+    /// Returns the display name of an agent.
     fn agent(&self, agent: AgentId) -> String;
-    /// A queue.
+    /// Returns the display name of a queue.
     fn queue(&self, queue: QueueId) -> String;
 }
 
-/// What an explanation does not carry of the offer that it explains.
+/// The details of an offer that its [`Explanation`] does not record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Offer {
-    /// To whom.
+    /// The agent who received the offer.
     pub agent: AgentId,
-    /// From which queue.
+    /// The queue from which the conversation was offered.
     pub queue: QueueId,
-    /// The agent's tier there, if it is known.
+    /// The agent's tier in that queue, or 0 if it is unknown.
     pub tier: u8,
-    /// Steps of relaxation that had been taken, as bits.
+    /// A bit mask of the skill relaxation steps that had been applied.
     pub relaxed: u8,
 }
 
-/// Why this agent.
+/// Returns sentences that explain why the offer's agent was chosen for a conversation.
 pub fn explain_assignment(offer: &Offer, why: &Explanation, names: &impl Names) -> Vec<String> {
     let (agent, queue) = (names.agent(offer.agent), names.queue(offer.queue));
     if is_manual(why) {
-        return vec![format!("{agent} has it: {}.", why.tie_break)];
+        return vec![format!("The conversation was assigned to {agent}: {}.", why.tie_break)];
     }
     let mut said = vec![format!(
-        "{agent} was chosen among {} of queue {queue}, under version {} of the policy.",
+        "{agent} was chosen from {} of queue {queue}, using policy version {}.",
         counted(why.considered, "member"),
         why.policy_version
     )];
     if !why.removed.is_empty() {
-        said.push(format!("Not in question: {}.", removed(&why.removed)));
+        said.push(format!("Ruled out: {}.", removed(&why.removed)));
     }
     if !why.tie_break.is_empty() {
-        said.push(format!("What decided: {}.", why.tie_break));
+        said.push(format!("Deciding factor: {}.", why.tie_break));
     }
     let best: Vec<String> = (why.best.iter())
         .map(|(agent, score)| format!("{} ({score})", names.agent(*agent)))
         .collect();
     if best.len() > 1 {
-        said.push(format!("The best, with their scores: {}.", best.join(", ")));
+        said.push(format!("Top candidates and their scores: {}.", best.join(", ")));
     }
     if offer.tier > 0 {
         said.push(format!(
-            "{agent} is of ring {}, which had opened or was lent.",
+            "{agent} is in overflow ring {}, which was open or shared.",
             offer.tier
         ));
     }
     if offer.relaxed != 0 {
         let steps = counted(offer.relaxed.count_ones(), "step");
-        said.push(format!("What was asked for had been lowered by {steps} by then."));
+        said.push(format!("The skill requirements had been relaxed by {steps}."));
     }
     if why.batch > 1 {
         said.push(format!(
-            "{} were matched together; this one's part of the gain over one by one is {}.",
+            "{} were matched in one batch. This match contributed {} to the score gained by batching.",
             counted(why.batch.into(), "conversation"),
             why.batch_gain
         ));
     }
     if let Some(estimate) = why.estimate {
-        said.push(format!("When it began to wait, {} was estimated.", wait(estimate)));
+        said.push(format!("Estimated wait on joining the queue: {}.", wait(estimate)));
     }
     said
 }
 
-/// Nobody was compared: somebody gave it, took it, or went on with it.
+/// Returns whether the conversation was assigned without comparing agents, for example manually or by resuming it.
 fn is_manual(why: &Explanation) -> bool {
     why.considered == 0 && why.removed.is_empty() && !why.tie_break.is_empty()
 }
 
-/// Why somebody else was not chosen for what has been decided: what of their settings (as they are now) keeps them from it, or what
-/// the explanation has of them.
+/// Returns sentences that explain why the agent `asked` was not chosen in a past routing decision.
+///
+/// If the agent was a top candidate, the result gives their rank. Otherwise it describes `lacking`, the eligibility
+/// checks that the agent fails with their current settings.
 pub fn explain_not_chosen(
     asked: AgentId,
     why: &Explanation,
@@ -91,7 +94,7 @@ pub fn explain_not_chosen(
     let who = names.agent(asked);
     if is_manual(why) {
         return vec![format!(
-            "{who} was not compared with anybody: that was no choice of the policy."
+            "{who} was not considered, because the conversation was not assigned by automatic routing."
         )];
     }
     if let Some(place) = why.best.iter().position(|(agent, _)| *agent == asked) {
@@ -101,13 +104,11 @@ pub fn explain_not_chosen(
             1 => "2nd",
             _ => "3rd or later",
         };
-        return vec![format!(
-            "{who} could have taken it, and came {nth} in order, with {score}."
-        )];
+        return vec![format!("{who} was eligible and ranked {nth}, with a score of {score}.")];
     }
     if lacking.is_empty() {
         return vec![format!(
-            "{who} may serve it, and was then either not in question (see the counts) or not among the best; more is not kept of a choice."
+            "{who} is qualified, but was either ruled out at the time or not a top candidate. No further details were recorded."
         )];
     }
     let reasons = lacking.iter();
@@ -116,21 +117,22 @@ pub fn explain_not_chosen(
         .collect()
 }
 
-/// Why it still waits, and why the agent that was asked about does not get it.
+/// Returns sentences that explain why a conversation is still waiting. If the diagnosis covers a specific agent, they
+/// also say whether that agent is eligible.
 pub fn explain_waiting(why: &WaitDiagnosis, now_ms: Millis, names: &impl Names) -> Vec<String> {
     let queue = names.queue(why.queue);
     let mut said = vec![match why.ahead {
-        0 => format!("It is the next in queue {queue}."),
-        1 => format!("One in queue {queue} is before it."),
-        ahead => format!("{ahead} in queue {queue} are before it."),
+        0 => format!("The conversation is next in queue {queue}."),
+        1 => format!("1 conversation is ahead in queue {queue}."),
+        ahead => format!("{ahead} conversations are ahead in queue {queue}."),
     }];
     for reason in &why.withheld {
         said.push(
             match *reason {
-                "held" => "Its customer is gone; the place is kept.",
-                "proposed" => "An offer is on its way.",
-                "refused" => "An offer was refused a moment ago; it is tried again soon.",
-                "closed" => "It came while the queue was closed, and waits for the opening.",
+                "held" => "The customer has disconnected but keeps their position in the queue.",
+                "proposed" => "An offer is being sent to an agent.",
+                "refused" => "A recent attempt to offer the conversation failed and will be retried shortly.",
+                "closed" => "The conversation arrived while the queue was closed and is waiting for it to open.",
                 other => other,
             }
             .to_owned(),
@@ -144,30 +146,31 @@ pub fn explain_waiting(why: &WaitDiagnosis, now_ms: Millis, names: &impl Names) 
             .awaited_until_ms
             .map(|until_ms| format!(" until {}", clock(until_ms)));
         said.push(format!(
-            "It waits for {} alone{}.",
+            "The conversation is reserved for {}{}.",
             names.agent(agent),
             until.unwrap_or_default()
         ));
     }
     said.push(match (why.eligible, why.considered) {
-        (0, 0) => format!("Nobody serves queue {queue}."),
-        (0, _) => format!("Nobody could take it now: {}.", removed(&why.removed)),
-        (some, _) => format!("{} could take it now.", counted(some, "agent")),
+        (0, 0) => format!("Queue {queue} has no agents."),
+        (0, _) => format!("No agent can take the conversation now: {}.", removed(&why.removed)),
+        (some, _) => format!("{} can take the conversation now.", counted(some, "agent")),
     });
     if let Some(step) = &why.next_step {
         said.push(next_step(step, now_ms));
     }
-    // An estimate asks for agents, not for customers who are gone or for one agent alone.
+    // The estimate assumes that any eligible agent can take the conversation, so omit it if the conversation is
+    // withheld or reserved.
     if let Some(estimate) = why
         .estimate
         .filter(|_| why.withheld.is_empty() && why.awaited.is_none())
     {
-        said.push(format!("Estimated from now: {}.", wait(estimate)));
+        said.push(format!("Estimated remaining wait: {}.", wait(estimate)));
     }
     if let Some(one) = &why.agent {
         let who = names.agent(one.agent);
         if one.reasons.is_empty() {
-            said.push(format!("{who} could take it now."));
+            said.push(format!("{who} can take the conversation now."));
         }
         said.extend(
             one.reasons
@@ -184,51 +187,59 @@ fn next_step(step: &NextStep, now_ms: Millis) -> String {
         later_ms => format!("In {}", duration(later_ms)),
     };
     let more = match step.more_eligible {
-        0 => "nobody more".to_owned(),
+        0 => "no more agents".to_owned(),
         more => counted(more, "more agent"),
     };
     match step.ring {
-        Some(ring) => format!("{when} ring {ring} opens: {more} could take it."),
-        None => format!("{when} it asks for less: {more} could take it."),
+        Some(ring) => format!("{when}, overflow ring {ring} opens, making {more} eligible."),
+        None => format!("{when}, the skill requirements are relaxed, making {more} eligible."),
     }
 }
 
-/// A predicate that an agent fails, after their name.
+/// Describes a failed eligibility check as a phrase that follows the agent's name.
 fn reason(failed: &FailedPredicate, names: &impl Names) -> String {
     match failed {
-        FailedPredicate::Unknown => "is not known".to_owned(),
+        FailedPredicate::Unknown => "is not a known agent".to_owned(),
         FailedPredicate::Presence { is } => format!("is {is}"),
-        FailedPredicate::Queue { queue } => format!("does not serve queue {}", names.queue(*queue)),
-        FailedPredicate::Ring { ring } => format!("is of ring {ring}, which is not open"),
-        FailedPredicate::Skill { skill, needs, has: 0 } => format!("lacks {skill}, which is needed at level {needs}"),
-        FailedPredicate::Skill { skill, needs, has } => format!("has {skill} at level {has}; level {needs} is needed"),
-        FailedPredicate::Attribute { attribute } => format!("is not as asked in the attribute {attribute}"),
-        FailedPredicate::Channel { channel } => format!("does not serve channel {channel}"),
+        FailedPredicate::Queue { queue } => format!("is not a member of queue {}", names.queue(*queue)),
+        FailedPredicate::Ring { ring } => format!("is in overflow ring {ring}, which is not open"),
+        FailedPredicate::Skill { skill, needs, has: 0 } => {
+            format!("lacks the skill {skill}, which is required at level {needs}")
+        }
+        FailedPredicate::Skill { skill, needs, has } => {
+            format!("has the skill {skill} at level {has}, but level {needs} is required")
+        }
+        FailedPredicate::Attribute { attribute } => format!("does not meet the condition on attribute {attribute}"),
+        FailedPredicate::Channel { channel } => format!("does not handle channel {channel}"),
         FailedPredicate::Capacity {
             why,
             channel,
             held,
             most,
         } => match why {
-            NoCapacity::ChannelFull => format!("has as many of channel {channel} as allowed: {held} of {most}"),
+            NoCapacity::ChannelFull => format!("has reached the limit for channel {channel} ({held} of {most})"),
             NoCapacity::TotalFull => "has no capacity left".to_owned(),
-            NoCapacity::ExclusiveNeedsAll => format!("has other work, and {channel} bears none beside it"),
-            NoCapacity::ExclusiveHeld => "has work that bears none beside it".to_owned(),
-            NoCapacity::ChannelNotServed => format!("does not serve channel {channel}"),
-            NoCapacity::InterruptibleFull => "has as much interruptible work as fits".to_owned(),
-            NoCapacity::RateReached => "has had as many as their rate allows for now".to_owned(),
-            NoCapacity::WarmingUp => "is warming up after their sign-in".to_owned(),
+            NoCapacity::ExclusiveNeedsAll => format!("has other conversations, and channel {channel} is exclusive"),
+            NoCapacity::ExclusiveHeld => "is handling a conversation on an exclusive channel".to_owned(),
+            NoCapacity::ChannelNotServed => format!("does not handle channel {channel}"),
+            NoCapacity::InterruptibleFull => "has no capacity left for interruptible work".to_owned(),
+            NoCapacity::RateReached => "has reached their assignment rate limit".to_owned(),
+            NoCapacity::WarmingUp => "is still warming up after signing in".to_owned(),
         },
         FailedPredicate::Pace { until_ms } => {
-            format!("takes no more until {}, by their rate or warm-up", clock(*until_ms))
+            format!("is rate-limited or warming up until {}", clock(*until_ms))
         }
-        FailedPredicate::Backoff => "refused an offer a moment ago".to_owned(),
-        FailedPredicate::Excluded => "declined it, let it time out or lost it, and is left out for a while".to_owned(),
-        FailedPredicate::Preference { agent } => format!("is not {}, who is waited for", names.agent(*agent)),
+        FailedPredicate::Backoff => "is skipped briefly because a recent attempt to make an offer failed".to_owned(),
+        FailedPredicate::Excluded => {
+            "is temporarily excluded after declining, missing or losing the conversation".to_owned()
+        }
+        FailedPredicate::Preference { agent } => {
+            format!("is not {}, for whom the conversation is reserved", names.agent(*agent))
+        }
     }
 }
 
-/// `3 are not available, 2 lack the skill billing`
+/// Formats the numbers of ruled-out agents, as in `3 are not available, 1 is at capacity`.
 fn removed(removed: &[(String, u32)]) -> String {
     let words: Vec<String> = (removed.iter())
         .map(|(predicate, count)| {
@@ -236,26 +247,26 @@ fn removed(removed: &[(String, u32)]) -> String {
             match predicate.split_once(':') {
                 Some(("skill", skill)) => {
                     let lack = if *count == 1 { "lacks" } else { "lack" };
-                    format!("{count} {lack} the skill {skill} at the level needed")
+                    format!("{count} {lack} the skill {skill} at the required level")
                 }
                 Some(("attribute", attribute)) => {
-                    format!("{count} {is} not as asked in the attribute {attribute}")
+                    format!("{count} {is} ruled out by the condition on attribute {attribute}")
                 }
                 _ => match predicate.as_str() {
                     "presence" => format!("{count} {is} not available"),
-                    "ring" => format!("{count} {is} of a ring that is not open"),
-                    "channel" => format!("{count} serve{s} other channels"),
-                    "capacity" => format!("{count} {is} full"),
-                    "rate" => format!("{count} take{s} no more for a while, by rate or warm-up"),
-                    "excluded" => format!("{count} declined it, timed out or lost it"),
-                    "preference" => format!("{count} {is} not the one who is waited for"),
-                    other => format!("{count} by {other}"),
+                    "ring" => format!("{count} {is} in an overflow ring that is not open"),
+                    "channel" => format!("{count} handle{s} only other channels"),
+                    "capacity" => format!("{count} {is} at capacity"),
+                    "rate" => format!("{count} {is} rate-limited or warming up"),
+                    "excluded" => format!("{count} recently declined, missed or lost the conversation"),
+                    "preference" => format!("{count} {is} ruled out by a reservation for another agent"),
+                    other => format!("{count} failed the check {other}"),
                 },
             }
         })
         .collect();
     if words.is_empty() {
-        return "no one is left".to_owned();
+        return "there are no candidates".to_owned();
     }
     words.join(", ")
 }
@@ -266,13 +277,13 @@ fn counted(count: u32, what: &str) -> String {
 
 fn wait(estimate: WaitEstimate) -> String {
     if estimate == WaitEstimate::default() {
-        return "no wait".to_owned();
+        return "none".to_owned();
     }
     let (half, most) = (duration(estimate.p50_ms), duration(estimate.p90_ms));
-    format!("a wait of at most {half} with even odds, of at most {most} in nine of ten cases")
+    format!("{half} (median), up to {most} in 90% of cases")
 }
 
-/// `12 s`, `1 min 5 s`; rounded up to whole seconds.
+/// Formats a duration as `12 s` or `1 min 5 s`, rounded up to whole seconds.
 fn duration(ms: u64) -> String {
     let seconds = ms.div_ceil(1_000);
     match (seconds / 3_600, seconds / 60 % 60, seconds % 60) {
@@ -283,7 +294,7 @@ fn duration(ms: u64) -> String {
     }
 }
 
-/// Time of day, UTC.
+/// Formats the time of day in UTC.
 fn clock(at_ms: Millis) -> String {
     let seconds = at_ms / 1_000;
     format!(
@@ -313,7 +324,7 @@ mod tests {
     }
 
     #[test]
-    fn why_this_agent() {
+    fn explains_chosen_agent() {
         let why = Explanation {
             policy_version: 7,
             considered: 9,
@@ -336,20 +347,20 @@ mod tests {
         assert_eq!(
             explain_assignment(&offer, &why, &Short),
             [
-                "agent1 was chosen among 9 members of queue queue3, under version 7 of the policy.",
-                "Not in question: 5 are not available, 1 lacks the skill billing at the level needed.",
-                "What decided: longest idle.",
-                "The best, with their scores: agent1 (30), agent2 (20).",
-                "agent1 is of ring 2, which had opened or was lent.",
-                "What was asked for had been lowered by 2 steps by then.",
-                "4 conversations were matched together; this one's part of the gain over one by one is 17.",
-                "When it began to wait, a wait of at most 1 min 1 s with even odds, of at most 2 h 0 min in nine of ten cases was estimated.",
+                "agent1 was chosen from 9 members of queue queue3, using policy version 7.",
+                "Ruled out: 5 are not available, 1 lacks the skill billing at the required level.",
+                "Deciding factor: longest idle.",
+                "Top candidates and their scores: agent1 (30), agent2 (20).",
+                "agent1 is in overflow ring 2, which was open or shared.",
+                "The skill requirements had been relaxed by 2 steps.",
+                "4 conversations were matched in one batch. This match contributed 17 to the score gained by batching.",
+                "Estimated wait on joining the queue: 1 min 1 s (median), up to 2 h 0 min in 90% of cases.",
             ]
         );
     }
 
     #[test]
-    fn why_somebody_else_was_not_chosen() {
+    fn explains_agent_not_chosen() {
         let why = Explanation {
             best: vec![(AgentId(1), 30), (AgentId(2), 20)],
             ..Explanation::default()
@@ -362,21 +373,21 @@ mod tests {
         let lacking = [FailedPredicate::Queue { queue: QueueId(3) }, skill];
         assert_eq!(
             explain_not_chosen(AgentId(2), &why, &lacking, &Short),
-            ["agent2 could have taken it, and came 2nd in order, with 20."]
+            ["agent2 was eligible and ranked 2nd, with a score of 20."]
         );
         assert_eq!(
             explain_not_chosen(AgentId(7), &why, &lacking, &Short),
             [
-                "agent7 does not serve queue queue3.",
-                "agent7 lacks billing, which is needed at level 3."
+                "agent7 is not a member of queue queue3.",
+                "agent7 lacks the skill billing, which is required at level 3."
             ]
         );
         let unclear = explain_not_chosen(AgentId(7), &why, &[], &Short);
-        assert!(unclear[0].starts_with("agent7 may serve it"), "{unclear:?}");
+        assert!(unclear[0].starts_with("agent7 is qualified"), "{unclear:?}");
     }
 
     #[test]
-    fn why_it_waits_and_why_not_that_agent() {
+    fn explains_wait_and_ineligible_agent() {
         let why = WaitDiagnosis {
             conversation: ConversationId(1),
             queue: QueueId(3),
@@ -416,14 +427,14 @@ mod tests {
         assert_eq!(
             explain_waiting(&why, 0, &Short),
             [
-                "2 in queue queue3 are before it.",
-                "Its customer is gone; the place is kept.",
+                "2 conversations are ahead in queue queue3.",
+                "The customer has disconnected but keeps their position in the queue.",
                 "Queue queue3 is closed.",
-                "It waits for agent4 alone until 10:32:10 UTC.",
-                "Nobody could take it now: 2 are of a ring that is not open, 1 is full.",
-                "In 12 s it asks for less: 2 more agents could take it.",
-                "agent5 has billing at level 3; level 5 is needed.",
-                "agent5 has as many of channel chat as allowed: 3 of 3.",
+                "The conversation is reserved for agent4 until 10:32:10 UTC.",
+                "No agent can take the conversation now: 2 are in an overflow ring that is not open, 1 is at capacity.",
+                "In 12 s, the skill requirements are relaxed, making 2 more agents eligible.",
+                "agent5 has the skill billing at level 3, but level 5 is required.",
+                "agent5 has reached the limit for channel chat (3 of 3).",
             ]
         );
     }

@@ -16,12 +16,13 @@ use crate::ids::{AgentId, CustomerId, Seq};
 /// The feature state of one conversation. Customers see none of it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FeatureState {
-    /// Tag names. At most [`crate::limits::TAGS_MAX`].
+    /// The names of the conversation's tags. At most [`crate::limits::TAGS_MAX`].
     pub tags: BTreeSet<String>,
     /// Agents who may read the conversation because a note mentioned them or their reply failed. At most
     /// [`crate::limits::MENTIONED_AGENTS_MAX`].
     pub mentioned: BTreeSet<AgentId>,
-    /// Sorted by name. At most [`crate::limits::EXTERNAL_PARTICIPANTS_MAX`].
+    /// The third parties who take part through a channel, sorted by name. At most
+    /// [`crate::limits::EXTERNAL_PARTICIPANTS_MAX`].
     pub external_participants: Vec<ExternalParticipant>,
     /// The progress of the bot that answered last. No client sees it.
     pub bot: Option<BotState>,
@@ -80,7 +81,8 @@ pub struct ExternalParticipant {
     pub reach: ChannelAddress,
     /// The contact that writes from this address.
     pub customer: CustomerId,
-    /// The entry that announced the participant. Only later messages are sent to them.
+    /// The sequence number of the transcript entry that announced the participant. Only later messages are sent to
+    /// them.
     pub since: Seq,
 }
 
@@ -102,12 +104,12 @@ pub struct PushSubscription {
     pub auth: String,
 }
 
-/// What a bot remembers between its turns.
+/// The state that a bot keeps between its turns in a conversation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BotState {
-    /// The bot's agent.
+    /// The agent ID under which the bot acts.
     pub bot: AgentId,
-    /// The last entry that the bot has answered.
+    /// The sequence number of the last transcript entry that the bot has answered.
     pub read: Seq,
     /// The code of the language in which the bot answers.
     pub language: String,
@@ -115,31 +117,33 @@ pub struct BotState {
     pub flow: Option<RunningFlow>,
 }
 
-/// A flow that waits for the customer.
+/// A bot flow (a scripted dialog) that is waiting for the customer's next message.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RunningFlow {
-    /// The flow's name.
+    /// The name of the resource that defines the flow.
     pub name: String,
-    /// The version that the conversation started with. Later edits of the flow do not affect it.
+    /// The version of the flow that the conversation started with. Later edits to the flow do not affect the
+    /// conversation.
     pub version: u64,
-    /// The position in that version.
+    /// The conversation's current position in the flow.
     pub state: FlowState,
 }
 
-/// The position at which a flow waits.
+/// The position at which a bot flow is waiting for the customer.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct FlowState {
-    /// The index of the step, from 0.
+    /// The index of the current step, starting at 0.
     #[schema(maximum = 200)]
     pub step: usize,
-    /// The number of invalid answers to this step.
+    /// The number of invalid answers that the customer has given at the current step.
     #[schema(maximum = 3)]
     pub tries: u8,
-    /// The name of the article that was sent last.
+    /// The name of the knowledge base article that was sent last.
     pub article: Option<String>,
-    /// The question that the article was meant to answer.
+    /// The customer's question that the last article was meant to answer.
     pub question: String,
-    /// A digest of the validated answers. They are the customer's own attributes, which the customer's page can change.
+    /// A digest of the customer's validated answers. It detects tampering, because the answers are stored in attributes
+    /// that the customer can change.
     pub answers: String,
 }

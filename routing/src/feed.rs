@@ -1,5 +1,7 @@
-//! The feed of a tenant: what happened in it, numbered without gap, for whoever reads it later. It refers to entries and resources, and does
-//! not repeat them. The state counts; the items themselves are told as [`Event`]s.
+//! A tenant's event feed: a gapless, numbered sequence of changes that consumers read at their own pace.
+//!
+//! Items refer to transcript entries and resources instead of copying them. The replicated state only counts the items,
+//! which are derived from [`Event`]s.
 
 use std::collections::VecDeque;
 
@@ -12,32 +14,58 @@ use crate::limits;
 use crate::resources::ResourceId;
 use crate::view::Presence;
 
-/// What an item of the feed tells.
+/// An item in a tenant's event feed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[allow(missing_docs)]
 pub enum FeedItem {
-    /// A conversation began.
+    /// A new conversation was created.
     Started {
+        /// The ID of the new conversation.
         conversation: ConversationId,
+        /// The customer to be served.
         customer: CustomerId,
+        /// The channel that the conversation takes place on.
         channel: Channel,
     },
-    /// A conversation has an entry more.
-    Entry { conversation: ConversationId, seq: Seq },
-    /// An agent is there, or not any more.
-    Presence { agent: AgentId, presence: Presence },
-    /// A resource changed, or was removed.
-    Resource { resource: ResourceId, version: u64 },
-    /// Another version of the policy is in force.
-    Policy { version: u64 },
-    /// Something else is known of a customer.
-    Customer { customer: CustomerId },
-    /// What was said in a conversation is forgotten, for good: whoever has copies of it should do the same.
-    Erased { conversation: ConversationId },
+    /// An entry, such as a message, was appended to a conversation's transcript.
+    Entry {
+        /// The conversation that the entry belongs to.
+        conversation: ConversationId,
+        /// The entry's sequence number in the transcript.
+        seq: Seq,
+    },
+    /// An agent's presence status changed.
+    Presence {
+        /// The agent whose status changed.
+        agent: AgentId,
+        /// The agent's new presence status.
+        presence: Presence,
+    },
+    /// A configuration resource was created, replaced or deleted.
+    Resource {
+        /// The kind and name of the resource that changed.
+        resource: ResourceId,
+        /// The version number that the change created.
+        version: u64,
+    },
+    /// A new version of the routing policy took effect.
+    Policy {
+        /// The number of the new policy version.
+        version: u64,
+    },
+    /// A customer's contact record was updated.
+    Customer {
+        /// The customer whose contact record changed.
+        customer: CustomerId,
+    },
+    /// A conversation's content was permanently erased. Consumers should delete their own copies of it.
+    Erased {
+        /// The conversation whose content was erased.
+        conversation: ConversationId,
+    },
 }
 
 impl FeedItem {
-    /// What the feed has of an event, if anything.
+    /// Returns the feed item for an event, or `None` if the event does not appear in the feed.
     pub fn of(event: &Event) -> Option<Self> {
         Some(match event {
             Event::Started {
@@ -78,11 +106,11 @@ impl FeedItem {
     }
 }
 
-/// How far a feed goes, and since when.
+/// The range of item numbers that a feed or audit log currently retains.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct FeedCount {
     pub last: u64,
-    /// With which number each part began: so it is known what is too old.
+    /// The retention segments, as (start time, first item number), oldest first.
     parts: VecDeque<(Millis, u64)>,
 }
 
@@ -91,20 +119,21 @@ impl FeedCount {
         self.grow_with_retention(items, at_ms, (limits::FEED_RETENTION_MS, limits::FEED_PART_MS));
     }
 
-    /// The same of what is kept for another time, and dropped in other parts.
+    /// Counts new items and drops expired segments. `kept_ms` is the retention period and `part_ms` is the length of a
+    /// segment.
     pub(crate) fn grow_with_retention(&mut self, items: u64, at_ms: Millis, (kept_ms, part_ms): (u64, u64)) {
         let after = |began: Millis, length: u64| began.saturating_add(length) <= at_ms;
         if self.parts.back().is_none_or(|(began, _)| after(*began, part_ms)) {
             self.parts.push_back((at_ms, self.last + 1));
         }
-        // A part is too old when the next has been there for so long.
+        // A segment expires once its successor is older than the retention period.
         while self.parts.get(1).is_some_and(|(began, _)| after(*began, kept_ms)) {
             self.parts.pop_front();
         }
         self.last += items;
     }
 
-    /// The oldest that is kept, or the next when there is none.
+    /// Returns the number of the oldest retained item, or the next number if there are no items.
     pub(crate) fn first(&self) -> u64 {
         self.parts.front().map_or(self.last + 1, |(_, first)| *first)
     }
@@ -115,24 +144,24 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_feed_is_kept_for_its_time_and_not_much_longer() {
+    fn feed_drops_segments_after_retention() {
         let mut feed = FeedCount::default();
         assert_eq!((feed.first(), feed.last), (1, 0));
         let minute = 60_000_usize;
         for at_ms in (0..=limits::FEED_RETENTION_MS).step_by(minute) {
             feed.grow(2, at_ms);
         }
-        assert_eq!(feed.first(), 1, "all of it has been there for less");
+        assert_eq!(feed.first(), 1, "no segment has expired yet");
         let later = limits::FEED_RETENTION_MS + 3 * limits::FEED_PART_MS;
         feed.grow(1, later);
         let before = 2 * 3 * limits::FEED_PART_MS / minute as u64;
-        assert_eq!(feed.first(), 1 + before, "parts are dropped whole");
+        assert_eq!(feed.first(), 1 + before, "segments are dropped whole");
         feed.grow(1, later + 2 * limits::FEED_RETENTION_MS);
         feed.grow(1, later + 3 * limits::FEED_RETENTION_MS);
         assert_eq!(
             feed.first(),
             feed.last - 1,
-            "the newest of what is too old goes with the next"
+            "a segment is retained until its successor is old enough"
         );
     }
 }

@@ -1,4 +1,5 @@
-//! Files that are sent in conversations. Their parts are rows; the state knows those that are not whole yet.
+//! File attachments. Their content is stored in parts outside the replicated state, which tracks only unfinished
+//! uploads.
 
 use std::fmt;
 use std::sync::Arc;
@@ -10,7 +11,7 @@ use crate::ids::{ConversationId, FileId, Millis};
 use crate::limits;
 use crate::payload::Principal;
 
-/// Bytes of a file.
+/// A chunk of file content. It serializes as a byte string, and `Debug` prints only its length.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Blob(pub Arc<[u8]>);
 
@@ -52,47 +53,48 @@ impl<'de> Deserialize<'de> for Blob {
     }
 }
 
-/// A file that is not whole yet.
+/// A file upload that is still in progress.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Upload {
-    /// The conversation that it is for: whoever may see that may see it.
+    /// The conversation that the file is attached to. Access to the conversation grants access to the file.
     pub conversation: ConversationId,
-    /// Who sends it.
+    /// The customer, agent or administrator who is uploading the file.
     pub by: Principal,
-    /// As they call it.
+    /// The file name that the sender provided.
     pub name: String,
-    /// All of it, in bytes.
+    /// The total size of the file, in bytes.
     pub bytes: u64,
-    /// So many are there.
+    /// The number of bytes received so far.
     pub received: u64,
-    /// When the last of them came.
+    /// The time of the upload's last progress, in Unix milliseconds.
     pub at_ms: Millis,
 }
 
-/// A file that is whole.
+/// The metadata of a completely uploaded file.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FileHead {
-    /// Which.
+    /// The ID that was assigned when the upload began.
     pub file: FileId,
-    /// The conversation that it is for: whoever may see that may see it.
+    /// The conversation that the file is attached to. Access to the conversation grants access to the file.
     pub conversation: ConversationId,
-    /// Who sent it.
+    /// The customer, agent or administrator who uploaded the file.
     pub by: Principal,
-    /// As they call it.
+    /// The file name that the sender provided.
     pub name: String,
-    /// What its bytes are.
+    /// The media (MIME) type of the content, such as `image/png`.
     pub media_type: String,
-    /// All of it.
+    /// The size of the file, in bytes.
     pub bytes: u64,
-    /// Over all of it.
+    /// The SHA-256 hash of the whole file.
     pub sha256: [u8; 32],
-    /// Since when it is whole.
+    /// The time at which the upload finished, in Unix milliseconds.
     pub at_ms: Millis,
-    /// Its bytes are not in the cluster, but where the operator keeps files.
+    /// Whether the content is in an external file store instead of in the cluster.
     pub elsewhere: bool,
 }
 
-/// Where the parts of a file of so many bytes begin. All but the last are of [`limits::FILE_PART_MAX_BYTES`].
+/// Returns the byte offset of each part of a file that is `bytes` long. Every part but the last has
+/// [`limits::FILE_PART_MAX_BYTES`] bytes.
 pub fn parts(bytes: u64) -> impl Iterator<Item = u64> {
     (0..bytes).step_by(limits::FILE_PART_MAX_BYTES)
 }

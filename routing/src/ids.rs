@@ -1,4 +1,5 @@
-//! Ids. Those of things that live in the log are prefixed UUIDs (`conv_…`), made at the gateway and carried in commands.
+//! Identifier types. Most are prefixed UUIDs such as `conv_…`, which a node generates before it proposes the command
+//! that uses them.
 
 use std::fmt;
 use std::str::FromStr;
@@ -7,20 +8,20 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use utoipa::openapi::{ObjectBuilder, RefOr, Schema, Type};
 use utoipa::{PartialSchema, ToSchema};
 
-/// A text that is not an id of the wanted kind.
+/// The error returned when a string is not a valid ID of the expected kind.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("`{given}` is not a valid {kind} id: it is written `{prefix}_` and 32 hexadecimal digits")]
+#[error("`{given}` is not a valid {kind} ID: expected `{prefix}_` followed by 32 lowercase hexadecimal digits")]
 pub struct IdError {
     given: String,
     kind: &'static str,
     prefix: &'static str,
 }
 
-/// Room for the text of an id.
+/// A stack buffer for formatting an ID without allocating.
 #[derive(Default)]
 pub struct IdBuffer([[u8; 8]; 5]);
 
-/// The two digits of each byte.
+/// The two lowercase hexadecimal digits for each byte value.
 const DIGITS: [[u8; 2]; 256] = {
     let (mut all, mut byte, digits) = ([[0; 2]; 256], 0, b"0123456789abcdef");
     while byte < all.len() {
@@ -30,7 +31,7 @@ const DIGITS: [[u8; 2]; 256] = {
     all
 };
 
-/// An id as people read it. Several are in every frame, and `{:032x}` takes longer than the rest of it.
+/// Formats an ID into `room`. Every frame contains several IDs, and `{:032x}` would dominate its encoding time.
 #[inline]
 fn written<'a>(begin: &str, id: u128, room: &'a mut IdBuffer) -> &'a str {
     let text = &mut room.0.as_flattened_mut()[..begin.len() + 32];
@@ -42,10 +43,10 @@ fn written<'a>(begin: &str, id: u128, room: &'a mut IdBuffer) -> &'a str {
     str::from_utf8(text).unwrap_or_default()
 }
 
-/// Of exactly 32 small hexadecimal digits.
+/// Parses exactly 32 lowercase hexadecimal digits.
 fn number(hex: &str) -> Option<u128> {
     let digits: &[u8; 32] = hex.as_bytes().try_into().ok()?;
-    // Without a branch: the digits of an id are random.
+    // Avoid branches, because the digits of an ID are random and would be mispredicted.
     let is_digit = |digit: &u8| digit.is_ascii_digit() | (b'a'..=b'f').contains(digit);
     let are_digits = digits.iter().filter(|digit| is_digit(digit)).count() == 32;
     are_digits.then(|| {
@@ -59,15 +60,16 @@ macro_rules! id {
     ($(#[$doc:meta])* $name:ident, $prefix:literal, $kind:literal) => {
         $(#[$doc])*
         #[derive(Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
-        // Aligned as its number is, an `Option` of it would take 32 bytes for 17, and every row has several.
+        // With the alignment of `u128`, an `Option` of an ID would take 32 bytes instead of 17, and every row has
+        // several.
         #[repr(C, packed)]
         pub struct $name(pub u128);
 
         impl $name {
-            /// What its text begins with.
+            /// The prefix of the ID's text form, without the underscore that follows it.
             pub const PREFIX: &'static str = $prefix;
 
-            /// Its text, without memory of its own.
+            /// Formats the ID into the buffer `room` and returns the text, without allocating.
             pub fn written(self, room: &mut IdBuffer) -> &str {
                 written(concat!($prefix, "_"), self.0, room)
             }
@@ -77,7 +79,7 @@ macro_rules! id {
             fn schema() -> RefOr<Schema> {
                 ObjectBuilder::new()
                     .schema_type(Type::String)
-                    .description(Some(concat!("An id of a ", $kind, ".")))
+                    .description(Some(concat!("A unique ", $kind, " ID.")))
                     .pattern(Some(concat!("^", $prefix, "_[0-9a-f]{32}$")))
                     .examples([concat!($prefix, "_0192e4a5b6c77d8e9f00112233445566")])
                     .into()
@@ -131,64 +133,65 @@ macro_rules! id {
 }
 
 id!(
-    /// A tenant: an operator's customer, with queues, agents and conversations of its own.
+    /// The ID of a tenant, an isolated workspace with its own queues, agents and conversations.
     TenantId, "ten", "tenant"
 );
 id!(
-    /// A conversation.
+    /// The ID of a conversation. Its text form starts with `conv_`.
     ConversationId, "conv", "conversation"
 );
 id!(
-    /// An agent.
+    /// The ID of an agent, supervisor or bot. Its text form starts with `agt_`.
     AgentId, "agt", "agent"
 );
 id!(
-    /// A queue.
+    /// The ID of a queue. Its text form starts with `que_`.
     QueueId, "que", "queue"
 );
 id!(
-    /// A calendar of business hours.
+    /// The ID of a business hours calendar. Its text form starts with `cal_`.
     CalendarId, "cal", "calendar"
 );
 
 id!(
-    /// A file.
+    /// The ID of a file attachment. Its text form starts with `file_`.
     FileId, "file", "file"
 );
 
-/// A customer, by the name that the tenant's tokens give them (at most [`crate::limits::CUSTOMER_MAX_BYTES`]).
+/// The ID of a customer, as given in the tenant's customer tokens. At most [`crate::limits::CUSTOMER_MAX_BYTES`] bytes.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct CustomerId(pub String);
 
-/// A skill, by its name within the tenant (`language.ja`, `billing`).
+/// The name of a skill, such as `language.ja` or `billing`. It is unique within the tenant.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, ToSchema)]
 #[serde(transparent)]
 #[schema(value_type = String, format = "skill", min_length = 1, max_length = 64, example = "language.ja")]
 pub struct SkillName(pub String);
 
-/// A channel, by name (`web_chat`, `email`, `voice`, `sms`, …).
+/// The name of a channel, such as `web_chat`, `email`, `voice` or `sms`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, ToSchema)]
 #[serde(transparent)]
 #[schema(value_type = String, min_length = 1, max_length = 64, example = "web_chat")]
 pub struct Channel(pub String);
 
 impl Channel {
-    /// What is said on it is not heard here: the routing of calls, whose words are on a telephone.
+    /// Returns whether this is the `voice` channel, whose conversations are spoken instead of written.
     pub fn is_spoken(&self) -> bool {
         self.0 == "voice"
     }
 }
 
-/// Fences an assignment or an offer: it grows with each offer and each assignment of its conversation.
+/// A fencing token that increases with each offer and assignment of a conversation. Commands with an outdated epoch are
+/// rejected.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, ToSchema)]
 #[serde(transparent)]
 pub struct Epoch(pub u64);
 
-/// Position of an entry in its conversation, from 1.
+/// The sequence number of an entry in a conversation's transcript, starting at 1.
 pub type Seq = u64;
 
-/// Milliseconds since the Unix epoch, as the log stamps them.
+/// A timestamp in milliseconds since the Unix epoch.
 pub type Millis = u64;
 
 #[cfg(test)]
@@ -196,7 +199,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_id_has_thirty_two_small_digits() {
+    fn id_has_32_lowercase_hex_digits() {
         for id in (0..=255).map(|byte| ConversationId(byte * (u128::MAX / 0x1ff))) {
             assert_eq!(id.to_string(), format!("conv_{:032x}", { id.0 }));
             assert_eq!(id.to_string().parse(), Ok(id));

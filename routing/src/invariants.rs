@@ -1,15 +1,17 @@
-//! Invariants that a state, or a state with its history of events, can show. Tests call [`check`] after every command; a
-//! running node samples [`check_some`].
+//! Invariant checks for the replicated state and the events that it emits.
 //!
-//! | Letter | Here |
+//! Tests call [`check`] after every command. A running node checks samples with [`check_some`]. Each invariant is
+//! identified by a letter:
+//!
+//! | Letter | Invariant |
 //! |---|---|
-//! | C | one owner per conversation, who exists, under an epoch; offers only to who is available |
-//! | D | each agent's load is what the conversations say, and within the capacity unless that was lowered |
-//! | E | entries and agents' items are dense, cursors never point past the end |
-//! | H | what is derived from the rows equals what a restored replica would derive |
-//! | I | each phase has the deadlines that end it: nothing can be stuck; the queue manager was told all there is |
-//! | J | overtaking stays within its bound ([`overtaking`]); a conversation keeps its age until it is reopened, or put off without it |
-//! | L | what is bounded is within its bounds |
+//! | C | A conversation has at most one assignee, who exists and is fenced by an epoch. Only available agents have offers. |
+//! | D | Each agent's load matches their conversations and is within their capacity, unless the capacity was lowered. |
+//! | E | Transcripts and agent streams have no gaps, and no cursor points past the end. |
+//! | H | Derived indexes equal those that a replica would rebuild from a snapshot. |
+//! | I | Every phase has the timers that end it, and the queue manager receives every change. |
+//! | J | Overtaking is bounded ([`overtaking`]). A conversation keeps its age unless it is reopened or snoozed without `keep_age`. |
+//! | L | Bounded collections are within their limits. |
 
 pub mod overtaking;
 
@@ -26,18 +28,21 @@ use crate::view::{Demand, QueueRates, QueueView, RotationState, Supply, Views};
 pub use crate::violation::Violation;
 use crate::violation::{follows, holds};
 
-/// All of them, on the whole state: a pass over every row.
+/// Checks all invariants on the whole state. This reads every row.
 ///
 /// # Errors
-/// The first that does not hold.
+/// Returns the first violation found.
 pub fn check(state: &State) -> Result<(), Violation> {
     state
         .tenants()
         .try_for_each(|(id, tenant)| in_tenant(id, check_tenant(tenant)))
 }
 
-/// Those of single rows, on at most `rows` conversations per tenant after `after`, and on their agents: cheap, for a running node.
-/// Returns the first that does not hold, and what to go on after the next time; so that all are seen, and then the first again.
+/// Checks the per-row invariants on a sample that is cheap enough for a running node: up to `rows` conversations per
+/// tenant with IDs above `after`, and their agents.
+///
+/// Returns the result and the `after` value for the next call. Repeated calls cover all conversations and then start
+/// over.
 pub fn check_some(state: &State, after: ConversationId, rows: usize) -> (Result<(), Violation>, ConversationId) {
     let checked = state
         .tenants()
@@ -60,7 +65,7 @@ fn check_tenant(tenant: &Tenant) -> Result<(), Violation> {
     tenant.check_index()
 }
 
-/// What the events of one tenant have told so far: folded from [`Event`]s alone, it must equal the state.
+/// A model of one tenant that is built from its [`Event`]s alone, to check that the events agree with the state.
 #[derive(Clone, Debug, Default)]
 pub struct History {
     queues: BTreeMap<QueueId, QueueView>,
@@ -69,19 +74,19 @@ pub struct History {
     timers: BTreeMap<Timer, Millis>,
     entries: BTreeMap<ConversationId, Entries>,
     items: BTreeMap<AgentId, u64>,
-    /// Since when it waits, and how many openings had been told then.
+    /// Each conversation's wait start, and the value of `openings` when it was last observed.
     ages: BTreeMap<ConversationId, (Millis, u64)>,
-    /// How often a queue has opened.
+    /// The number of times that any queue has opened.
     openings: u64,
     owners: BTreeMap<ConversationId, Owner>,
-    /// Offers that have begun and not ended.
+    /// The outstanding offers.
     offers: BTreeSet<(ConversationId, AgentId, Epoch)>,
     routing: Arc<RoutingSettings>,
     rates: BTreeMap<QueueId, QueueRates>,
     policy_version: u64,
 }
 
-/// The last who had a conversation; `now` while they have it.
+/// A conversation's latest assignee. `now` is true while the assignment lasts.
 #[derive(Clone, Copy, Debug)]
 struct Owner {
     agent: AgentId,
@@ -96,14 +101,22 @@ struct Entries {
 }
 
 impl History {
-    /// Learns the next event.
+    /// Applies the next event to the model.
     ///
     /// # Errors
-    /// C: a second owner, or an epoch that is not greater. D: a load raised beyond the capacity. E: an entry or an item out of
-    /// order. I: an end of what never began. J: an age that changed.
+    /// Returns a violation if the event:
+    ///
+    /// - gives a conversation a second assignee or does not increase its epoch (invariant C),
+    /// - raises an agent's load beyond their capacity (D),
+    /// - skips or repeats a sequence number (E),
+    /// - ends something that never began (I), or
+    /// - changes a conversation's age (J).
     pub fn observe(&mut self, event: &Event) -> Result<(), Violation> {
-        let known =
-            |is: bool, what: &dyn std::fmt::Debug| holds('I', is, || format!("the end of what was not: {what:?}"));
+        let known = |is: bool, what: &dyn std::fmt::Debug| {
+            holds('I', is, || {
+                format!("an event ended something that does not exist: {what:?}")
+            })
+        };
         match event {
             Event::Queue(view) => {
                 let before = self.queues.insert(view.queue, view.clone());
@@ -124,13 +137,14 @@ impl History {
             Event::Demand(demand) => {
                 let now = (demand.since_ms, self.openings);
                 let told = self.ages.entry(demand.conversation).or_insert(now);
-                // The time for which its queue was closed is no waiting.
+                // Time during which the queue was closed does not count as waiting, so an opening may move the wait
+                // start.
                 let opened = told.0 < now.0 && told.1 < now.1;
                 let (since_ms, _) = if opened { now } else { *told };
                 *told = now;
                 holds('J', since_ms == demand.since_ms, || {
                     format!(
-                        "{} waits since {} and waited since {since_ms}",
+                        "the wait start of {} changed to {} from {since_ms}",
                         demand.conversation, demand.since_ms
                     )
                 })?;
@@ -139,7 +153,7 @@ impl History {
             Event::DemandEnded { conversation } => known(self.demands.remove(conversation).is_some(), conversation)?,
             Event::Routing(settings) => self.routing = settings.clone(),
             Event::PolicyActivated { version } => self.policy_version = *version,
-            // As the views have it: of whom nothing is observed any more, nothing is said.
+            // Like `Tenant::views`, omit queues that have no observations.
             Event::Rates(rates) if rates.observed() => _ = self.rates.insert(rates.queue, *rates),
             Event::Rates(rates) => _ = self.rates.remove(&rates.queue),
             Event::TimerSet(Due { at_ms, timer }) => _ = self.timers.insert(*timer, *at_ms),
@@ -149,7 +163,7 @@ impl History {
                 follows("entry", so_far.last, entry.seq)?;
                 holds('E', entry.prev_for_customer == so_far.last_for_customer, || {
                     format!(
-                        "{} entry {} has prev {}",
+                        "{} entry {} has an incorrect `prev_for_customer` of {}",
                         entry.conversation, entry.seq, entry.prev_for_customer
                     )
                 })?;
@@ -157,7 +171,7 @@ impl History {
                 if entry.kind.for_customer() {
                     so_far.last_for_customer = entry.seq;
                 }
-                // Put off without its age, it begins to wait when its time comes.
+                // A conversation that is snoozed without `keep_age` starts a new wait when it wakes.
                 let put_off = matches!(&entry.kind, EntryKind::Scheduled { schedule } if !schedule.keep_age);
                 if put_off || entry.kind == EntryKind::Reopened {
                     self.ages.remove(&entry.conversation);
@@ -184,7 +198,7 @@ impl History {
                 holds(
                     'C',
                     before.is_none_or(|before| !before.now && before.epoch < *epoch),
-                    || format!("{conversation} goes to {agent} under {epoch:?} after {before:?}"),
+                    || format!("{conversation} was assigned to {agent} at {epoch:?}, in conflict with {before:?}"),
                 )?;
             }
             Event::Unassigned {
@@ -198,7 +212,7 @@ impl History {
                     std::mem::replace(&mut before.now, false) && (before.agent, before.epoch) == (*agent, *epoch)
                 });
                 holds('C', theirs, || {
-                    format!("{conversation} leaves {agent}, who did not have it under {epoch:?}")
+                    format!("{conversation} was unassigned from {agent}, who was not its assignee at {epoch:?}")
                 })?;
             }
             Event::Archived { conversation, .. } => {
@@ -211,7 +225,7 @@ impl History {
         Ok(())
     }
 
-    /// C: each offer begins once and ends once, and none outlasts the assignment.
+    /// Checks that each offer begins once, ends once, and ends before the conversation is assigned (invariant C).
     fn observe_offer(&mut self, item: &AgentItem) -> Result<(), Violation> {
         let agent = item.agent;
         match &item.kind {
@@ -220,7 +234,7 @@ impl History {
             } => {
                 let new = self.offers.insert((*conversation, agent, *epoch));
                 holds('C', new, || {
-                    format!("{conversation} is offered to {agent} twice under {epoch:?}")
+                    format!("{conversation} was offered to {agent} twice at {epoch:?}")
                 })
             }
             AgentItemKind::OfferEnded {
@@ -228,21 +242,22 @@ impl History {
             } => {
                 let was = self.offers.remove(&(*conversation, agent, *epoch));
                 holds('C', was, || {
-                    format!("{conversation} was not offered to {agent} under {epoch:?}")
+                    format!("{conversation} was not offered to {agent} at {epoch:?}")
                 })
             }
             AgentItemKind::Assigned { conversation, .. } => {
                 let of_it =
                     (*conversation, AgentId(0), Epoch(0))..=(*conversation, AgentId(u128::MAX), Epoch(u64::MAX));
                 holds('C', self.offers.range(of_it).next().is_none(), || {
-                    format!("{conversation} goes to {agent} and is still offered")
+                    format!("{conversation} was assigned to {agent} while an offer was outstanding")
                 })
             }
             _ => Ok(()),
         }
     }
 
-    /// What a queue manager that heard every event knows, in the order of [`Tenant::views`].
+    /// Returns the views that a queue manager would have after receiving every event, in the same order as
+    /// [`Tenant::views`].
     pub fn views(&self) -> Views {
         let mut timers: Vec<Due> = self
             .timers
@@ -261,35 +276,47 @@ impl History {
             routing: self.routing.clone(),
             rates: self.rates.values().copied().collect(),
             policy_version: self.policy_version,
-            // Queue managers know their own choices; the rest of what they know is told.
+            // Events do not carry the rotation state. A queue manager derives it from its own decisions.
             turns: RotationState::default(),
         }
     }
 
-    /// Compares with the state.
+    /// Compares the model with the tenant's actual state.
     ///
     /// # Errors
-    /// C: offers that were told are not those that are out. I: the queue manager was not told something, or was told what is not
-    /// so. E: headers and entries differ.
+    /// Returns a violation if they differ in outstanding offers (invariant C), in transcript positions (E), or in the
+    /// queue manager's views (I).
     pub fn check(&self, tenant: &Tenant) -> Result<(), Violation> {
         let (told, is) = (self.views(), tenant.views());
         holds('I', told.queues == is.queues, || {
-            format!("queues told {:?}, are {:?}", told.queues, is.queues)
+            format!(
+                "queues differ: events give {:?}, the state has {:?}",
+                told.queues, is.queues
+            )
         })?;
         holds('I', told.supplies == is.supplies, || {
-            format!("supplies told {:?}, are {:?}", told.supplies, is.supplies)
+            format!(
+                "supplies differ: events give {:?}, the state has {:?}",
+                told.supplies, is.supplies
+            )
         })?;
         holds('I', told.demands == is.demands, || {
-            format!("demands told {:?}, are {:?}", told.demands, is.demands)
+            format!(
+                "demands differ: events give {:?}, the state has {:?}",
+                told.demands, is.demands
+            )
         })?;
         holds('I', told.routing == is.routing && told.rates == is.rates, || {
             format!(
-                "told {:?} and {:?}, are {:?} and {:?}",
+                "routing settings or rates differ: events give {:?} and {:?}, the state has {:?} and {:?}",
                 told.routing, told.rates, is.routing, is.rates
             )
         })?;
         holds('I', told.timers == is.timers, || {
-            format!("timers told {:?}, are {:?}", told.timers, is.timers)
+            format!(
+                "timers differ: events give {:?}, the state has {:?}",
+                told.timers, is.timers
+            )
         })?;
         let mut offers = BTreeSet::new();
         for view in tenant.conversations(None) {
@@ -303,19 +330,20 @@ impl History {
                 (told.last, told.last_for_customer) == (view.last_seq, view.last_seq_for_customer),
                 || {
                     format!(
-                        "{}: entries told up to {told:?}, its header says {}",
+                        "the last entries of {} differ: events give {told:?}, the state has {}",
                         view.conversation, view.last_seq
                     )
                 },
             )?;
         }
         holds('C', offers == self.offers, || {
-            format!("offers told {:?}, are {offers:?}", self.offers)
+            format!("offers differ: events give {:?}, the state has {offers:?}", self.offers)
         })
     }
 }
 
-/// D: what was added fits; what was there before the capacity was lowered may stay.
+/// Checks that newly added load fits the agent's capacity (invariant D). Existing load may exceed a capacity that was
+/// lowered.
 fn raised_within_capacity(before: Option<&Supply>, after: &Supply) -> Result<(), Violation> {
     let held = |channel| before.and_then(|before| before.load.get(channel)).copied().unwrap_or(0);
     let Some((raised, _)) = after.load.iter().find(|(channel, n)| **n > held(channel)) else {
@@ -353,7 +381,10 @@ fn raised_within_capacity(before: Option<&Supply>, after: &Supply) -> Result<(),
             channel != raised && limits.is_none_or(|limits| !limits.exclusive) || limits.is_some_and(within)
         });
     holds('D', fits, || {
-        format!("{} takes more {raised:?} than fits: {:?}", after.agent, after.load)
+        format!(
+            "{} exceeds their capacity on {raised:?} with a load of {:?}",
+            after.agent, after.load
+        )
     })
 }
 

@@ -1,4 +1,4 @@
-//! Each invariant is broken on purpose once: what cannot fail proves nothing.
+//! Breaks each invariant on purpose, to show that its check detects the violation.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -41,7 +41,7 @@ fn agent_settings(concurrent_max: u16) -> AgentSettings {
     }
 }
 
-/// One conversation offered to one agent, and what was told on the way.
+/// Returns a state in which one conversation is offered to one agent, and the history of its events.
 fn offered() -> (State, History) {
     let (mut state, mut history) = (State::new(), History::default());
     let commands = [
@@ -98,8 +98,10 @@ fn offered() -> (State, History) {
             .iter()
             .for_each(|told| history.observe(&told.event).expect("in order"));
     }
-    check(&state).expect("sound");
-    history.check(state.tenant(TENANT).expect("the tenant")).expect("told");
+    check(&state).expect("invariants hold");
+    history
+        .check(state.tenant(TENANT).expect("the tenant"))
+        .expect("history matches");
     (state, history)
 }
 
@@ -112,7 +114,7 @@ fn broken(letter: char, breaks: impl FnOnce(&mut Tenant)) {
 }
 
 #[test]
-fn c_an_offer_to_who_is_not_available() {
+fn c_detects_offer_to_unavailable_agent() {
     broken('C', |tenant| {
         tenant.stored.agents.get_mut(&MIA).expect("mia").presence = Presence::Draining
     });
@@ -123,7 +125,7 @@ fn c_an_offer_to_who_is_not_available() {
 }
 
 #[test]
-fn c_an_offer_beside_the_first_to_who_is_not_or_twice() {
+fn c_detects_parallel_offer_to_unknown_or_duplicate_agent() {
     for beside in [vec![AgentId(7)], vec![MIA]] {
         broken('C', |tenant| {
             tenant.stored.conversations.get_mut(&C).expect("c").offers.also_offered = beside.into();
@@ -132,7 +134,7 @@ fn c_an_offer_beside_the_first_to_who_is_not_or_twice() {
 }
 
 #[test]
-fn c_an_offer_that_ends_twice_or_outlasts_the_assignment() {
+fn c_detects_offer_that_ends_twice_or_outlasts_assignment() {
     let (state, history) = offered();
     let item = |agent_seq, kind| {
         Event::Agent(AgentItem {
@@ -150,7 +152,7 @@ fn c_an_offer_that_ends_twice_or_outlasts_the_assignment() {
     let mut ends = history.clone();
     ends.observe(&item(3, ended())).expect("it was offered");
     let tenant = state.tenant(TENANT).expect("the tenant");
-    assert_eq!(ends.check(tenant).expect_err("it is out").letter, 'C');
+    assert_eq!(ends.check(tenant).expect_err("still outstanding").letter, 'C');
     refused('C', &mut ends, item(4, ended()));
     let assigned = AgentItemKind::Assigned {
         conversation: C,
@@ -163,7 +165,7 @@ fn c_an_offer_that_ends_twice_or_outlasts_the_assignment() {
 }
 
 #[test]
-fn d_a_load_that_the_conversations_do_not_make_or_that_does_not_fit() {
+fn d_detects_incorrect_or_excessive_load() {
     broken('D', |tenant| {
         tenant.stored.agents.get_mut(&MIA).expect("mia").load.clear()
     });
@@ -173,7 +175,7 @@ fn d_a_load_that_the_conversations_do_not_make_or_that_does_not_fit() {
 }
 
 #[test]
-fn e_a_stream_with_a_gap_and_a_cursor_past_the_end() {
+fn e_detects_stream_gap_and_cursor_past_end() {
     broken('E', |tenant| {
         tenant.stored.agents.get_mut(&MIA).expect("mia").agent_seq += 1
     });
@@ -189,7 +191,7 @@ fn e_a_stream_with_a_gap_and_a_cursor_past_the_end() {
 }
 
 #[test]
-fn h_an_index_that_differs_from_its_rows() {
+fn h_detects_index_that_differs_from_rows() {
     broken('H', |tenant| tenant.index.owners.clear());
     broken('H', |tenant| {
         tenant.stored.conversations.get_mut(&C).expect("c").arrival = 9
@@ -197,7 +199,7 @@ fn h_an_index_that_differs_from_its_rows() {
 }
 
 #[test]
-fn i_a_stage_that_would_never_end() {
+fn i_detects_missing_timer() {
     broken('I', |tenant| {
         tenant.stored.conversations.get_mut(&C).expect("c").alarms.clear()
     });
@@ -207,17 +209,17 @@ fn i_a_stage_that_would_never_end() {
 }
 
 #[test]
-fn a_sample_sees_the_rows_it_looks_at() {
+fn sampled_check_finds_violation_and_wraps_around() {
     let (mut state, _) = offered();
     let tenant = state.tenant_mut(TENANT).expect("the tenant");
     tenant.stored.conversations.get_mut(&C).expect("c").alarms.clear();
     let (first, next) = check_some(&state, ConversationId(0), 1);
     assert!(first.is_err());
-    assert_eq!(next, C, "it goes on behind what it has seen");
+    assert_eq!(next, C, "the next sample starts after the last checked row");
     assert_eq!(
         check_some(&state, next, 1),
         (Ok(()), ConversationId(0)),
-        "and then from the first"
+        "sampling restarts after the last row"
     );
 }
 
@@ -228,7 +230,7 @@ fn refused(letter: char, history: &mut History, event: Event) {
 }
 
 #[test]
-fn the_history_refuses_what_cannot_follow() {
+fn history_rejects_inconsistent_events() {
     let (state, history) = offered();
     let entry = |seq, prev_for_customer| {
         let kind = EntryKind::Paused;
@@ -285,7 +287,7 @@ fn the_history_refuses_what_cannot_follow() {
 }
 
 #[test]
-fn j_an_age_that_changes() {
+fn j_detects_changed_age() {
     let (_, mut history) = offered();
     let demand = Demand {
         conversation: C,
@@ -310,7 +312,7 @@ fn j_an_age_that_changes() {
 }
 
 #[test]
-fn what_was_not_told_is_missed() {
+fn history_check_detects_missing_event() {
     let (state, mut history) = offered();
     history.timers.clear();
     let violation = history

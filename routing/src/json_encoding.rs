@@ -26,18 +26,19 @@ use utoipa::{PartialSchema, ToSchema};
 
 use crate::limits::{DURATION_MAX_MS, SKILL_LEVELS};
 
-/// Omits a field at its default: `#[serde(skip_serializing_if = "json_encoding::is_default")]`.
+/// Returns whether a value equals its type's default. Use it to omit fields with
+/// `#[serde(skip_serializing_if = "json_encoding::is_default")]`.
 pub fn is_default<T: Default + PartialEq>(value: &T) -> bool {
     *value == T::default()
 }
 
-/// For the schema of a duration in milliseconds: `#[schema(value_type = Duration)]`.
+/// The OpenAPI schema of a duration in milliseconds, up to 30 days. Use it with `#[schema(value_type = Duration)]`.
 pub struct Duration;
 
-/// For the schema of a duration that is not 0.
+/// The OpenAPI schema of a nonzero duration in milliseconds, up to 30 days.
 pub struct PositiveDuration;
 
-/// For the schema of a skill's level.
+/// The OpenAPI schema of a skill level, an integer from 1 to 10.
 pub struct SkillLevel;
 
 macro_rules! whole_number {
@@ -57,32 +58,38 @@ macro_rules! whole_number {
     };
 }
 
-whole_number!(Duration, 0u64, DURATION_MAX_MS, "Milliseconds; at most 30 days.");
+whole_number!(
+    Duration,
+    0u64,
+    DURATION_MAX_MS,
+    "A duration in milliseconds, up to 30 days."
+);
 whole_number!(
     PositiveDuration,
     1u64,
     DURATION_MAX_MS,
-    "Milliseconds, not 0; at most 30 days."
+    "A nonzero duration in milliseconds, up to 30 days."
 );
 whole_number!(
     SkillLevel,
     *SKILL_LEVELS.start(),
     *SKILL_LEVELS.end(),
-    "How well somebody can do it."
+    "Proficiency in a skill, from 1 (lowest) to 10 (highest)."
 );
 
 /// Encodes a value as JSON. Equal values give equal bytes.
 ///
 /// # Errors
-/// A type that JSON cannot hold; none of this crate's.
+/// Returns an error if the value cannot be represented in JSON, such as a map with tuple keys. This does not happen for
+/// settings.
 pub fn write<T: Serialize>(value: &T) -> Result<Vec<u8>, serde_json::Error> {
     serde_json::to_vec(value)
 }
 
-/// Decodes a value from JSON.
+/// Decodes a value from JSON, rejecting unknown fields.
 ///
 /// # Errors
-/// The input is not JSON, does not match the type, or has a field that the type lacks. The error says where.
+/// Returns an error if the input is not valid JSON, does not match the type, or has a field that the type lacks.
 pub fn read<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, serde_json::Error> {
     let mut json = serde_json::Deserializer::from_slice(bytes);
     let mut unknown = None;

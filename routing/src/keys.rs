@@ -1,9 +1,10 @@
-//! Keys of what is kept of people, made so that one can be forgotten for good while all others stay.
+//! Encryption keys for crypto-shredding: one conversation's or customer's data is erased by discarding its key, without
+//! affecting any other key.
 //!
-//! They follow from one seed by a binary tree: each seed gives two, for the halves of what it stands for, and that of a leaf is a key
-//! (Goldreich, Goldwasser and Micali, 1986). A leaf is forgotten by keeping the seeds beside its path in the place of those above it:
-//! nothing that is left leads to it (as in Boneh and Waters' constrained functions, 2013). So those who are known cost nothing here, and
-//! whoever is forgotten costs some kilobytes.
+//! All keys derive from one seed through a binary tree. Each seed generates the seeds of its two children, and the seed
+//! of a leaf is a key (Goldreich, Goldwasser and Micali, 1986). To erase a leaf, the seed above it is replaced by the
+//! seeds of the siblings along its path, from which the leaf cannot be derived (as in the constrained pseudorandom
+//! functions of Boneh and Waters, 2013). A live key therefore needs no storage, and each erasure adds a few kilobytes.
 
 use std::collections::BTreeMap;
 
@@ -12,21 +13,23 @@ use sha2::{Digest, Sha256};
 
 use crate::ids::{ConversationId, CustomerId, Millis};
 
-/// What a key is made of; the key itself, at a leaf.
+/// The 128-bit secret of a node in the key tree. The seed of a leaf is an encryption key.
 pub type Seed = [u8; 16];
 
-/// Part of a tree's leaves: the bits of the way there from above, then a one, then zeros.
+/// The position of a node in the key tree, encoded as the bits of the path from the root, then a one bit, then zeros.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct KeyPath(pub u128);
 
 impl KeyPath {
     const ALL: Self = Self(1 << 127);
-    /// Of a conversation's leaf: the rule that it is kept by, its time, and enough of the rest of its id.
+    /// The depth of a conversation's leaf. The path consists of the retention rule, the start time and further bits of
+    /// the ID.
     const CONVERSATION_BITS: u32 = 112;
-    /// Of a customer's. Two of three million share one once in ten billion cases.
+    /// The depth of a customer's leaf. The probability that a given customer shares a leaf with any of three million
+    /// others is below 1 in 10^10.
     const CUSTOMER_BITS: u32 = 56;
 
-    /// The first `bits` of `way`.
+    /// Returns the node whose path is the first `bits` bits of `way`.
     fn of(way: u128, bits: u32) -> Self {
         let marker = 1 << (127 - bits);
         Self(way & !(marker | (marker - 1)) | marker)
@@ -36,7 +39,7 @@ impl KeyPath {
         127 - self.0.trailing_zeros()
     }
 
-    /// The marker moves on by one.
+    /// Returns the left and right children.
     fn halves(self) -> [Self; 2] {
         let marker = 1 << (127 - self.bits());
         [Self(self.0 ^ marker | marker >> 1), Self(self.0 | marker >> 1)]
@@ -46,21 +49,21 @@ impl KeyPath {
         self.bits() <= other.bits() && Self::of(other.0, self.bits()) == self
     }
 
-    /// Of what a conversation says, and all that belongs to it.
+    /// Returns the leaf whose key encrypts a conversation's transcript and related data.
     pub fn conversation(id: ConversationId) -> Self {
         Self::of(with_rule(id) >> 1, Self::CONVERSATION_BITS)
     }
 
-    /// Of what is known of a customer, by their [`CustomerNumber`].
+    /// Returns the leaf whose key encrypts a customer's contact data.
     pub fn customer(number: CustomerNumber) -> Self {
         Self::of(number.0 >> 1 | 1 << 127, Self::CUSTOMER_BITS)
     }
 
-    /// Of conversations that are kept by a rule and began before a moment.
+    /// Returns the subtrees that cover all conversations under retention rule `rule` that started before `before_ms`.
     fn before(rule: RuleNumber, before_ms: Millis) -> impl Iterator<Item = Self> {
         let way = u128::from(rule.0) << 104 | u128::from(before_ms & MILLIS) << 56;
         let ones = (0..MILLIS_BITS).filter(move |bit| before_ms >> (MILLIS_BITS - 1 - bit) & 1 == 1);
-        // Up to this one it is the way of that moment; with a zero in its place it is earlier.
+        // Clearing a one bit of the timestamp, and keeping the bits before it, gives a subtree of earlier times.
         ones.map(move |bit| {
             let earlier = way & !(1 << (103 - bit));
             Self::of(earlier >> 1, 1 + RuleNumber::BITS + bit + 1)
@@ -71,40 +74,41 @@ impl KeyPath {
 const MILLIS_BITS: u32 = 48;
 const MILLIS: Millis = (1 << MILLIS_BITS) - 1;
 
-/// A rule that says how long conversations are kept; the last bits of their ids. 0: that for all that have no other.
+/// A 24-bit identifier of a retention rule, stored in the low bits of conversation IDs. 0 is the default rule.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct RuleNumber(pub u32);
 
 impl RuleNumber {
     const BITS: u32 = 24;
 
-    /// Of the rule of this name.
+    /// Derives a retention rule's number from a hash of its name. The result is never 0.
     pub fn named(name: &str) -> Self {
         let [a, b, c, ..] = <[u8; 32]>::from(Sha256::digest(name));
         Self(u32::from_be_bytes([0, a, b, c]).max(1))
     }
 
-    /// The same id, kept by this rule.
+    /// Returns `id` with its low 24 bits replaced by this number, which puts the conversation under this retention
+    /// rule.
     pub fn tag_id(self, id: ConversationId) -> ConversationId {
         ConversationId(id.0 >> Self::BITS << Self::BITS | u128::from(self.0))
     }
 
-    /// The rule that keeps a conversation.
+    /// Returns the number of the retention rule that applies to a conversation.
     pub fn of(id: ConversationId) -> Self {
         Self((with_rule(id) >> 104) as u32)
     }
 }
 
-/// An id with the number of its rule before its time.
+/// Rotates an ID so that its rule number precedes its timestamp.
 fn with_rule(id: ConversationId) -> u128 {
     id.0.rotate_right(RuleNumber::BITS)
 }
 
-/// A customer, in keys of rows: it tells who they are to nobody who does not ask for them by their id.
+/// A hash of a customer ID. Storage keys use it so that they do not reveal the ID.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct CustomerNumber(pub u128);
 
-/// So that no number is that of another text.
+/// Hashes two byte strings. Length prefixes keep different pairs from producing the same input.
 fn number(parts: [&[u8]; 2]) -> u128 {
     let mut hash = Sha256::new();
     for part in parts {
@@ -123,17 +127,17 @@ fn halves(hash: Sha256) -> [Seed; 2] {
     [left, right]
 }
 
-/// A tenant's.
+/// A tenant's key tree, from which the encryption keys of its conversations and customers are derived.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Keys {
-    /// None stands for what another stands for; what none stands for is forgotten.
+    /// The seeds of disjoint subtrees. A leaf that no subtree covers has been erased.
     pub(crate) seeds: BTreeMap<KeyPath, Seed>,
-    /// How often those were forgotten who may come back under the same id.
+    /// The number of times that each customer was erased, by hashed ID. It gives a returning customer a new key.
     pub(crate) erasure_count: BTreeMap<u128, u32>,
 }
 
 impl Keys {
-    /// All that follow from a seed.
+    /// Creates a key tree from its root seed.
     pub(crate) fn of(seed: Seed) -> Self {
         Self {
             seeds: BTreeMap::from([(KeyPath::ALL, seed)]),
@@ -141,24 +145,24 @@ impl Keys {
         }
     }
 
-    /// Whether there are any: before, rows are written as they are.
+    /// Returns whether the tenant has any keys. Until it does, data is stored unencrypted.
     pub fn any(&self) -> bool {
         !self.seeds.is_empty()
     }
 
-    /// A customer's number, from when they were last forgotten on.
+    /// Returns the hash under which a customer's data is stored. It changes each time the customer is erased.
     pub fn customer(&self, id: &CustomerId) -> CustomerNumber {
         let first = number([id.0.as_bytes(), &[]]);
         let times = self.erasure_count.get(&first);
         CustomerNumber(times.map_or(first, |times| number([id.0.as_bytes(), &times.to_be_bytes()])))
     }
 
-    /// An address of a channel, in keys of rows.
+    /// Returns the hash that represents a channel address in storage keys.
     pub fn address(channel: &str, address: &str) -> u128 {
         number([channel.as_bytes(), address.as_bytes()])
     }
 
-    /// The key of a leaf; `None`: it is forgotten.
+    /// Derives the encryption key of a leaf. Returns `None` if the key was erased or the tree is not initialized.
     pub fn key(&self, leaf: KeyPath) -> Option<Seed> {
         let (mut place, mut seed) = self.above(leaf)?;
         while place != leaf {
@@ -167,12 +171,13 @@ impl Keys {
         Some(seed)
     }
 
-    /// Whether a conversation is forgotten.
+    /// Returns whether a conversation's key has been erased, which makes its content unreadable.
     pub fn is_erased(&self, id: ConversationId) -> bool {
         self.any() && self.above(KeyPath::conversation(id)).is_none()
     }
 
-    /// The seed that a place's own follows from. No other is between the two, for none stands for what another does.
+    /// Returns the stored seed whose subtree contains `place`. Subtrees are disjoint, so it is adjacent to `place` in
+    /// the map.
     fn above(&self, place: KeyPath) -> Option<(KeyPath, Seed)> {
         let before = self.seeds.range(..=place).next_back();
         let nearest = before.into_iter().chain(self.seeds.range(place..).next());
@@ -202,13 +207,14 @@ impl Keys {
         self.erase(KeyPath::conversation(id));
     }
 
-    /// What was known of them; what is told of them from now on is kept.
+    /// Erases a customer's current key. Data that is recorded later uses a new key.
     pub(crate) fn erase_customer(&mut self, id: &CustomerId) {
         self.erase(KeyPath::customer(self.customer(id)));
         *self.erasure_count.entry(number([id.0.as_bytes(), &[]])).or_default() += 1;
     }
 
-    /// Those that are kept by a rule and began before a moment, but for `still`.
+    /// Erases the keys of conversations under retention rule `rule` that started before `before_ms`, except for those
+    /// in `still`.
     pub(crate) fn purge_before(&mut self, rule: RuleNumber, before_ms: Millis, still: &[ConversationId]) {
         let places = still.iter().map(|id| KeyPath::conversation(*id));
         let still: Vec<_> = places.filter_map(|leaf| Some((leaf, self.key(leaf)?))).collect();
@@ -221,7 +227,7 @@ impl Keys {
     }
 }
 
-/// One step down towards a place: the half that it is in, and the other.
+/// Descends one level toward `place`. Returns the child that contains it, followed by its sibling.
 fn below(above: KeyPath, seed: Seed, place: KeyPath) -> [(KeyPath, Seed); 2] {
     let ([left, right], [of_left, of_right]) = (above.halves(), halves(Sha256::new().chain_update(seed)));
     let (left, right) = ((left, of_left), (right, of_right));
@@ -248,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn one_is_forgotten_and_its_neighbours_are_not() {
+    fn erasure_leaves_neighboring_keys_intact() {
         let before = Keys::of([7; 16]);
         let mut keys = before.clone();
         let all: Vec<_> = (0..64).map(|n| id(1_795_233_600_000 + n / 8, n << 40)).collect();
@@ -265,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rule_forgets_what_is_older_and_only_what_it_keeps() {
+    fn purge_erases_only_older_conversations_of_its_rule() {
         let (rule, other) = (RuleNumber::named("chats"), RuleNumber::named("mails"));
         let mut keys = Keys::of([1; 16]);
         let began = |day: u64, rule: RuleNumber| rule.tag_id(id(day * DAY_MS, day << 20));
@@ -279,16 +285,16 @@ mod tests {
         for day in 11..400 {
             keys.purge_before(rule, day * DAY_MS, &[]);
         }
-        assert!(keys.is_erased(still), "it was open no longer");
+        assert!(keys.is_erased(still), "a later purge no longer exempts it");
         assert!(
             keys.seeds.len() < 80,
-            "a year costs as much as a day: {}",
+            "daily purges must not accumulate seeds: {}",
             keys.seeds.len()
         );
     }
 
     #[test]
-    fn whoever_was_forgotten_may_come_back() {
+    fn erased_customer_gets_new_key() {
         let mut keys = Keys::of([2; 16]);
         let hana = CustomerId("hana".to_owned());
         let (first, other) = (keys.customer(&hana), keys.customer(&CustomerId("mia".to_owned())));
@@ -303,7 +309,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn nothing_that_is_left_leads_to_what_is_forgotten(
+        fn erased_keys_cannot_be_derived_from_remaining_seeds(
             gone in prop::collection::vec((0_u64..50, any::<u64>()), 1..20),
             other in (0_u64..50, any::<u64>()),
         ) {

@@ -1,9 +1,10 @@
-//! Bugs that are known, to be put back in by the tests of the tests (`tests/known_bugs.rs`): a search for bugs that does not find
-//! these is not a search. Without the feature `failpoints` of the crate `fail`, which tests alone have, nothing of it is compiled.
+//! Failpoints that inject known bugs, so that `tests/known_bugs.rs` can prove that the test suite detects them.
+//!
+//! They compile to nothing unless the `failpoints` feature of the `fail` crate is enabled, as it is in tests.
 
-/// Whether this bug is put in.
+/// Returns whether the failpoint for the named bug is enabled.
 pub(crate) fn put_in(bug: &'static str) -> bool {
-    // Not used where the macro is nothing.
+    // `bug` is unused when the macro expands to nothing.
     let _ = bug;
     fail::fail_point!(bug, |_| true);
     false

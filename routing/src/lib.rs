@@ -1,11 +1,12 @@
-//! What is true of every conversation, and what should happen next.
+//! The deterministic core of kaiwa: the state machine for conversations, agents and queues, and the queue manager that
+//! matches conversations to agents.
 //!
-//! Two plain, single-threaded values, driven on any clock:
+//! Both are plain single-threaded values that receive the time as an argument:
 //!
-//! - [`state::State`] is replicated. [`state::State::apply`] validates a [`command::Command`] and records its effects as
-//!   [`event::Event`]s, or refuses it with a [`rejection::Rejection`]. It never chooses.
-//! - [`queue_manager::QueueManager`] runs beside the leader's state and chooses. It is fed the events, keeps indexes of
-//!   its own, and turns what it decides into commands that the state validates like any other.
+//! - [`state::State`] is replicated. [`state::State::apply`] validates a [`command::Command`] and emits its effects as
+//!   [`event::Event`]s, or rejects it with a [`rejection::Rejection`]. It never chooses an agent.
+//! - [`queue_manager::QueueManager`] runs on the leader and makes the routing decisions. It builds its indexes from the
+//!   events and returns its decisions as commands, which the state validates like any other.
 //!
 //! ```text
 //!                      ┌──────────────────────────── decisions ─────────────────────────────┐
@@ -13,10 +14,37 @@
 //!   commands ──► State::apply(at, tenant, command) ──► events ──► QueueManager::observe ──► decide(now)
 //! ```
 //!
-//! The life of a conversation:
+//! # Example
+//!
+//! This creates a tenant with one queue. See [`state::State`] for an example that routes a conversation to an agent.
+//!
+//! ```
+//! use routing::command::{COMMAND_SCHEMA, Command, Envelope};
+//! use routing::ids::{QueueId, TenantId};
+//! use routing::settings::QueueSettings;
+//! use routing::state::State;
+//!
+//! let (tenant, queue) = (TenantId(1), QueueId(1));
+//! let log = [
+//!     Command::PutTenant { name: "acme".into() },
+//!     Command::PutQueue { queue, settings: QueueSettings::named("support") },
+//! ];
+//!
+//! let mut state = State::new();
+//! let mut events = Vec::new();
+//! let now_ms = 1_000;
+//! for (index, command) in (1..).zip(log) {
+//!     let envelope = Envelope { schema: COMMAND_SCHEMA, tenant, key: None, command };
+//!     state.apply(index, now_ms, &envelope, &mut events)?;
+//! }
+//! assert_eq!(state.tenant(tenant).unwrap().queue_named("support"), Some(queue));
+//! # Ok::<(), routing::rejection::Rejection>(())
+//! ```
+//!
+//! # Conversation lifecycle
 //!
 //! ```text
-//!   start ─► scheduled ─► waiting     for later; put off again while it waits, or is offered or assigned
+//!   start ─► scheduled ─► waiting     any open conversation can also be snoozed back to scheduled
 //!   start ─► waiting ─► offered ─► assigned ─► wrap_up ─► closed ─► (archived)
 //!               ▲  ▲        │         │  ▲                   │
 //!               │  └────────┘         │  └─ resume ─ paused  │
@@ -25,8 +53,11 @@
 //!                 transfer, no reply, lease lost      reopen within the window
 //! ```
 //!
-//! Absent on purpose: a clock (the log's stamp is the time), I/O, randomness, floats, any order that a hash map gives.
-//! Equal logs give equal states, byte for byte.
+//! # Out of scope
+//!
+//! The crate performs no I/O and reads no clock. It avoids unseeded randomness, floating point and hash map iteration
+//! order, so equal logs produce byte-identical states. Replication, storage and the evaluation of routing rules belong
+//! to other crates.
 
 pub mod audit;
 pub mod channels;

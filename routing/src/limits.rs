@@ -1,200 +1,221 @@
-//! Every limit of this crate, on one page, with the relations between them asserted.
+//! The size, count and time limits of the state machine, with compile-time checks of the relations between them.
 
-/// A message's or note's body, in bytes.
+/// The maximum size of the text of a message or note, in bytes.
 pub const BODY_MAX_BYTES: usize = 32 << 10;
-/// A customer's name, in bytes.
+/// The maximum length of a customer ID, in bytes.
 pub const CUSTOMER_MAX_BYTES: usize = 128;
-/// Any other name (queue, agent, skill, channel, reason, rule), in bytes.
+/// The maximum length of a name or short label (queue, agent, skill, channel, reason or rule), in bytes.
 pub const NAME_MAX_BYTES: usize = 64;
-/// Conversations that a customer may have open by what they do themselves, put off or not, unless the tenant allows more on one channel.
+/// The maximum number of open conversations, including snoozed ones, up to which a customer can start new ones. A
+/// higher `open_per_channel` setting raises it.
 pub const OPEN_PER_CUSTOMER_MAX: usize = 20;
-/// Attributes that a customer may give one conversation, including those of their token.
+/// The maximum number of attributes that a customer may set on one conversation, including those from their token.
 pub const ATTRIBUTES_MAX: usize = 64;
-/// The keys and text values of a customer's attributes together, in bytes.
+/// The maximum combined size of the keys and text values of the attributes that a customer sets, in bytes.
 pub const CUSTOMER_ATTRIBUTES_MAX_BYTES: usize = ATTRIBUTES_MAX * (ATTRIBUTE_KEY_MAX_BYTES + ATTRIBUTE_VALUE_MAX_BYTES);
-/// All attributes of one conversation. Only staff, bots and the platform can use the room beyond [`ATTRIBUTES_MAX`].
+/// The maximum total number of attributes on one conversation. Only staff, bots and the platform can exceed
+/// [`ATTRIBUTES_MAX`].
 pub const ALL_ATTRIBUTES_MAX: usize = ATTRIBUTES_MAX + 64;
-/// The keys and text values of all attributes together, in bytes. A conversation must fit into one frame and one stored row.
+/// The maximum combined size of the keys and text values of a conversation's attributes, in bytes. A conversation must
+/// fit in one frame and one stored row.
 pub const ALL_ATTRIBUTES_MAX_BYTES: usize = CUSTOMER_ATTRIBUTES_MAX_BYTES + (24 << 10);
-/// An attribute's key, in bytes.
+/// The maximum length of an attribute's key, in bytes.
 pub const ATTRIBUTE_KEY_MAX_BYTES: usize = 64;
-/// An attribute's text value, in bytes.
+/// The maximum length of an attribute's text value, in bytes.
 pub const ATTRIBUTE_VALUE_MAX_BYTES: usize = 1024;
-/// Places behind the point of a decimal number; more are rounded.
+/// The maximum number of decimal places in a number. Further digits are rounded.
 pub const DECIMAL_PLACES_MAX: u8 = 18;
-/// Skills that one conversation may ask for, required and preferred together.
+/// The maximum number of required and preferred skills, combined, for one conversation.
 pub const REQUIREMENTS_MAX: usize = 16;
-/// Skills of one agent.
+/// The maximum number of skills that one agent can have.
 pub const AGENT_SKILLS_MAX: usize = 64;
-/// Attributes of one agent.
+/// The maximum number of attributes that one agent can have.
 pub const AGENT_ATTRIBUTES_MAX: usize = 32;
-/// Selectors of one conversation, and values that one of them names.
+/// The maximum number of conditions on agent attributes for one conversation, and of values in one condition.
 pub const SELECTORS_MAX: usize = 16;
-/// Queues of one agent.
+/// The maximum number of queues that one agent can be a member of.
 pub const AGENT_QUEUES_MAX: usize = 64;
-/// Lowest and highest level of a skill.
+/// The range of valid skill levels. A higher level means greater proficiency.
 pub const SKILL_LEVELS: std::ops::RangeInclusive<u8> = 1..=10;
-/// Highest priority; 0 is the lowest and the default is [`PRIORITY_DEFAULT`].
+/// The highest conversation priority. The lowest is 0, and the default is [`PRIORITY_DEFAULT`].
 pub const PRIORITY_MAX: u8 = 9;
-/// Number of priorities.
+/// The number of distinct priority levels, from 0 to [`PRIORITY_MAX`].
 pub const PRIORITIES: usize = PRIORITY_MAX as usize + 1;
-/// Priority of what no rule classifies.
+/// The priority of a conversation for which no routing rule sets one.
 pub const PRIORITY_DEFAULT: u8 = 5;
-/// Queues that one command may name, in order of admission.
+/// The maximum number of candidate queues that a new conversation can list.
 pub const ADMISSION_QUEUES_MAX: usize = 8;
-/// Channels that one agent's capacity may name.
+/// The maximum number of channels that one agent's capacity settings can list.
 pub const CHANNELS_MAX: usize = 16;
-/// Steps of escalation of one queue.
+/// The maximum number of escalation steps per queue.
 pub const ESCALATIONS_MAX: usize = 8;
-/// Steps of relaxation of one queue.
+/// The maximum number of skill relaxation steps per queue.
 pub const RELAXATIONS_MAX: usize = 8;
-/// Rings of one queue, tier 0 not counted.
+/// The maximum number of overflow rings (groups of backup agents) per queue, not counting the primary agents in tier 0.
 pub const RINGS_MAX: usize = 7;
-/// Conversations of a queue that begin anew with its escalations, relaxations and rings when those change; the oldest.
+/// The maximum number of waiting conversations, oldest first, whose timers are reset when their queue's escalations,
+/// relaxations or rings change.
 pub const REARM_MAX: usize = 10_000;
-/// A ring that is shared stays so for at least so long, in milliseconds, however soon its rule ends.
+/// The minimum time for which an overflow ring stays shared with a queue, even if its sharing rule stops matching, in
+/// milliseconds.
 pub const RING_SHARED_AT_LEAST_MS: u64 = 60_000;
-/// A service level over fewer conversations than this lends nobody.
+/// The minimum number of recent conversations that a queue needs before a low service level can activate an overflow
+/// ring.
 pub const SERVICE_LEVEL_SAMPLE_MIN: u32 = 5;
-/// Estimates of conversations that are offered, and may wait again, that the queue manager remembers.
+/// The maximum number of wait estimates that the queue manager retains for offered conversations, in case they return
+/// to the queue.
 pub const ESTIMATES_KEPT: usize = 4_096;
-/// Longest wait estimate that is reported, in milliseconds: 24 hours. Estimates assume constant staffing, which does not hold for longer.
+/// The longest wait estimate that is reported, in milliseconds (24 hours). Estimates assume constant staffing, which
+/// does not hold for longer.
 pub const ESTIMATE_MAX_MS: u64 = 24 * 3_600_000;
-/// Agents to whom one conversation is offered at once.
+/// The maximum number of agents to whom one conversation can be offered at once.
 pub const PARALLEL_OFFERS_MAX: usize = 8;
-/// Participants of one conversation beside its customer and its owner, invited ones counted.
+/// The maximum number of participants and pending invitations in one conversation, not counting the customer and the
+/// assignee.
 pub const PARTICIPANTS_MAX: usize = 8;
-/// How long an invitation waits where the queue's offers need no answer, in milliseconds.
+/// The timeout for an invitation to join a conversation when its queue's `offer_timeout_ms` is 0, in milliseconds.
 pub const INVITATION_MS: u64 = 20_000;
-/// Highest number of new assignments in a window that a rate may name.
+/// The highest number of assignments per window that an agent's rate limit can specify.
 pub const RATE_MAX: u8 = 32;
-/// Conversations and agents that are matched together, at most.
+/// The maximum number of conversations, and of agents, that are matched in one batch.
 pub const BATCH_MAX: u8 = 64;
-/// Calendars of one tenant.
+/// The maximum number of business hours calendars per tenant.
 pub const CALENDARS_MAX: usize = 256;
-/// Weekly hours of one calendar.
+/// The maximum number of weekly opening periods per calendar.
 pub const WEEKLY_HOURS_MAX: usize = 64;
-/// Exceptions of one calendar.
+/// The maximum number of exceptions, such as holidays, per calendar.
 pub const EXCEPTIONS_MAX: usize = 512;
-/// Open intervals that one calendar may carry.
+/// The maximum number of precomputed opening intervals per calendar.
 pub const OPEN_HOURS_MAX: usize = 4_096;
-/// Versions of a tenant's policy that the state keeps whole.
+/// The number of recent versions of a tenant's routing policy that the state retains.
 pub const POLICY_VERSIONS_KEPT: usize = 16;
-/// What a change of the policy was for, a contact for a callback, a comment with a rating, in bytes.
+/// The maximum length of a short free-text field, such as a change note, a callback contact or a rating comment, in
+/// bytes.
 pub const REMARK_MAX_BYTES: usize = 512;
-/// Questions of a survey that are answered in words.
+/// The maximum number of free-text answers in one survey response.
 pub const SURVEY_COMMENTS_MAX: usize = 16;
-/// One such answer.
+/// The maximum length of one free-text survey answer, in bytes.
 pub const SURVEY_COMMENT_MAX_BYTES: usize = 2_000;
-/// How far ahead a conversation may be scheduled, in milliseconds: a year.
+/// The longest time for which a conversation can be snoozed, in milliseconds (one year).
 pub const SCHEDULE_MAX_MS: u64 = 366 * 24 * 3_600_000;
-/// How long who was put off until an agent's return waits for that agent alone, in milliseconds.
+/// How long a conversation that was snoozed until an agent's return is then reserved for that agent, in milliseconds.
 pub const RETURNED_AGENT_WAIT_MS: u64 = 60_000;
-/// Highest rating (CSAT); 4 and 5 are satisfied.
+/// The highest customer satisfaction (CSAT) rating. Ratings of 4 and 5 count as satisfied.
 pub const RATING_MAX: u8 = 5;
-/// Quarter hours of KPIs that the state keeps, the current one not counted.
+/// The number of past 15-minute metric intervals that the state retains in addition to the current one.
 pub const REPORT_INTERVALS_KEPT: u64 = 4;
-/// Rows of KPIs that the state keeps of one tenant; beyond them the oldest leave early.
+/// The maximum number of metric rows that the state retains per tenant. Beyond it, the oldest rows are flushed early.
 pub const REPORT_ROWS_MAX: usize = 100_000;
-/// Resolutions that the state remembers of one tenant, to count who comes back; beyond them the oldest count as not repeated.
+/// The maximum number of resolved conversations per tenant that are tracked to detect repeat contacts. Beyond it, the
+/// oldest count as not repeated.
 pub const RESOLUTIONS_MAX: usize = 200_000;
-/// First contact resolution: who does not come back within so long was helped, in milliseconds: seven days.
+/// The default first contact resolution (FCR) window, in milliseconds (seven days). A customer who returns within it
+/// counts as a repeat contact.
 pub const FCR_WINDOW_MS: u64 = 7 * 24 * 3_600_000;
-/// An agent's time is measured over at most so long at once, in milliseconds: a day.
+/// The longest span of an agent's time that is added to the metrics in one step, in milliseconds (one day). Longer gaps
+/// are truncated.
 pub const REPORT_SPAN_MAX_MS: u64 = 24 * 3_600_000;
-/// Rules of one tenant.
+/// The maximum number of routing rules per tenant.
 pub const RULES_MAX: usize = 256;
-/// Parts of one rule.
+/// The maximum number of weighted branches in one routing rule.
 pub const RULE_PARTS_MAX: usize = 16;
-/// A rule's expression, in bytes.
+/// The maximum length of a routing rule's expression, in bytes.
 pub const RULE_MAX_BYTES: usize = 2048;
-/// Queues, agents, skills of one tenant.
+/// The maximum number of queues per tenant.
 pub const QUEUES_MAX: usize = 4_096;
-/// Agents of one tenant.
+/// The maximum number of agents per tenant.
 pub const AGENTS_MAX: usize = 100_000;
-/// Skills of one tenant.
+/// The maximum number of skills per tenant.
 pub const SKILLS_MAX: usize = 4_096;
-/// How long a tenant's feed is kept, at least, in milliseconds: seven days.
+/// The minimum retention period of a tenant's event feed, in milliseconds (seven days).
 pub const FEED_RETENTION_MS: u64 = 7 * 24 * 3_600_000;
-/// The feed is dropped in parts of this length, in milliseconds.
+/// The time span of the segments in which the event feed expires, in milliseconds (one hour).
 pub const FEED_PART_MS: u64 = 3_600_000;
-/// How long a tenant's audit log is kept, at least, in milliseconds: two years. Whoever looks into a year has the one before beside it.
+/// The minimum retention period of a tenant's audit log, in milliseconds (two years). An annual audit can then also see
+/// the previous year.
 pub const AUDIT_RETENTION_MS: u64 = 2 * 366 * 24 * 3_600_000;
-/// The audit log is dropped in parts of this length, in milliseconds: thirty days.
+/// The time span of the segments in which the audit log expires, in milliseconds (30 days).
 pub const AUDIT_PART_MS: u64 = 30 * 24 * 3_600_000;
-/// Resources of one tenant.
+/// The maximum number of configuration resources per tenant.
 pub const RESOURCES_MAX: usize = 10_000;
-/// What one resource says, in bytes.
+/// The maximum size of a configuration resource's JSON body, in bytes.
 pub const RESOURCE_BODY_MAX_BYTES: usize = 64 << 10;
-/// Queues and other resources that one resource may name.
+/// The maximum number of queues and other resources that one configuration resource can depend on.
 pub const RESOURCE_NEEDS_MAX: usize = 64;
-/// Resources that one command may change.
+/// The maximum number of configuration resources that one command can change.
 pub const RESOURCE_CHANGES_MAX: usize = 1_000;
-/// What somebody notes who reads the feed for a resource, in bytes.
+/// The maximum size of a feed consumer's checkpoint, in bytes.
 pub const CHECKPOINT_MAX_BYTES: usize = 64 << 10;
-/// Conversations, and customers, that one command may forget.
+/// The maximum number of conversations, and of customers, that one command can erase.
 pub const ERASE_BATCH_MAX: usize = 1_000;
-/// Customers of whom one command may tell something.
+/// The maximum number of contact updates in one command.
 pub const CONTACT_UPDATES_MAX: usize = 1_000;
-/// Fields of a customer that one command may change.
+/// The maximum number of profile fields that one contact update can change.
 pub const CUSTOMER_FIELDS_MAX: usize = 64;
-/// An address of a customer, in bytes: the longest that mail has.
+/// The maximum length of a customer's channel address, in bytes. It is the length limit of an email address.
 pub const ADDRESS_MAX_BYTES: usize = 254;
-/// One file, in bytes.
+/// The maximum size of one file attachment, in bytes (10 MiB).
 pub const FILE_MAX_BYTES: u64 = 10 << 20;
-/// One part of a file, in bytes: so small that a chat message hardly waits for one.
+/// The size of the parts in which a file is replicated, in bytes. Parts are small so that they do not noticeably delay
+/// chat messages.
 pub const FILE_PART_MAX_BYTES: usize = 64 << 10;
-/// Files of one tenant that are being uploaded.
+/// The maximum number of unfinished uploads per tenant.
 pub const UPLOADS_MAX: usize = 1_000;
-/// An upload that has had nothing for so long makes room for others, in milliseconds.
+/// The idle time after which an unfinished upload can be discarded, in milliseconds (one day).
 pub const UPLOAD_TTL_MS: u64 = 24 * 3_600_000;
-/// All files of one tenant, in bytes.
+/// The maximum total size of the files that a tenant stores in the cluster, in bytes (64 GiB).
 pub const FILES_MAX_BYTES: u64 = 64 << 30;
-/// Open conversations of one tenant.
+/// The maximum number of open conversations per tenant.
 pub const CONVERSATIONS_MAX: usize = 2_000_000;
-/// Answers that the state remembers per idempotency key (principal and instance).
+/// The number of recent command results that are retained per client instance to answer retries.
 pub const IDEMPOTENCY_WINDOW: usize = 64;
-/// Windows of one principal; the one not used for longest makes room for another.
+/// The maximum number of client instances per principal whose command results are retained. The least recently used
+/// instance is evicted first.
 pub const WINDOWS_PER_PRINCIPAL_MAX: usize = 64;
-/// How long an unused idempotency window is kept, in milliseconds.
+/// How long an inactive client instance's command results are retained to answer retries, in milliseconds (one day).
 pub const IDEMPOTENCY_TTL_MS: u64 = 24 * 3_600_000;
-/// Items of an agent's own stream that the state keeps for those who reconnect.
+/// The number of recent items of an agent's event stream that are retained for clients that reconnect.
 pub const AGENT_STREAM_WINDOW: usize = 256;
-/// Best candidates that an explanation lists.
+/// The maximum number of top candidates that a routing explanation lists.
 pub const EXPLAINED_CANDIDATES: usize = 5;
-/// Agents that declined one conversation and are remembered.
+/// The maximum number of agents who can be temporarily excluded from one conversation, for example after declining it.
 pub const DECLINES_MAX: usize = 32;
-/// External participants of one conversation. Every message is sent to each of them.
+/// The maximum number of external participants per conversation. Every message is sent to each of them.
 pub const EXTERNAL_PARTICIPANTS_MAX: usize = 8;
-/// Tags of one conversation.
+/// The maximum number of tags per conversation.
 pub const TAGS_MAX: usize = 64;
-/// Distinct agents who are mentioned in one conversation.
+/// The maximum number of distinct agents who can be mentioned in one conversation.
 pub const MENTIONED_AGENTS_MAX: usize = 64;
-/// The URL of a Web Push subscription, in bytes.
+/// The maximum length of a Web Push subscription's URL, in bytes.
 pub const PUSH_ENDPOINT_MAX_BYTES: usize = 2048;
-/// Each key of a Web Push subscription, in bytes of base64url.
+/// The maximum length of each base64url-encoded key of a Web Push subscription, in bytes.
 pub const PUSH_KEY_MAX_BYTES: usize = 128;
-/// Colleagues whom one note may mention.
+/// The maximum number of agents that one note can mention.
 pub const MENTIONED_MAX: usize = 16;
-/// Mentions that an agent has not seen yet; the oldest go first.
+/// The maximum number of unseen mentions that are retained per agent. The oldest are dropped first.
 pub const MENTIONS_KEPT: usize = 100;
-/// Messages of a conversation that are known by what their provider calls them, each way: so late may it repeat one.
+/// The number of recent provider message IDs that are retained per conversation and direction, to detect redeliveries
+/// and match delivery reports.
 pub const INBOUND_DEDUP_WINDOW: usize = 64;
-/// For so long after its last word a conversation by a channel stays in the state, closed or not: as long as answers are tried.
+/// How long delivery of an outbound message is attempted, in milliseconds (three days). A conversation on an
+/// asynchronous channel is not archived until this long after its last message.
 pub const REACHABLE_FOR_MS: u64 = 3 * 24 * 3_600_000;
-/// Messages of one conversation that may wait for a channel provider. Further ones fail at once.
+/// The maximum number of messages per conversation that can wait for a channel provider. Further messages fail
+/// immediately.
 pub const UNSENT_MAX: usize = 1_000;
-/// A call stays in the state for at least so long after its end: its recording and its transcript come later.
+/// The minimum time before an ended call is archived, in milliseconds (one hour). It allows the recording and
+/// transcript to be attached.
 pub const CALL_RETENTION_MS: u64 = 3_600_000;
-/// Who may have a read cursor in one conversation.
+/// The maximum number of read cursors per conversation.
 pub const READERS_MAX: usize = 64;
-/// How long a reopened or resumed conversation waits for its last agent alone, in milliseconds.
+/// How long a reopened or resumed conversation is reserved for its last agent, in milliseconds.
 pub const LAST_AGENT_WAIT_MS: u64 = 30_000;
-/// What decided, in the words of an explanation: three of the policy and one of a batch, each a short phrase.
+/// The maximum length of the text that describes the deciding factor in a routing explanation, in bytes.
 pub const EXPLANATION_TEXT_MAX_BYTES: usize = 256;
-/// Predicates that an explanation lists: every skill and attribute asked for, and those that are not about one.
+/// The maximum number of failed eligibility checks that a routing explanation lists. It allows one per skill and
+/// attribute, plus the general checks.
 pub const EXPLAINED_PREDICATES: usize = 48;
-/// Any duration in a setting, in milliseconds: 30 days.
+/// The maximum value of any duration setting, in milliseconds (30 days).
 pub const DURATION_MAX_MS: u64 = 30 * 24 * 3_600_000;
 
 const _: () = assert!(PRIORITY_DEFAULT <= PRIORITY_MAX);

@@ -1,4 +1,4 @@
-//! Plain values that commands share with the settings and records that they carry.
+//! Value types that are shared by commands, settings and stored records.
 
 mod value;
 
@@ -7,50 +7,52 @@ use serde::{Deserialize, Serialize};
 pub use self::value::Value;
 use crate::ids::{AgentId, CustomerId, Millis};
 
-/// Who stands behind a command.
+/// The authenticated identity on whose behalf a command is submitted.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Principal {
-    /// A customer.
+    /// A customer, identified by the ID in their token.
     Customer(CustomerId),
-    /// An agent or supervisor.
+    /// An agent or a supervisor, identified by their agent ID.
     Agent(AgentId),
-    /// An administrator, by the name of the API key.
+    /// An administrator, identified by the name of their API key.
     Admin(String),
 }
 
-/// What a message or a note says.
+/// The content of a message or note.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Body {
-    /// `text/plain`, or another media type, at most [`crate::limits::NAME_MAX_BYTES`].
+    /// The media type of the text, such as `text/plain`. At most [`crate::limits::NAME_MAX_BYTES`] bytes.
     pub media_type: String,
-    /// At most [`crate::limits::BODY_MAX_BYTES`].
+    /// The text of the message or note. At most [`crate::limits::BODY_MAX_BYTES`] bytes.
     pub text: String,
 }
 
-/// Until when a conversation is put off.
+/// The condition that ends a conversation's snooze.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ScheduleUntil {
-    /// Until a moment.
+    /// The snooze ends at a fixed time.
     At {
-        /// When.
+        /// The time at which the conversation is queued, in Unix milliseconds.
         at_ms: Millis,
     },
-    /// Until an agent is available again, and then for them first; at the latest at a moment, and then for anybody.
+    /// The snooze ends when an agent next becomes available. The conversation is then briefly reserved for that agent.
     AgentReturns {
-        /// Who.
+        /// The agent whose return ends the snooze.
         agent: AgentId,
-        /// When at the latest.
+        /// The time at which the conversation is queued for any agent if this one has not returned, in Unix
+        /// milliseconds.
         latest_ms: Millis,
     },
 }
 
-/// A conversation that is put off.
+/// The terms of a snooze: when the conversation returns to its queue, and at which position.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Schedule {
-    /// Until when.
+    /// The time or event that ends the snooze.
     pub until: ScheduleUntil,
-    /// Whether it then takes the place of its original age; otherwise it begins to wait then.
+    /// Whether the conversation keeps its original wait start, and so its queue position. If `false`, it is queued as a
+    /// new arrival.
     pub keep_age: bool,
 }

@@ -1,17 +1,18 @@
-//! Numbers that follow from a seed alone (SplitMix64: G. L. Steele, D. Lea, C. H. Flood, "Fast splittable pseudorandom number
-//! generators", OOPSLA 2014): whoever has the seed can repeat what was drawn.
+//! A seeded, reproducible pseudorandom number generator.
 
-/// A line of numbers.
+/// The SplitMix64 pseudorandom number generator. It is not cryptographically secure.
+///
+/// Source: G. L. Steele, D. Lea, C. H. Flood, "Fast splittable pseudorandom number generators", OOPSLA 2014.
 #[derive(Clone, Debug)]
 pub struct SplitMix64(u64);
 
 impl SplitMix64 {
-    /// The line of a seed.
+    /// Creates a generator. Equal seeds produce equal sequences.
     pub fn new(seed: u64) -> Self {
         Self(seed)
     }
 
-    /// The next one, uniform in all of `u64`.
+    /// Returns the next number, uniformly distributed over all `u64` values.
     pub fn draw(&mut self) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -19,9 +20,12 @@ impl SplitMix64 {
         mixed ^ (mixed >> 31)
     }
 
-    /// The next one, uniform in 0..below; `below` is above 0.
+    /// Returns the next number, uniformly distributed in `0..below`.
+    ///
+    /// # Panics
+    /// Panics if `below` is 0.
     pub fn below(&mut self, below: u64) -> u64 {
-        // The lowest 2^64 mod `below` numbers are one too many for some remainders.
+        // Reject the lowest 2^64 mod `below` values, which would bias the remainder.
         let surplus = below.wrapping_neg() % below;
         loop {
             let number = self.draw();
@@ -37,7 +41,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_numbers_are_those_of_the_reference_implementation() {
+    fn output_matches_reference_implementation() {
         // https://prng.di.unimi.it/splitmix64.c, seed 1234567.
         let mut numbers = SplitMix64::new(1_234_567);
         let drawn: Vec<u64> = (0..3).map(|_| numbers.draw()).collect();

@@ -1,90 +1,203 @@
-//! Deterministic refusals. Never remembered by the idempotency windows.
+//! The errors with which the state machine rejects commands.
 
 use serde::{Deserialize, Serialize};
 
 use crate::ids::{AgentId, CalendarId, ConversationId, Epoch, FileId, QueueId};
 
-/// Why a command was refused. Nothing has changed. [`Rejection::code`] is stable.
+/// The reason why the state machine rejected a command. A rejected command has no effect.
+///
+/// Every replica rejects a command for the same reason. Rejections are not stored under the idempotency key, so a retry
+/// is evaluated again. Clients should match on [`Rejection::code`], because the messages may change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
-#[allow(missing_docs)] // the messages say it
 pub enum Rejection {
-    #[error("there is no such tenant in this shard")]
+    /// The command's tenant does not exist on this shard.
+    #[error("the tenant was not found on this shard")]
     UnknownTenant,
-    #[error("there is no conversation {0}")]
+    /// The conversation does not exist or has been archived.
+    #[error("conversation {0} was not found")]
     UnknownConversation(ConversationId),
-    #[error("there is no agent {0}")]
+    /// The tenant has no agent with this ID.
+    #[error("agent {0} was not found")]
     UnknownAgent(AgentId),
-    #[error("there is no queue {0}")]
+    /// The tenant has no queue with this ID.
+    #[error("queue {0} was not found")]
     UnknownQueue(QueueId),
-    #[error("there is no skill `{0}`")]
+    /// The tenant has not defined a skill with this name.
+    #[error("skill `{0}` was not found")]
     UnknownSkill(String),
+    /// The command would create a duplicate, such as a second queue with the same name.
     #[error("{what} already exists")]
-    AlreadyExists { what: String },
-    #[error("{what} is still in use: {by}")]
-    InUse { what: String, by: String },
-    #[error("the conversation is {is}; this needs it {needs}")]
-    WrongState { is: String, needs: String },
-    #[error("the agent is {is}; this needs them {needs}")]
-    WrongPresence { is: String, needs: String },
-    #[error("epoch {} is not the current one, {}", given.0, current.0)]
-    StaleEpoch { given: Epoch, current: Epoch },
+    AlreadyExists {
+        /// A description of the existing object, such as its type and name.
+        what: String,
+    },
+    /// An object cannot be deleted, because other objects still refer to it.
+    #[error("{what} is still in use by {by}")]
+    InUse {
+        /// A description of the object that was to be deleted.
+        what: String,
+        /// The objects that refer to it, such as `agents` or `rules`.
+        by: String,
+    },
+    /// The command is not allowed in the conversation's current phase.
+    #[error("the conversation must be {needs} for this action, but its state is {is}")]
+    WrongState {
+        /// The conversation's current state, such as `closed`.
+        is: String,
+        /// The state that the command requires, such as `open`.
+        needs: String,
+    },
+    /// The command is not allowed with the agent's current presence status.
+    #[error("the agent must be {needs} for this action, but is {is}")]
+    WrongPresence {
+        /// The agent's current presence status, such as `offline`.
+        is: String,
+        /// The presence status that the command requires, such as `available`.
+        needs: String,
+    },
+    /// The command refers to an assignment that is not the conversation's current one, for example after a transfer.
+    #[error("the conversation's assignment has changed: the command has epoch {}, but the current epoch is {}", given.0, current.0)]
+    StaleEpoch {
+        /// The epoch that the command carried.
+        given: Epoch,
+        /// The conversation's current epoch.
+        current: Epoch,
+    },
+    /// The offer can no longer be answered, because the conversation is assigned to another agent.
     #[error("this offer was taken by another agent")]
     OfferTaken,
-    #[error("this offer is over: {why}")]
-    OfferOver { why: String },
-    #[error("the agent has no room for it: {why}")]
-    NoCapacity { why: String },
+    /// The offer or invitation has already ended, for example because it expired or was withdrawn.
+    #[error("the offer is no longer available: {why}")]
+    OfferOver {
+        /// A description of why the offer can no longer be answered.
+        why: String,
+    },
+    /// The conversation would exceed the agent's capacity, assignment rate or warm-up limit.
+    #[error("the agent has no capacity for this conversation: {why}")]
+    NoCapacity {
+        /// A description of the limit that was reached.
+        why: String,
+    },
+    /// The agent cannot take or join the conversation, for example because they lack a required skill.
     #[error("the agent is not eligible: {why}")]
-    NotEligible { why: String },
+    NotEligible {
+        /// A description of the condition that is not met.
+        why: String,
+    },
+    /// The sender of the command lacks the role or permission that it requires.
     #[error("not permitted: {why}")]
-    NotPermitted { why: String },
-    #[error("the deadline has not passed yet: {due_ms} is later than {at_ms}")]
-    NotDue { due_ms: u64, at_ms: u64 },
-    #[error("nothing of the kind is outstanding")]
+    NotPermitted {
+        /// A description of the missing role or permission.
+        why: String,
+    },
+    /// The command came too early, because a timer is not due yet or outbound messages are being paced.
+    #[error("the action is not due until {due_ms}, and the time is {at_ms} (Unix milliseconds)")]
+    NotDue {
+        /// The earliest time at which to retry, in Unix milliseconds.
+        due_ms: u64,
+        /// The time of the rejected command, in Unix milliseconds.
+        at_ms: u64,
+    },
+    /// The timer, offer or outbound message that the command refers to does not exist or is no longer pending.
+    #[error("no matching timer, offer or message is pending")]
     NothingOutstanding,
+    /// The queue cannot admit the conversation, because it has reached its maximum length or wait time.
     #[error("the queue is full")]
     QueueFull(QueueId),
-    #[error("{what} is {is}; at most {max}")]
-    TooLarge { what: String, is: u64, max: u64 },
+    /// A size, count or duration exceeds its limit.
+    #[error("{what} is too large: {is} exceeds the limit of {max}")]
+    TooLarge {
+        /// The name of the field or quantity, such as `number of tags`.
+        what: String,
+        /// The value that exceeded the limit.
+        is: u64,
+        /// The largest allowed value, in the same unit.
+        max: u64,
+    },
+    /// A field of the command failed validation.
     #[error("{what}: {why}")]
-    Invalid { what: String, why: String },
-    #[error("the reopening window ended at {until_ms}")]
-    TooLateToReopen { until_ms: u64 },
-    #[error("command {number} is older than the window of its key")]
-    TooOld { number: u64 },
-    #[error("the version {0} of the command format is not supported here")]
+    Invalid {
+        /// The name of the invalid field.
+        what: String,
+        /// A description of what is wrong with the value.
+        why: String,
+    },
+    /// The conversation cannot be reopened, because its queue's reopening window has ended or it was a phone call.
+    #[error("the conversation can no longer be reopened: the reopening window ended at {until_ms} (Unix milliseconds)")]
+    TooLateToReopen {
+        /// The end of the reopening window, in Unix milliseconds.
+        until_ms: u64,
+    },
+    /// The idempotency key is older than the retained results, so it is unknown whether the command was already applied.
+    #[error("command number {number} is too old to retry: its result is no longer stored")]
+    TooOld {
+        /// The sequence number in the command's idempotency key.
+        number: u64,
+    },
+    /// The envelope's schema number, given here, differs from [`crate::command::COMMAND_SCHEMA`].
+    #[error("command schema version {0} is not supported by this build")]
     UnsupportedVersion(u16),
+    /// The queue is outside its business hours, either now or at the time that a snooze would end.
     #[error("the queue is closed{}", opens_ms.map(|ms| format!(": it opens at {ms}")).unwrap_or_default())]
-    QueueClosed { queue: QueueId, opens_ms: Option<u64> },
-    #[error("version {current} is in force, not {expected}")]
-    StaleVersion { expected: u64, current: u64 },
-    #[error("there is no calendar {0}")]
-    UnknownCalendar(CalendarId),
-    #[error("the agent does not take part in this conversation")]
-    NotAParticipant,
-    #[error(
-        "command {number} of this key was another one: give each command a number of its own, and a retry the same"
-    )]
-    KeyReused { number: u64 },
-    #[error("there is no {0}")]
-    UnknownResource(String),
-    #[error("{resource} has version {current}, not {expected}")]
-    StaleResource {
-        resource: String,
+    QueueClosed {
+        /// The queue that is closed.
+        queue: QueueId,
+        /// The time at which the queue next opens, in Unix milliseconds, if known.
+        opens_ms: Option<u64>,
+    },
+    /// An optimistic concurrency check failed, because the policy, calendar or transcript has changed since it was read.
+    #[error("version conflict: the current version is {current}, but the request expected {expected}")]
+    StaleVersion {
+        /// The version that the command expected.
         expected: u64,
+        /// The version that is actually in effect.
         current: u64,
     },
-    #[error("there is no file {0}, or it is whole")]
+    /// The tenant has no business hours calendar with this ID.
+    #[error("calendar {0} was not found")]
+    UnknownCalendar(CalendarId),
+    /// The command requires the agent to be a participant in the conversation, and they are not.
+    #[error("the agent is not a participant in this conversation")]
+    NotAParticipant,
+    /// The idempotency key was already used for a different command.
+    #[error(
+        "command number {number} was already used for a different command: use a new idempotency key unless you are retrying"
+    )]
+    KeyReused {
+        /// The sequence number in the reused idempotency key.
+        number: u64,
+    },
+    /// A configuration resource does not exist. Contains the resource's kind and name.
+    #[error("{0} was not found")]
+    UnknownResource(String),
+    /// An optimistic concurrency check failed, because a configuration resource or its checkpoint has changed since it was read.
+    #[error("version conflict: {resource} is at version {current}, but the request expected {expected}")]
+    StaleResource {
+        /// A description of the resource or checkpoint, including its kind and name.
+        resource: String,
+        /// The version that the command expected.
+        expected: u64,
+        /// The actual version, or 0 if the resource does not exist or has no checkpoint yet.
+        current: u64,
+    },
+    /// No upload is in progress for this file. It was never started, has finished or was discarded.
+    #[error("no upload is in progress for file {0}")]
     UnknownFile(FileId),
-    #[error("the file has {received} bytes so far, not {given}")]
-    WrongOffset { given: u64, received: u64 },
-    /// The conversation can be reopened after [`crate::command::Command::Reroute`].
+    /// A file part does not start where the upload left off, or the upload was finished before all parts arrived.
+    #[error("upload offset mismatch: {received} bytes have been received, but the request assumes {given}")]
+    WrongOffset {
+        /// The offset of the part, or the file's declared size when finishing, in bytes.
+        given: u64,
+        /// The number of bytes received so far, which is the offset at which to resume.
+        received: u64,
+    },
+    /// A closed conversation cannot be reopened, because its queue was deleted. Apply [`crate::command::Command::Reroute`] first.
     #[error("the queue of conversation {0} was deleted, and the conversation has not been routed to another queue")]
     QueueDeleted(ConversationId),
 }
 
 impl Rejection {
-    /// Stable code for clients, snake_case.
+    /// Returns the stable `snake_case` error code that clients receive, such as `queue_full`.
     pub fn code(&self) -> &'static str {
         match self {
             Self::UnknownTenant => "unknown_tenant",

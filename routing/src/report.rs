@@ -1,23 +1,23 @@
-//! KPIs: counters and integer sums per quarter hour, that add up, and exact ratios of them.
+//! Contact center metrics (KPIs): integer counters and sums per 15-minute interval, and exact ratios of them.
 //!
-//! The state folds them from what happens ([`crate::state::Tenant::report`]), so that they survive a change of leader and are
-//! equal on every replica. A row belongs to a quarter hour and a [`Subject`]. Rows of equal key add up ([`Metrics::add`]): the
-//! state gives out a row when its quarter hour is old ([`crate::event::Event::ReportClosed`]), and gives out another one with
-//! the difference should something of that quarter hour become known later (an answer to who had waited for hours, a repeat
-//! within days). Whoever keeps the rows adds them.
+//! The replicated state computes the metrics ([`crate::state::Tenant::report`]), so they survive a failover and are
+//! equal on every replica. Each row covers one interval and one [`Subject`]. The state flushes the rows of old
+//! intervals as [`crate::event::Event::ReportClosed`]. If an interval changes later, for example because a customer is
+//! answered after hours of waiting, the state flushes another row with the difference. Consumers must sum rows with
+//! equal keys ([`Metrics::add`]).
 //!
-//! Two rules say which quarter hour something belongs to:
+//! # Terms
 //!
-//! - **Visits** are of the quarter hour in which the customer began to wait ([`Visits`]): offered, answered and abandoned are
-//!   of one cohort, so that their ratios are ratios of the same people.
-//! - **Work** is of the quarter hour in which it was done, or ended ([`Work`], [`AgentTime`]).
+//! - A *visit* is a wait for an agent's first reply, either in one queue ([`Subject::Visits`]) or across all queues
+//!   ([`Subject::Customers`]). It counts in the interval in which the wait began, so that the offered, answered and
+//!   abandoned counts describe the same customers ([`Visits`]).
+//! - A *leg* is one agent's handling of a conversation, from assignment until wrap-up ends or the conversation leaves
+//!   the agent. Legs and other work count in the interval in which they happen or end ([`Work`], [`AgentTime`]).
 //!
-//! Words: a *visit* is a wait for an agent's first word: of a conversation in one queue ([`Subject::Visits`]), or of a customer in
-//! all of them ([`Subject::Customers`]). A queue's figures are the sum of its `Queue` and `Visits` rows, and the tenant's are the sum of
-//! all `Queue` and `Customers` rows. A *leg* is one agent's having of a conversation: from the assignment to the end of
-//! wrap-up, or to the hand-over.
+//! A queue's metrics are the sum of its `Queue` and `Visits` rows. A tenant's metrics are the sum of all `Queue` and
+//! `Customers` rows.
 //!
-//! No floats: ratios are pairs ([`Ratio`]); who shows them divides.
+//! To avoid floating point, ratios are returned as a numerator and a denominator ([`Ratio`]).
 
 mod formulas;
 mod histogram;
@@ -33,58 +33,61 @@ use serde::{Deserialize, Serialize};
 
 use crate::ids::{AgentId, Channel, Millis, QueueId};
 
-/// A quarter hour, in milliseconds.
+/// The length of a reporting interval (15 minutes), in milliseconds.
 pub const QUARTER_HOUR_MS: u64 = 15 * 60_000;
 
-/// First moment of the quarter hour (UTC) that `at_ms` is in.
+/// Returns the start of the 15-minute reporting interval that contains `at_ms`, in Unix milliseconds.
 pub fn quarter_hour_of(at_ms: Millis) -> Millis {
     at_ms - at_ms % QUARTER_HOUR_MS
 }
 
-/// What a row tells of. Rows of queues and rows of agents tell of the same things in two ways: never add up both.
+/// The queue, agent or tenant that a row of metrics describes. Queue rows and agent rows count the same work, so they
+/// must not be added together.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Subject {
-    /// A queue's (`None`: what was never admitted to one), by channel. [`Metrics::time`] is empty. The waits are in the rows
-    /// of [`Subject::Visits`] and [`Subject::Customers`].
+    /// The work done in one queue on one channel. [`Metrics::time`] is empty, and waits are in the [`Subject::Visits`]
+    /// and [`Subject::Customers`] rows.
     Queue {
-        /// Which.
+        /// The queue, or `None` for conversations that no queue admitted.
         queue: Option<QueueId>,
-        /// Channel of the conversations.
+        /// The channel of the counted conversations.
         channel: Arc<Channel>,
     },
-    /// An agent's work, by channel. Of [`Metrics::visits`] only what they answered, at the time of the answer.
+    /// The work done by one agent on one channel. [`Metrics::visits`] counts only the waits that the agent answered, in
+    /// the interval of the answer.
     Agent {
-        /// Who.
+        /// The agent who did the work.
         agent: AgentId,
-        /// Channel of the conversations.
+        /// The channel of the counted conversations.
         channel: Arc<Channel>,
     },
-    /// An agent's time, which has no channel: only [`Metrics::time`].
+    /// One agent's time across all channels. Only [`Metrics::time`] is filled in.
     Time {
-        /// Who.
+        /// The agent whose time is measured.
         agent: AgentId,
     },
-    /// Of a queue, by channel: what it tells of the waits for a first word ([`Metrics::visits`] and the replies), each stay in the queue
-    /// for itself. The rest is in its [`Subject::Queue`].
+    /// The waits for a first reply in one queue on one channel. Each stay in the queue counts separately. The queue's
+    /// other metrics are in [`Subject::Queue`].
     Visits {
-        /// Which.
+        /// The queue, or `None` for conversations that no queue admitted.
         queue: Option<QueueId>,
-        /// Channel of the conversations.
+        /// The channel of the counted conversations.
         channel: Arc<Channel>,
     },
-    /// The same of the whole tenant, each customer once, whatever queues they went through.
+    /// The waits for a first reply across the whole tenant on one channel. Each wait counts once, however many queues
+    /// it passed through.
     Customers {
-        /// Channel of the conversations.
+        /// The channel of the counted conversations.
         channel: Arc<Channel>,
     },
 }
 
-/// Which row.
+/// The key of a row of metrics: a 15-minute interval and a subject.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct RowKey {
-    /// First moment of the quarter hour.
+    /// The start of the 15-minute interval, in Unix milliseconds.
     pub quarter_ms: Millis,
-    /// Of what.
+    /// The queue, agent or tenant that the row describes.
     pub subject: Subject,
 }

@@ -1,5 +1,6 @@
-//! Resources: what a tenant sets beside its routing, such as canned answers. The core knows which there are, in which version and what they
-//! name; what they say is for whoever reads them.
+//! Configuration resources: tenant settings other than routing, such as canned responses and webhooks.
+//!
+//! The state machine tracks each resource's version and dependencies. It treats the body as opaque JSON.
 
 use std::fmt;
 use std::sync::Arc;
@@ -9,15 +10,16 @@ use serde::{Deserialize, Serialize};
 use crate::ids::{Millis, QueueId};
 use crate::payload::Principal;
 
-/// The kind of the resource that makes the cluster run the agent of the same name.
+/// The resource kind that defines a hosted bot. The cluster runs the bot as the agent with the same name.
 pub const BOT_KIND: &str = "bot";
 
-/// Which resource.
+/// Identifies a configuration resource within a tenant by its kind and name.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ResourceId {
-    /// `canned_response`, `tag`, …
+    /// The type of the resource, such as `canned_response` or `tag`.
     pub kind: String,
-    /// Its own within its kind. At most [`crate::limits::NAME_MAX_BYTES`], without control characters.
+    /// The resource's name, unique within its kind. At most [`crate::limits::NAME_MAX_BYTES`] bytes, without control
+    /// characters.
     pub name: String,
 }
 
@@ -27,60 +29,64 @@ impl fmt::Display for ResourceId {
     }
 }
 
-/// What a resource names. It cannot be removed as long as the resource does.
+/// A dependency of a configuration resource. It cannot be deleted while the resource refers to it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Needed {
-    /// Another resource.
+    /// A dependency on another configuration resource.
     Resource(ResourceId),
-    /// A queue.
+    /// A dependency on a queue.
     Queue(QueueId),
 }
 
-/// What a resource says.
+/// The body and dependencies of a configuration resource.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ResourceContent {
-    /// JSON, at most [`crate::limits::RESOURCE_BODY_MAX_BYTES`].
+    /// The resource's definition as JSON. At most [`crate::limits::RESOURCE_BODY_MAX_BYTES`] bytes.
     pub body: Arc<str>,
-    /// What is named in it.
+    /// The queues and other resources that the body refers to. They must exist.
     pub needs: Vec<Needed>,
 }
 
-/// A change of one resource.
+/// A request to create, replace or delete one configuration resource.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ResourceChange {
-    /// Which.
+    /// The kind and name of the resource to change.
     pub resource: ResourceId,
-    /// Refused when it has another version; 0: when it is there. `None`: whatever it is.
+    /// The version that the resource must currently have. `Some(0)` requires that it does not exist, and `None` skips
+    /// the check.
     pub expected: Option<u64>,
-    /// What it says from now on; `None` removes it.
+    /// The resource's new content, or `None` to delete the resource.
     pub content: Option<ResourceContent>,
 }
 
-/// How far somebody has come who reads the feed for a resource: the deliveries of a webhook, for one. What it says is for them to know.
+/// The saved progress of a consumer of the event feed, such as a webhook. It is stored with the consumer's
+/// configuration resource.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Checkpoint {
-    /// Counts them; whoever writes one names the last that they know.
+    /// The number of times that the checkpoint was written. A writer must supply the current revision.
     pub revision: u64,
-    /// At most [`crate::limits::CHECKPOINT_MAX_BYTES`]; empty: none yet.
+    /// The consumer's progress, in a format of its own choice. It is empty until the first write, and at most
+    /// [`crate::limits::CHECKPOINT_MAX_BYTES`] bytes.
     pub content: Arc<str>,
-    /// The last item of the feed before the resource was there: who reads for it begins after this.
+    /// The number of the last feed item before the resource was created. The consumer starts with the next item.
     pub begins_after: u64,
 }
 
-/// A version of a resource, as it came into force.
+/// One version in the change history of a configuration resource.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ResourceVersion {
-    /// Which.
+    /// The kind and name of the resource that changed.
     pub resource: ResourceId,
-    /// Counts the changes of all resources of the tenant, from 1: what one command changes has one version.
+    /// The version number, from a tenant-wide counter that starts at 1. Resources that are changed by one command share
+    /// a version.
     pub version: u64,
-    /// When.
+    /// The time of the change, in Unix milliseconds.
     pub at_ms: Millis,
-    /// Who changed it.
+    /// The supervisor or administrator who made the change.
     pub by: Principal,
-    /// What for.
+    /// The author's description of the change. It may be empty.
     pub note: String,
-    /// JSON; `None`: it was removed.
+    /// The resource's definition as JSON, or `None` if this version deleted the resource.
     pub body: Option<Arc<str>>,
 }

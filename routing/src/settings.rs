@@ -1,4 +1,5 @@
-//! What an operator sets for a tenant: queues, agents, skills, rules, calendars, policies. Durations in milliseconds.
+//! A tenant's routing configuration: queues, agents, skills, rules, calendars and policies. All durations are in
+//! milliseconds.
 
 mod agent;
 mod classification;

@@ -1,7 +1,7 @@
-//! What a program that the cluster runs does to a conversation, in one command: a bot's answer, or what a model has found.
+//! Bot turns: a bot's response or an LLM's analysis, applied to a conversation as one command.
 //!
-//! Its messages and its flow state are one entry of the log, so a leader that dies leaves all of them or none. And a turn says what it
-//! answers, so one that is proposed twice, or by two leaders, is said once.
+//! A turn's messages and flow state are in one log entry, so a leader failure cannot apply them partially. A turn also
+//! names the transcript entry that it responds to, so it takes effect once even if it is proposed twice.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,69 +11,76 @@ use crate::features::BotState;
 use crate::ids::{AgentId, ConversationId, Epoch, QueueId, Seq};
 use crate::payload::{Body, Value};
 
-/// What a model takes the customer to want.
+/// The conversation attribute that holds the customer's intent, as classified by an LLM.
 pub const INTENT: &str = "staff.intent";
-/// How a model takes the customer to feel.
+/// The conversation attribute that holds the customer's sentiment, as classified by an LLM.
 pub const SENTIMENT: &str = "staff.sentiment";
-/// What the customer writes in.
+/// The conversation attribute that holds the detected language of the customer's messages.
 pub const LANGUAGE: &str = "staff.language";
-/// Which model gave the labels, or why it gave none.
+/// The conversation attribute that names the LLM that classified the conversation, or the reason why classification
+/// failed.
 pub const LABELED: &str = "staff.labelled";
-/// Why a model's label raised the priority.
+/// The conversation attribute that explains why an LLM's classification raised the conversation's priority.
 pub const RAISED: &str = "staff.priority_raised";
-/// What a node may add to a new conversation. A retry may come with others.
+/// The attributes that a node may add when it classifies a new conversation. Idempotency checks ignore them, because a
+/// retry may produce different values.
 pub const LABELS: [&str; 5] = [INTENT, SENTIMENT, LANGUAGE, LABELED, RAISED];
-/// Messages of one turn.
+/// The maximum number of messages that a bot can send in one turn.
 pub const MESSAGES_MAX: usize = 16;
 
-/// All of it is done, or nothing.
+/// A bot's response or an LLM's analysis, which is applied to a conversation atomically.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Turn {
-    /// Where.
+    /// The conversation that the turn applies to.
     pub conversation: ConversationId,
-    /// Refused with `stale_version` unless this is still the last entry.
+    /// The sequence number of the transcript entry that the turn responds to. If it is no longer the last entry, the
+    /// turn is rejected with `stale_version`. `None` skips the check.
     pub after: Option<Seq>,
-    /// `None` removes one. Also of a conversation that is closed.
+    /// The attributes to set, even if the conversation is closed. A value of `None` removes the attribute.
     pub attributes: BTreeMap<String, Option<Value>>,
-    /// Tags to add, also to a closed conversation.
+    /// The tags to add, even if the conversation is closed.
     pub tags: BTreeSet<String>,
-    /// The priority is raised to this, and never lowered.
+    /// The priority to raise an open conversation to. A turn never lowers the priority.
     pub priority: Option<u8>,
-    /// What its owner does.
+    /// The actions of the bot that is assigned to the conversation, as (bot's agent ID, assignment epoch, actions).
+    /// `None` if the turn only updates metadata.
     pub owner: Option<(AgentId, Epoch, BotActions)>,
 }
 
-/// What a bot does, in this order.
+/// The actions that a bot takes in one turn. Messages are posted first, followed by the note, the rating and the
+/// outcome.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BotActions {
-    /// To the customer.
+    /// The messages to send to the customer, at most [`MESSAGES_MAX`].
     pub messages: Vec<Body>,
-    /// For whoever comes next.
+    /// An internal note for the agent who handles the conversation next.
     pub note: Option<Body>,
-    /// That the customer gave.
+    /// A satisfaction rating from 1 to 5 that the bot collected from the customer.
     pub rating: Option<u8>,
-    /// How it goes on.
+    /// Whether the bot waits for the customer, hands the conversation off or closes it.
     pub then: BotOutcome,
-    /// Replaces the bot's state. It is kept only if the bot waits for the customer.
+    /// The bot's new state. It is stored only if the bot waits for the customer.
     pub state: Option<BotState>,
 }
 
-/// How a conversation goes on after a bot's turn. Append only.
+/// The next step for a conversation after a bot's turn. Variants are encoded by position, so add new ones only at the
+/// end.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum BotOutcome {
-    /// The bot waits for the customer.
+    /// The bot stays assigned and waits for the customer's next message.
     #[default]
     Wait,
-    /// It waits in a queue, with its age; also in one that is closed or full, for the customer has been let in already.
+    /// The bot hands the conversation off to a queue, even a closed or full one. The conversation keeps its accumulated
+    /// wait time.
     Handoff {
-        /// Where.
+        /// The queue that receives the conversation.
         queue: QueueId,
-        /// For whom first.
+        /// An agent for whom the conversation is briefly reserved, if any.
         agent: Option<AgentId>,
     },
-    /// It is over.
+    /// The bot closes the conversation.
     Close {
-        /// Whether the customer was helped.
+        /// Whether the customer's issue was resolved.
         resolved: bool,
     },
 }

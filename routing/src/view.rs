@@ -1,7 +1,8 @@
-//! What the queue manager is told: complete small pictures, so that it needs no look at the state.
+//! Self-contained views of conversations, agents and queues, which let the queue manager decide without reading the
+//! state.
 //!
-//! The state gives the same pictures twice: in its events, as things change, and by iterators over all there is
-//! ([`crate::state::Tenant::views`]), from which a new leader's queue manager starts. Both must lead to equal indexes; a test says so.
+//! The state provides them incrementally, in events, and as a snapshot ([`crate::state::Tenant::views`]), from which a
+//! new leader's queue manager starts. Both must produce the same indexes.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,105 +14,115 @@ use crate::command::Due;
 use crate::ids::{AgentId, Channel, ConversationId, Millis, QueueId, Seq};
 use crate::settings::{AgentSettings, QueueSettings, Requirement, RoutingSettings, Selector};
 
-/// A conversation that waits: all that matching needs to know.
+/// A waiting conversation, with everything that is needed to match it to an agent.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Demand {
-    /// Which.
+    /// The ID of the waiting conversation.
     pub conversation: ConversationId,
-    /// Where it waits.
+    /// The queue in which the conversation is waiting.
     pub queue: QueueId,
-    /// Its channel.
+    /// The conversation's channel, which determines how much agent capacity it needs.
     pub channel: Channel,
-    /// 0–9.
+    /// The priority, from 0 (lowest) to 9 (highest).
     pub priority: u8,
-    /// To the front, before every priority, or requeued after its agent was lost.
+    /// Whether the conversation is served ahead of all priorities, because a supervisor expedited it or its agent went
+    /// offline.
     pub expedited: bool,
-    /// Original age: when it first began to wait. Kept through offers, transfers, requeues.
+    /// The time at which the conversation first started waiting, in Unix milliseconds. Offers, transfers and requeues
+    /// do not reset it.
     pub since_ms: Millis,
-    /// Tie after age: grows with each conversation started in the tenant.
+    /// A tenant-wide arrival counter that orders conversations with equal wait times.
     pub arrival: u64,
-    /// Needed; sorted.
+    /// The skills that an agent must have, sorted.
     pub required: Arc<[Requirement]>,
-    /// Wished; sorted.
+    /// The skills that make an agent a better match but are not required, sorted.
     pub preferred: Arc<[Requirement]>,
-    /// Only this agent, until the timer fires. Named in person, so neither queue nor skills are asked of them:
-    /// only presence, exclusion and room.
+    /// The agent for whom the conversation is temporarily reserved, if any. That agent needs neither queue membership
+    /// nor skills, but must be available, have capacity and not be excluded.
     pub only: Option<AgentId>,
-    /// Not these (declined, timed out, lost), until the timer fires; sorted.
+    /// The agents who are temporarily excluded because they declined, missed or lost the conversation, sorted.
     pub excluded: Vec<AgentId>,
-    /// The customer is gone: keeps its place, is not offered.
+    /// Whether the conversation is withheld from agents because its customer has disconnected. It keeps its queue
+    /// position.
     pub held: bool,
-    /// Rings that have opened for it, as bits (bit n: tier n). Tier 0 always serves.
+    /// A bit mask of the overflow rings that have opened for the conversation. Bit n stands for tier n, and tier 0 is
+    /// always eligible.
     pub rings: u8,
-    /// What the agent must be; sorted.
+    /// The conditions that an agent's attributes must satisfy, sorted.
     pub selectors: Arc<[Selector]>,
-    /// Offers of it so far: with its id the seed of a weighted random choice.
+    /// The conversation's epoch, which increases with each offer. Together with the conversation's ID, it seeds
+    /// weighted random assignment.
     pub offers: u64,
-    /// Offered to nobody before its queue opens.
+    /// Whether the conversation arrived outside business hours and cannot be offered until its queue opens.
     pub awaits_opening: bool,
-    /// Who was asked for and not waited for, because they could not come in time.
+    /// The preferred agent whose reservation was skipped or canceled because they were unavailable, if any.
     pub skipped_agent: Option<AgentId>,
 }
 
-/// What an agent's slot looks like now.
+/// An agent's availability and load, with everything that is needed to match them to conversations.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Supply {
-    /// Which.
+    /// The agent that this view describes.
     pub agent: AgentId,
-    /// Skills, queues, capacity (shared with the state: unchanged settings are the same allocation).
+    /// The agent's skills, queues and capacity. The allocation is shared with the state and is reused while the
+    /// settings are unchanged.
     pub settings: Arc<AgentSettings>,
-    /// Presence.
+    /// The agent's presence status. Only available agents receive offers.
     pub presence: Presence,
-    /// How many of each channel it holds: offers outstanding, assignments, wrap-ups.
+    /// The number of conversations that occupy the agent on each channel, including outstanding offers and wrap-ups.
     pub load: BTreeMap<Channel, u16>,
-    /// Units of the total in use.
+    /// The number of units of the agent's `total` capacity that are in use.
     pub used: u32,
-    /// Since when without new work: the last assignment's end of being new (sign-in, or the last offer that was accepted).
+    /// The time of the agent's last assignment, or of their sign-in if that was later, in Unix milliseconds.
     pub idle_since_ms: Millis,
-    /// Since when signed in.
+    /// The time at which the agent signed in, in Unix milliseconds. Warm-up is measured from it.
     pub signed_in_at_ms: Millis,
-    /// When offers and assignments within the rate's window were made; ascending; empty without a rate.
+    /// The times of the recent offers that count toward the agent's rate limit, ascending. Empty if the agent has no
+    /// rate limit.
     pub recent: Vec<Millis>,
-    /// Conversations given to them since `today_since_ms`.
+    /// The number of conversations assigned to the agent since `today_since_ms`.
     pub handled_today: u32,
-    /// Start of the day that `handled_today` counts.
+    /// The start of the day that `handled_today` covers, in Unix milliseconds.
     pub today_since_ms: Millis,
-    /// What has been observed of their speed.
+    /// The agent's observed handle times at each level of concurrency.
     pub speeds: Arc<HandleTimes>,
 }
 
-/// Levels of concurrency that speeds are kept for: 1, 2, … and the last for all above.
+/// The number of concurrency levels for which handle times are tracked. The last level also covers all higher
+/// concurrency.
 pub const SPEED_LEVELS: usize = 8;
 
-/// How long one conversation takes an agent who has so many at once. Learned as conversations are handled.
+/// An agent's observed mean handle time, by the number of conversations that they handle at once.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct HandleTimes {
-    /// Mean handling time by concurrency 1–8 in milliseconds, exponentially smoothed (weight 1/8); 0: not observed.
+    /// The exponential moving average (weight 1/8) of the handle time for 1 to 8 concurrent conversations, in
+    /// milliseconds. 0 means no observations.
     pub handle_ms: [u64; SPEED_LEVELS],
-    /// How many were observed.
+    /// The number of observations for 1 to 8 concurrent conversations.
     pub seen: [u32; SPEED_LEVELS],
 }
 
-/// What has been observed of a queue's service: exponentially smoothed, weight 1/16; 0: not observed.
+/// The observed service statistics of a queue. Times are exponential moving averages with weight 1/16, and 0 means no
+/// observations.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QueueRates {
-    /// Which.
+    /// The queue that the statistics describe.
     pub queue: QueueId,
-    /// Mean time that a conversation takes a slot of an agent's, in milliseconds: pauses are not in it.
+    /// The mean time for which a conversation occupies an agent, excluding pauses, in milliseconds.
     pub handle_ms: u64,
-    /// Mean patience: waiting time per abandonment, in milliseconds.
+    /// The mean customer patience, estimated as the total wait time per abandonment, in milliseconds.
     pub patience_ms: u64,
-    /// How often an agent had one, all in all.
+    /// The total number of finished assignments in the queue.
     pub handled: u64,
-    /// Conversations answered of those that came in this and the last quarter hour, and of them within the target (abandon
-    /// ignored): the service level of [`crate::settings::ShareRule::ServiceLevelBelow`].
+    /// The number of conversations from the current and previous 15-minute intervals that were answered, or abandoned
+    /// after the SLA threshold. It is the denominator for [`crate::settings::ShareRule::ServiceLevelBelow`].
     pub recent_offered: u32,
-    /// Answered within the target.
+    /// The number of conversations in `recent_offered` that were answered within the SLA threshold.
     pub recent_within: u32,
 }
 
 impl QueueRates {
-    /// Whether anything has been observed.
+    /// Returns whether any statistics have been recorded for the queue.
     pub fn observed(&self) -> bool {
         let nothing = Self {
             queue: self.queue,
@@ -121,31 +132,32 @@ impl QueueRates {
     }
 }
 
-/// An agent's presence.
+/// An agent's presence status. Only available agents receive offers.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Presence {
-    /// Signed out.
+    /// The agent is signed out.
     #[default]
     Offline,
-    /// Ready for work.
+    /// The agent is ready to receive offers.
     Available,
-    /// Not ready, for a reason.
+    /// The agent is signed in but receives no offers. Contains the reason.
     Away(String),
-    /// Finishing, then away.
+    /// The agent receives no offers, and is set to away once their assigned conversations are finished.
     Draining,
-    /// Connections gone; held until `until_ms`, then offline. `was` comes back with the connections.
+    /// The agent has lost all connections. They keep their conversations during a grace period and are then signed out.
     Disconnected {
-        /// End of the hold.
+        /// The end of the grace period, in Unix milliseconds.
         until_ms: Millis,
-        /// Before.
+        /// The status that is restored if the agent reconnects in time.
         #[schema(no_recursion)]
         was: Box<Presence>,
     },
 }
 
 impl Supply {
-    /// Why one more conversation of `channel` does not fit now, `None` when it fits.
+    /// Returns the reason why the agent has no capacity for another conversation on `channel`, or `None` if they do.
+    /// Rate limits and warm-up are ignored.
     pub fn no_capacity_for(&self, channel: &Channel) -> Option<NoCapacity> {
         let capacity = &self.settings.capacity;
         let Some(wanted) = capacity.of(channel) else {
@@ -174,7 +186,8 @@ impl Supply {
         exclusive_held.then_some(NoCapacity::ExclusiveHeld)
     }
 
-    /// The same for an offer that comes of itself: the agent's pace as well.
+    /// Returns the reason why the agent cannot receive an automatic offer on `channel` at `now_ms`, or `None` if they
+    /// can. Checks capacity, rate limit and warm-up.
     pub fn no_capacity_at(&self, channel: &Channel, now_ms: Millis) -> Option<NoCapacity> {
         self.no_capacity_for(channel).or_else(|| {
             let pace = Pace {
@@ -189,28 +202,29 @@ impl Supply {
     }
 }
 
-/// Whether an agent may be offered one more now, of what comes of itself.
+/// The inputs to the two limits that pace automatic offers to an agent.
 ///
-/// - Rate: fewer than `max` offers were made within the last `window_ms` (an offer made at t counts before t + `window_ms`), each
-///   counted once, whatever became of it.
-/// - Warm-up: until `warm_up_ms` after the sign-in, an agent holds at most 1 + ⌊(slots − 1) × elapsed / `warm_up_ms`⌋
-///   conversations, where slots is the sum over the channels of how many of each alone would fit.
+/// - Rate limit: fewer than `max` offers were made within the last `window_ms`. Each offer counts once, regardless of
+///   its outcome, until exactly `window_ms` after it was made.
+/// - Warm-up: until `warm_up_ms` after sign-in, the agent holds at most 1 + ⌊(slots − 1) × elapsed / `warm_up_ms`⌋
+///   conversations, where slots is `Capacity::slots`.
 ///
-/// Both only open as time passes.
+/// The passage of time can only loosen these limits.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Pace<'a> {
     pub settings: &'a AgentSettings,
     pub signed_in_at_ms: Millis,
-    /// Ascending.
+    /// The times of recent offers, ascending.
     pub recent: &'a [Millis],
-    /// Decided and not made yet.
+    /// The number of offers that the queue manager has decided on but that are not applied yet.
     pub in_flight_offers: usize,
-    /// Conversations of any channel, with what is on its way.
+    /// The number of conversations on all channels, including in-flight offers.
     pub held: u32,
 }
 
 impl Pace<'_> {
-    /// Why not, and until when if nothing else changes (`u64::MAX`: until something does).
+    /// Returns the limit that blocks another offer and the time at which it ends, or `None` if no limit applies. The
+    /// time is `u64::MAX` if waiting alone does not end it.
     pub(crate) fn closed_until(&self, now_ms: Millis) -> Option<(NoCapacity, Millis)> {
         let rate = self
             .rate_until(now_ms)
@@ -230,7 +244,7 @@ impl Pace<'_> {
             .map(out_ms)
             .filter(|out_ms| *out_ms > now_ms)
             .collect();
-        // So many of the oldest must slide out of the window.
+        // This many of the oldest offers must leave the window first.
         let too_many = (within.len() + self.in_flight_offers + 1).checked_sub(usize::from(rate.max))?;
         let last = too_many.checked_sub(1)?;
         Some(within.get(last).copied().unwrap_or(Millis::MAX))
@@ -255,95 +269,99 @@ impl Pace<'_> {
     }
 }
 
-/// Why one more does not fit.
+/// The reason why an agent cannot take another conversation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NoCapacity {
-    /// The agent's capacity does not name the channel.
+    /// The agent's capacity settings do not include the conversation's channel.
     ChannelNotServed,
-    /// The channel has as many as it takes.
+    /// The agent has reached the channel's limit on simultaneous conversations.
     ChannelFull,
-    /// All units are in use.
+    /// The agent does not have enough free units of `total` capacity.
     TotalFull,
-    /// It is exclusive, and something else is there.
+    /// The conversation's channel is exclusive, and the agent has other work that cannot be interrupted.
     ExclusiveNeedsAll,
-    /// Something exclusive is there.
+    /// The agent is handling a conversation on an exclusive channel, such as a call.
     ExclusiveHeld,
-    /// All units for interruptible work are in use.
+    /// The agent does not have enough free units of interruptible capacity.
     InterruptibleFull,
-    /// New work has come as fast as it may.
+    /// The agent has reached their rate limit for new conversations.
     RateReached,
-    /// They have signed in a moment ago.
+    /// The agent signed in recently, and their capacity is still ramping up.
     WarmingUp,
 }
 
-/// A queue as it is.
+/// A queue's settings and current status.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QueueView {
-    /// Which.
+    /// The queue that this view describes.
     pub queue: QueueId,
-    /// As set.
+    /// The queue's current configuration.
     pub settings: Arc<QueueSettings>,
-    /// Grows with each change of the settings: the index of the last.
+    /// The version of the settings. It increases with each change and is normally the log index of that change.
     pub version: u64,
-    /// Rings that are shared, as bits.
+    /// A bit mask of the overflow rings that are currently open for all of the queue's conversations. Bit n stands for
+    /// tier n.
     pub shared_rings: u8,
-    /// Open by its calendar.
+    /// Whether the queue is within its business hours. A queue without a calendar is always open.
     pub open: bool,
 }
 
-/// All there is of one tenant at one index: from this a new leader's queue manager starts. Each list in any order.
+/// A snapshot of one tenant's routing data, from which a new leader's queue manager starts. The lists may be in any
+/// order.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Views {
-    /// Every queue.
+    /// The settings and status of every queue.
     pub queues: Vec<QueueView>,
-    /// Every agent, whatever their presence.
+    /// The availability and load of every agent, including those who are offline.
     pub supplies: Vec<Supply>,
-    /// Every conversation that waits.
+    /// Every conversation that is waiting for an agent.
     pub demands: Vec<Demand>,
-    /// Every deadline that is set.
+    /// Every pending timer and its deadline.
     pub timers: Vec<Due>,
-    /// What holds for all.
+    /// The routing settings that apply to the whole tenant.
     pub routing: Arc<RoutingSettings>,
-    /// What has been observed of each queue.
+    /// The observed service statistics of each queue that has any.
     pub rates: Vec<QueueRates>,
-    /// Version of the policy in force; 0: none was ever given.
+    /// The current version of the routing policy, or 0 if none has been configured.
     pub policy_version: u64,
-    /// What earlier choices left behind.
+    /// The round-robin, weighted scheduling and ring sharing state from earlier decisions.
     pub turns: RotationState,
 }
 
-/// Where an agent is asked to look.
+/// A notification that asks an agent to look at a conversation, because a note mentions them or their reply was not
+/// delivered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Mention {
-    /// Position in the agent's own stream.
+    /// The position of the notification in the agent's event stream.
     pub agent_seq: u64,
-    /// When.
+    /// The time of the mention, in Unix milliseconds.
     pub at_ms: Millis,
-    /// At which conversation.
+    /// The conversation in which the agent was mentioned.
     pub conversation: ConversationId,
-    /// The note.
+    /// The sequence number of the note or delivery failure in the transcript.
     pub seq: Seq,
-    /// Whose it is.
+    /// The author of the note, or the notified agent for a delivery failure.
     pub by: AgentId,
 }
 
-/// What a choice remembers of those before it. Only that is kept which the settings ask for, so most tenants have nothing here.
+/// The state that routing decisions carry over to later ones, so that it survives a failover. It is empty unless the
+/// tenant uses round robin, weighted queues or shared rings.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RotationState {
-    /// Round robin: who had the last turn of each queue.
+    /// The agent who received the last offer in each round-robin queue.
     pub last: BTreeMap<QueueId, AgentId>,
-    /// Stride scheduling: where the next turn of each queue begins.
+    /// Each queue's pass value for stride scheduling, which is the virtual time of its next turn.
     pub passes: BTreeMap<QueueId, u128>,
-    /// Where the last turn of all queues began.
+    /// The virtual time at which the last stride scheduling turn of any queue began.
     pub pass: u128,
-    /// Since when rings (by queue and tier) are shared.
+    /// The time since which each overflow ring has been shared, in Unix milliseconds, keyed by (queue, tier).
     pub shared_since_ms: BTreeMap<(QueueId, u8), Millis>,
 }
 
-/// Stride scheduling: a queue at `pass` has its turn, where the last one began at `all`: where this one begins, and the next of
-/// this queue.
+/// Advances stride scheduling by one turn for a queue with pass value `pass`, given the global pass value `all`.
+/// Returns the new global pass value and the queue's next one.
 pub(crate) fn stride(pass: u128, all: u128, weight: u32) -> (u128, u128) {
-    /// Of a queue of weight 1.
+    /// The stride of a queue with weight 1.
     const STRIDE: u128 = 1 << 32;
     let start = pass.max(all);
     (start, start.saturating_add(STRIDE / u128::from(weight.max(1))))

@@ -1,12 +1,12 @@
-//! A broken invariant, and the assertions that report one.
+//! The error for a violated invariant, and the assertions that return it.
 
-/// What does not hold.
+/// A violation of one of the invariants that [`crate::invariants`] checks.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("invariant {letter} is violated: {what}")]
 pub struct Violation {
-    /// Which of A–L.
+    /// The letter that identifies the invariant, as listed in [`crate::invariants`].
     pub letter: char,
-    /// How.
+    /// A description of the violation, including the affected IDs or values.
     pub what: String,
 }
 
@@ -18,12 +18,14 @@ pub(crate) fn holds(letter: char, condition: bool, what: impl FnOnce() -> String
     }
 }
 
-/// E: what follows `last` in an order without gap or duplicate.
+/// Checks that sequence number `next` directly follows `last` (invariant E).
 pub(crate) fn follows(what: &str, last: u64, next: u64) -> Result<(), Violation> {
-    holds('E', next == last + 1, || format!("{what}: {next} follows {last}"))
+    holds('E', next == last + 1, || {
+        format!("{what}: sequence number {next} does not directly follow {last}")
+    })
 }
 
-/// L, for lists that the limits bound.
+/// Checks that a collection's size `is` does not exceed `max` (invariant L).
 pub(crate) fn bounded(what: &str, is: usize, max: usize) -> Result<(), Violation> {
-    holds('L', is <= max, || format!("{what}: {is} of at most {max}"))
+    holds('L', is <= max, || format!("{what}: {is} exceeds the limit of {max}"))
 }

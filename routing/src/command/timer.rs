@@ -1,63 +1,135 @@
-//! Deadlines.
+//! Timers, which are stored in the replicated state so that they survive a failover.
 
 use serde::{Deserialize, Serialize};
 
 use crate::ids::{AgentId, CalendarId, ConversationId, Epoch, Millis, QueueId};
 
-/// A deadline in the state. At most one of each is set.
+/// Identifies a timer in the replicated state. Each timer has at most one deadline at a time.
+///
+/// When the deadline passes, the queue manager proposes [`crate::command::Command::Fire`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[allow(missing_docs)]
 pub enum Timer {
-    /// The offer expires.
-    OfferDeadline { conversation: ConversationId, epoch: Epoch },
-    /// Wrap-up ends.
-    WrapUpEnd { conversation: ConversationId, epoch: Epoch },
-    /// Step `step` of its queue's escalations.
-    Escalation { conversation: ConversationId, step: u8 },
-    /// No agent's reply.
-    NoReply { conversation: ConversationId, epoch: Epoch },
-    /// The hold of a customer who left ends.
-    AbandonHold { conversation: ConversationId },
-    /// The preferred agent's time is over.
-    PreferenceEnd { conversation: ConversationId },
-    /// An exclusion after a decline or a timeout ends (the earliest of the conversation's).
-    ExclusionEnd { conversation: ConversationId },
-    /// The reopening window ended: the conversation leaves the state.
-    Archive { conversation: ConversationId },
-    /// The presence lease of a suspect agent ends.
-    LeaseEnd { agent: AgentId },
-    /// Idempotency windows not used for a day are forgotten.
-    ExpireIdempotency,
-    /// Step `step` of its queue's relaxations.
-    Relaxation { conversation: ConversationId, step: u8 },
-    /// Ring `ring` opens for it.
-    RingOpens { conversation: ConversationId, ring: u8 },
-    /// Nobody has said anything for long.
-    IdlePause { conversation: ConversationId, epoch: Epoch },
-    /// The customer has said nothing since it was assigned.
-    SilentAbandon { conversation: ConversationId, epoch: Epoch },
-    /// It begins to wait.
-    Scheduled { conversation: ConversationId },
-    /// An invitation expires.
-    InvitationEnd {
+    /// Expires an offer that no agent has accepted.
+    OfferDeadline {
+        /// The conversation that is offered.
         conversation: ConversationId,
+        /// The epoch of the offer that expires.
+        epoch: Epoch,
+    },
+    /// Ends wrap-up and releases the agent's capacity.
+    WrapUpEnd {
+        /// The conversation that is in wrap-up.
+        conversation: ConversationId,
+        /// The epoch of the assignment that is being wrapped up.
+        epoch: Epoch,
+    },
+    /// Runs a time-based escalation step for a waiting conversation.
+    Escalation {
+        /// The waiting conversation to escalate.
+        conversation: ConversationId,
+        /// The zero-based index into the queue's `escalations`.
+        step: u8,
+    },
+    /// Requeues a conversation whose assignee has not replied to the customer in time.
+    NoReply {
+        /// The conversation that is waiting for a reply.
+        conversation: ConversationId,
+        /// The epoch of the assignment for which the timer was set.
+        epoch: Epoch,
+    },
+    /// Closes a waiting conversation as abandoned if its customer has not reconnected.
+    AbandonHold {
+        /// The conversation whose customer disconnected.
+        conversation: ConversationId,
+    },
+    /// Ends a conversation's reservation for a preferred agent, so that any eligible agent can take it.
+    PreferenceEnd {
+        /// The conversation that is reserved.
+        conversation: ConversationId,
+    },
+    /// Makes agents who were temporarily excluded from a conversation eligible again. It is due when the earliest
+    /// exclusion ends.
+    ExclusionEnd {
+        /// The conversation from which agents are excluded.
+        conversation: ConversationId,
+    },
+    /// Removes a closed conversation from the replicated state after its reopening window has ended.
+    Archive {
+        /// The closed conversation to archive.
+        conversation: ConversationId,
+    },
+    /// Signs out a disconnected agent whose grace period has ended.
+    LeaseEnd {
+        /// The agent who has not reconnected.
         agent: AgentId,
     },
-    /// A calendar opens or closes.
-    CalendarEdge { calendar: CalendarId },
-    /// A quarter hour of the KPIs ends.
+    /// Discards the stored command results of clients that have been inactive for a day.
+    ExpireIdempotency,
+    /// Runs a step that relaxes a waiting conversation's skill requirements.
+    Relaxation {
+        /// The waiting conversation whose requirements are relaxed.
+        conversation: ConversationId,
+        /// The zero-based index into the queue's `relaxations`.
+        step: u8,
+    },
+    /// Makes an overflow ring's backup agents eligible for a waiting conversation.
+    RingOpens {
+        /// The waiting conversation for which the ring opens.
+        conversation: ConversationId,
+        /// The number of the queue's ring, starting at 1.
+        ring: u8,
+    },
+    /// Pauses an assigned conversation that has had no messages for the queue's `idle_pause_ms`.
+    IdlePause {
+        /// The idle conversation to pause.
+        conversation: ConversationId,
+        /// The epoch of the assignment for which the timer was set.
+        epoch: Epoch,
+    },
+    /// Closes a conversation whose customer has not responded to the agent's first message within the queue's
+    /// `silent_abandon_ms`.
+    SilentAbandon {
+        /// The conversation whose customer has not responded.
+        conversation: ConversationId,
+        /// The epoch of the assignment for which the timer was set.
+        epoch: Epoch,
+    },
+    /// Returns a snoozed conversation to its queue.
+    Scheduled {
+        /// The conversation whose snooze ends.
+        conversation: ConversationId,
+    },
+    /// Expires an unanswered invitation to take part in a conversation.
+    InvitationEnd {
+        /// The conversation that the agent was invited to.
+        conversation: ConversationId,
+        /// The agent who received the invitation.
+        agent: AgentId,
+    },
+    /// Opens or closes the queues that use a business hours calendar.
+    CalendarEdge {
+        /// The calendar that reaches an opening or closing time.
+        calendar: CalendarId,
+    },
+    /// Ends a 15-minute reporting interval.
     QuarterHour,
-    /// A queue has room for those who want in.
-    AdmitDeferred { queue: QueueId },
-    /// The oldest unsent message of a conversation fails.
-    DeliveryDeadline { conversation: ConversationId },
+    /// Admits conversations that were deferred because a queue was full or closed.
+    AdmitDeferred {
+        /// The queue that can admit conversations again.
+        queue: QueueId,
+    },
+    /// Marks outbound messages as failed if the channel provider has not accepted them in time.
+    DeliveryDeadline {
+        /// The conversation that has unsent messages.
+        conversation: ConversationId,
+    },
 }
 
-/// When a timer is due.
+/// A timer and its deadline.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Due {
-    /// When.
+    /// The time at which the timer is due, in Unix milliseconds.
     pub at_ms: Millis,
-    /// What.
+    /// The timer to fire at that time.
     pub timer: Timer,
 }

@@ -1,46 +1,50 @@
-//! J: the bound on overtaking that accumulating priority promises.
+//! Checks the bound on overtaking that accumulating priority guarantees (invariant J).
 //!
-//! Credit grows at rate bᵢ (L. Kleinrock, "A delay dependent queue discipline", 1964; D. A. Stanford, P. Taylor, I. Ziedins,
-//! "Waiting time distributions in the accumulating priority queue", Queueing Systems 77, 2014). If j is served before i although it
-//! came later, then at that moment t its credit is as great: b_j (t − a_j) ≥ bᵢ (t − aᵢ). With b_j ≤ b_max and t ≤ aᵢ + W this gives
-//! a_j ≤ aᵢ + W (1 − bᵢ / b_max): nobody who came later than that was served before i.
+//! A conversation i that arrives at aᵢ earns credit at rate bᵢ (L. Kleinrock, "A delay dependent queue discipline",
+//! 1964; D. A. Stanford, P. Taylor, I. Ziedins, "Waiting time distributions in the accumulating priority queue",
+//! Queueing Systems 77, 2014). If a later arrival j is served first, at time t, it has at least as much credit: b_j (t
+//! − a_j) ≥ bᵢ (t − aᵢ). If i waits for W in total, then b_j ≤ b_max and t ≤ aᵢ + W give a_j ≤ aᵢ + W (1 − bᵢ / b_max).
+//! No conversation that arrives after that time is served before i.
 //!
-//! It holds among conversations of one queue while its rates stay, for i and j that
-//! - were of the same priority, and could be offered, all the time (neither put off nor held for a customer who is away),
-//! - are not expedited: what is goes first, and does not count,
-//! - the agent who took j could have taken as well (i's skills, channel and exclusions allowed it, nobody else was waited for).
+//! The bound applies to two conversations in the same queue, while its rates are unchanged, if:
+//!
+//! - each kept its priority and could be offered throughout (it was not snoozed or held for a disconnected customer),
+//! - neither was expedited, and
+//! - the agent who took j was also eligible for i.
 
 use super::{Violation, holds};
 use crate::ids::{ConversationId, Millis};
 use crate::limits::PRIORITIES;
 
-/// A conversation that was served, under the conditions above.
+/// The timing of one served conversation, as input to the overtaking check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Service {
-    /// Which.
+    /// The conversation that was served.
     pub conversation: ConversationId,
-    /// 0–9.
+    /// The conversation's priority, from 0 (lowest) to 9 (highest).
     pub priority: u8,
-    /// Since when it waited.
+    /// The time at which the conversation started waiting, in Unix milliseconds.
     pub since_ms: Millis,
-    /// When it was decided who gets it.
+    /// The time at which an agent was chosen for the conversation, in Unix milliseconds.
     pub at_ms: Millis,
 }
 
-/// Checks all pairs of what one queue served, in the order in which it was served.
+/// Checks the overtaking bound for every pair of conversations that one queue served.
+///
+/// `served` must be in order of service. `rates` is the credit earned per millisecond at each priority.
 ///
 /// # Errors
-/// J: somebody was overtaken by one who came later than the bound allows.
+/// Returns a violation of invariant J if a conversation was overtaken by one that arrived later than the bound allows.
 pub fn check(rates: &[u32; PRIORITIES], served: &[Service]) -> Result<(), Violation> {
     let highest = u128::from(rates.iter().copied().max().unwrap_or(0));
     for (at, last) in served.iter().enumerate() {
         let rate = u128::from(rates[usize::from(last.priority)]);
         let waited_ms = u128::from(last.at_ms.saturating_sub(last.since_ms));
         for before in &served[..at] {
-            // Later than the bound: (a_j − aᵢ) × b_max > W × (b_max − bᵢ).
+            // The bound is violated if (a_j − aᵢ) × b_max > W × (b_max − bᵢ).
             let later_ms = u128::from(before.since_ms.saturating_sub(last.since_ms));
             holds('J', later_ms * highest <= waited_ms * (highest - rate), || {
-                format!("{last:?} was overtaken by {before:?}, who came later than rates {rates:?} allow")
+                format!("{last:?} was overtaken by {before:?}, which arrived later than rates {rates:?} allow")
             })?;
         }
     }

@@ -1,4 +1,4 @@
-//! Attribute values.
+//! The values of conversation attributes, agent attributes and contact fields.
 
 use std::cmp::Ordering;
 
@@ -6,27 +6,27 @@ use serde::{Deserialize, Serialize};
 
 use crate::decimal::{Decimal, Number};
 
-/// A value of an attribute.
+/// The value of a conversation attribute, agent attribute or contact field.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Value {
-    /// Text.
+    /// A UTF-8 string.
     Text(String),
-    /// Whole number.
+    /// A signed 64-bit integer.
     Number(i64),
-    /// Truth.
+    /// A boolean.
     Bool(bool),
-    /// A number that is not whole.
+    /// An exact decimal number with a nonzero fractional part.
     Decimal(Decimal),
 }
 
 impl Value {
-    /// A number as people write it: `5`, `249.90`. `None`: it is none, or beyond what 64 bits hold.
+    /// Parses a number such as `5` or `249.90`. Returns `None` if the text is not a number or does not fit in 64 bits.
     pub fn number(text: &str) -> Option<Self> {
         Decimal::read(text).map(Self::from)
     }
 
-    /// How two numbers compare, exactly; `None` when one of them is none.
+    /// Compares two numeric values exactly. Returns `None` if either value is not a number.
     pub fn compare(&self, other: &Self) -> Option<Ordering> {
         match (self, other) {
             (Self::Number(a), Self::Number(b)) => Some(a.cmp(b)),

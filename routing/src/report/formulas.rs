@@ -1,21 +1,22 @@
-//! The formulas of the KPIs, as exact ratios.
+//! The formulas that derive KPIs from the counters, as exact ratios.
 
 use super::Metrics;
 
-/// One millisecond of undivided attention, in the units of [`super::Work::attention`].
+/// The fixed-point scale of [`super::Work::attention`]. This value represents one millisecond of an agent's undivided
+/// attention.
 pub const ATTENTION_ONE: u64 = 1 << 16;
 
-/// A numerator and a denominator. Nothing over nothing is no ratio, not zero.
+/// An exact fraction. A denominator of 0 means that there is no data, which is different from a value of zero.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Ratio {
-    /// Above.
+    /// The numerator of the fraction.
     pub of: u128,
-    /// Below; 0: there is nothing to tell.
+    /// The denominator of the fraction, or 0 if there is no data.
     pub all: u128,
 }
 
 impl Ratio {
-    /// `of` / `all`.
+    /// Creates the fraction `of` / `all`.
     pub fn new(of: impl Into<u128>, all: impl Into<u128>) -> Self {
         Self {
             of: of.into(),
@@ -23,14 +24,14 @@ impl Ratio {
         }
     }
 
-    /// In thousandths, rounded to the nearest; `None` of nothing.
+    /// Returns the ratio in thousandths, rounded to the nearest integer, or `None` if the denominator is 0.
     pub fn per_mille(self) -> Option<u64> {
         let doubled = self.of.saturating_mul(2_000).saturating_add(self.all);
         let rounded = doubled.checked_div(self.all.saturating_mul(2))?;
         Some(u64::try_from(rounded).unwrap_or(u64::MAX))
     }
 
-    /// The mean in whole units, rounded to the nearest; `None` of nothing.
+    /// Returns the quotient rounded to the nearest integer, or `None` if the denominator is 0.
     pub fn mean(self) -> Option<u64> {
         let rounded = self.of.saturating_add(self.all / 2).checked_div(self.all)?;
         Some(u64::try_from(rounded).unwrap_or(u64::MAX))
@@ -38,7 +39,8 @@ impl Ratio {
 }
 
 impl Metrics {
-    /// Offered: arrived here or moved here, and neither moved on nor put off.
+    /// Returns the offered volume: conversations that arrived or were moved in, minus those that were moved out or
+    /// snoozed.
     pub fn offered(&self) -> u64 {
         let v = &self.visits;
         v.arrived
@@ -47,25 +49,28 @@ impl Metrics {
             .saturating_sub(v.put_off)
     }
 
-    /// Service level of the answered only: A_T / A.
+    /// Returns the service level among answered conversations only: answered within the SLA threshold / answered.
     pub fn service_level_answered(&self) -> Ratio {
         Ratio::new(self.visits.answered_within, self.visits.answered)
     }
 
-    /// Service level, abandonment negative: A_T / (A + B).
+    /// Returns the service level with every abandonment counted as a miss: answered within the SLA threshold /
+    /// (answered + abandoned).
     pub fn service_level_abandon_negative(&self) -> Ratio {
         let v = &self.visits;
         Ratio::new(v.answered_within, u128::from(v.answered) + u128::from(v.abandoned))
     }
 
-    /// Service level, abandonment within T ignored (the default one): A_T / (A + B − B_T).
+    /// Returns the default service level, which ignores abandonments within the SLA threshold: answered within the
+    /// threshold / (answered + abandoned after the threshold).
     pub fn service_level(&self) -> Ratio {
         let v = &self.visits;
         let late = v.abandoned.saturating_sub(v.abandoned_within);
         Ratio::new(v.answered_within, u128::from(v.answered) + u128::from(late))
     }
 
-    /// Service level, abandonment within T positive: (A_T + B_T) / (A + B).
+    /// Returns the service level with early abandonments counted as successes: answered or abandoned within the SLA
+    /// threshold / (answered + abandoned).
     pub fn service_level_abandon_positive(&self) -> Ratio {
         let v = &self.visits;
         Ratio::new(
@@ -74,63 +79,65 @@ impl Metrics {
         )
     }
 
-    /// Average speed of answer, in milliseconds: Σ wait of the answered / A.
+    /// Returns the average speed of answer (ASA), the mean wait of answered conversations, in milliseconds.
     pub fn average_speed_of_answer_ms(&self) -> Ratio {
         Ratio::new(self.visits.answered_wait_ms, self.visits.answered)
     }
 
-    /// Average handling time, in milliseconds: Σ(talk + hold + wrap) / handled.
+    /// Returns the average handle time (AHT) in milliseconds: (talk + hold + wrap-up time) / handled assignments.
     pub fn average_handling_time_ms(&self) -> Ratio {
         let w = &self.work;
         let all = u128::from(w.talk_ms) + u128::from(w.hold_ms) + u128::from(w.wrap_ms);
         Ratio::new(all, w.handled)
     }
 
-    /// Attention-adjusted handling time, in milliseconds: Σ∫dt/k(t) / handled.
+    /// Returns the average handle time adjusted for concurrency, in milliseconds. While an agent has k conversations,
+    /// each is charged 1/k of the elapsed time.
     pub fn attention_time_ms(&self) -> Ratio {
         let all = u128::from(self.work.handled) * u128::from(ATTENTION_ONE);
         Ratio::new(self.work.attention, all)
     }
 
-    /// Mean time to the first human reply, in milliseconds.
+    /// Returns the mean time to an agent's first reply, in milliseconds.
     pub fn first_reply_ms(&self) -> Ratio {
         Ratio::new(self.work.first_reply_ms, self.work.replied)
     }
 
-    /// Resolved, with and without an agent.
+    /// Returns the number of resolved conversations, whether or not an agent replied.
     pub fn resolved(&self) -> u64 {
         self.work
             .resolved_by_agent
             .saturating_add(self.work.resolved_without_agent)
     }
 
-    /// Mean time to full resolution, in milliseconds.
+    /// Returns the mean time from the start of a conversation to its resolution, in milliseconds.
     pub fn full_resolution_ms(&self) -> Ratio {
         Ratio::new(self.work.resolution_ms, self.resolved())
     }
 
-    /// Occupancy: handling / (handling + idle).
+    /// Returns agent occupancy: handling time / (handling time + idle time).
     pub fn occupancy(&self) -> Ratio {
         let t = &self.time;
         Ratio::new(t.handling_ms, u128::from(t.handling_ms) + u128::from(t.idle_ms))
     }
 
-    /// Utilisation: ∫used capacity / ∫offered capacity.
+    /// Returns capacity utilization: capacity in use / capacity offered, both integrated over time.
     pub fn utilization(&self) -> Ratio {
         Ratio::new(self.time.used_unit_ms, self.time.offered_unit_ms)
     }
 
-    /// Mean number of conversations at once, while there is at least one.
+    /// Returns the mean number of simultaneous conversations per agent, over the time in which the agent had at least
+    /// one.
     pub fn concurrency(&self) -> Ratio {
         Ratio::new(self.time.concurrency_ms, self.time.handling_ms)
     }
 
-    /// Abandonment: B / offered.
+    /// Returns the abandonment rate: abandoned / offered conversations.
     pub fn abandonment(&self) -> Ratio {
         Ratio::new(self.visits.abandoned, self.offered())
     }
 
-    /// Abandonment without the short ones: (B − s) / (offered − s).
+    /// Returns the abandonment rate with short abandons removed from both the abandoned and the offered count.
     pub fn abandonment_without_short(&self) -> Ratio {
         let short = self.visits.short_abandoned;
         Ratio::new(
@@ -139,72 +146,79 @@ impl Metrics {
         )
     }
 
-    /// First contact resolution: resolved with no repeat / resolved. Final once the repeat window is over.
+    /// Returns the first contact resolution (FCR) rate: resolutions without a repeat contact / all resolutions. It is
+    /// final once the FCR window has passed.
     pub fn first_contact_resolution(&self) -> Ratio {
         let resolved = self.resolved();
         Ratio::new(resolved.saturating_sub(self.work.repeated), resolved)
     }
 
-    /// CSAT: ratings of 4 and 5 / ratings.
+    /// Returns the customer satisfaction (CSAT) score: ratings of 4 or 5 / all ratings.
     pub fn satisfaction(&self) -> Ratio {
         Ratio::new(self.work.satisfied, self.work.ratings)
     }
 
-    /// Resolution by agents: resolved and answered / closed.
+    /// Returns the share of closed conversations that were resolved after an agent replied.
     pub fn resolution_by_agent(&self) -> Ratio {
         Ratio::new(self.work.resolved_by_agent, self.work.closed)
     }
 
-    /// Resolution without an agent: resolved and not answered / closed.
+    /// Returns the share of closed conversations that were resolved without an agent's reply.
     pub fn resolution_without_agent(&self) -> Ratio {
         Ratio::new(self.work.resolved_without_agent, self.work.closed)
     }
 
-    /// Offers that ended by the agent's doing; what was withdrawn or taken by another is not theirs.
+    /// Returns the number of offers whose outcome depended on the agent. It excludes offers that were withdrawn or
+    /// taken by another agent.
     fn offers_ended(&self) -> u128 {
         let w = &self.work;
         u128::from(w.offers_accepted) + u128::from(w.offers_declined) + u128::from(w.offers_expired)
     }
 
-    /// Offers accepted / (accepted + declined + expired).
+    /// Returns the offer acceptance rate: accepted / (accepted + declined + expired).
     pub fn offer_acceptance(&self) -> Ratio {
         Ratio::new(self.work.offers_accepted, self.offers_ended())
     }
 
-    /// Offers expired / (accepted + declined + expired).
+    /// Returns the offer timeout rate: expired / (accepted + declined + expired).
     pub fn offer_timeouts(&self) -> Ratio {
         Ratio::new(self.work.offers_expired, self.offers_ended())
     }
 
-    /// Requeued legs / assignments.
+    /// Returns the share of assignments that ended with the conversation being requeued.
     pub fn requeues(&self) -> Ratio {
         Ratio::new(self.work.requeued, self.work.assignments)
     }
 
-    /// Transfers, cold and warm / assignments.
+    /// Returns the transfer rate: (cold + warm transfers) / assignments.
     pub fn transfers(&self) -> Ratio {
         let both = u128::from(self.work.transferred_cold) + u128::from(self.work.transferred_warm);
         Ratio::new(both, self.work.assignments)
     }
 
-    /// Skill match: levels that the agents had / levels asked for.
+    /// Returns how well agents matched the requested skills: skill levels met / skill levels requested.
     pub fn skill_match(&self) -> Ratio {
         Ratio::new(self.work.levels_met, self.work.levels_asked)
     }
 
-    /// Coverage of the P50: waited no longer than it / estimated and answered. Good estimates give one half.
+    /// Returns the share of estimated waits that were answered within the median (P50) estimate. Accurate estimates
+    /// give 50%.
     pub fn coverage_p50(&self) -> Ratio {
         Ratio::new(self.visits.within_p50, self.visits.estimated)
     }
 
-    /// Coverage of the P90. Good estimates give nine tenths.
+    /// Returns the share of estimated waits that were answered within the 90th percentile (P90) estimate. Accurate
+    /// estimates give 90%.
     pub fn coverage_p90(&self) -> Ratio {
         Ratio::new(self.visits.within_p90, self.visits.estimated)
     }
 }
 
-/// Jain's index of fairness, (Σx)² / (n Σx²) (Jain, Chiu, Hawe 1984): 1 when all are equal, 1/n when one has all. Each `x` is
-/// taken in millionths, so that the squares of 2^32 of them fit; `None` for those who have nothing to tell, who are left out.
+/// Returns Jain's fairness index, (Σx)² / (n Σx²) (Jain, Chiu and Hawe, 1984). It is 1 if all n values are equal, and
+/// 1/n if only one is nonzero.
+///
+/// Ratios with a denominator of 0 are skipped. The others are truncated to millionths and capped at `u32::MAX`
+/// millionths to avoid overflow.
 pub fn jain_index(of: impl IntoIterator<Item = Ratio>) -> Ratio {
     let (mut n, mut sum, mut squares) = (0u128, 0u128, 0u128);
     for ratio in of {
@@ -217,7 +231,7 @@ pub fn jain_index(of: impl IntoIterator<Item = Ratio>) -> Ratio {
         squares += x * x;
     }
     if n > 0 && squares == 0 {
-        // All have the same: nothing.
+        // All values are zero, and therefore equal.
         return Ratio { of: 1, all: 1 };
     }
     Ratio {
@@ -231,9 +245,10 @@ mod tests {
     use super::*;
     use crate::report::Visits;
 
-    /// The example of the requirements: of a hundred, 70 answered in time, 20 late, 10 abandoned in time.
+    /// Of 100 conversations, 70 are answered within the threshold, 20 are answered late, and 10 are abandoned within
+    /// the threshold.
     #[test]
-    fn the_four_service_levels_side_by_side() {
+    fn service_level_variants_treat_abandonment_differently() {
         let figures = Metrics {
             visits: Visits {
                 arrived: 100,
@@ -258,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_not_zero() {
+    fn empty_metrics_have_no_ratios() {
         let nothing = Metrics::default();
         assert_eq!(nothing.service_level().per_mille(), None);
         assert_eq!(nothing.average_speed_of_answer_ms().mean(), None);
@@ -276,13 +291,13 @@ mod tests {
     }
 
     #[test]
-    fn jain_is_one_for_equals_and_one_of_n_for_a_single_worker() {
+    fn jain_index_ranges_from_one_over_n_to_one() {
         let half = Ratio::new(1u64, 2u64);
         let none = Ratio::new(0u64, 2u64);
         assert_eq!(jain_index([half, half, half]).per_mille(), Some(1_000));
         assert_eq!(jain_index([half, none, none, none]).per_mille(), Some(250));
         assert_eq!(jain_index([none, none]).per_mille(), Some(1_000));
-        // Whoever was not there is no reason to call it unfair.
+        // An agent without data does not lower the index.
         assert_eq!(jain_index([half, Ratio::default(), half]).per_mille(), Some(1_000));
     }
 }

@@ -1,18 +1,20 @@
-//! Durations in logarithmic classes: they add up, and give percentiles to within an eighth.
+//! A mergeable histogram of durations with logarithmic buckets.
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-/// Classes per power of two.
+/// The number of buckets per power of two.
 const STEPS: u64 = 8;
 const STEPS_LOG2: u32 = STEPS.ilog2();
 
-/// How many durations fell into each class. Up to 7 ms a class is one value, above it an eighth of a power of two: a percentile
-/// is too high by less than 12.5 %, never too low.
+/// A mergeable histogram of durations in milliseconds.
+///
+/// Values up to 7 ms are exact. Above that, each power of two is divided into eight buckets. Percentiles are
+/// overestimated by less than 12.5% and are never underestimated.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Histogram {
-    /// By class; without zeros.
+    /// The count for each nonempty bucket, by bucket index.
     classes: BTreeMap<u16, u64>,
 }
 
@@ -25,42 +27,43 @@ fn class(ms: u64) -> u16 {
     ((u64::from(octave) + 1) * STEPS + step) as u16
 }
 
-/// The largest value of a class.
+/// Returns the largest value in a bucket.
 fn upper_ms(class: u16) -> u64 {
     let class = u64::from(class);
     if class < STEPS {
         return class;
     }
     let (octave, step) = (class / STEPS - 1, class % STEPS);
-    // In 128 bits: the last class ends at 2^64 - 1.
+    // Use 128 bits, because the last bucket ends at 2^64 - 1.
     let end = u128::from(STEPS + step + 1) << octave;
     u64::try_from(end - 1).unwrap_or(u64::MAX)
 }
 
 impl Histogram {
-    /// One more.
+    /// Records one duration of `ms` milliseconds.
     pub fn record(&mut self, ms: u64) {
         *self.classes.entry(class(ms)).or_default() += 1;
     }
 
-    /// All of another.
+    /// Adds all the samples of `other` to this histogram.
     pub fn add(&mut self, other: &Self) {
         for (class, n) in &other.classes {
             *self.classes.entry(*class).or_default() += n;
         }
     }
 
-    /// How many in all.
+    /// Returns the total number of recorded durations.
     pub fn count(&self) -> u64 {
         self.classes.values().sum()
     }
 
-    /// Nothing was recorded.
+    /// Returns whether no durations have been recorded.
     pub fn is_empty(&self) -> bool {
         self.classes.is_empty()
     }
 
-    /// The end of the class that the `percent`-th of a hundred is in (nearest rank); `None` of nothing.
+    /// Returns the upper bound of the bucket that contains the given percentile (0 to 100), using the nearest-rank
+    /// method. Returns `None` if the histogram is empty.
     pub fn percentile_ms(&self, percent: u8) -> Option<u64> {
         let count = self.count();
         let rank = (u128::from(count) * u128::from(percent)).div_ceil(100).max(1);
@@ -74,7 +77,7 @@ impl Histogram {
         None
     }
 
-    /// Classes as (largest value, count), ascending.
+    /// Returns the nonempty buckets as (upper bound in milliseconds, count), in ascending order.
     pub fn classes(&self) -> impl Iterator<Item = (u64, u64)> + '_ {
         self.classes.iter().map(|(class, n)| (upper_ms(*class), *n))
     }
@@ -85,22 +88,22 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_class_ends_less_than_an_eighth_above_its_values() {
+    fn bucket_bound_is_within_an_eighth_of_its_values() {
         let mut last = 0;
         for ms in (0..100_000u64).chain((17..64).map(|bit| 1 << bit)).chain([u64::MAX]) {
             let upper = upper_ms(class(ms));
-            assert!(upper >= ms, "{ms} is in a class up to {upper}");
+            assert!(upper >= ms, "{ms} is in a bucket that ends at {upper}");
             assert!(
                 u128::from(upper - ms) * 8 <= u128::from(ms),
-                "{ms} is in a class up to {upper}"
+                "{ms} is in a bucket that ends at {upper}"
             );
-            assert!(last <= class(ms), "classes ascend");
+            assert!(last <= class(ms), "buckets must ascend");
             last = class(ms);
         }
     }
 
     #[test]
-    fn percentiles_are_by_nearest_rank() {
+    fn percentiles_use_nearest_rank() {
         let mut waits = Histogram::default();
         assert_eq!(waits.percentile_ms(50), None);
         (1..=7).for_each(|ms| waits.record(ms));

@@ -1,11 +1,11 @@
-//! What is counted and summed.
+//! The counters and sums that make up a row of metrics.
 
 use serde::{Deserialize, Serialize};
 
 use super::Histogram;
 
-/// A struct of sums, which can be added, and listed by name (for tables and CSV). One list of fields serves all three, so that none can be
-/// forgotten in one of them.
+/// Defines a struct of `u64` sums with methods to add and list them. Generating all three from one field list keeps
+/// them consistent.
 macro_rules! sums {
     ($(#[$doc:meta])* $name:ident { $($(#[$field_doc:meta])* $field:ident,)+ }) => {
         $(#[$doc])*
@@ -15,12 +15,12 @@ macro_rules! sums {
         }
 
         impl $name {
-            /// All of another.
+            /// Adds each counter of `other` to the matching counter of `self`, saturating on overflow.
             pub fn add(&mut self, other: &Self) {
                 $(self.$field = self.$field.saturating_add(other.$field);)+
             }
 
-            /// Names and values, in order.
+            /// Returns each counter as (field name, value), in declaration order.
             pub fn list(&self) -> impl Iterator<Item = (&'static str, u64)> {
                 [$((stringify!($field), self.$field)),+].into_iter()
             }
@@ -29,158 +29,175 @@ macro_rules! sums {
 }
 
 sums! {
-    /// Waits for a first word of an agent, by the quarter hour in which they began.
+    /// Counters for customers' waits for an agent's first reply. Each wait counts in the 15-minute interval in which it
+    /// began.
     Visits {
-        /// Began to wait.
+        /// The number of conversations that started waiting.
         arrived,
-        /// Came from another queue while waiting (its quarter hour is that in which it began to wait).
+        /// The number of waiting conversations that were moved in from another queue.
         moved_in,
-        /// Went to another queue while waiting.
+        /// The number of waiting conversations that were moved to another queue.
         moved_out,
-        /// Put off to a later time while waiting; arrives again then.
+        /// The number of conversations that were snoozed while waiting. They count as arrivals again when the snooze
+        /// ends.
         put_off,
-        /// A: had a first word of an agent.
+        /// The number of conversations that received a first reply from an agent.
         answered,
-        /// A_T: met that agent after at most the queue's `sla_threshold_ms`.
+        /// The number of answered conversations that were assigned to the replying agent within the queue's
+        /// `sla_threshold_ms`.
         answered_within,
-        /// B: the customer left before that word.
+        /// The number of conversations whose customer left before an agent replied.
         abandoned,
-        /// B_T: after at most the queue's `sla_threshold_ms`.
+        /// The number of conversations that were abandoned within the queue's `sla_threshold_ms`.
         abandoned_within,
-        /// s: sooner than the queue's `short_abandon_ms`. Part of `abandoned`.
+        /// The number of conversations that were abandoned sooner than the queue's `short_abandon_ms`. They are
+        /// included in `abandoned`.
         short_abandoned,
-        /// Had a word, and the customer had gone. Part of `answered`.
+        /// The number of conversations whose customer never responded to the agent's first message. They are included
+        /// in `answered`.
         silent_abandoned,
-        /// Taken at the cap or outside hours, for later. Not part of `offered`.
+        /// The number of conversations that were closed as offline messages because the queue was full or closed. They
+        /// do not count as offered.
         offline,
-        /// Closed before the answer by an agent, a supervisor or a rule.
+        /// The number of conversations that an agent, a supervisor or an escalation closed before they were answered.
         canceled,
-        /// Waits of the answered, in milliseconds: until they met the agent who had the first word.
+        /// The total wait of answered conversations until they were assigned to the replying agent, in milliseconds.
         answered_wait_ms,
-        /// Waits of those who abandoned, in milliseconds: until they left.
+        /// The total wait of abandoned conversations until the customer left, in milliseconds.
         abandoned_wait_ms,
-        /// Answered, and a wait had been estimated.
+        /// The number of answered conversations that had a wait estimate.
         estimated,
-        /// Of them, waited no longer than the estimate's P50.
+        /// The number of answered conversations that waited no longer than their median (P50) estimate.
         within_p50,
-        /// No longer than its P90.
+        /// The number of answered conversations that waited no longer than their 90th percentile (P90) estimate.
         within_p90,
     }
 }
 
 sums! {
-    /// What was done, by the quarter hour in which it was.
+    /// Counters for offers, assignments and resolutions. Each counts in the 15-minute interval in which it happened or
+    /// ended.
     Work {
-        /// Offers made.
+        /// The number of offers made to agents. A conversation that is offered to several agents counts once for each.
         offers_made,
-        /// Accepted.
+        /// The number of offers that agents accepted.
         offers_accepted,
-        /// Declined.
+        /// The number of offers that agents declined.
         offers_declined,
-        /// Not answered in time.
+        /// The number of offers that timed out without a response.
         offers_expired,
-        /// Taken back.
+        /// The number of offers that were withdrawn before the agent responded.
         offers_withdrawn,
-        /// Accepted by another agent first.
+        /// The number of offers that ended because another agent accepted first.
         offers_taken,
-        /// Offers and assignments that were chosen in a batch.
+        /// The number of offers and assignments that were chosen by batch matching.
         batched,
-        /// By how much the scores of the batches were better than one by one.
+        /// The total score that batch matching gained over matching conversations one at a time.
         batch_gain,
-        /// Conversations given to an agent: accepted, pulled, assigned, transferred to.
+        /// The number of times that a conversation was assigned to an agent, whether by offer, self-assignment, manual
+        /// assignment or transfer.
         assignments,
-        /// Levels that the assigned conversations asked for, required and preferred.
+        /// The sum of the required and preferred skill levels of the assigned conversations.
         levels_asked,
-        /// Of them, what the agents had (at most what was asked of each skill).
+        /// The sum of the assignees' levels in the requested skills, each capped at the requested level.
         levels_met,
-        /// Legs that ended by closing (after wrap-up) or by transfer.
+        /// The number of assignments that ended with a transfer, or with closing and any wrap-up.
         handled,
-        /// Milliseconds of all ended legs: with the agent.
+        /// The total time for which finished assignments were active (not paused or in wrap-up), in milliseconds.
         talk_ms,
-        /// Paused.
+        /// The total time for which finished assignments were paused, in milliseconds.
         hold_ms,
-        /// In wrap-up.
+        /// The total time that finished assignments spent in wrap-up, in milliseconds.
         wrap_ms,
-        /// Talk and wrap-up shared among the agent's conversations, ∫dt/k(t), in 1/[`super::ATTENTION_ONE`] ms.
+        /// The total talk and wrap-up time, divided at each moment by the agent's number of concurrent conversations.
+        /// The unit is 1/[`super::ATTENTION_ONE`] ms.
         attention,
-        /// Legs that ended because the agent did not reply, was lost, signed out, or had no room: back to the queue.
+        /// The number of assignments that were requeued because the agent did not reply, disconnected, signed out or
+        /// had no capacity to resume.
         requeued,
-        /// Legs that a supervisor ended by giving the conversation to somebody else.
+        /// The number of assignments that ended by reassignment, for example when a supervisor chose another agent.
         reassigned,
-        /// Cold transfers: to an agent or a queue, through waiting.
+        /// The number of cold transfers, in which the conversation returned to a queue to wait for its next agent.
         transferred_cold,
-        /// Warm transfers: to an agent who had been asked in.
+        /// The number of warm transfers, in which an agent who had already joined the conversation took it over.
         transferred_warm,
-        /// Steps of relaxation taken.
+        /// The number of skill relaxation steps that were applied to waiting conversations.
         relaxed,
-        /// Rings opened.
+        /// The number of times that an overflow ring of backup agents opened for a waiting conversation.
         rings_opened,
-        /// First human replies.
+        /// The number of first replies by agents.
         replied,
-        /// From the customer's coming (back) to the first human reply, in milliseconds, without rest.
+        /// The total time from a customer's arrival to the first agent reply, in milliseconds. Time spent snoozed or
+        /// waiting outside business hours is excluded.
         first_reply_ms,
-        /// Conversations that ended, whatever the outcome; again after each reopening.
+        /// The number of conversations that were closed, with any outcome. A reopened conversation counts again when it
+        /// is closed.
         closed,
-        /// Of them, helped, and an agent had answered.
+        /// The number of conversations that were closed as resolved after an agent replied.
         resolved_by_agent,
-        /// Helped without one.
+        /// The number of conversations that were closed as resolved without an agent's reply.
         resolved_without_agent,
-        /// From the conversation's start to its resolution, in milliseconds, without rest.
+        /// The total time from start to resolution, in milliseconds. Time spent snoozed, closed or waiting outside
+        /// business hours is excluded.
         resolution_ms,
-        /// Resolutions (of this quarter hour) whose customer came back within the tenant's repeat window.
+        /// The number of this interval's resolutions whose customer made contact again within the tenant's
+        /// `fcr_window_ms`.
         repeated,
-        /// Ratings given.
+        /// The number of customer satisfaction (CSAT) ratings received.
         ratings,
-        /// Of them, 4 and 5.
+        /// The number of ratings of 4 or 5.
         satisfied,
-        /// Sum of the ratings.
+        /// The sum of all ratings, each from 1 to 5.
         rating_sum,
     }
 }
 
 sums! {
-    /// An agent's time. Milliseconds, or units of capacity × milliseconds.
+    /// Totals of how agents spent their time and capacity.
     AgentTime {
-        /// Signed in, suspects included.
+        /// The time spent signed in, including the grace period after a disconnection, in milliseconds.
         signed_in_ms,
-        /// Available.
+        /// The time spent with the presence status `available`, in milliseconds.
         available_ms,
-        /// With at least one conversation: assigned, in wrap-up, consulted or conferring.
+        /// The time spent on at least one conversation (assigned, in wrap-up, consulting or in a conference), in
+        /// milliseconds.
         handling_ms,
-        /// Available, without one.
+        /// The time spent available without any conversation, in milliseconds.
         idle_ms,
-        /// ∫k(t)dt of the conversations that they had at once.
+        /// The number of concurrent conversations integrated over time, in milliseconds. Two conversations for one
+        /// second add 2,000.
         concurrency_ms,
-        /// Units of capacity in use, offers outstanding included.
+        /// The capacity in use, including outstanding offers, integrated over time in capacity units × milliseconds.
         used_unit_ms,
-        /// Units of capacity offered: all of it while available, else what is still in use.
+        /// The capacity offered, integrated over time in capacity units × milliseconds. An agent offers their full
+        /// capacity while available, and otherwise only the part in use.
         offered_unit_ms,
     }
 }
 
-/// All of one row.
+/// One row of metrics: all counters and histograms for one subject and time span.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Metrics {
-    /// Of the quarter hour in which the customers began to wait.
+    /// Counters for the customer waits that began in this time span.
     pub visits: Visits,
-    /// Of the quarter hour in which it was done.
+    /// Counters for the offers, assignments and resolutions in this time span.
     pub work: Work,
-    /// Agents' time.
+    /// Totals of the agents' signed-in, handling and idle time.
     pub time: AgentTime,
-    /// Longest wait of who was answered or abandoned, in milliseconds.
+    /// The longest wait of an answered or abandoned conversation, in milliseconds.
     pub wait_max_ms: u64,
-    /// Waits of the answered.
+    /// The distribution of the wait times of answered conversations.
     pub waits: Histogram,
-    /// Times to the first human reply.
+    /// The distribution of the times to the first agent reply.
     pub first_replies: Histogram,
-    /// Handling times of the legs that count as handled: talk, hold and wrap-up.
+    /// The distribution of handle times (talk, hold and wrap-up) of assignments that were closed or transferred.
     pub handle_times: Histogram,
-    /// Times from start to resolution.
+    /// The distribution of the times from a conversation's start to its resolution.
     pub resolutions: Histogram,
 }
 
 impl Metrics {
-    /// All of another row.
+    /// Merges `other` into this row. Counters and histograms are summed, and the longer maximum wait is kept.
     pub fn add(&mut self, other: &Self) {
         self.visits.add(&other.visits);
         self.work.add(&other.work);

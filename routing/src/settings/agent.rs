@@ -1,11 +1,12 @@
-//! An agent: skills, memberships, capacity.
+//! Agent settings: skills, queue memberships and capacity.
 //!
-//! Interruptible work draws on its own pool, `Capacity::interruptible`; all other work on `Capacity::total`. Neither takes of
-//! the other, and each channel has its own `concurrent_max` as well. Exclusive work asks for nothing else that is not
-//! interruptible: it comes beside interruptible work, and interrupts it. While an agent holds exclusive work nothing is offered
-//! to them, of either pool. What is interrupted stays assigned, and its deadlines (no reply, idle, wrap-up) run on: the agent may be
-//! interrupted, but what a queue promises its customers holds. Queues of interruptible work have long deadlines. A channel
-//! cannot be exclusive and interruptible.
+//! An agent has two independent capacity pools. Interruptible channels use `Capacity::interruptible`, and all others
+//! use `Capacity::total`. Each channel is also limited by its `concurrent_max`.
+//!
+//! A conversation on an exclusive channel requires that the agent has no other work except interruptible work. While it
+//! lasts, the agent receives no offers from either pool. Interrupted conversations stay assigned and their no-reply,
+//! idle and wrap-up timers keep running, so queues for interruptible work should use long timeouts. A channel cannot be
+//! both exclusive and interruptible.
 
 use std::collections::BTreeMap;
 
@@ -16,19 +17,21 @@ use crate::ids::{Channel, QueueId, SkillName};
 use crate::json_encoding::{self, PositiveDuration};
 use crate::payload::Value;
 
-/// What one channel takes of an agent.
+/// An agent's capacity limits for one channel.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ChannelCapacity {
-    /// At most so many at once.
+    /// The maximum number of simultaneous conversations on this channel.
     #[schema(minimum = 1, maximum = 1000)]
     pub concurrent_max: u16,
-    /// Units of the agent's total that one takes.
+    /// The number of capacity units that each conversation on this channel uses.
     #[serde(default = "one")]
     pub cost: u32,
-    /// Nothing else beside it.
+    /// Whether a conversation on this channel needs the agent's full attention, as a call does. Only interruptible work
+    /// can stay assigned during it.
     #[serde(default)]
     pub exclusive: bool,
-    /// Draws on the interruptible pool; exclusive work comes beside it and interrupts it.
+    /// Whether exclusive work can interrupt conversations on this channel. They use the `interruptible` capacity
+    /// instead of `total`.
     #[serde(default)]
     pub interruptible: bool,
 }
@@ -48,15 +51,16 @@ impl ChannelCapacity {
     }
 }
 
-/// An agent's capacity. A channel that is not listed is served only if `other_channels` is true.
+/// The amount of work that an agent can handle at once. A channel that is not listed is handled only if
+/// `other_channels` is true.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(default)]
 pub struct Capacity {
-    /// Units in all, of what is not interruptible.
+    /// The capacity units available for conversations that are not interruptible.
     pub total: u32,
-    /// Units in all, of what is interruptible.
+    /// The capacity units available for interruptible conversations, in addition to `total`.
     pub interruptible: u32,
-    /// Per channel.
+    /// The limits for each channel that the agent handles, by channel name.
     pub channels: BTreeMap<Channel, ChannelCapacity>,
     /// Whether the agent also takes every text channel that `channels` does not list, including channels added later. Each such
     /// conversation costs one unit of `total`. `voice` must be listed.
@@ -65,7 +69,7 @@ pub struct Capacity {
 }
 
 impl Capacity {
-    /// The number of simultaneous conversations of a new agent.
+    /// The default number of simultaneous conversations for a new agent.
     pub const DEFAULT_TOTAL: u32 = 3;
 
     /// Returns the capacity of a new agent: `total` conversations on any text channels, or one call.
@@ -108,7 +112,8 @@ impl Capacity {
         })
     }
 
-    /// Conversations that would fit of each channel alone, added up: what a warm-up grows to.
+    /// Returns the sum, over all channels, of the number of conversations that would fit on that channel alone. Warm-up
+    /// ramps up to this number.
     pub fn slots(&self) -> u32 {
         let of = |limits: &ChannelCapacity| {
             let pool = if limits.interruptible {
@@ -133,23 +138,24 @@ fn one() -> u32 {
     1
 }
 
-/// How an agent belongs to a queue.
+/// An agent's membership in a queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
 #[serde(default)]
 pub struct Membership {
-    /// 0 serves from the start and goes first in a fixed order; 1 and above are the queue's rings.
+    /// The agent's tier in the queue. Tier 0 is eligible immediately, and higher tiers belong to the queue's overflow
+    /// rings. With `fixed_order` assignment, lower tiers are chosen first.
     #[schema(maximum = 7)]
     pub tier: u8,
-    /// Place within the tier in a fixed order.
+    /// The agent's position within the tier for `fixed_order` assignment. Lower positions are chosen first.
     #[schema(maximum = 65535)]
     pub position: u16,
-    /// Share of a weighted random choice.
+    /// The agent's relative chance of being chosen with `weighted_random` assignment.
     #[schema(minimum = 1, maximum = 65535)]
     pub weight: u16,
 }
 
 impl Membership {
-    /// Memberships without distinction.
+    /// Returns a default membership (tier 0, position 0, weight 1) for each of the queues.
     pub fn plain(queues: impl IntoIterator<Item = QueueId>) -> BTreeMap<QueueId, Self> {
         queues.into_iter().map(|queue| (queue, Self::default())).collect()
     }
@@ -165,48 +171,50 @@ impl Default for Membership {
     }
 }
 
-/// At most so many new assignments within a window that slides.
+/// A sliding-window limit on how many new conversations an agent is offered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
 pub struct AssignmentRate {
-    /// At most so many.
+    /// The maximum number of new conversations per window.
     #[schema(minimum = 1, maximum = 32)]
     pub max: u8,
-    /// Within so long.
+    /// The length of the sliding window.
     #[schema(value_type = PositiveDuration)]
     pub window_ms: u64,
 }
 
-/// The attribute of agents that are programs: `true`.
+/// The name of the agent attribute that is `true` for bots.
 pub const BOT: &str = "bot";
 
-/// An agent.
+/// An agent's skills, queue memberships, capacity and permissions.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AgentSettings {
-    /// Name, unique within the tenant; the `sub` of the agent's tokens.
+    /// The agent's name, unique within the tenant. It is the `sub` claim of the agent's tokens.
     pub name: String,
-    /// Skills and levels 1–10.
+    /// The agent's skills, each with a level from 1 (lowest) to 10 (highest).
     pub skills: BTreeMap<SkillName, u8>,
-    /// Queues that the agent serves.
+    /// The queues that the agent is a member of, with the agent's tier, position and weight in each.
     pub queues: BTreeMap<QueueId, Membership>,
-    /// How much they can do at once.
+    /// The amount of work that the agent can handle at once.
     pub capacity: Capacity,
-    /// May take a chosen waiting conversation.
+    /// Whether the agent may pick a waiting conversation and assign it to themselves.
     pub can_self_assign: bool,
-    /// May assign by hand, override, and act on others' conversations.
+    /// Whether the agent may assign conversations manually, override routing and act on other agents' conversations.
     pub supervisor: bool,
-    /// How long conversations are held for an agent whose connections are gone.
+    /// How long a disconnected agent keeps their conversations before being signed out, in milliseconds.
     pub disconnect_grace_ms: u64,
-    /// How fast new work may come; offers that come of themselves count, pulls and hand-overs by name do not.
+    /// The rate limit for automatic offers, or `None` for no limit. Self-assignments and conversations that are
+    /// directed to this agent do not count.
     pub rate: Option<AssignmentRate>,
-    /// After a sign-in the room for offers grows from one conversation to all of it over so long (0: at once).
+    /// The time after sign-in over which the agent's capacity for offers ramps up from one conversation to the maximum,
+    /// in milliseconds. 0 disables warm-up.
     pub warm_up_ms: u64,
-    /// What selectors test. Agents with equal attributes are matched together, so keep to what many share (a site, a
-    /// licence), not what makes each another (a number of their own).
+    /// The attributes that routing selectors test. Agents with equal attributes are indexed together, so prefer shared
+    /// values such as a site to unique ones such as an employee number.
     pub attributes: BTreeMap<String, Value>,
 }
 
 impl AgentSettings {
-    /// Whether it is a program, and no person.
+    /// Returns whether the agent is a bot, which is the case if its [`BOT`] attribute is `true`.
     pub fn is_bot(&self) -> bool {
         self.attributes.get(BOT) == Some(&Value::Bool(true))
     }

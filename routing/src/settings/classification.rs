@@ -1,4 +1,4 @@
-//! What a conversation asks for, and the rules that say so.
+//! The routing requirements of a conversation, and the rules that determine them.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -11,65 +11,67 @@ use crate::ids::{AgentId, QueueId, SkillName};
 use crate::json_encoding::Duration;
 use crate::payload::Value;
 
-/// A skill that a conversation asks for.
+/// A skill, at a minimum level, that a conversation requires or prefers in an agent.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, ToSchema)]
 pub struct Requirement {
-    /// Which.
+    /// The name of a skill that the tenant has defined.
     pub skill: SkillName,
-    /// At least this level.
+    /// The minimum level, from 1 (lowest) to 10 (highest).
     #[schema(minimum = 1, maximum = 10)]
     pub level: u8,
 }
 
-/// What an attribute of the agent must be. All selectors of a conversation must hold.
+/// A condition on an agent attribute. An agent is eligible for a conversation only if they satisfy all of its
+/// selectors.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Selector {
-    /// Which attribute of the agent.
+    /// The name of the agent attribute to test.
     pub attribute: String,
-    /// What it must be.
+    /// The test that the attribute's value must pass.
     pub test: SelectorTest,
 }
 
-/// A test of an attribute. One that the agent does not have, or that is of another kind, fails all of them but the negative ones.
+/// A test of an agent attribute's value. An attribute that is missing or has a different type passes only `NotEquals`
+/// and `NotIn`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum SelectorTest {
-    /// =
+    /// The attribute equals this value.
     Equals(Value),
-    /// ≠
+    /// The attribute is missing or differs from this value.
     NotEquals(Value),
-    /// <
+    /// The attribute is a number less than this integer.
     Below(i64),
-    /// ≤
+    /// The attribute is a number less than or equal to this integer.
     AtMost(i64),
-    /// >
+    /// The attribute is a number greater than this integer.
     Above(i64),
-    /// ≥
+    /// The attribute is a number greater than or equal to this integer.
     AtLeast(i64),
-    /// One of these.
+    /// The attribute equals one of these values.
     In(Vec<Value>),
-    /// None of these.
+    /// The attribute is missing or equals none of these values.
     NotIn(Vec<Value>),
-    /// As the first four of the comparisons, with a limit that is not whole.
+    /// The attribute is a number that satisfies the comparison with this decimal limit.
     Limit(Comparison, Decimal),
 }
 
-/// How a number must compare.
+/// An operator that compares a numeric attribute with a limit.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Comparison {
-    /// <
+    /// The value must be less than the limit.
     Below,
-    /// ≤
+    /// The value must be less than or equal to the limit.
     AtMost,
-    /// >
+    /// The value must be greater than the limit.
     Above,
-    /// ≥
+    /// The value must be greater than or equal to the limit.
     AtLeast,
 }
 
 impl Comparison {
-    /// Whether what compares so passes.
+    /// Returns whether `ordering`, the result of comparing a value with the limit, satisfies this operator.
     pub fn holds(self, ordering: Ordering) -> bool {
         match self {
             Self::Below => ordering.is_lt(),
@@ -79,7 +81,7 @@ impl Comparison {
         }
     }
 
-    /// The test with this limit.
+    /// Returns the selector test that applies this operator to `limit`.
     pub fn with(self, limit: Number) -> SelectorTest {
         match (self, limit) {
             (_, Number::Fraction(limit)) => SelectorTest::Limit(self, limit),
@@ -100,7 +102,7 @@ impl Selector {
         }
     }
 
-    /// Whether an agent with these attributes passes.
+    /// Returns whether an agent with these attributes satisfies the selector.
     pub fn holds(&self, attributes: &BTreeMap<String, Value>) -> bool {
         let is = attributes.get(&self.attribute);
         let compared = |how: Comparison, limit: Value| {
@@ -121,12 +123,12 @@ impl Selector {
     }
 }
 
-/// An agent to wait for before anyone else.
+/// A preferred agent, for whom a conversation is reserved before it is offered to others.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Preference {
-    /// Who.
+    /// The agent who is offered the conversation first.
     pub agent: AgentId,
-    /// For so long; then anybody.
+    /// How long the conversation is reserved for the agent. After that, any eligible agent can take it.
     #[serde(default = "default_wait")]
     #[schema(value_type = Duration)]
     pub wait_ms: u64,
@@ -136,34 +138,37 @@ fn default_wait() -> u64 {
     crate::limits::LAST_AGENT_WAIT_MS
 }
 
-/// What classification gives a conversation; evaluated before the log, carried in the command.
+/// The queues, priority and agent requirements that the routing rules select for a conversation. The node evaluates the
+/// rules and includes the result in the command.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Classification {
-    /// In order of admission: the first that admits it takes it. Never empty in a valid command.
+    /// The candidate queues, in order of preference. The conversation joins the first that admits it. Must not be
+    /// empty.
     pub queues: Vec<QueueId>,
-    /// 0–9, 9 first.
+    /// The priority, from 0 (lowest) to 9 (highest).
     pub priority: u8,
-    /// Needed.
+    /// The skills that an agent must have.
     pub required: Vec<Requirement>,
-    /// Adds to the score.
+    /// The skills that make an agent a better match but are not required.
     pub preferred: Vec<Requirement>,
-    /// An agent to wait for before anyone else.
+    /// An agent for whom the conversation is reserved before it is offered to others.
     pub preferred_agent: Option<Preference>,
-    /// The rule that matched, for the explanation.
+    /// The name of the routing rule that matched, if any. It appears in routing explanations.
     pub rule: Option<String>,
-    /// What the agent must be.
+    /// The conditions that an agent's attributes must satisfy.
     pub selectors: Vec<Selector>,
 }
 
-/// One rule; kept in the state, evaluated in `node`.
+/// A routing rule, which classifies the new conversations that match its condition. The state stores rules, and the
+/// node evaluates them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Rule {
-    /// Name, unique in the list.
+    /// The rule's name, unique within the tenant.
     pub name: String,
-    /// A CEL expression over the conversation's attributes that gives a boolean.
+    /// The rule's condition, a boolean CEL expression over the conversation's attributes.
     pub when: String,
-    /// Each rule may be one part of a split: (weight, classification). One part is the usual case. Which part is
-    /// taken follows from the conversation's id; the gateway finds it and records it in the command.
+    /// The rule's results, as (weight, classification). Most rules have one. Several split the traffic by weight, based
+    /// on the conversation's ID.
     pub parts: Vec<(u32, Classification)>,
 }
 
@@ -172,7 +177,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn selectors_say_what_they_say() {
+    fn selectors_test_agent_attributes() {
         let attributes = BTreeMap::from([
             ("site".to_owned(), Value::Text("osaka".to_owned())),
             ("years".to_owned(), Value::Number(5)),

@@ -1,4 +1,5 @@
-//! A policy: all that decides routing but the agents, changed as a whole at one index of the log.
+//! The routing policy: all of a tenant's routing configuration except its agents. A policy changes atomically at one
+//! log index.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,63 +13,69 @@ use crate::ids::{CalendarId, Millis, QueueId, SkillName};
 use crate::json_encoding;
 use crate::payload::Principal;
 
-/// Rules and fallback, replaced together.
+/// A tenant's routing rules and fallback classification, which are replaced together.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Rules {
     pub rules: Vec<Rule>,
     pub fallback: Option<Classification>,
 }
 
-/// Which queue an agent serves who is free for several.
+/// The strategy that decides which queue an agent serves next when several of their queues have waiting conversations.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum CrossQueue {
-    /// The first of each queue: the higher priority first, then the older.
+    /// Compares the first conversation of each queue by priority, and then by wait time.
     #[default]
     PriorityThenAge,
-    /// The queue of the lowest rank; within a rank, priority and age.
+    /// Serves the queue with the lowest `rank` first. Queues of equal rank are compared by priority and wait time.
     StrictRank,
-    /// Queues are served in proportion to their weights while they have somebody waiting (stride scheduling: Waldspurger and
-    /// Weihl 1995).
+    /// Serves nonempty queues in proportion to their `weight` (stride scheduling; Waldspurger and Weihl, 1995).
     Weighted,
-    /// The one who has waited longest, whatever the queue and priority.
+    /// Serves the queue whose first conversation has waited longest, regardless of priority.
     LongestWait,
-    /// The one whose target is closest: began to wait + the queue's `sla_threshold_ms`.
+    /// Serves the queue whose first conversation has the earliest SLA deadline, which is its wait start plus the
+    /// queue's `sla_threshold_ms`.
     EarliestDeadline,
-    /// The queue that is furthest above its share of all that wait (Gurvich and Whitt 2009).
+    /// Serves the queue that most exceeds its target share (`ratio`) of all waiting conversations (Gurvich and Whitt,
+    /// 2009).
     FixedQueueRatio,
-    /// The queue where serving now saves most: derivative of the cost of waiting × the observed speed of service
-    /// (Mandelbaum and Stolyar 2004).
+    /// Serves the queue with the highest product of marginal waiting cost and observed service rate (the generalized cμ
+    /// rule; Mandelbaum and Stolyar, 2004).
     GeneralizedCmu,
 }
 
-/// What holds for the whole tenant.
+/// The routing settings that apply to a whole tenant.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RoutingSettings {
-    /// Which queue an agent serves who is free for several.
+    /// The strategy that decides which queue an agent serves next when several of their queues have waiting
+    /// conversations.
     pub cross_queue: CrossQueue,
-    /// Up to so many conversations and free agents that meet at once are matched together (0 and 1: one by one).
+    /// The maximum number of conversations and free agents that are matched in one batch. 0 or 1 disables batch
+    /// matching.
     pub batch_max: u8,
-    /// IANA name of the zone of the tenant's day; empty: UTC.
+    /// The IANA time zone that defines the tenant's day, such as `Asia/Tokyo`. Empty means UTC.
     pub time_zone: String,
-    /// First moments of the tenant's days, ascending; made from `time_zone` before the log. After the last one, days of 24 hours.
+    /// The start of each of the tenant's days in Unix milliseconds, ascending. The node computes them from `time_zone`.
+    /// Days after the last one last 24 hours.
     pub day_starts_ms: Vec<Millis>,
-    /// First contact resolution: who does not come back within so long was helped (0: seven days).
+    /// The first contact resolution (FCR) window, in milliseconds. A customer who returns within it counts as a repeat
+    /// contact. 0 means seven days.
     pub fcr_window_ms: u64,
-    /// Open conversations that a customer may have on one channel (0 and 1: one). Who starts one more goes on with the newest.
+    /// The maximum number of open conversations per customer and channel. At the limit, a customer who starts another
+    /// continues their newest one instead. 0 means 1.
     #[serde(default, skip_serializing_if = "json_encoding::is_default")]
     pub open_per_channel: u16,
-    /// Release of the time zone database that the days were made with (`2026f`); empty: not known.
+    /// The release of the time zone database that `day_starts_ms` was computed with, such as `2026f`. Empty if unknown.
     #[serde(default, skip_serializing_if = "json_encoding::is_default")]
     pub zones_release: String,
 }
 
 impl RoutingSettings {
-    /// First moment of the tenant's day that `at_ms` is in.
+    /// Returns the start of the tenant's local day that contains `at_ms`, in Unix milliseconds.
     pub fn day_start_ms(&self, at_ms: Millis) -> Millis {
         let begun = self.day_starts_ms.partition_point(|start| *start <= at_ms);
         let start_ms = begun.checked_sub(1).map_or(0, |last| self.day_starts_ms[last]);
-        // Days that the settings name are as long as they are (23 and 25 hours, too).
+        // Listed days have their real length, which can be 23 or 25 hours.
         let named = begun > 0 && begun < self.day_starts_ms.len();
         if named {
             start_ms
@@ -80,119 +87,122 @@ impl RoutingSettings {
 
 const DAY_MS: Millis = 24 * 3_600_000;
 
-/// A calendar as people write it, and as the log has it.
+/// A business hours calendar: its definition and the opening intervals computed from it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Calendar {
-    /// As written.
+    /// The weekly hours and exceptions, as configured.
     pub settings: CalendarSettings,
-    /// When it is open; made from the settings before the log, so that replicas cannot disagree. Ascending, apart.
+    /// The opening intervals, ascending and disjoint. The node computes them before proposing the command, so that all
+    /// replicas agree.
     pub hours: Vec<OpenHours>,
-    /// Up to when `hours` says anything. Later it counts as open.
+    /// The end of the period that `hours` covers, in Unix milliseconds. The calendar counts as open after this time.
     pub covered_until_ms: Millis,
-    /// Release of the time zone database that `hours` were made with (`2026f`); empty: not known.
+    /// The release of the time zone database that `hours` was computed with, such as `2026f`. Empty if unknown.
     #[serde(default, skip_serializing_if = "json_encoding::is_default")]
     pub zones_release: String,
 }
 
-/// Weekly hours in a time zone, and days that are different.
+/// The definition of a business hours calendar: weekly hours in a time zone, and exceptions such as holidays.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CalendarSettings {
-    /// Name, unique within the tenant.
+    /// The calendar's name, unique within the tenant.
     pub name: String,
-    /// IANA name of the time zone (`Asia/Tokyo`).
+    /// The IANA time zone of the hours, such as `Asia/Tokyo`.
     pub time_zone: String,
-    /// Every week.
+    /// The opening periods that repeat every week.
     pub weekly: Vec<WeeklyHours>,
-    /// Holidays and other exceptions; they stand in the place of the weekly hours of their day.
+    /// Holidays and other exceptions. Each replaces the weekly hours on its date.
     pub exceptions: Vec<CalendarException>,
 }
 
-/// Open on one day of the week.
+/// An opening period on one day of the week, in the calendar's time zone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
 pub struct WeeklyHours {
-    /// 1 (Monday) – 7 (Sunday).
+    /// The day of the week, from 1 (Monday) to 7 (Sunday).
     #[schema(minimum = 1, maximum = 7)]
     pub weekday: u8,
-    /// From this minute of the local day.
+    /// The opening time, in minutes after local midnight.
     #[schema(maximum = 1440)]
     pub from_minute: u16,
-    /// To this one (1440: midnight).
+    /// The closing time, in minutes after local midnight. 1440 is the end of the day.
     #[schema(maximum = 1440)]
     pub to_minute: u16,
 }
 
-/// A day that differs.
+/// A date, such as a holiday, whose business hours differ from the weekly schedule.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct CalendarException {
-    /// `YYYY-MM-DD`, or `MM-DD` for every year.
+    /// The date as `YYYY-MM-DD`, or as `MM-DD` to repeat every year.
     pub date: String,
-    /// What for.
+    /// A label for the exception, such as the name of the holiday.
     pub name: String,
-    /// Open in these (minutes from, to); none: closed all day.
+    /// The opening periods as (start, end) in minutes after local midnight. Empty means closed all day.
     pub hours: Vec<(u16, u16)>,
 }
 
-/// Open from, and closed again.
+/// A time interval during which a calendar is open.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct OpenHours {
-    /// First open moment.
+    /// The opening time (inclusive), in Unix milliseconds.
     pub from_ms: Millis,
-    /// First closed moment.
+    /// The closing time (exclusive), in Unix milliseconds.
     pub to_ms: Millis,
 }
 
-/// All that decides routing but the agents.
+/// A tenant's complete routing configuration, except for its agents.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Policy {
-    /// Known skills and what they mean.
+    /// The defined skills, each with its description.
     pub skills: BTreeMap<SkillName, String>,
-    /// Queues.
+    /// The settings of each of the tenant's queues.
     pub queues: BTreeMap<QueueId, QueueSettings>,
-    /// In order.
+    /// The routing rules, in evaluation order.
     pub rules: Vec<Rule>,
-    /// What no rule matches.
+    /// The classification of conversations that match no rule.
     pub fallback: Option<Classification>,
-    /// Business hours.
+    /// The business hours calendars that queues can refer to.
     pub calendars: BTreeMap<CalendarId, Calendar>,
-    /// For all.
+    /// The routing settings that apply to the whole tenant.
     pub routing: RoutingSettings,
 }
 
-/// A policy that was in force, or is. Each change, of the whole or of a part, is one; it keeps what it replaced, so that one
-/// queue of thousands costs one queue: see [`crate::state::Tenant::policy_of`] for the whole of it.
+/// One version in the history of a tenant's routing policy. Every full or partial change creates a version.
+///
+/// A version stores only the parts that it replaced. Use [`crate::state::Tenant::policy_of`] to reconstruct the
+/// complete policy.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PolicyVersion {
-    /// From 1; grows by one with each change of the policy, whole or in part.
+    /// The version number. It starts at 1 and increases by one with each change.
     pub version: u64,
-    /// Index of the log at which it came into force.
+    /// The log index at which the version took effect.
     pub index: u64,
-    /// When.
+    /// The time at which the version took effect, in Unix milliseconds.
     pub at_ms: Millis,
-    /// Who changed it, when the command said so.
+    /// The supervisor or administrator who made the change, if the command identified one.
     pub by: Option<Principal>,
-    /// Why, in their words.
+    /// The author's description of the change. It may be empty.
     pub note: String,
-    /// What was there before.
+    /// The previous values of the parts that this version changed.
     pub(crate) replaced: Arc<Replaced>,
 }
 
-/// Which parts a version of the policy changed.
+/// The parts of a routing policy that one version changed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ChangedParts {
-    /// Skills, made, described anew or forgotten.
+    /// The skills that were added, removed or given a new description.
     pub skills: Vec<SkillName>,
-    /// Queues, made, changed or removed.
+    /// The queues that were added, changed or removed.
     pub queues: Vec<QueueId>,
-    /// Rules or the fallback.
+    /// Whether the routing rules or the fallback changed.
     pub rules: bool,
-    /// Calendars, made, changed or removed.
+    /// The calendars that were added, changed or removed.
     pub calendars: Vec<CalendarId>,
-    /// What holds for all.
+    /// Whether the tenant-wide routing settings changed.
     pub routing: bool,
 }
 
 impl PolicyVersion {
-    /// Which parts it changed.
+    /// Returns the parts of the policy that this version changed.
     pub fn changed(&self) -> ChangedParts {
         let replaced = &self.replaced;
         ChangedParts {
@@ -205,15 +215,16 @@ impl PolicyVersion {
     }
 }
 
-/// What a change of the policy replaced. In a map, `None`: it was not there.
+/// The previous values of the parts that a policy change replaced. In the maps, `None` means that the item did not
+/// exist.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Replaced {
     pub skills: BTreeMap<SkillName, Option<String>>,
     pub queues: BTreeMap<QueueId, Option<Arc<QueueSettings>>>,
     pub rules: Option<Arc<Rules>>,
-    /// As people wrote them: open hours are made anew when an old version comes back.
+    /// Only the definitions. The opening intervals are recomputed when an old version is restored.
     pub calendars: BTreeMap<CalendarId, Option<CalendarSettings>>,
-    /// Without the starts of days.
+    /// The previous tenant-wide settings, without `day_starts_ms`.
     pub routing: Option<RoutingSettings>,
 }
 
@@ -222,7 +233,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn days_are_those_named_and_then_of_24_hours() {
+    fn day_start_uses_listed_days_then_24_hour_days() {
         let hour = 3_600_000;
         let settings = RoutingSettings {
             day_starts_ms: vec![30 * hour, 55 * hour, 78 * hour],

@@ -1,4 +1,4 @@
-//! A queue: order, choice, offers, and what happens as time passes.
+//! Queue settings: service order, agent selection, offers, limits and time-based actions.
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -8,166 +8,174 @@ use crate::ids::{CalendarId, QueueId, SkillName};
 use crate::json_encoding::{self, Duration, PositiveDuration};
 use crate::limits::{LAST_AGENT_WAIT_MS, PRIORITIES, RINGS_MAX, SKILL_LEVELS};
 
-/// In which order a queue's conversations are served. Ties go to the older, then to the earlier command.
+/// The order in which a queue's conversations are served. Ties go to the conversation that arrived first.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Order {
-    /// The higher priority first, regardless of age. While such customers keep coming, the others never get their turn.
+    /// Serves higher priorities first, regardless of wait time. Lower priorities can starve under sustained load.
     StrictPriority,
-    /// Each step of priority is worth so much age.
+    /// Serves by wait time, giving each priority level a fixed head start.
     LinearAging {
-        /// Age that one step of priority outweighs.
+        /// The head start that one priority level is worth.
         #[schema(value_type = Duration)]
         step_ms: u64,
     },
-    /// Each priority earns credit at its own rate while it waits; the most credit goes first (Kleinrock 1964; Stanford,
-    /// Taylor and Ziedins 2014). Who is served after waiting W was overtaken by nobody of its queue who came later than
-    /// W × (1 − its rate / the highest rate) after it.
+    /// Serves the conversation with the most credit, which each priority earns at its own rate while waiting
+    /// (Kleinrock, 1964; Stanford, Taylor and Ziedins, 2014). A conversation that waits for W is never overtaken by one
+    /// that arrives more than W × (1 − its rate / the highest rate) after it.
     AccumulatingPriority {
-        /// Credit per millisecond of waiting, by priority 0–9. At least one is above 0, and none falls with the priority.
+        /// The credit earned per millisecond of waiting, for priorities 0 to 9. At least one rate must be above 0, and
+        /// rates must not decrease as the priority rises.
         #[schema(min_items = 10, max_items = 10)]
         rates: [u32; PRIORITIES],
     },
-    /// Who must be answered first goes first: began to wait + the target of its priority.
+    /// Serves the conversation with the earliest deadline, which is its wait start plus the target for its priority.
     EarliestDeadline {
-        /// By priority 0–9; 0 stands for the queue's `sla_threshold_ms`.
+        /// The target wait in milliseconds, for priorities 0 to 9. 0 uses the queue's `sla_threshold_ms`.
         #[schema(min_items = 10, max_items = 10)]
         targets_ms: [u64; PRIORITIES],
     },
 }
 
 impl Default for Order {
-    /// Important ones go first, and everybody gets their turn: who is nine steps more important was not more than nine minutes later.
+    /// Returns linear aging with a head start of one minute per priority level, so that no priority starves.
     fn default() -> Self {
         Self::LinearAging { step_ms: 60_000 }
     }
 }
 
-/// Who gets a conversation, among those who may.
+/// The method that selects one of the eligible agents for a conversation.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum AssignmentMethod {
-    /// Who has been without new work for longest.
+    /// Selects the agent who has gone longest without a new conversation.
     #[default]
     LongestIdle,
-    /// Lowest ratio of used to total capacity; tie: longest idle.
+    /// Selects the agent with the lowest ratio of used to total capacity. Ties go to the longest idle.
     LeastLoaded,
-    /// Highest sum of levels in the skills asked for (required and preferred); tie: longest idle.
+    /// Selects the agent with the highest total level in the required and preferred skills. Ties go to the longest
+    /// idle.
     MostSkilled,
-    /// In turn, by id.
+    /// Selects agents in rotation, in order of their IDs.
     RoundRobin,
-    /// By tier, then position of the membership; tie: longest idle.
+    /// Selects the agent with the lowest `tier`, and then the lowest `position`, in the queue. Ties go to the longest
+    /// idle.
     FixedOrder,
-    /// Drawn, by weight of the membership; the seed is the conversation's id and the number of its offers, which the log has.
+    /// Selects an agent at random, in proportion to their `weight` in the queue. The choice is reproducible from the
+    /// conversation's ID and offer count.
     WeightedRandom,
-    /// Who was given fewest today (of the tenant's day); tie: longest idle.
+    /// Selects the agent with the fewest assignments today, in the tenant's time zone. Ties go to the longest idle.
     FewestHandledToday,
-    /// Where one more slows the agent's others down least, by the speeds learned of each agent; tie: fewest at once, then
-    /// longest idle.
+    /// Selects the agent whose other conversations would be slowed least, based on observed handle times. Ties go to
+    /// the fewest concurrent conversations, and then to the longest idle.
     LeastSlowdown,
-    /// Lowest sum of levels in the skills asked for, so that specialists stay free; tie: longest idle.
+    /// Selects the agent with the lowest total level in the requested skills, which keeps specialists free. Ties go to
+    /// the longest idle.
     LeastSkilled,
 }
 
-/// What follows the end of an assignment.
+/// The wrap-up (after-contact work) period that an agent gets after a conversation is closed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum WrapUp {
-    /// Capacity is free at once.
+    /// There is no wrap-up. The agent's capacity is released immediately.
     #[default]
     None,
-    /// Ends by itself, or earlier by hand.
+    /// Wrap-up ends after a fixed time. The agent can finish it early or extend it.
     Timed {
-        /// Length.
+        /// The duration of wrap-up before any extension.
         #[schema(value_type = Duration)]
         length_ms: u64,
-        /// All extensions together.
+        /// The maximum total time by which the agent can extend wrap-up.
         #[serde(default)]
         #[schema(value_type = Duration)]
         extension_max_ms: u64,
     },
-    /// Ends by hand, or at the latest after so long.
+    /// Wrap-up lasts until the agent finishes it or a time limit is reached.
     Manual {
-        /// Longest length.
+        /// The time after which wrap-up ends automatically.
         #[schema(value_type = Duration)]
         longest_ms: u64,
     },
 }
 
-/// What happens to who comes when the queue is full.
+/// The handling of new conversations when a queue is full.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum WhenFull {
-    /// The conversation is refused (`queue_full`), or goes to the next queue that the command names. Email and messages from
-    /// other asynchronous channels are never refused: they wait in the first queue.
+    /// The conversation goes to its next candidate queue, or is rejected with `queue_full` if there is none. Email and
+    /// other asynchronous messages are never rejected and wait in their first queue instead.
     #[default]
     Reject,
-    /// The conversation is kept, closed with outcome `offline`, and this text is its first entry.
+    /// The customer receives an offline message. The conversation is queued once there is space, or is closed if
+    /// `close_when_offline` is set.
     Offline {
-        /// Said to the customer.
+        /// The message to send to the customer.
         #[schema(max_length = 32768)]
         text: String,
     },
 }
 
-/// What happens to who has waited for long, or when the queue is long.
+/// An action that is taken when a conversation waits too long or joins a long queue.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Escalation {
-    /// When.
+    /// The condition that triggers the escalation.
     pub when: EscalateWhen,
-    /// What.
+    /// The action to take on the waiting conversation.
     pub action: EscalateAction,
 }
 
-/// When an escalation step is due.
+/// The condition that triggers an escalation step.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum EscalateWhen {
-    /// The conversation has waited for so long in this queue.
+    /// The conversation has waited in this queue for this many milliseconds.
     WaitedMs(u64),
-    /// More than so many wait in the queue at the moment when the conversation joins it.
+    /// More than this many conversations are in the queue when the conversation joins it.
     LongerThan(u32),
 }
 
-/// What an escalation step does. Age and place are kept.
+/// The action of an escalation step. The conversation keeps its accumulated wait time.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum EscalateAction {
-    /// Sets the priority, if it is lower.
+    /// Raises the conversation's priority to this value, unless it is already higher.
     RaisePriority(u8),
     /// Moves the conversation to another queue.
     MoveQueue(QueueId),
-    /// Closes it with these words; outcome `cancelled`, or `answered` if it had an agent before.
+    /// Sends a message and closes the conversation. The outcome is `canceled`, or `answered` if an agent has already
+    /// replied.
     Close {
-        /// Said to the customer.
+        /// The message to send to the customer.
         #[schema(min_length = 1, max_length = 32768)]
         text: String,
     },
-    /// Asks for other skills from here on; priority and place stay.
+    /// Replaces the conversation's skill requirements. Its priority and queue position do not change.
     Reclassify {
-        /// Needed.
+        /// The skills that an agent must have.
         #[serde(default)]
         required: Vec<Requirement>,
-        /// Wished.
+        /// The skills that make an agent a better match but are not required.
         #[serde(default)]
         preferred: Vec<Requirement>,
     },
 }
 
-/// What a conversation asks for is lowered after it has waited in its queue; its place stays.
+/// A step that relaxes a conversation's skill requirements after it has waited for a given time. Its queue position
+/// does not change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Relaxation {
-    /// After so long in this queue. Steps are in order of this.
+    /// The wait time in this queue after which the step applies. Steps must be in order of this time.
     #[schema(value_type = Duration)]
     pub after_ms: u64,
-    /// Which required skill; `None`: every one.
+    /// The required skill to relax. If omitted, all required skills are relaxed.
     pub skill: Option<SkillName>,
-    /// What becomes of it.
+    /// The change to make to the skill requirement.
     pub change: SkillChange,
 }
 
 impl Relaxation {
-    /// What is still required of what was.
+    /// Returns the requirements that remain after applying this step to `required`.
     pub fn lowered(&self, required: &[Requirement]) -> Vec<Requirement> {
         let after = |one: &Requirement| match self.change {
             _ if self.skill.as_ref().is_some_and(|skill| *skill != one.skill) => Some(one.clone()),
@@ -181,137 +189,142 @@ impl Relaxation {
     }
 }
 
-/// What becomes of a required skill.
+/// The way in which a required skill is relaxed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum SkillChange {
-    /// So many levels less are asked for, at least 1.
+    /// Lowers the required level by this many levels, but not below level 1.
     LowerBy(u8),
-    /// It adds to the score, and is not needed.
+    /// Makes the skill preferred instead of required.
     Prefer,
-    /// It is not asked for.
+    /// Removes the skill from the conversation's requirements.
     Drop,
 }
 
-/// A further group of agents: the members of this queue whose tier is the ring's position, counted from 1. Members of tier
-/// 0 serve from the start; who is of another tier is offered a conversation once that ring has opened for it or is shared. A tier
-/// beyond the queue's rings is only a place in a fixed order and serves from the start.
+/// An overflow ring: a group of backup agents who become eligible for a queue's conversations under a condition.
+///
+/// Ring n, counted from 1, consists of the queue's members with `tier` n. Members in tier 0, or in a tier that has no
+/// ring, are always eligible.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Ring {
-    /// When it serves.
+    /// The condition under which the ring's agents become eligible.
     pub opens: RingOpens,
 }
 
-/// A set of rings, as bits (bit n: tier n); tier 0 is always in it.
+/// A set of open overflow rings, stored as a bit mask in which bit n stands for tier n. Tier 0 is always included.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Rings(u8);
 
 impl Rings {
-    /// With these as well.
+    /// Returns the union of this set and the rings in the bit mask `bits`.
     pub fn and(self, bits: u8) -> Self {
         Self(self.0 | bits)
     }
 
-    /// Whether agents of this tier serve.
+    /// Returns whether agents in `tier` are eligible, given this set of open rings.
     pub fn serve(self, tier: u8) -> bool {
         tier == 0 || tier >= u8::BITS as u8 || self.0 & (1 << tier) != 0
     }
 }
 
-/// When a ring serves.
+/// The condition under which the backup agents of an overflow ring become eligible.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum RingOpens {
-    /// For each conversation, after so long in this queue.
+    /// The ring opens for each conversation after it has waited in this queue for this many milliseconds.
     AfterMs(u64),
-    /// For all of the queue, while a rule holds.
+    /// The ring is open for all of the queue's conversations while this rule matches.
     While(ShareRule),
 }
 
-/// When agents are lent to a queue.
+/// A condition on a queue's load under which an overflow ring's agents help with all of its conversations.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum ShareRule {
-    /// While the oldest has waited longer than this.
+    /// The oldest conversation has waited longer than this many milliseconds.
     LongestWaitAboveMs(u64),
-    /// While more than so many wait.
+    /// More than this many conversations are waiting.
     LengthAbove(u32),
-    /// While, over this and the last quarter hour, the service level (abandon ignored) is below so many percent.
+    /// The service level over the current and previous 15-minute intervals is below this percentage. Abandonments
+    /// within the SLA threshold are ignored.
     ServiceLevelBelow(u8),
-    /// While the estimated wait (P50) of who would come now is above this.
+    /// The median estimated wait for a new conversation exceeds this many milliseconds.
     EstimatedWaitAboveMs(u64),
 }
 
-/// A paused conversation goes on while its owner has no room for it or is not here.
+/// The handling of a paused conversation that resumes while its assignee is at capacity or disconnected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum ReturnWhenFull {
-    /// It waits, in its old place, for the owner alone for so long, then for anybody.
+    /// The conversation is requeued at its original position and reserved for the assignee for this many milliseconds.
     WaitForAssigneeMs(u64),
-    /// It waits, in its old place, for anybody.
+    /// The conversation is requeued at its original position for any eligible agent.
     AnyAgent,
-    /// It stays paused until the owner has room, and then goes on by itself.
+    /// The conversation stays paused and resumes automatically when the assignee has capacity.
     StayPaused,
 }
 
-/// What becomes of who comes, is transferred or reopens while the queue's calendar says that it is closed. Whoever is in the
-/// queue is served whenever an agent is there for it, open or closed: at closing time nobody is sent away.
+/// The handling of conversations that start, are transferred or are reopened outside a queue's business hours. For
+/// conversations that are already waiting, see `at_closing`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum WhenClosed {
-    /// The next queue that the command names; refused (`queue_closed`) when there is none. Email and messages from other
-    /// asynchronous channels are never refused: they wait for the first queue to open.
+    /// The conversation goes to its next candidate queue, or is rejected with `queue_closed` if there is none. Email
+    /// and other asynchronous messages are never rejected and wait for their first queue to open instead.
     #[default]
     Reject,
-    /// Kept, closed with outcome `offline`, and this text is its first entry. What is transferred or reopened is refused.
+    /// The customer receives an offline message. The conversation is queued when the queue opens, or is closed if
+    /// `close_when_offline` is set. Transfers are rejected.
     Offline {
-        /// Said to the customer.
+        /// The message to send to the customer.
         #[schema(max_length = 32768)]
         text: String,
     },
-    /// Goes to another queue (one that bots serve, say), by that one's hours and caps.
+    /// The conversation goes to another queue, such as one served by bots, subject to that queue's hours and limits.
     MoveQueue(QueueId),
-    /// Waits, within the queue's caps: usually for the opening, because nobody is there before.
+    /// The conversation waits until the queue opens, subject to the queue's limits.
     Wait,
 }
 
-/// What becomes of those who wait when the queue closes. Who is offered or has an agent is not concerned.
+/// The handling of conversations that are still waiting when a queue's business hours end. Offered and assigned
+/// conversations are not affected.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(default)]
 pub struct AtClosing {
-    /// What happens.
+    /// The action to take on each waiting conversation.
     pub then: ClosingAction,
-    /// Said to each of them; empty: nothing.
+    /// A message to send to each waiting customer. Empty means no message.
     #[schema(max_length = 32768)]
     pub text: String,
 }
 
-/// What becomes of who waits at closing time.
+/// The action to take on waiting conversations when a queue's business hours end.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum ClosingAction {
-    /// They keep their place and are served as long as somebody is there.
+    /// The conversations stay in the queue and are served as long as agents are available.
     #[default]
     Serve,
-    /// They are put off until the queue opens, and need not stay.
+    /// The conversations are snoozed until the queue opens. Customers need not stay connected.
     Snooze,
-    /// They go to another queue, as soon as that one admits them.
+    /// The conversations move to another queue as soon as it admits them.
     MoveQueue(QueueId),
 }
 
-/// What the choice among queues knows of this queue; see the tenant's `cross_queue`.
+/// A queue's parameters for the tenant's `cross_queue` strategy, which decides which queue an agent serves next.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(default)]
 pub struct CrossQueueTerms {
-    /// `weighted`: share of service.
+    /// The queue's relative share of service under the `weighted` strategy.
     #[schema(minimum = 1)]
     pub weight: u32,
-    /// `strict_rank`: the lower goes first.
+    /// The queue's rank under the `strict_rank` strategy. Lower ranks are served first.
     #[schema(maximum = 255)]
     pub rank: u8,
-    /// `fixed_queue_ratio`: share of all that wait that should wait here, at least 1 in all.
+    /// The queue's relative target share of all waiting conversations under the `fixed_queue_ratio` strategy. At least
+    /// one queue must have a ratio above 0.
     pub ratio: u32,
-    /// `generalized_cmu`: cost of waiting: each waiting conversation costs `cost` × wait².
+    /// The cost factor under the `generalized_cmu` strategy. Each waiting conversation costs `cost` × wait².
     #[schema(minimum = 1)]
     pub cost: u32,
 }
@@ -327,114 +340,119 @@ impl Default for CrossQueueTerms {
     }
 }
 
-/// What happens when the agent does not answer a customer's message.
+/// A timeout that requeues a conversation when its assignee does not reply to the customer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct NoReply {
-    /// After so long without an agent's message.
+    /// How long the assignee has to reply to a customer's message.
     #[schema(value_type = PositiveDuration)]
     pub after_ms: u64,
-    /// The agent is not offered it again for so long.
+    /// How long the agent is then excluded from offers of this conversation.
     #[serde(default)]
     #[schema(value_type = Duration)]
     pub exclude_ms: u64,
 }
 
-/// A queue. Only the name is needed.
+/// The settings of a queue. Only `name` is required.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(default)]
 pub struct QueueSettings {
-    /// Unique within the tenant.
+    /// The queue's name, unique within the tenant.
     #[schema(required, min_length = 1, max_length = 64, example = "support")]
     pub name: String,
-    /// In which order its conversations are served.
+    /// The order in which waiting conversations are served.
     pub order: Order,
-    /// Who gets a conversation, among those who may.
+    /// The method that selects one of the eligible agents for a conversation.
     pub assignment_method: AssignmentMethod,
-    /// How long an agent may think about an offer.
+    /// How long an agent has to accept or decline an offer.
     #[schema(value_type = Duration)]
     pub offer_timeout_ms: u64,
-    /// Assigned without asking.
+    /// Whether conversations are assigned immediately, without an offer for the agent to accept.
     pub auto_accept: bool,
-    /// Not offered again to who declined it, or let it time out, for so long.
+    /// How long an agent who declined or missed an offer is excluded from further offers of that conversation.
     #[schema(value_type = Duration)]
     pub reoffer_delay_ms: u64,
-    /// The agent goes away after so many timeouts in a row (0: never).
+    /// The number of consecutive missed offers after which an agent is set to away. 0 disables this.
     #[schema(maximum = 255)]
     pub auto_away_after_timeouts: u8,
-    /// Longest length (0: no cap).
+    /// The number of waiting and offered conversations at which the queue is full. 0 means no limit.
     pub length_max: u32,
-    /// Nobody is admitted while the oldest has waited longer than this (0: no cap).
+    /// The queue counts as full while its oldest conversation has waited longer than this. 0 means no limit.
     #[schema(value_type = Duration)]
     pub wait_max_ms: u64,
-    /// What happens to who comes when it is full.
+    /// The handling of new conversations when the queue is full.
     pub when_full: WhenFull,
-    /// What happens when an agent does not answer.
+    /// An optional timeout that requeues a conversation when its assignee does not reply to the customer.
     pub no_reply: Option<NoReply>,
-    /// What happens to who has waited for long, in order.
+    /// The actions to take when a conversation waits too long or joins a long queue, in order.
     #[schema(max_items = 8)]
     pub escalations: Vec<Escalation>,
-    /// What follows the end of an assignment.
+    /// The wrap-up (after-contact work) period that an agent gets after a conversation is closed.
     pub wrap_up: WrapUp,
-    /// How long a customer who left keeps the place. Does not apply if they left an unanswered message: that waits for an agent.
+    /// How long a disconnected customer keeps their queue position before the conversation is abandoned. A conversation
+    /// with an unanswered message stays queued regardless.
     #[schema(value_type = Duration)]
     pub abandon_hold_ms: u64,
-    /// Who leaves earlier than this counts as a short abandon.
+    /// A customer who leaves after waiting less than this counts as a short abandon.
     #[schema(value_type = Duration)]
     pub short_abandon_ms: u64,
-    /// A closed conversation may be reopened for so long.
+    /// How long a closed conversation can be reopened.
     #[schema(value_type = Duration)]
     pub reopen_window_ms: u64,
-    /// Service-level target, for the KPIs and for deadlines.
+    /// The target wait time (SLA threshold), used for the service level and for deadline-based ordering.
     #[schema(value_type = Duration)]
     pub sla_threshold_ms: u64,
-    /// Offered to so many at once; the first to accept has it.
+    /// The number of agents to whom a conversation is offered at once. The first to accept is assigned.
     #[schema(minimum = 1, maximum = 8)]
     pub parallel_offers: u8,
-    /// How less is asked for as time passes, in order of time.
+    /// The steps that relax a conversation's skill requirements as it waits, in order of time.
     #[schema(max_items = 8)]
     pub relaxations: Vec<Relaxation>,
-    /// Further groups of agents: ring 1, ring 2, …
+    /// The overflow rings, which are groups of backup agents. The first ring consists of the members in tier 1, the
+    /// second of those in tier 2, and so on.
     #[schema(max_items = 7)]
     pub rings: Vec<Ring>,
-    /// What becomes of a paused conversation that goes on while its owner has no room for it or is not here.
+    /// The handling of a paused conversation that resumes while its assignee is at capacity or disconnected.
     pub return_when_full: ReturnWhenFull,
-    /// Paused by itself after so long without a word from either side (0: never).
+    /// The time without messages after which an assigned conversation is paused automatically. 0 disables this.
     #[schema(value_type = Duration)]
     pub idle_pause_ms: u64,
-    /// Closed as silently abandoned when the customer, who has said nothing since it was assigned, does not answer the agent's
-    /// first word for so long (0: never). Shorter than `idle_pause_ms`, if it is to come before that.
+    /// How long a customer who has not written since assignment has to answer the agent's first message before the
+    /// conversation is closed as silently abandoned. 0 disables this. Set it below `idle_pause_ms`, or the conversation
+    /// is paused first.
     #[schema(value_type = Duration)]
     pub silent_abandon_ms: u64,
-    /// Business hours; none: always open.
+    /// The calendar that defines the queue's business hours. If omitted, the queue is always open.
     pub calendar: Option<CalendarId>,
-    /// What happens to who comes while it is closed.
+    /// The handling of conversations that arrive outside business hours.
     pub when_closed: WhenClosed,
-    /// What the choice among queues knows of this one.
+    /// The queue's parameters for the tenant's strategy for choosing between queues.
     pub cross_queue: CrossQueueTerms,
-    /// Said to a customer whose conversation starts by waiting here; empty: nothing.
+    /// A message to send to the customer when a new conversation starts waiting in this queue. Empty means no greeting.
     #[serde(default, skip_serializing_if = "json_encoding::is_default")]
     #[schema(max_length = 32768)]
     pub greeting: String,
-    /// What becomes of those who wait when it closes.
+    /// The handling of conversations that are still waiting when business hours end.
     #[serde(default, skip_serializing_if = "json_encoding::is_default")]
     pub at_closing: AtClosing,
-    /// Who was told the `offline` text is done with; otherwise they are served once the queue opens or has room.
+    /// Whether a conversation is closed after its customer receives the `offline` message. If false, it is served once
+    /// the queue is open and has space.
     #[serde(default, skip_serializing_if = "json_encoding::is_default")]
     pub close_when_offline: bool,
-    /// Where a customer goes who has had a bot here and wants a person; none: they stay in this queue.
+    /// The queue that a conversation moves to when its customer asks for a human agent instead of a bot. If omitted, it
+    /// stays in this queue.
     #[serde(default, skip_serializing_if = "json_encoding::is_default")]
     pub handoff_queue: Option<QueueId>,
 }
 
 impl Default for QueueSettings {
-    /// Those that suit a chat queue, without a name.
+    /// Returns the default settings for a chat queue, with an empty name.
     fn default() -> Self {
         Self::named("")
     }
 }
 
 impl QueueSettings {
-    /// Settings that suit a chat queue; only the name is the caller's.
+    /// Returns the default settings for a chat queue with the given name.
     pub fn named(name: &str) -> Self {
         Self {
             name: name.to_owned(),
@@ -470,7 +488,8 @@ impl QueueSettings {
         }
     }
 
-    /// Rings that serve every conversation: those that are shared, and tiers that have no ring.
+    /// Returns the tiers that are eligible for every conversation in the queue: those in the bit mask `shared_rings`,
+    /// and those that have no overflow ring.
     pub fn rings_always(&self, shared_rings: u8) -> Rings {
         let ringed = (1..)
             .take(self.rings.len().min(RINGS_MAX))

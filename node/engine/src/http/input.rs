@@ -188,7 +188,7 @@ fn error_code(text: &str) -> &'static str {
             return code;
         }
     }
-    if text.contains(" id: it is written `") {
+    if text.contains(" ID: expected `") {
         "bad_id"
     } else {
         "invalid_value"
@@ -236,7 +236,7 @@ impl<S: Send + Sync, T: DeserializeOwned> FromRequestParts<S> for QueryParams<T>
                 }) {
                     "unknown_field" => "unknown_parameter",
                     "bad_id" => "bad_id",
-                    _ if text.contains(" id: it is written `") => "bad_id",
+                    _ if text.contains(" ID: expected `") => "bad_id",
                     _ => "bad_parameter",
                 };
                 Err(Problem::bad_request(code, text.chars().take(300).collect::<String>()))

@@ -1,7 +1,10 @@
-//! Search in a tenant's articles: BM25 over words, and over pairs of characters where a script has no spaces. So Japanese needs no dictionary. A
-//! word of a question also finds those with another ending or a typing error, which count less.
+//! Full-text search of a tenant's knowledge base.
 //!
-//! It is in memory and made of the resources, which are the truth. It knows no synonyms: those are an article's `keywords`.
+//! Articles are ranked with Okapi BM25. Terms are words, or character bigrams in scripts without spaces, so Japanese
+//! needs no dictionary. A query word also matches inflected and misspelled forms, with a lower weight.
+//!
+//! The index is held in memory and built from the `article` resources. There is no thesaurus, so synonyms belong in an
+//! article's `keywords`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,41 +14,41 @@ use utoipa::ToSchema;
 use crate::language::{detect, folded, is_han, is_stop_word, is_unspaced, strip_diacritics};
 use crate::resources::Article;
 
-/// Of a question, so much is read.
+/// The length to which queries are truncated.
 const QUESTION_MAX_BYTES: usize = 1_000;
-/// Longer words are not compared with others letter by letter.
+/// The longest word that is matched fuzzily.
 const WORD_MAX_BYTES: usize = 40;
-/// BM25's usual parameters.
+/// The BM25 parameters `k1` and `b`, at their customary values.
 const K1: f64 = 1.2;
 const B: f64 = 0.75;
-/// A word of the title or the keywords counts as so many of the text.
+/// The weight of a term in the title or keywords, relative to a term in the body.
 const TITLE_WEIGHT: f64 = 3.0;
-/// An article is an answer when it has this share of what the question is about …
+/// The minimum fraction of the query's total term weight that an article must match.
 const SHARE_MIN: f64 = 0.3;
-/// … of which a long question has no more than so many words' worth.
+/// The cap on the query's total term weight when applying `SHARE_MIN`, so that long queries can still match.
 const WORDS_MAX: f64 = 6.0;
 
-/// An article that answers a question, in one language.
+/// A knowledge base article that matches a search, in one of its languages.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct ArticleHit {
-    /// The name of its resource.
+    /// The name of the article resource.
     pub name: String,
-    /// Of this title and text.
+    /// The language code of `title` and `text`.
     pub language: String,
-    /// Its heading.
+    /// The article's title in this language.
     pub title: String,
-    /// What it says.
+    /// The article's body, as plain text.
     pub text: String,
-    /// It is for staff alone.
+    /// Whether the article is visible only to staff.
     pub internal: bool,
 }
 
-/// All articles of a tenant, ready to be searched.
+/// An in-memory search index of a tenant's knowledge base articles.
 #[derive(Debug, Default)]
 pub struct Index {
-    /// Each language of each article, with its length in terms.
+    /// One entry per article and language, with its length in weighted terms.
     texts: Vec<(ArticleHit, f64)>,
-    /// Term → in which texts, and how often.
+    /// The inverted index. Maps each term to pairs of a position in `texts` and the term's weighted frequency there.
     terms: BTreeMap<String, Vec<(usize, f64)>>,
 }
 
@@ -60,7 +63,8 @@ fn as_hiragana(c: &char) -> char {
     }
 }
 
-/// With how much each says of what the text is about, where a word says 1.
+/// Splits `text` into search terms with their weights. A whole word has weight 1, and CJK characters and bigrams have
+/// less.
 fn terms(text: &str, language: &str) -> Vec<(String, f64)> {
     let text = strip_diacritics(&folded(text));
     let words = text.split(|c: char| !c.is_alphanumeric() || is_unspaced(c));
@@ -70,7 +74,7 @@ fn terms(text: &str, language: &str) -> Vec<(String, f64)> {
         let run: Vec<char> = run.chars().collect();
         terms.extend(run.iter().filter(|c| is_han(**c)).map(|c| (c.to_string(), 0.25)));
         for pair in run.windows(2) {
-            // Hiragana are mostly grammar.
+            // Hiragana mostly spell grammatical particles and endings, so they weigh less.
             let weight = [0.5, 0.1, 0.03][pair.iter().filter(|c| is_hiragana(c)).count()];
             terms.push((pair.iter().map(as_hiragana).collect(), weight));
         }
@@ -78,7 +82,8 @@ fn terms(text: &str, language: &str) -> Vec<(String, f64)> {
     terms
 }
 
-/// How much a word of an article counts for another word of a question.
+/// Returns the weight with which the indexed word `known` matches the query word `asked`, or `None` if they are
+/// unrelated. A shared stem gives 0.85, and a likely typo 0.7.
 fn similarity(asked: &str, known: &str) -> Option<f64> {
     let (one, other) = (asked.chars().count(), known.chars().count());
     let (short, long) = (one.min(other), one.max(other));
@@ -136,11 +141,12 @@ impl FromIterator<(String, Article)> for Index {
 }
 
 impl Index {
-    /// The texts that have a term or one like it: how alike, and how often.
+    /// Finds the texts that contain `term` or a similar word. Maps each position in `texts` to the best similarity and
+    /// the weighted frequency.
     fn having(&self, term: &str) -> BTreeMap<usize, (f64, f64)> {
         let mut alike: Vec<_> = self.terms.get(term).map(|texts| (1.0, texts)).into_iter().collect();
         let is_word = term.len() <= WORD_MAX_BYTES && term.chars().all(|c| c.is_alphabetic() && !is_unspaced(c));
-        // The first letter is seldom mistyped, and spares comparing with all the others.
+        // The first letter is rarely mistyped, so only terms that share it are compared.
         if let Some(first) = term.chars().next().filter(|_| is_word) {
             let near = self
                 .terms
@@ -159,7 +165,10 @@ impl Index {
         having
     }
 
-    /// The best first; none when nothing answers it. `language` is the reader's, for questions that do not show theirs.
+    /// Returns up to `limit` articles that match `question`, best match first.
+    ///
+    /// Articles in the question's language rank higher. `language` is used if that language cannot be detected.
+    /// Staff-only articles are included if `internal` is true.
     pub fn search(&self, question: &str, language: &str, internal: bool, limit: usize) -> Vec<ArticleHit> {
         let question = &question[..question.floor_char_boundary(QUESTION_MAX_BYTES)];
         let language = detect(question).unwrap_or(language);
@@ -177,7 +186,7 @@ impl Index {
                 let readable = if text.language == language { 1.0 } else { 0.5 };
                 let (score, share) = scores.entry(at).or_default();
                 *score += weight * likeness * rarity * often * readable;
-                // A word that is the subject of few articles is not drowned by a long question around it.
+                // Boost terms that are central to only a few articles, so that a long query does not dilute them.
                 let is_subject = *weight >= 0.5 && is_rare && count >= TITLE_WEIGHT * likeness;
                 *share += weight * likeness * if is_subject { 2.2 } else { 1.0 };
             }
@@ -196,7 +205,7 @@ impl Index {
 mod tests {
     use super::*;
 
-    /// The scores are those in docs/administrators/knowledge-base.md.
+    /// The expected scores are published in docs/administrators/knowledge-base.md.
     #[test]
     fn questions_with_known_answers() {
         let mut file: BTreeMap<String, Vec<toml::Table>> =
@@ -223,7 +232,8 @@ mod tests {
                 "{question}"
             );
         }
-        // Of 66 with an answer: it is the first, it is among three. Of 10 without: nothing is found.
+        // Scores per language: top-1 hits and top-3 hits of 66 answerable questions, and empty results for 10
+        // unanswerable ones.
         let mut scores: BTreeMap<&str, [usize; 3]> = BTreeMap::new();
         let mut missed = Vec::new();
         for line in include_str!("articles/questions.tsv").lines().skip(1) {

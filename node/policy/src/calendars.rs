@@ -1,10 +1,12 @@
-//! Weekly hours in a time zone and their exceptions become open intervals, before the log, so that replicas cannot disagree
-//! however old their rules of time zones ([`crate::time_zones`]) are.
+//! Expands business hours into absolute open intervals.
 //!
-//! Of clocks that are set forward or back:
+//! A calendar has weekly hours and exceptions in a time zone. It is expanded before it enters the Raft log, so replicas
+//! agree even if their time zone databases ([`crate::time_zones`]) differ.
 //!
-//! - An edge that the clock skips is the moment of the skip: open from 02:30 on a day without 02:00–03:00 is open from the skip.
-//! - An edge that the clock shows twice opens at the first and closes at the second: never an interval in two pieces.
+//! Daylight saving time transitions are handled as follows:
+//!
+//! - A skipped local time resolves to the transition. If 02:00–03:00 is skipped, 02:30 means 03:00.
+//! - A repeated local time opens at its first occurrence and closes at its second, so no interval is split.
 
 use jiff::Timestamp;
 use jiff::civil::{Date, DateTime, Time};
@@ -16,54 +18,57 @@ use routing::settings::{Calendar, CalendarException, CalendarSettings, OpenHours
 use crate::limits::{CALENDAR_DAYS, CALENDAR_DAYS_LEFT};
 use crate::time_zones::{TimeZones, current};
 
-/// Minutes of a day.
+/// The number of minutes in a day, which also denotes midnight as a closing time.
 pub const DAY_MINUTES: u16 = 24 * 60;
 const DAY_MS: u64 = 24 * 3_600_000;
-/// Days of the week, 1–7, as files have them.
+/// The weekday names used in tenant files, from Monday (day 1) to Sunday (day 7).
 pub const WEEKDAYS: [&str; 7] = ["mon", "tue", "wed", "thu", "fri", "sat", "sun"];
 
-/// Why a calendar cannot be made.
+/// An error in a business hours calendar.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CalendarError {
-    /// IANA does not know it.
-    #[error("there is no time zone {0:?}; a name of the IANA data base is wanted, like \"Asia/Tokyo\"")]
+    /// The time zone name is not in the IANA database.
+    #[error("unknown time zone {0:?}; use an IANA name such as \"Asia/Tokyo\"")]
     UnknownZone(String),
-    /// Not of the calendar that people use, or not written as it must be.
-    #[error("{0:?} is not a date; it is written like \"2026-12-31\", or \"12-31\" for every year")]
+    /// An exception's date is malformed or does not exist in the Gregorian calendar.
+    #[error("{0:?} is not a valid date; use a date such as \"2026-12-31\", or \"12-31\" for every year")]
     NoDate(String),
-    /// Twice the same exception.
-    #[error("there are two exceptions for {0}")]
+    /// More than one exception has this date.
+    #[error("duplicate exception for {0}")]
     DateTwice(String),
-    /// Not 1–7.
-    #[error("{0} is not a day of the week; 1 is Monday, 7 is Sunday")]
+    /// The weekday number is outside the range 1 to 7.
+    #[error("invalid weekday {0}; use 1 (Monday) to 7 (Sunday)")]
     NoWeekday(u8),
-    /// Ends before it begins, or after midnight.
-    #[error("{} to {} is not part of a day", clock(*.0), clock(*.1))]
+    /// The time range is empty, reversed or ends after midnight. Holds the start and end in minutes since midnight.
+    #[error("invalid time range {} to {}; the end must be after the start and no later than 24:00", clock(*.0), clock(*.1))]
     NoHours(u16, u16),
-    /// Two parts of one day that overlap.
-    #[error("{0} has hours that overlap")]
+    /// Two time ranges overlap on the named weekday or date.
+    #[error("{0} has overlapping time ranges")]
     Overlap(String),
-    /// More than a limit.
-    #[error("there are {is} {what}; at most {max} are allowed")]
+    /// The calendar has too many weekly time ranges or exceptions.
+    #[error("the calendar has {is} {what}; at most {max} are allowed")]
     TooMany {
-        /// Of what.
+        /// The list that is too long: `weekly hours` or `exceptions`.
         what: &'static str,
-        /// So many.
+        /// The number of entries in the list.
         is: usize,
-        /// At most so many.
+        /// The maximum number of entries.
         max: usize,
     },
-    /// A time that no clock can show.
-    #[error("{0} ms is beyond the calendar")]
+    /// The timestamp, in Unix milliseconds, is outside the supported range of dates.
+    #[error("timestamp {0} ms is outside the supported date range")]
     OutOfRange(Millis),
 }
 
-/// `9:05` of a minute of the day.
+/// Formats a number of minutes since midnight as `HH:MM`.
 pub fn clock(minute: u16) -> String {
     format!("{:02}:{:02}", minute / 60, minute % 60)
 }
 
-/// The IANA time zone of that name; the empty name is UTC.
+/// Looks up an IANA time zone by name. An empty name means UTC.
+///
+/// # Errors
+/// Returns [`CalendarError::UnknownZone`] if no time zone has that name.
 pub fn zone(name: &str) -> Result<TimeZone, CalendarError> {
     zone_by(&current(), name)
 }
@@ -76,17 +81,20 @@ fn zone_by(zones: &TimeZones, name: &str) -> Result<TimeZone, CalendarError> {
     zones.get(name).ok_or_else(unknown)
 }
 
-/// When an exception is.
+/// The date on which a calendar exception, such as a holiday, applies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ExceptionDate {
-    /// `YYYY-MM-DD`.
+    /// A single date, written `YYYY-MM-DD`.
     Once(Date),
-    /// `MM-DD`: month and day of every year.
+    /// A month and day that recur every year, written `MM-DD`.
     Yearly(i8, i8),
 }
 
 impl ExceptionDate {
-    /// Reads what people write.
+    /// Parses `YYYY-MM-DD` or `MM-DD`.
+    ///
+    /// # Errors
+    /// Returns [`CalendarError::NoDate`] if `text` has another format or the date does not exist.
     pub fn parse(text: &str) -> Result<Self, CalendarError> {
         let wrong = || CalendarError::NoDate(text.chars().take(NAME_MAX_BYTES).collect());
         let number = |part: &str, digits: usize| {
@@ -102,7 +110,7 @@ impl ExceptionDate {
                 .map(Self::Once),
             [month, day] => number(month, 2)
                 .zip(number(day, 2))
-                // A leap year, so that 02-29 is one.
+                // Use a leap year so that 02-29 is valid.
                 .and_then(|(month, day)| Date::new(2028, month as i8, day as i8).ok())
                 .map(|date| Self::Yearly(date.month(), date.day())),
             _ => None,
@@ -111,7 +119,7 @@ impl ExceptionDate {
     }
 }
 
-/// Whether it could be made; every reason why not that is found.
+/// Validates a calendar and returns all errors found. The list is empty if the calendar is valid.
 pub fn check(settings: &CalendarSettings) -> Vec<CalendarError> {
     let mut wrong = Vec::new();
     wrong.extend(zone(&settings.time_zone).err());
@@ -152,7 +160,11 @@ fn check_day(hours: &[(u16, u16)], day: impl Fn() -> String) -> Vec<CalendarErro
     wrong
 }
 
-/// A calendar with the hours of a bit more than a year from `now_ms` on.
+/// Builds a calendar with the open intervals from `now_ms` to at most [`CALENDAR_DAYS`] days ahead.
+///
+/// # Errors
+/// Returns the first error that [`check`] finds, or [`CalendarError::OutOfRange`] if a date is outside the supported
+/// range.
 pub fn build(settings: &CalendarSettings, now_ms: Millis) -> Result<Calendar, CalendarError> {
     let (hours, covered_until_ms) = hours(&current(), settings, now_ms, now_ms)?;
     Ok(Calendar {
@@ -163,7 +175,11 @@ pub fn build(settings: &CalendarSettings, now_ms: Millis) -> Result<Calendar, Ca
     })
 }
 
-/// The same calendar with the hours from `from_ms` on made by these rules, and their release. What was before stays.
+/// Recomputes a calendar's open intervals from `from_ms` onward with the time zone database `zones`, and records that
+/// database's release. Earlier intervals are preserved unless they have ended by `now_ms`.
+///
+/// # Errors
+/// Returns an error if the calendar's settings are invalid or a date is outside the supported range.
 pub fn rebuild(
     zones: &TimeZones,
     calendar: &Calendar,
@@ -192,8 +208,14 @@ pub fn rebuild(
     })
 }
 
-/// Makes the open hours and the days of a policy that have none, from `now_ms` on. `in_force`: calendars that are written there as
-/// here, and the days of the same zone, are left without: the state keeps what it has, and the command stays small.
+/// Computes the open intervals of a policy's calendars and the start times of the tenant's days, beginning at `now_ms`.
+///
+/// Calendars and the tenant's time zone are skipped if they are unchanged from the active policy `in_force`. The state
+/// machine then retains their current values, which keeps the command small.
+///
+/// # Errors
+/// Returns the name of the first invalid calendar with its error. If the tenant's time zone is invalid, the name is
+/// `routing`.
 pub fn prepare(policy: &mut Policy, in_force: Option<&Policy>, now_ms: Millis) -> Result<(), (String, CalendarError)> {
     for (id, calendar) in &mut policy.calendars {
         let there = in_force.and_then(|there| there.calendars.get(id));
@@ -211,7 +233,12 @@ pub fn prepare(policy: &mut Policy, in_force: Option<&Policy>, now_ms: Millis) -
     Ok(())
 }
 
-/// More of a calendar's future, when less than half a year of it is left: from where its coverage ends.
+/// Computes further open intervals for a calendar that covers fewer than [`CALENDAR_DAYS_LEFT`] more days.
+///
+/// Returns the new intervals and the new end of coverage, or `None` if there is nothing to add.
+///
+/// # Errors
+/// Returns an error if the calendar's settings are invalid or a date is outside the supported range.
 pub fn extend(
     zones: &TimeZones,
     calendar: &Calendar,
@@ -220,13 +247,14 @@ pub fn extend(
     if calendar.covered_until_ms >= now_ms + CALENDAR_DAYS_LEFT * DAY_MS {
         return Ok(None);
     }
-    // What was never covered, or not for long, has no past to speak of.
+    // If coverage never began or ended long ago, go back no more than two days.
     let from_ms = calendar.covered_until_ms.max(now_ms.saturating_sub(2 * DAY_MS));
     let (hours, until_ms) = hours(zones, &calendar.settings, from_ms, now_ms)?;
     Ok((until_ms > calendar.covered_until_ms).then_some((hours, until_ms)))
 }
 
-/// Open intervals from `from_ms` to the end of the coverage that is counted from `now_ms`, and that end.
+/// Returns the open intervals from `from_ms` onward and the end of their coverage, at most `CALENDAR_DAYS` days after
+/// `now_ms`.
 fn hours(
     zones: &TimeZones,
     settings: &CalendarSettings,
@@ -268,7 +296,7 @@ fn hours(
     Ok((open, until_ms))
 }
 
-/// Ascending.
+/// Returns the sorted opening hours of `day`, in minutes since midnight.
 fn hours_of(
     settings: &CalendarSettings,
     exceptions: &[(ExceptionDate, &CalendarException)],
@@ -288,7 +316,11 @@ fn hours_of(
     hours
 }
 
-/// First moments of the days of a zone, from today's on, for a bit more than a year. Empty for UTC, whose days need no list.
+/// Returns the start time of each local day in a time zone, from today to [`CALENDAR_DAYS`] days ahead. An empty
+/// `zone_name` means UTC, which needs no list and returns an empty one.
+///
+/// # Errors
+/// Returns an error if the time zone is unknown or a date is outside the supported range.
 pub fn day_starts(zone_name: &str, now_ms: Millis) -> Result<Vec<Millis>, CalendarError> {
     if zone_name.is_empty() {
         return Ok(Vec::new());
@@ -296,7 +328,13 @@ pub fn day_starts(zone_name: &str, now_ms: Millis) -> Result<Vec<Millis>, Calend
     days(&current(), zone_name, now_ms, now_ms)
 }
 
-/// The last known start of a day and those that follow, when less than half a year of them is left.
+/// Computes further day start times if `known` ends less than [`CALENDAR_DAYS_LEFT`] days after `now_ms`.
+///
+/// The returned list begins with the last entry of `known`. Returns `None` if no extension is needed, or if that entry
+/// is not the start of a day in the time zone.
+///
+/// # Errors
+/// Returns an error if the time zone is unknown or a date is outside the supported range.
 pub fn extend_days(
     zones: &TimeZones,
     zone_name: &str,
@@ -312,14 +350,18 @@ pub fn extend_days(
     }
 }
 
-/// First moments of the days of a zone, from that of `from_ms` on.
+/// Returns the start time of each local day in a time zone, from the day that contains `from_ms` to [`CALENDAR_DAYS`]
+/// days after `now_ms`.
+///
+/// # Errors
+/// Returns an error if the time zone is unknown or a date is outside the supported range.
 pub fn days(zones: &TimeZones, zone_name: &str, from_ms: Millis, now_ms: Millis) -> Result<Vec<Millis>, CalendarError> {
     let zone = zone_by(zones, zone_name)?;
     let (mut day, last) = (date(&zone, from_ms)?, date(&zone, now_ms + CALENDAR_DAYS * DAY_MS)?);
     let mut starts: Vec<Millis> = Vec::new();
     while day <= last {
         let start_ms = edge(&zone, day, 0, Ambiguity::First)?;
-        // A day that a zone skipped altogether begins when the next one does.
+        // A day that the time zone skipped entirely has the same start as the next day.
         if starts.last() != Some(&start_ms) {
             starts.push(start_ms);
         }
@@ -336,7 +378,7 @@ fn date(zone: &TimeZone, at_ms: Millis) -> Result<Date, CalendarError> {
     Ok(zone.to_datetime(at).date())
 }
 
-/// Days from the moment's day (of UTC) to `day`; below 0 when it is over.
+/// Returns the number of days from the UTC date of `now_ms` to `day`. The result is negative if `day` is in the past.
 pub fn days_until(day: Date, now_ms: Millis) -> i64 {
     let Ok(today) = date(&TimeZone::UTC, now_ms) else {
         return 0;
@@ -348,14 +390,14 @@ fn next(day: Date) -> Result<Date, CalendarError> {
     day.tomorrow().map_err(|_| CalendarError::OutOfRange(Millis::MAX))
 }
 
-/// Which of two moments that a clock shows alike.
+/// The occurrence to use when a local time is repeated because the clocks were set back.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Ambiguity {
     First,
     Second,
 }
 
-/// The moment of a minute of a local day; 1440 is the next midnight.
+/// Converts a minute of a local day to Unix milliseconds. Minute 1440 is the following midnight.
 fn edge(zone: &TimeZone, day: Date, minute: u16, twice: Ambiguity) -> Result<Millis, CalendarError> {
     let out_of_range = |_| CalendarError::OutOfRange(Millis::MAX);
     let (day, minute) = if minute >= DAY_MINUTES {
@@ -371,7 +413,7 @@ fn edge(zone: &TimeZone, day: Date, minute: u16, twice: Ambiguity) -> Result<Mil
         (AmbiguousOffset::Fold { .. }, Ambiguity::Second) => ambiguous.later(),
         (AmbiguousOffset::Gap { .. }, _) => {
             let after = ambiguous.later().map_err(out_of_range)?;
-            // The first moment that is skipped is the skip itself.
+            // `preceding` is exclusive, and `after` equals the transition for the first skipped time.
             let beyond = after
                 .checked_add(jiff::SignedDuration::from_millis(1))
                 .map_err(out_of_range)?;

@@ -1,4 +1,5 @@
-//! What differs between two policies, for people: changed paths with before and after, by names instead of ids.
+//! Human-readable diffs of routing policies: the changed paths with their old and new values, using names instead of
+//! IDs.
 
 use std::collections::BTreeMap;
 
@@ -6,15 +7,15 @@ use serde::Serialize;
 use serde_json::Value;
 use utoipa::ToSchema;
 
-/// One changed path.
+/// A setting that was added, removed or modified.
 #[derive(Clone, Debug, PartialEq, Serialize, ToSchema)]
 pub struct Change {
-    /// `queues.support.offer_timeout_ms`.
+    /// The path of the setting, such as `queues.support.offer_timeout_ms`.
     pub path: String,
-    /// Absent: it was not there.
+    /// The old value. Omitted if the setting was added.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub before: Option<Value>,
-    /// Absent: it is no more.
+    /// The new value. Omitted if the setting was removed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub after: Option<Value>,
 }
@@ -30,8 +31,10 @@ impl std::fmt::Display for Change {
     }
 }
 
-/// The changes from one tree to another, in order of their paths. Lists whose elements have names are compared by name, and a
-/// changed order of them is a change of its own.
+/// Returns the differences between two JSON values, with object keys in sorted order.
+///
+/// Arrays whose elements all have a unique `name` are matched by name, and a reordering is reported as a separate
+/// change.
 pub fn changes(before: &Value, after: &Value) -> Vec<Change> {
     let mut found = Vec::new();
     compare("", Some(before), Some(after), &mut found);
@@ -67,7 +70,7 @@ fn below(path: &str, key: &str) -> String {
     if path.is_empty() { key } else { format!("{path}.{key}") }
 }
 
-/// The elements by their names, if all have one and they differ.
+/// Pairs each element with its `name`. Returns `None` if a name is missing or duplicated.
 fn named(list: &[Value]) -> Option<Vec<(&str, &Value)>> {
     let named: Vec<(&str, &Value)> = list
         .iter()
@@ -114,7 +117,7 @@ fn by_position(path: &str, old: &[Value], new: &[Value], found: &mut Vec<Change>
     }
 }
 
-/// The tree with names in the place of ids, in keys and in texts.
+/// Returns a copy of `tree` with IDs replaced by their entries in `names`, in both object keys and string values.
 pub fn with_names(tree: &Value, names: &BTreeMap<String, String>) -> Value {
     let name = |text: &str| names.get(text).cloned().unwrap_or_else(|| text.to_owned());
     match tree {
@@ -139,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn only_what_differs_is_said_by_path() {
+    fn changes_are_reported_by_path() {
         let before = json!({
             "queues": { "que_1": { "name": "support", "offer_timeout_ms": 20000, "rings": [{ "after": 1 }, { "after": 2 }] } },
             "rules": [{ "name": "a", "when": "x" }, { "name": "b", "when": "y" }, { "name": "c", "when": "z" }],

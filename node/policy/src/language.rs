@@ -1,7 +1,8 @@
-//! The language of a short message: English, German, Spanish, Japanese, Chinese or Korean, or unknown.
+//! Language detection for short messages in English, German, Spanish, Japanese, Chinese and Korean.
 //!
-//! Detectors that count letter sequences need a sentence or two, and are sure of themselves with less. Here the script decides where it can, and
-//! common words where it cannot; names of products, numbers and punctuation say nothing. A wrong team costs more than none, so doubt is `None`.
+//! N-gram detectors need a sentence or two and are overconfident on shorter input. This detector uses the script where
+//! possible and lists of common words otherwise. It ignores numbers and most punctuation. Routing by the wrong language
+//! is worse than routing by none, so uncertain input gives `None`.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::LazyLock;
@@ -9,14 +10,14 @@ use std::sync::LazyLock;
 use encoding_rs::{BIG5, Encoding, GBK, SHIFT_JIS};
 use icu_normalizer::ComposingNormalizerBorrowed;
 
-/// Of a long mail, the beginning tells.
+/// The length of the prefix that detection examines.
 const READ_MAX_BYTES: usize = 2_000;
-/// Other lists in `words.txt` are there so that their languages are not taken for these.
+/// The Latin-script languages that can be detected. The other lists in `words.txt` only prevent false matches.
 const LATIN: [&str; 3] = ["en", "de", "es"];
-/// Particles and pronouns of Chinese that Japanese has as characters, but hardly without kana.
+/// Chinese particles and pronouns that rarely occur in Japanese text without kana.
 const CHINESE: &str = "我你您他她們嗎呢吧啊這那哪很沒麼幫";
 
-/// Word → the lists that have it.
+/// A map from each word to the languages whose lists contain it.
 static WORDS: LazyLock<HashMap<&str, BTreeSet<&str>>> = LazyLock::new(|| {
     let mut words: HashMap<_, BTreeSet<_>> = HashMap::new();
     for (list, word) in lists() {
@@ -33,7 +34,7 @@ fn lists() -> impl Iterator<Item = (&'static str, &'static str)> {
     lines.flat_map(|(list, words)| words.split(' ').map(move |word| (list, word)))
 }
 
-/// Whether a word says nothing of what a text in this language is about.
+/// Returns whether `word` is a stop word in `language`.
 pub(crate) fn is_stop_word(language: &str, word: &str) -> bool {
     static STOP: LazyLock<BTreeSet<(&str, &str)>> = LazyLock::new(|| {
         lists()
@@ -43,17 +44,18 @@ pub(crate) fn is_stop_word(language: &str, word: &str) -> bool {
     STOP.contains(&(language, word))
 }
 
-/// Full-width letters and half-width katakana as the usual ones (NFKC).
+/// Applies Unicode NFKC normalization, which converts full-width letters and half-width katakana to their standard
+/// forms.
 pub(crate) fn normalize_width(text: &str) -> String {
     ComposingNormalizerBorrowed::new_nfkc().normalize(text).into_owned()
 }
 
-/// A text as it is compared: in one width, without capitals.
+/// Normalizes text for comparison by applying Unicode NFKC and converting to lowercase.
 pub fn folded(text: &str) -> String {
     normalize_width(text).to_lowercase()
 }
 
-/// As people type who are in a hurry: without accents and apostrophes.
+/// Removes apostrophes and the acute accents of vowels, which users often omit.
 pub(crate) fn strip_diacritics(folded: &str) -> String {
     let letters = folded.chars().filter(|c| !matches!(c, '\'' | '’'));
     let plain = |c| match c {
@@ -67,12 +69,15 @@ pub(crate) fn strip_diacritics(folded: &str) -> String {
     letters.map(plain).collect()
 }
 
-/// Whether it is written like `ja` or `pt-BR`.
+/// Returns whether `text` looks like a language code such as `ja` or `pt-BR`: 2 to 12 ASCII letters, digits or hyphens.
 pub fn is_code(text: &str) -> bool {
     (2..=12).contains(&text.len()) && text.chars().all(|c| c.is_ascii_alphanumeric() || c == '-')
 }
 
-/// Of texts by language: the one in this language, else in English, else any.
+/// Selects a translation from a map keyed by language code.
+///
+/// Tries `language`, its base language (`pt` for `pt-BR`), English, and finally the first entry. Returns `None` if the
+/// map is empty.
 pub fn pick<'a>(texts: &'a BTreeMap<String, String>, language: &str) -> Option<&'a str> {
     let wanted = [language, language.split('-').next().unwrap_or_default(), "en"];
     let found = wanted.into_iter().find_map(|code| texts.get(code));
@@ -91,12 +96,12 @@ pub(crate) fn is_hangul(c: char) -> bool {
     matches!(c, '\u{1100}'..='\u{11ff}' | '가'..='힣')
 }
 
-/// Of a script whose words are not told apart by spaces.
+/// Returns whether `c` is a CJK character. Words in these scripts cannot be split reliably at spaces.
 pub(crate) fn is_unspaced(c: char) -> bool {
     is_kana(c) || is_han(c) || is_hangul(c) || c == 'ー'
 }
 
-/// Whether a message asks nothing yet: it only greets, or is too short for a question.
+/// Returns whether a message is only a greeting, or is too short (at most five characters) to be a question.
 pub fn is_greeting(text: &str) -> bool {
     const TOO_SHORT: usize = 5;
     const WORDS: &str = "hello hi hey there good morning afternoon evening day hallo guten morgen tag abend hola buenos buenas \
@@ -107,12 +112,12 @@ pub fn is_greeting(text: &str) -> bool {
     text.chars().count() <= TOO_SHORT || words.all(|word| word.is_empty() || WORDS.split(' ').any(|one| one == word))
 }
 
-/// Its code by ISO 639-1; `None`: unknown.
+/// Detects the language of `text` and returns its ISO 639-1 code, or `None` if it is uncertain or unsupported.
 pub fn detect(text: &str) -> Option<&'static str> {
     let text = folded(&text[..text.floor_char_boundary(READ_MAX_BYTES)]);
     let count = |is: fn(char) -> bool| text.chars().filter(|c| is(*c)).count();
     let (kana, hangul, han) = (count(is_kana), count(is_hangul), count(is_han));
-    // Addresses are made of English words, whoever writes them.
+    // Skip email addresses and URLs, which contain English words in messages of any language.
     let parts = text.split(|c: char| c.is_whitespace() || c >= '\u{3000}');
     let latin: Vec<&str> = parts
         .filter(|part| !part.contains('@') && !part.contains("://"))
@@ -124,7 +129,7 @@ pub fn detect(text: &str) -> Option<&'static str> {
         .filter(|word| !is_stop_word("any", word))
         .collect();
     let by_words = by_words(&words, &latin);
-    // A sentence that quotes a foreign word or has a name below it has grammar of its own, which a product's name has not.
+    // Count stop words to tell a Latin-script sentence that quotes CJK text from a CJK sentence with a product name.
     let grammar = by_words.map_or(0, |language| {
         words.iter().filter(|word| is_stop_word(language, word)).count()
     });
@@ -152,12 +157,12 @@ fn by_words(words: &[&str], text: &str) -> Option<&'static str> {
     *votes.entry("es").or_default() += usize::from(text.contains(['¿', '¡']));
     let (best, most) = votes.iter().max_by_key(|(_, votes)| **votes)?;
     let is_alone = votes.values().filter(|votes| *votes == most).count() == 1;
-    // Any language has a word that is also one of these.
+    // Require enough matches, because any language shares a few words with these lists.
     let is_enough = *most > 0 && (most * 2 >= words.len() || (*most >= 3 && most * 3 >= words.len()));
     (is_alone && is_enough && LATIN.contains(best)).then_some(*best)
 }
 
-/// Of a word that is in no list.
+/// Guesses the language of an unlisted word from its letters and suffix.
 fn by_form(word: &str) -> Option<&'static str> {
     let ends = |endings: &[&str]| word.len() > 6 && endings.iter().any(|ending| word.ends_with(ending));
     match word {
@@ -169,7 +174,8 @@ fn by_form(word: &str) -> Option<&'static str> {
     }
 }
 
-/// Without kana. The countries have simplified their characters differently, and their old encodings list those in common use.
+/// Distinguishes Japanese from Chinese in text without kana. The two simplified their characters differently, and each
+/// legacy encoding lists the characters in common use.
 fn by_characters(text: &str) -> Option<&'static str> {
     let is_all_in = |encoding: &'static Encoding, first: std::ops::RangeInclusive<u8>, second_min: u8| {
         text.chars().filter(|c| is_han(*c) && *c != '々').all(|c| {
@@ -196,7 +202,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_greeting_is_no_question_unless_one_follows() {
+    fn greeting_followed_by_a_question_is_not_a_greeting() {
         for text in [
             "",
             "Hello!",
@@ -212,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn where_published_detectors_are_wrong() {
+    fn detects_messages_that_ngram_detectors_misclassify() {
         for (text, language) in [
             ("Google Playで課金した分を返金してほしい", Some("ja")),
             ("在吗？？？", Some("zh")),
@@ -225,9 +231,9 @@ mod tests {
         }
     }
 
-    /// The scores are those in docs/administrators/ai.md.
+    /// The expected scores are published in docs/administrators/ai.md.
     #[test]
-    fn five_hundred_short_messages() {
+    fn accuracy_on_500_short_messages() {
         let (mut right, mut unknown, mut wrong) = (0, Vec::new(), Vec::new());
         for (language, text) in include_str!("language/messages.tsv")
             .lines()

@@ -1,12 +1,12 @@
-//! How far calendars reach. Those of the replicated state are in [`routing::limits`].
+//! Limits for calendars and time zones. The limits of the replicated state are in [`routing::limits`].
 
 use std::time::Duration;
 
-/// Days ahead for which calendars and the tenant's days are made.
+/// The number of days ahead for which business hours and day boundaries are precomputed.
 pub const CALENDAR_DAYS: u64 = 400;
-/// When less than so many days are left, more are made.
+/// The number of remaining precomputed days below which a calendar is extended.
 pub const CALENDAR_DAYS_LEFT: u64 = 200;
-/// Between looks at the host's rules of time zones.
+/// The interval between checks for a newer time zone database on the host.
 pub const TIME_ZONES_CHECK_INTERVAL: Duration = Duration::from_secs(300);
 
 const _: () = assert!(CALENDAR_DAYS_LEFT < CALENDAR_DAYS);

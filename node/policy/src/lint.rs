@@ -1,10 +1,11 @@
-//! What is wrong with a policy although every part of it is well-formed: rules that nobody can satisfy, loops, settings that
-//! never come to pass.
+//! Finds problems in well-formed routing policies, such as unsatisfiable rules, escalation loops and settings with no
+//! effect.
 //!
-//! An **error** is what would strand conversations or cannot have been meant: a policy with one is refused when it is saved. A
-//! **warning** is what may be meant. Codes are stable. Pure: the same policy, agents and moment give the same findings, sorted.
+//! An **error** would make conversations unroutable or cannot be intentional, and prevents the policy from being saved.
+//! A **warning** may be intentional. Finding codes are stable. The same policy, agents and time always give the same
+//! sorted findings.
 //!
-//! Without agents (a policy file, a tenant that has none yet) what depends on them is left out.
+//! Checks that depend on agents are skipped if there are none, as in a policy file or a new tenant.
 
 mod agents;
 mod calendars;
@@ -28,80 +29,81 @@ pub use unroutable::{RoutingSetup, find_unroutable, reduces_eligibility};
 
 use crate::tenant_file::LineIndex;
 
-/// How bad it is.
+/// The severity of a lint finding.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Severity {
-    /// Refused when the policy is saved.
+    /// The policy cannot be saved until the problem is fixed.
     Error,
-    /// May be meant.
+    /// The configuration is suspicious but may be intentional, and can be saved.
     Warning,
 }
 
-/// What a finding is about.
+/// The part of the configuration that a lint finding refers to.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum FindingSubject {
-    /// What holds for all.
+    /// The tenant-wide routing settings.
     Routing,
-    /// A calendar.
+    /// The business hours calendar with this ID.
     Calendar(CalendarId),
-    /// A skill.
+    /// The skill with this name.
     Skill(SkillName),
-    /// A queue.
+    /// The queue with this ID.
     Queue(QueueId),
-    /// An agent.
+    /// The agent with this ID.
     Agent(AgentId),
-    /// A rule, by its place, and one of its parts.
+    /// A routing rule, by zero-based index. The second value is the index of a part if the finding concerns one part of
+    /// a weighted split.
     Rule(usize, Option<usize>),
-    /// What no rule matches.
+    /// The fallback, which routes conversations that match no rule.
     Fallback,
     /// A channel account, by its position among the accounts and its name.
     Channel(usize, String),
 }
 
-/// Where a finding is.
+/// The location of a lint finding in the configuration.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct FindingLocation {
-    /// In what.
+    /// The queue, rule or other object that has the problem.
     pub thing: FindingSubject,
-    /// Which setting of it, as a tenant file calls it; empty: all of it.
+    /// The setting's key as written in a tenant file. Empty if the finding concerns the whole object.
     pub key: &'static str,
-    /// Which step of that setting.
+    /// The zero-based index of the affected element, if the setting is a list such as `escalations`.
     pub step: Option<usize>,
 }
 
-/// One finding.
+/// An error or warning reported by the policy linter.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
-    /// How bad.
+    /// Whether the finding is an error or a warning.
     pub severity: Severity,
-    /// Stable, snake_case.
+    /// A stable snake_case identifier of the check, such as `rule_unsatisfiable`.
     pub code: &'static str,
-    /// Where.
+    /// The location of the problem in the configuration.
     pub spot: FindingLocation,
-    /// The thing by its name: ``queue `support` ``.
+    /// A label for the affected object, such as ``queue `support` ``.
     pub of: String,
-    /// What is wrong, and what would be right.
+    /// A description of the problem and, where possible, how to fix it.
     pub message: String,
 }
 
-/// A finding as files and programs see it.
+/// An error or warning reported by the policy linter.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct FindingBody {
-    /// How bad.
+    /// Whether the finding is an error or a warning.
     pub severity: Severity,
-    /// Stable, snake_case.
+    /// A stable snake_case identifier of the check.
     #[schema(value_type = String, example = "rule_unsatisfiable")]
     pub code: &'static str,
-    /// The thing by its name.
+    /// The kind and name of the affected object.
     #[schema(example = "queue `support`")]
     pub of: String,
-    /// JSON pointer into the policy.
+    /// A JSON Pointer to the affected part of the policy.
     #[schema(example = "/queues/que_0192e4a5b6c77d8e9f00112233445566/escalations/0")]
     pub pointer: String,
-    /// What is wrong, and what would be right.
+    /// A description of the problem and, where possible, how to fix it.
     pub message: String,
-    /// Line of the file, if it is from one.
+    /// The line number, if the policy was read from a file.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub line: Option<usize>,
 }
@@ -120,7 +122,7 @@ impl fmt::Display for FindingBody {
 }
 
 impl Finding {
-    /// For those who have the policy from the API.
+    /// Converts the finding to its API representation, without a line number.
     pub fn to_body(&self) -> FindingBody {
         FindingBody {
             severity: self.severity,
@@ -132,7 +134,10 @@ impl Finding {
         }
     }
 
-    /// For those who have it from a file, whose ids are positions ([`crate::tenant_file::TenantFile::standalone_plan`]).
+    /// Converts the finding to its API representation, with its line number in the tenant file.
+    ///
+    /// The linted policy must come from [`crate::tenant_file::TenantFile::standalone_plan`], whose IDs are positions in
+    /// the file.
     pub fn to_body_with_line(&self, places: &LineIndex) -> FindingBody {
         FindingBody {
             line: places.line(&self.spot.path()),
@@ -142,7 +147,7 @@ impl Finding {
 }
 
 impl FindingLocation {
-    /// JSON pointer into the policy as the API has it.
+    /// Returns a JSON Pointer to this location in the API representation of the policy.
     pub fn pointer(&self) -> String {
         let thing = match &self.thing {
             FindingSubject::Routing => "/routing".to_owned(),
@@ -169,7 +174,7 @@ impl FindingLocation {
         format!("{thing}/{key}{step}")
     }
 
-    /// Path in a tenant file.
+    /// Returns the path of this location in a tenant file, such as `queue[0].rings[1]`.
     fn path(&self) -> String {
         let thing = match &self.thing {
             FindingSubject::Routing => "routing".to_owned(),
@@ -192,10 +197,13 @@ impl FindingLocation {
     }
 }
 
-/// Agents as the linter wants them.
+/// The settings of a tenant's agents, by agent ID.
 pub type Agents = BTreeMap<AgentId, AgentSettings>;
 
-/// Looks at everything. `now_ms` is for holidays that are over.
+/// Checks a policy and returns the findings, with errors first.
+///
+/// `now_ms` is the current Unix time, used for calendar checks. Checks that depend on agents are skipped if `agents` is
+/// empty.
 pub fn lint(policy: &Policy, agents: &Agents, now_ms: Millis) -> Vec<Finding> {
     let mut look = Linter::new(policy, agents);
     look.rules();
@@ -212,12 +220,12 @@ pub fn lint(policy: &Policy, agents: &Agents, now_ms: Millis) -> Vec<Finding> {
     look.found
 }
 
-/// Whether there is an error among them.
+/// Returns whether any finding is an error, which means that the policy must be rejected.
 pub fn refused(findings: &[Finding]) -> bool {
     findings.iter().any(|finding| finding.severity == Severity::Error)
 }
 
-/// A look at a policy.
+/// The inputs and accumulated findings of one lint run.
 struct Linter<'a> {
     policy: &'a Policy,
     agents: &'a Agents,
@@ -225,7 +233,7 @@ struct Linter<'a> {
     found: Vec<Finding>,
 }
 
-/// The spot of a whole thing, or of a setting of it.
+/// Returns the location of a setting, or of the whole object if `key` is empty.
 fn spot(thing: FindingSubject, key: &'static str) -> FindingLocation {
     FindingLocation { thing, key, step: None }
 }
@@ -298,7 +306,7 @@ impl<'a> Linter<'a> {
         }
     }
 
-    /// `` `support` ``
+    /// Returns the queue's name in backticks, or its ID if the queue is unknown.
     fn queue_name(&self, id: QueueId) -> String {
         match self.policy.queues.get(&id) {
             Some(queue) => format!("`{}`", queue.name),
@@ -310,8 +318,8 @@ impl<'a> Linter<'a> {
         self.members.get(&queue).map_or(&[], Vec::as_slice)
     }
 
-    /// Whether somebody of the queue may serve who asks for this, at the latest when everything has been relaxed and every ring
-    /// is open.
+    /// Returns whether any agent in the queue meets the `required` skills once all relaxations apply and all rings are
+    /// open.
     fn can_serve(&self, queue: QueueId, settings: &QueueSettings, required: &[Requirement]) -> bool {
         let relaxed = relaxed(settings, required);
         self.members(queue).iter().any(|(agent, how)| {
@@ -323,7 +331,7 @@ impl<'a> Linter<'a> {
     }
 }
 
-/// What is left of the required skills after the last step of relaxation.
+/// Returns the skill requirements that remain after the queue's last relaxation step.
 fn relaxed(settings: &QueueSettings, required: &[Requirement]) -> Vec<Requirement> {
     let mut left = required.to_vec();
     for step in &settings.relaxations {

@@ -1,4 +1,5 @@
-//! Expressions over JSON: what the resource of a channel says of the messages of its provider. They are CEL, like those of rules.
+//! CEL expressions over JSON values, used by channel accounts, integrations and flows to build requests and read
+//! responses.
 
 use std::collections::HashMap;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -10,43 +11,45 @@ use serde_json::{Number, Value};
 
 use crate::rules::{RuleError, compile_over, without_values};
 
-/// One expression.
+/// A compiled CEL (Common Expression Language) expression that maps JSON inputs to a JSON value.
 #[derive(Debug)]
 pub struct Mapping(Program);
 
 impl Mapping {
-    /// Over these variables.
+    /// Compiles an expression that may refer to the given `variables`.
     ///
     /// # Errors
-    /// It is no such expression: where, and what would be right.
+    /// Returns an error if the expression has invalid syntax, uses an unknown variable or function, or exceeds the size
+    /// and complexity limits.
     pub fn new(text: &str, variables: &[&str]) -> Result<Self, RuleError> {
         compile_over(text, variables).map(Self)
     }
 
-    /// Whether what it gives depends on a variable.
+    /// Returns whether the expression refers to the variable `name`.
     pub fn uses(&self, name: &str) -> bool {
         self.0.references().has_variable(name)
     }
 
-    /// What it gives.
+    /// Evaluates the expression with the given variable names and values.
     ///
     /// # Errors
-    /// Something in it is not there, or of another kind; in words without values, which are customers' data.
+    /// Returns a message if evaluation fails, for example on a missing key or a type mismatch. The message omits the
+    /// values, which may be customer data.
     pub fn of(&self, values: &[(&str, &Value)]) -> Result<Value, String> {
         let mut context = Context::default();
         for (name, value) in values {
             context.add_variable_from_value(*name, into(value));
         }
-        // The interpreter is not ours.
+        // A panic in the third-party interpreter must fail only this expression.
         let result = catch_unwind(AssertUnwindSafe(|| self.0.execute(&context)));
         let result = result.map_err(|_| "the interpreter panicked".to_owned())?;
         Ok(out_of(&result.map_err(|error| without_values(&error))?))
     }
 
-    /// A text that it gives; numbers are written, and nothing is none.
+    /// Evaluates the expression to a string. `null` becomes `None`, and other non-string values are formatted as JSON.
     ///
     /// # Errors
-    /// As [`Self::of`].
+    /// Returns a message if evaluation fails, as [`Self::of`] does.
     pub fn text(&self, values: &[(&str, &Value)]) -> Result<Option<String>, String> {
         Ok(match self.of(values)? {
             Value::String(text) => Some(text),
@@ -104,7 +107,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn json_goes_in_and_comes_out() {
+    fn expressions_map_json_values() {
         let event = json!({ "from": { "id": 81_900_000_001_u64 }, "kinds": ["text", "photo"], "text": "納期は？" });
         let of = |text: &str| Mapping::new(text, &["event"]).unwrap().of(&[("event", &event)]);
         assert_eq!(of("event"), Ok(event.clone()));

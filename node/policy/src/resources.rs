@@ -1,5 +1,7 @@
-//! What resources say, kind by kind. A kind is a file of its own here and a line in [`KINDS`]: its routes, its place in the API's
-//! description and in tenant files follow from its type.
+//! The types of a tenant's configuration resources, such as webhooks, bots and canned responses.
+//!
+//! Each kind has its own submodule and an entry in [`KINDS`]. Its REST routes, OpenAPI schema and tenant file syntax
+//! are derived from its type.
 
 use std::borrow::Cow;
 
@@ -60,7 +62,7 @@ pub use webhook::Webhook;
 pub use webrtc::WebRtc;
 pub use widget::{ProactiveMessage, Widget, WidgetField, WidgetFieldType, WidgetPosition, WidgetVisibility};
 
-/// Every kind; what names others stands behind them.
+/// All resource kinds, ordered so that each kind comes after the kinds that it can refer to.
 pub const KINDS: [Kind; 20] = [
     Kind::of::<CannedResponse>(),
     Kind::of::<Disposition>(),
@@ -84,29 +86,31 @@ pub const KINDS: [Kind; 20] = [
     Kind::of::<Widget>(),
 ];
 
-/// A type that resources of one kind have.
+/// The body of a named configuration resource, such as a webhook or a canned response.
 pub trait Resource: ToSchema + Serialize + DeserializeOwned + 'static {
-    /// In URLs and in files: `[[canned_response]]`.
+    /// The name of the resource kind in URLs and tenant files, such as `canned_response`.
     const KIND: &'static str;
 
-    /// Whether agents and supervisors read them.
+    /// Whether agents and supervisors may read resources of this kind.
     const STAFF_READABLE: bool = false;
 
-    /// Fields that go in and never come out.
+    /// The names of write-only fields, which the API never returns.
     const HIDDEN: &'static [&'static str] = &[];
 
-    /// What it names: that must be there, and stays.
+    /// Returns the queues and resources that this resource refers to. They must exist, and cannot be deleted while it
+    /// refers to them.
     fn needs(&self) -> Vec<Needed> {
         Vec::new()
     }
 
-    /// What is wrong beyond what the schema can say: the field, and why.
+    /// Checks constraints that the schema cannot express. Returns the invalid field's name and an error message, or
+    /// `None` if the resource is valid.
     fn validation_error(&self) -> Option<(&'static str, String)> {
         None
     }
 }
 
-/// The resource of this type and name.
+/// Returns the ID of the resource of type `T` with the given name.
 pub fn id_of<T: Resource>(name: &str) -> ResourceId {
     ResourceId {
         kind: T::KIND.to_owned(),
@@ -114,20 +118,21 @@ pub fn id_of<T: Resource>(name: &str) -> ResourceId {
     }
 }
 
-/// A kind of resource.
+/// A type-erased description of a [`Resource`] type, for code that handles all resource kinds.
 #[derive(Clone, Copy)]
 pub struct Kind {
-    /// In URLs and in files.
+    /// The name of the kind in URLs and tenant files, such as `canned_response`.
     pub word: &'static str,
-    /// The name of its schema.
+    /// Returns the name of the kind's OpenAPI schema.
     pub type_name: fn() -> Cow<'static, str>,
-    /// Its schema, and all that it refers to.
+    /// Appends the kind's OpenAPI schema and all schemas that it refers to.
     pub schemas: fn(&mut Vec<(String, RefOr<Schema>)>),
-    /// Whether agents and supervisors read them.
+    /// Whether agents and supervisors may read resources of this kind.
     pub for_staff: bool,
-    /// Fields that go in and never come out.
+    /// The names of write-only fields, which the API never returns.
     pub hidden: &'static [&'static str],
-    /// What a resource names: that must be there.
+    /// Returns the queues and resources that a JSON body refers to. The list is empty if the body cannot be
+    /// deserialized.
     pub needs: fn(&Value) -> Vec<Needed>,
     read: fn(&Item, &dyn Names, &mut Vec<ValidationError>) -> Option<ResourceContent>,
 }
@@ -158,12 +163,13 @@ impl Kind {
         }
     }
 
-    /// The kind of this word.
+    /// Looks up a resource kind by its name in URLs and tenant files.
     pub fn named(word: &str) -> Option<Self> {
         KINDS.into_iter().find(|kind| kind.word == word)
     }
 
-    /// Reads a resource. What is `None` has at least one new fault.
+    /// Validates `item` as a resource of this kind and returns its JSON body and references. If it is invalid, appends
+    /// at least one error to `faults` and returns `None`.
     pub fn read(&self, item: &Item, names: &dyn Names, faults: &mut Vec<ValidationError>) -> Option<ResourceContent> {
         (self.read)(item, names, faults)
     }
@@ -178,7 +184,7 @@ mod tests {
     use crate::schema_reader::{NoNames, json_tree};
 
     #[test]
-    fn a_resource_says_what_it_names() {
+    fn resource_reports_its_references() {
         let queue = QueueId(5);
         let said = json!({"text": "Good day, {{ customer }}.", "queues": [queue]});
         let mut faults = Vec::new();

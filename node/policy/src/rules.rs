@@ -1,10 +1,17 @@
-//! Classification: ordered rules over what a conversation brings with it. Evaluated before the log; what comes out
-//! is carried in the command, so that replicas replay the result and never the rule.
+//! Evaluates routing rules to classify a conversation into queues, a priority and skill requirements.
 //!
-//! A rule's `when` is a CEL expression over `attributes` (a map of the conversation's attributes), `trusted` (those of them that a signed
-//! token or staff say, [`protocol::attribute::origin`]), `channel` and `customer` (texts). The first rule that gives `true` wins. A rule that asks for an attribute that is not there does
-//! not match (`has(attributes.x)` asks first); one whose evaluation fails otherwise does not match either, and is
-//! counted. Programs are bounded when they are saved ([`check`]): size, depth, and loops within loops.
+//! Rules are evaluated before a command enters the Raft log. The command carries the result, so replicas never evaluate
+//! rules.
+//!
+//! A rule's `when` is a CEL expression with these variables:
+//!
+//! - `attributes`: a map of the conversation's attributes.
+//! - `trusted`: the attributes set by a signed token or by staff ([`protocol::attribute::origin`]).
+//! - `channel` and `customer`: strings.
+//!
+//! The first rule that returns `true` applies. A rule that reads a missing attribute does not match, and
+//! `has(attributes.x)` tests for presence. A rule that fails for another reason does not match either, and is reported
+//! in [`Classified::failed`]. When a rule is saved, [`check()`] limits its size and depth and rejects nested loops.
 
 mod check;
 
@@ -30,58 +37,58 @@ pub(crate) use check::{check_expression, compile_over, without_values};
 /// The capacity of the cache of compiled programs.
 const PROGRAM_CACHE_CAPACITY: u64 = 4_096;
 
-/// What rules may look at.
+/// The conversation data available to routing rules.
 #[derive(Clone, Copy, Debug)]
 pub struct RuleContext<'a> {
     /// The conversation's attributes.
     pub attributes: &'a BTreeMap<String, Value>,
-    /// Its tags. Rules see each as the trusted attribute `tag.NAME`.
+    /// The conversation's tags. Rules see each as the trusted attribute `tag.NAME`.
     pub tags: &'a BTreeSet<String>,
-    /// Its channel.
+    /// The conversation's channel, which rules see as the string `channel`.
     pub channel: &'a Channel,
-    /// Its customer.
+    /// The customer's ID, which rules see as the string `customer`.
     pub customer: &'a CustomerId,
 }
 
-/// What the start request asks for by itself; it goes over what the rules give.
+/// Routing options in the request that starts a conversation. They override or extend the result of the routing rules.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RoutingOverrides {
-    /// Instead of the rules' queues, if not empty.
+    /// Queues that replace those chosen by the rules. Empty means no override.
     pub queues: Vec<QueueId>,
-    /// Instead of the rules' priority.
+    /// A priority that replaces the one chosen by the rules.
     pub priority: Option<u8>,
-    /// Beside the rules'; of two levels the higher counts.
+    /// Required skills to add to those from the rules. If both name a skill, the higher level applies.
     pub required: Vec<Requirement>,
-    /// Beside the rules'.
+    /// Preferred skills to add to those from the rules. If both name a skill, the higher level applies.
     pub preferred: Vec<Requirement>,
-    /// Instead of the rules'.
+    /// A preferred agent that replaces the one chosen by the rules.
     pub preferred_agent: Option<Preference>,
 }
 
-/// The result of classification.
+/// The result of evaluating routing rules for a conversation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Classified {
-    /// For the command.
+    /// The queues, priority and skill requirements to route the conversation with.
     pub classification: Classification,
-    /// Rules that failed on the way, with what went wrong.
+    /// The name and error message of each rule that failed to evaluate.
     pub failed: Vec<(String, String)>,
 }
 
-/// Why there is no classification.
+/// An error that prevents routing rules from classifying a conversation.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ClassifyError {
-    /// No rule matched, there is no fallback, and no queue was asked for.
+    /// No rule matched, the tenant has no fallback, and the request named no queue.
     #[error("no rule matches, and the tenant has no fallback queue")]
     NothingMatches,
-    /// Rules and wishes together ask for too much.
-    #[error("rules and request together ask for {0} skills; at most {REQUIREMENTS_MAX} are allowed")]
+    /// The rules and the request together specify too many required and preferred skills. Holds the count.
+    #[error("the routing rules and the request specify {0} skills in total; at most {REQUIREMENTS_MAX} are allowed")]
     TooManyRequirements(usize),
-    /// Too many queues were asked for.
-    #[error("{0} queues are named; at most {ADMISSION_QUEUES_MAX} are allowed")]
+    /// The rule or the request specifies too many queues. Holds the count.
+    #[error("{0} queues are specified; at most {ADMISSION_QUEUES_MAX} are allowed")]
     TooManyQueues(usize),
 }
 
-/// Classifies, with a cache of compiled programs. One per node.
+/// An evaluator of routing rules that caches compiled CEL programs. Each node shares one instance.
 pub struct Classifier {
     env: Arc<Env>,
     programs: Cache<String, Option<Arc<Program>>>,
@@ -96,14 +103,17 @@ impl Default for Classifier {
     }
 }
 
-/// The draw that decides between the parts of a split: it follows from the conversation's id, so that whoever classifies it again
-/// finds the same part.
+/// Returns the pseudorandom number that selects a part of a weighted split. It is derived from the conversation ID, so
+/// reclassifying a conversation selects the same part.
 pub fn split_draw(conversation: ConversationId) -> u64 {
     const SPLITS: u64 = 0x73_706c_6974;
     SplitMix64::new(conversation.0 as u64 ^ (conversation.0 >> 64) as u64 ^ SPLITS).draw()
 }
 
-/// How a conversation begins that no rule matches: as the tenant says; in its only queue, if it has said nothing, by rules or otherwise.
+/// Returns the classification for conversations that match no rule.
+///
+/// This is the configured fallback `said`, if there is one. A tenant with no rules and exactly one queue falls back to
+/// that queue. Otherwise the result is `None`.
 pub fn fallback(
     rules: &[Rule],
     said: Option<&Classification>,
@@ -121,13 +131,20 @@ pub fn fallback(
     said.cloned().or_else(only)
 }
 
-/// [`fallback`], of a policy.
+/// Returns a policy's classification for conversations that match no rule. See [`fallback`].
 pub fn fallback_of(policy: &Policy) -> Option<Classification> {
     fallback(&policy.rules, policy.fallback.as_ref(), policy.queues.keys().copied())
 }
 
 impl Classifier {
-    /// Evaluates the rules in order. `draw` decides between the parts of a split: [`split_draw`].
+    /// Classifies a conversation with the first matching rule or the fallback, and then applies the overrides in
+    /// `wishes`.
+    ///
+    /// `draw` selects a part of a weighted split. Obtain it from [`split_draw`].
+    ///
+    /// # Errors
+    /// Returns an error if no rule, fallback or override provides a queue, or if the result has too many queues or
+    /// skills.
     pub fn classify(
         &self,
         rules: &[Rule],
@@ -184,12 +201,15 @@ impl Classifier {
     }
 
     fn matches(&self, rule: &Rule, context: &Context<'_, '_>) -> Result<bool, String> {
-        let program = self.program(&rule.when).ok_or("it does not compile")?;
-        // The interpreter is not ours: a panic in it must not take more than this rule with it.
+        let program = self.program(&rule.when).ok_or("the expression does not compile")?;
+        // A panic in the third-party interpreter must fail only this rule.
         let result = catch_unwind(AssertUnwindSafe(|| program.execute(context)));
         match result.map_err(|_| "the interpreter panicked".to_owned())? {
             Ok(cel::Value::Bool(truth)) => Ok(truth),
-            Ok(other) => Err(format!("it gives {}, not true or false", other.type_of())),
+            Ok(other) => Err(format!(
+                "the expression returns {} instead of a boolean",
+                other.type_of()
+            )),
             Err(ExecutionError::NoSuchKey(_)) => Ok(false),
             Err(error) => Err(check::without_values(&error)),
         }
@@ -201,7 +221,7 @@ impl Classifier {
     }
 }
 
-/// The part of a rule that `draw` falls on.
+/// Selects a part of the rule by weight, using `draw` as the random number.
 fn part(rule: &Rule, draw: u64) -> Option<&Classification> {
     let total: u64 = rule.parts.iter().map(|(weight, _)| u64::from(*weight)).sum();
     let mut left = draw.checked_rem(total)?;
@@ -236,7 +256,7 @@ fn grant(wishes: &RoutingOverrides, classification: &mut Classification) -> Resu
     Ok(())
 }
 
-/// Adds `wished`; of two levels of a skill the higher stays. Sorted, each skill once.
+/// Merges `wished` into `given`, sorted by skill. A skill that occurs twice gets the higher level.
 fn merge(given: &mut Vec<Requirement>, wished: &[Requirement]) {
     let mut levels: BTreeMap<_, u8> = BTreeMap::new();
     for requirement in given.drain(..).chain(wished.iter().cloned()) {
@@ -250,7 +270,7 @@ fn cel_value(value: &Value) -> cel::Value {
     match value {
         Value::Text(text) => text.clone().into(),
         Value::Number(number) => cel::Value::Int(*number),
-        // CEL compares whole numbers and floats with each other; its literals are floats as well.
+        // CEL can compare integers with floats, and its decimal literals are floats too.
         Value::Decimal(decimal) => cel::Value::Float(float(*decimal)),
         Value::Bool(truth) => cel::Value::Bool(*truth),
     }

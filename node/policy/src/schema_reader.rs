@@ -1,8 +1,10 @@
-//! Documents that people write, read by the schema of their type: the one that the API's description shows. So whatever the description
-//! allows is taken, and what it does not is refused. All mistakes are found at once, each with its place and what would be right.
+//! Validates and deserializes JSON and TOML input using the target type's OpenAPI schema.
 //!
-//! Two things may be said as people say them: `offer_timeout = "20s"` where the schema has `offer_timeout_ms`, and the name of a queue, an
-//! agent or a calendar where it has an id, as far as the reader knows [`Names`].
+//! Validation therefore matches the published API description. All schema violations are reported together, each with
+//! its location and a hint.
+//!
+//! Two conveniences are supported. A field such as `offer_timeout_ms` can be written as `offer_timeout = "20s"`. A
+//! queue, agent or calendar can be given by name instead of ID, if the [`Names`] implementation resolves it.
 
 use std::any::TypeId;
 use std::collections::{BTreeMap, HashMap};
@@ -23,36 +25,36 @@ mod tree;
 
 pub use tree::json_tree;
 
-/// Something that is wrong in a document.
+/// An error in a JSON request body or TOML file, with its location.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ValidationError {
-    /// Line, from 1; 0 where there are no lines.
+    /// The line number, starting at 1. It is 0 for JSON input.
     pub line: usize,
-    /// Where: `queue[0].order` in a file, `/order` in JSON.
+    /// The path of the invalid value, such as `queue[0].order` in TOML or `/order` in JSON.
     pub path: String,
-    /// Stable, snake_case.
+    /// A stable snake_case error code, such as `unknown_field`.
     pub code: &'static str,
-    /// What is wrong, with what was given.
+    /// A description of the problem, which may quote the invalid value.
     pub wrong: String,
-    /// What would be right.
+    /// A hint on how to fix the problem. May be empty.
     pub right: String,
 }
 
-/// What is named by an id.
+/// The kind of object that a name or ID in the configuration refers to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
-    /// A queue.
+    /// A queue, whose ID starts with `que_`.
     Queue,
-    /// An agent.
+    /// An agent, referred to by name or agent ID.
     Agent,
-    /// A calendar.
+    /// A business hours calendar, whose ID starts with `cal_`.
     Calendar,
-    /// A skill, whose name is its id.
+    /// A skill, whose name serves as its ID.
     Skill,
 }
 
 impl Kind {
-    /// As a file has it: `[[queue]]`.
+    /// Returns the kind's table name in a tenant file, such as `queue` for `[[queue]]`.
     pub fn word(self) -> &'static str {
         match self {
             Self::Queue => "queue",
@@ -62,7 +64,7 @@ impl Kind {
         }
     }
 
-    /// Whether a text is such an id; `None` where the name is the id.
+    /// Checks that `text` is a valid ID of this kind. Returns `None` for skills, which have no separate ID.
     fn is_id(self, text: &str) -> Option<Result<(), IdError>> {
         match self {
             Self::Queue => Some(text.parse::<QueueId>().map(drop)),
@@ -72,7 +74,7 @@ impl Kind {
         }
     }
 
-    /// Of a schema: ids have patterns, skills a format.
+    /// Returns the kind that a schema refers to. IDs are recognized by their `pattern`, and skills by their `format`.
     fn of(schema: &Value) -> Option<Self> {
         let begins = |prefix: &str| {
             schema["pattern"]
@@ -89,13 +91,17 @@ impl Kind {
     }
 }
 
-/// Ids of what a document names.
+/// A resolver from the names of queues, agents, calendars and skills to their IDs.
 pub trait Names {
-    /// The id, as text; or what would be right. `None`: only ids are taken here.
+    /// Resolves `name` to an ID string. Returns `None` if names are not supported, in which case the input must be an
+    /// ID.
+    ///
+    /// # Errors
+    /// Returns `Some(Err(hint))` if the name is unknown, with a hint for the user.
     fn id(&self, kind: Kind, name: &str) -> Option<Result<String, String>>;
 }
 
-/// Only ids are taken.
+/// A [`Names`] resolver that resolves no names, so the input must use IDs.
 pub struct NoNames;
 
 impl Names for NoNames {
@@ -104,7 +110,8 @@ impl Names for NoNames {
     }
 }
 
-/// Reads a tree. What is `None` has at least one new fault.
+/// Validates `item` against the schema of `T` and deserializes it. If it is invalid, appends at least one error to
+/// `faults` and returns `None`.
 pub fn read<T: ToSchema + DeserializeOwned + 'static>(
     item: &Item,
     names: &dyn Names,
@@ -123,7 +130,7 @@ pub fn read<T: ToSchema + DeserializeOwned + 'static>(
     }
     match serde_path_to_error::deserialize(value) {
         Ok(value) => Some(value),
-        // What no schema says.
+        // The value violates a constraint that the schema does not express.
         Err(error) => {
             let keys: Vec<String> = error.path().iter().map(ToString::to_string).collect();
             let at = item.at(keys.iter().map(String::as_str));
@@ -133,7 +140,7 @@ pub fn read<T: ToSchema + DeserializeOwned + 'static>(
     }
 }
 
-/// A schema with all that it refers to.
+/// A type's schema and the schemas that it refers to, by name.
 struct Schema {
     root: Value,
     parts: BTreeMap<String, Value>,
@@ -160,7 +167,7 @@ impl Schema {
     }
 }
 
-/// What a form of an enumeration may be, where the form is a number: derived schemas have no place to say it.
+/// The name, minimum and maximum of enum variants that hold an integer. Derived schemas cannot express these bounds.
 const FORMS: [(&str, u64, u64); 5] = [
     ("raise_priority", 0, PRIORITY_MAX as u64),
     ("priority", 0, PRIORITY_MAX as u64),
@@ -169,7 +176,10 @@ const FORMS: [(&str, u64, u64); 5] = [
     ("waited_ms", 1, DURATION_MAX_MS),
 ];
 
-/// Says in a schema, and all schemas within it, how large whole numbers may be: as their types, unless it is less.
+/// Adds bounds to the integers in a JSON schema, recursively.
+///
+/// Duration lists and known enum variants get their own limits. Other integers without a `maximum` get the limit of
+/// their type.
 pub fn complete(schema: &mut Value) {
     match schema {
         Value::Object(fields) => {
@@ -225,7 +235,7 @@ fn list<'a>(schema: &'a Value, key: &str) -> Option<&'a Vec<Value>> {
     schema.get(key)?.as_array()
 }
 
-/// Whether a schema takes this kind of JSON value.
+/// Returns whether `schema` allows the JSON type `kind`.
 fn takes(schema: &Value, kind: &str) -> bool {
     match &schema["type"] {
         Value::String(one) => one == kind,
@@ -234,7 +244,8 @@ fn takes(schema: &Value, kind: &str) -> bool {
     }
 }
 
-/// The property that has one word alone in this form of an enumeration, and the word: what tells the forms apart.
+/// Returns the tag of one variant of a tagged enum schema: the name and value of the property that allows only one
+/// string.
 pub fn tag_of(branch: &Value) -> Option<(&str, &str)> {
     branch["properties"]
         .as_object()?
@@ -246,7 +257,7 @@ pub fn tag_of(branch: &Value) -> Option<(&str, &str)> {
 }
 
 impl<'a> Reader<'a> {
-    /// The schema behind a reference.
+    /// Follows `$ref` links to the target schema.
     fn resolved(&self, schema: &'a Value) -> &'a Value {
         let name = schema.get("$ref").and_then(|to| to.as_str()?.rsplit('/').next());
         name.and_then(|name| self.parts.get(name))
@@ -258,12 +269,13 @@ impl<'a> Reader<'a> {
         Value::Null
     }
 
-    /// The value as the schema's type reads it. `ms`: a duration may be written as people do.
+    /// Validates `item` and converts it to JSON for deserialization. If `ms` is true, an integer may be written as a
+    /// duration such as `"20s"`.
     fn read(&mut self, schema: &'a Value, item: &Item, ms: bool) -> Value {
         let schema = self.resolved(schema);
         if let RawValue::Twice = item.value {
             let wrong = format!("duplicate field `{}`", item.key());
-            return self.fault(item, "duplicate_field", wrong, "it is given twice");
+            return self.fault(item, "duplicate_field", wrong, "remove one of the entries");
         }
         if let Some(branches) = list(schema, "oneOf").or_else(|| list(schema, "anyOf")) {
             return self.one_of(branches, item, ms);
@@ -276,7 +288,7 @@ impl<'a> Reader<'a> {
             RawValue::Text(text) if ms && takes(schema, "integer") => match duration_ms(text) {
                 Some(ms) => self.number(schema, item, i64::try_from(ms).unwrap_or(i64::MAX)),
                 None => {
-                    let right = "a duration is written like \"20s\", \"250ms\", \"1m30s\", \"24h\" or \"7d\"";
+                    let right = "use a duration such as \"20s\", \"250ms\", \"1m30s\", \"24h\" or \"7d\"";
                     let wrong = format!("{} is not a valid duration", item.value.describe());
                     self.fault(item, "invalid_value", wrong, right)
                 }
@@ -297,23 +309,23 @@ impl<'a> Reader<'a> {
 
     fn wrong_type(&mut self, schema: &Value, item: &Item) -> Value {
         const TYPES: [(&str, &str, &str); 6] = [
-            ("string", "text", "write it in quotation marks"),
-            ("integer", "whole number", "write a whole number"),
-            ("number", "number", "write a number"),
-            ("boolean", "truth value", "write `true` or `false`"),
-            ("array", "list", "write [ … ]"),
-            ("object", "table", "write { … }"),
+            ("string", "a string", "enclose it in quotation marks"),
+            ("integer", "an integer", "use a number without quotes or a fraction"),
+            ("number", "a number", "use a number without quotes"),
+            ("boolean", "a boolean", "use `true` or `false`"),
+            ("array", "a list", "use [ … ]"),
+            ("object", "a table", "use { … }"),
         ];
         let wanted = TYPES.iter().find(|(kind, ..)| takes(schema, kind));
-        let (_, noun, right) = wanted.unwrap_or(&("", "value for this", ""));
+        let (_, noun, right) = wanted.unwrap_or(&("", "a valid value", ""));
         let right = match (&item.value, *noun) {
-            // `language.ja = 10` is a table in a table.
-            (RawValue::Table(inner), "whole number") if inner.len() == 1 => {
-                format!("a name with a dot is written in quotation marks: \"{}.…\"", item.key())
+            // TOML parses `language.ja = 10` as a nested table.
+            (RawValue::Table(inner), "an integer") if inner.len() == 1 => {
+                format!("a name that contains a dot must be quoted: \"{}.…\"", item.key())
             }
             _ => (*right).to_owned(),
         };
-        let wrong = format!("{} is not a {noun}", item.value.describe());
+        let wrong = format!("{} is not {noun}", item.value.describe());
         self.fault(item, "wrong_type", wrong, right)
     }
 
@@ -326,20 +338,20 @@ impl<'a> Reader<'a> {
         let pattern = schema["pattern"].as_str().and_then(|pattern| Regex::new(pattern).ok());
         if pattern.is_some_and(|pattern| !pattern.is_match(text)) {
             let example = schema["example"].as_str().or_else(|| schema["examples"][0].as_str());
-            let right = example.map_or_else(String::new, |example| format!("it is written like \"{example}\""));
+            let right = example.map_or_else(String::new, |example| format!("use a value such as \"{example}\""));
             return self.fault(
                 item,
                 "invalid_value",
-                format!("\"{text}\" is not written as this is"),
+                format!("\"{text}\" does not match the required format"),
                 right,
             );
         }
         let length = text.chars().count() as u64;
         if schema["minLength"].as_u64().is_some_and(|least| length < least) {
-            return self.fault(item, "invalid_value", "empty", "a text is needed");
+            return self.fault(item, "invalid_value", "empty value", "expected a non-empty string");
         }
         if let Some(most) = schema["maxLength"].as_u64().filter(|most| length > *most) {
-            let wrong = format!("{length} characters are too many");
+            let wrong = format!("the string is {length} characters long");
             return self.fault(item, "too_large", wrong, format!("at most {most} are allowed"));
         }
         json!(text)
@@ -350,7 +362,7 @@ impl<'a> Reader<'a> {
         let right = correction(given, &words);
         let wrong = format!(
             "unknown value {}",
-            item.value.describe().trim_start_matches("the text ")
+            item.value.describe().trim_start_matches("the string ")
         );
         self.fault(item, "unknown_value", wrong, right)
     }
@@ -364,20 +376,20 @@ impl<'a> Reader<'a> {
         let is_duration = matches!(item.value, RawValue::Text(_));
         let right = match most {
             _ if is_duration => format!("at most {} is allowed", crate::toml_input::format_duration(most as u64)),
-            i64::MAX => format!("a whole number from {least} is wanted"),
-            _ => format!("a whole number from {least} to {most} is wanted"),
+            i64::MAX => format!("expected an integer of at least {least}"),
+            _ => format!("expected an integer from {least} to {most}"),
         };
-        let wrong = format!("{} does not fit", item.value.describe());
+        let wrong = format!("{} is out of range", item.value.describe());
         self.fault(item, "invalid_value", wrong, right)
     }
 
-    /// An id, or the name that stands for one.
+    /// Resolves a name to an ID, or validates an ID that is given directly.
     fn named(&mut self, kind: Kind, schema: &Value, text: &str, item: &Item) -> Value {
         match (self.names.id(kind, text), kind.is_id(text)) {
             (Some(Ok(id)), _) => json!(id),
             (_, Some(Ok(()))) => json!(text),
             (Some(Err(right)), _) => {
-                let wrong = format!("there is no {} {text:?} in this file", kind.word());
+                let wrong = format!("{} {text:?} is not declared in this file", kind.word());
                 self.fault(item, "unknown_name", wrong, right)
             }
             (None, Some(Err(why))) => self.fault(item, "bad_id", why.to_string(), ""),
@@ -390,16 +402,16 @@ impl<'a> Reader<'a> {
         let least = schema["minItems"].as_u64().unwrap_or(0);
         let count = items.len() as u64;
         if count > most {
-            let wrong = format!("{count} are too many");
+            let wrong = format!("too many items ({count})");
             return self.fault(item, "too_large", wrong, format!("at most {most} are allowed"));
         }
         if count < least {
             let wrong = if count == 0 {
-                "empty".to_owned()
+                "empty list".to_owned()
             } else {
-                format!("{count} are too few")
+                format!("too few items ({count})")
             };
-            return self.fault(item, "invalid_value", wrong, format!("at least {least} must be there"));
+            return self.fault(item, "invalid_value", wrong, format!("provide at least {least}"));
         }
         items.iter().map(|one| self.read(&schema["items"], one, ms)).collect()
     }
@@ -427,7 +439,7 @@ impl<'a> Reader<'a> {
             };
             if read.contains_key(&name) {
                 let wrong = format!("duplicate field `{name}`");
-                self.fault(given, "duplicate_field", wrong, "it is given twice");
+                self.fault(given, "duplicate_field", wrong, "remove one of the entries");
                 continue;
             }
             read.insert(name, value);
@@ -441,7 +453,7 @@ impl<'a> Reader<'a> {
         read.into()
     }
 
-    /// The key of a map, whose names may stand for ids.
+    /// Returns a map key, resolved to an ID if the schema's keys are IDs.
     fn key(&mut self, schema: &'a Value, key: &str, value: &Item) -> String {
         let names = schema.get("propertyNames").map(|names| self.resolved(names));
         let Some((kind, names)) = names.and_then(|names| Some((Kind::of(names)?, names))) else {
@@ -456,7 +468,8 @@ impl<'a> Reader<'a> {
         id.as_str().unwrap_or(key).to_owned()
     }
 
-    /// One of several forms: a word, a table with the name of its form as the only key or in a field, or another kind of value.
+    /// Reads a `oneOf` or `anyOf` value: a string variant, an externally or internally tagged table, or a value of
+    /// another type.
     fn one_of(&mut self, branches: &'a [Value], item: &Item, ms: bool) -> Value {
         let resolved: Vec<&Value> = branches.iter().map(|branch| self.resolved(branch)).collect();
         if let RawValue::Null = item.value
@@ -472,7 +485,12 @@ impl<'a> Reader<'a> {
                     return self.tagged(&forms, tag, item);
                 }
                 let Some((key, (_, inner))) = table.first_key_value().filter(|_| table.len() == 1) else {
-                    return self.fault(item, "invalid_value", "one form is wanted", names_of(&forms));
+                    return self.fault(
+                        item,
+                        "invalid_value",
+                        "exactly one option must be set",
+                        names_of(&forms),
+                    );
                 };
                 let timed = format!("{key}_ms");
                 let form = forms.iter().find_map(|form| {
@@ -504,8 +522,13 @@ impl<'a> Reader<'a> {
                 }
                 let needs_more = forms.iter().any(|form| form["properties"].get(text).is_some());
                 if needs_more {
-                    let right = format!("write {{ {text} = … }}");
-                    return self.fault(item, "invalid_value", format!("{text:?} needs more to be said"), right);
+                    let right = format!("use {{ {text} = … }}");
+                    return self.fault(
+                        item,
+                        "invalid_value",
+                        format!("{text:?} requires additional settings"),
+                        right,
+                    );
                 }
                 let all = words.into_iter().chain(forms.iter().filter_map(|form| variant(form)));
                 self.unknown_word(item, text, all)
@@ -523,7 +546,7 @@ impl<'a> Reader<'a> {
                 match form {
                     Some(form) => self.read(form, item, ms),
                     None => {
-                        let wrong = format!("{} does not fit", value.describe());
+                        let wrong = format!("{} is not allowed here", value.describe());
                         self.fault(item, "wrong_type", wrong, names_of(forms))
                     }
                 }
@@ -531,7 +554,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Forms that name themselves in a field.
+    /// Reads an internally tagged enum, whose variant is named by the field `tag`.
     fn tagged(&mut self, forms: &[&'a Value], tag: &str, item: &Item) -> Value {
         let RawValue::Table(table) = &item.value else {
             return Value::Null;
@@ -562,33 +585,33 @@ fn words(form: &Value) -> impl Iterator<Item = &str> {
     list(form, "enum").into_iter().flatten().filter_map(Value::as_str)
 }
 
-/// The key that a form is under.
+/// Returns the key of an externally tagged enum variant.
 fn variant(form: &Value) -> Option<&str> {
     let mut names = form["properties"].as_object()?.keys();
     names.next().map(String::as_str)
 }
 
-/// What would be right where these forms are wanted.
+/// Returns a hint that lists the allowed variants, or the allowed types if the variants have no names.
 fn names_of(forms: &[&Value]) -> String {
     let names = forms.iter().flat_map(|form| words(form).chain(variant(form)));
     let names: Vec<String> = names
         .map(|name| format!("`{}`", name.strip_suffix("_ms").unwrap_or(name)))
         .collect();
     if !names.is_empty() {
-        return format!("one of {}", names.join(", "));
+        return format!("expected one of {}", names.join(", "));
     }
     let kinds = forms.iter().filter_map(|form| match form["type"].as_str()? {
-        "string" => Some("a text"),
-        "integer" => Some("a whole number"),
+        "a string" => Some("a text"),
+        "integer" => Some("an integer"),
         "number" => Some("a number"),
-        "boolean" => Some("true or false"),
+        "boolean" => Some("a boolean"),
         "array" => Some("a list"),
         _ => None,
     });
-    kinds.collect::<Vec<_>>().join(", ")
+    format!("expected {}", kinds.collect::<Vec<_>>().join(" or "))
 }
 
-/// As it is.
+/// Converts a raw value to JSON without validation.
 pub(crate) fn plain(raw: &RawValue) -> Value {
     match raw {
         RawValue::Null | RawValue::Twice => Value::Null,

@@ -1,5 +1,7 @@
-//! Settings as JSON: what the API takes and shows, and what files say. A queue's, and all their parts that routing keeps as people
-//! write them, are routing's own types; here is what it keeps in another form. What is left out has routing's defaults.
+//! The JSON representations of routing settings, shared by the API and tenant files.
+//!
+//! This module covers the settings that the `routing` crate stores in a different form. Others, such as queue settings,
+//! use that crate's types directly. Omitted fields take its defaults.
 
 mod agent;
 mod policy;

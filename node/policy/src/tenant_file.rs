@@ -1,14 +1,16 @@
-//! A tenant in one TOML file: skills, queues, agents, rules, keys, by name. `ops/demo-tenant.toml` is an example, and
-//! `whole.toml` beside it has every word.
+//! Reads and writes tenant files, which describe a tenant's configuration in TOML. See `ops/demo-tenant.toml` for an
+//! example.
 //!
-//! A file is complete: whatever it names, it declares. Every mistake is reported at once, with its line. Names become
-//! ids only in [`TenantFile::plan`]: those that exist keep theirs, new ones get a UUIDv7.
+//! A file refers to skills, queues, agents and calendars by name, and must declare everything that it refers to. All
+//! errors are reported together, with line numbers. [`TenantFile::plan`] resolves names to IDs. Existing objects keep
+//! their IDs, and new ones get a UUIDv7.
 //!
-//! What has a new name says what it was called (`was = "support"`), and stays the same thing with all that belongs to it. The line may
-//! stay in the file: it counts as long as only the old name is there. Skills have no ids: their names are what conversations ask for.
+//! To rename an object and keep its ID, give its old name as `was = "support"`. The line can stay in the file, because
+//! it applies only while the old name exists and the new one does not. Skills have no IDs and cannot be renamed this
+//! way.
 //!
-//! A file without agents and keys is a **policy file**: all that decides routing, for agents that are there already. Its rules
-//! may prefer agents that it does not declare.
+//! A file without agents and keys is a **policy file**. It configures routing for existing agents, and its rules may
+//! prefer agents that it does not declare.
 
 mod plan;
 mod read;
@@ -31,64 +33,46 @@ use crate::toml_input::{self, InputError, InputErrors, Item};
 use protocol::login::Login;
 use protocol::token::TenantKey;
 
-/// A tenant as a file describes it. Ids in it are provisional: the position of the name in its list, from 1.
+/// A tenant's configuration, parsed from a TOML file.
 ///
-/// ```
-/// use policy::tenant_file::TenantFile;
-///
-/// let file = r#"
-///     [tenant]
-///     name = "My shop"
-///     [[queue]]
-///     name = "support"
-///     offer_timeout = "20s"
-///     [[agent]]
-///     name = "mia"
-///     queues = ["support"]
-///     channels = { web_chat = { concurrent_max = 3 } }
-/// "#;
-/// assert_eq!(TenantFile::parse("shop.toml", file, [])?.queues[0].offer_timeout_ms, 20_000);
-///
-/// let wrong = TenantFile::parse("shop.toml", &file.replace("20s", "soon"), []).unwrap_err();
-/// assert_eq!(wrong.mistakes[0].path, "queue[0].offer_timeout");
-/// # Ok::<(), policy::tenant_file::TenantFileErrors>(())
-/// ```
+/// IDs in it are provisional. Each is the 1-based position of the object in its list.
 #[derive(Clone, Debug, PartialEq)]
 pub struct TenantFile {
-    /// Name of the tenant.
+    /// The tenant's name, from the `[tenant]` table.
     pub name: String,
-    /// Skills with their descriptions.
+    /// The declared skills with their descriptions.
     pub skills: Vec<(SkillName, String)>,
-    /// Queues.
+    /// The `[[queue]]` tables, in file order.
     pub queues: Vec<QueueSettings>,
-    /// Agents.
+    /// The `[[agent]]` tables, in file order.
     pub agents: Vec<AgentSettings>,
-    /// Rules, in order.
+    /// The routing rules, in evaluation order.
     pub rules: Vec<Rule>,
-    /// What no rule matches.
+    /// The routing for conversations that match no rule.
     pub fallback: Option<Classification>,
-    /// Keys of the tenant's tokens.
+    /// The keys that verify the tenant's tokens.
     pub keys: Vec<TenantKey>,
-    /// How staff signs in, if it is said.
+    /// The staff sign-in settings, if the file has a `[login]` table.
     pub login: Option<Login>,
-    /// Business hours.
+    /// The business hours calendars, in file order.
     pub calendars: Vec<CalendarSettings>,
-    /// What holds for all. The starts of its days are made when the file is loaded.
+    /// The tenant-wide routing settings. Day start times are computed later, when the file is applied.
     pub routing: RoutingSettings,
-    /// What is set beside routing.
+    /// The configuration resources, such as webhooks, bots and canned responses.
     pub resources: Vec<DeclaredResource>,
-    /// What queues, agents and calendars were called before.
+    /// The previous names declared with `was`.
     pub were: PreviousNames,
-    /// Agents that a policy file names and does not declare; their positions follow those of [`TenantFile::agents`].
+    /// The names of agents that a policy file refers to without declaring them. Their provisional IDs follow those of
+    /// [`TenantFile::agents`].
     pub agents_elsewhere: Vec<String>,
-    /// Where everything is.
+    /// The line number of each setting in the file.
     pub places: LineIndex,
 }
 
-/// A resource as it is written: what it names has an id only when the file is loaded.
+/// A resource as written in a tenant file, before the names that it refers to are resolved to IDs.
 #[derive(Clone, Debug)]
 pub struct DeclaredResource {
-    /// Which.
+    /// The resource's kind and name.
     pub resource: ResourceId,
     item: Item,
 }
@@ -99,20 +83,20 @@ impl PartialEq for DeclaredResource {
     }
 }
 
-/// Old names by new ones.
+/// The previous names that a tenant file declares with `was`, so that renamed objects keep their IDs.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PreviousNames {
-    /// The tenant itself.
+    /// The tenant's previous name.
     pub tenant: Option<String>,
-    /// Of queues.
+    /// The previous names of queues, keyed by new name.
     pub queues: BTreeMap<String, String>,
-    /// Of agents.
+    /// The previous names of agents, keyed by new name.
     pub agents: BTreeMap<String, String>,
-    /// Of calendars.
+    /// The previous names of calendars, keyed by new name.
     pub calendars: BTreeMap<String, String>,
 }
 
-/// Lines of a file by the path of what is there: `queue[3].rings[0].after`.
+/// A map from paths in a TOML file, such as `queue[3].rings[0].after`, to line numbers.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LineIndex(BTreeMap<String, usize>);
 
@@ -147,7 +131,7 @@ impl LineIndex {
         self.0.insert(path, line);
     }
 
-    /// The line of a path, or of the nearest thing around it that the file has.
+    /// Returns the line number of `path`, or of its nearest ancestor that exists in the file.
     pub fn line(&self, path: &str) -> Option<usize> {
         let mut path = path;
         loop {
@@ -159,22 +143,18 @@ impl LineIndex {
     }
 }
 
-/// Everything that is wrong with a file.
+/// All errors found in a tenant file.
 #[derive(Clone, Debug)]
 pub struct TenantFileErrors {
-    /// The file.
+    /// The file name to show in error messages.
     pub source: String,
-    /// Every mistake.
+    /// The errors, sorted by location.
     pub mistakes: Vec<InputError>,
 }
 
 impl fmt::Display for TenantFileErrors {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let noun = if self.mistakes.len() == 1 {
-            "mistake"
-        } else {
-            "mistakes"
-        };
+        let noun = if self.mistakes.len() == 1 { "error" } else { "errors" };
         write!(f, "{}: {} {noun}", self.source, self.mistakes.len())?;
         self.mistakes.iter().try_for_each(|mistake| write!(f, "\n  {mistake}"))
     }
@@ -183,7 +163,13 @@ impl fmt::Display for TenantFileErrors {
 impl std::error::Error for TenantFileErrors {}
 
 impl TenantFile {
-    /// Reads a file's text. `environment` is looked at for `secret_env` alone.
+    /// Parses and validates the TOML `text` of a tenant file.
+    ///
+    /// `source` names the file in error messages. `environment` supplies the variables named by `secret_env`,
+    /// `client_secret_env` and `scim_token_env`.
+    ///
+    /// # Errors
+    /// Returns all syntax and validation errors in the file, with their locations.
     pub fn parse(
         source: &str,
         text: &str,

@@ -1,18 +1,18 @@
-//! Reading a TOML file that a person wrote: every mistake is found at once, each with its place and what would be right.
+//! Reads hand-written TOML and collects all errors, each with its location and a hint on how to fix it.
 
 use std::collections::BTreeMap;
 use std::fmt;
 
 use toml::de::{DeTable, DeValue};
 
-/// Where a mistake is.
+/// The location of an error in configuration input.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum InputLocation {
-    /// In the file as a whole.
+    /// The file as a whole, with no specific line.
     File,
-    /// In a line, from 1.
+    /// A line of the file, numbered from 1.
     Line(usize),
-    /// In an environment variable.
+    /// The environment variable with this name.
     Env(String),
 }
 
@@ -26,16 +26,16 @@ impl fmt::Display for InputLocation {
     }
 }
 
-/// One mistake: where, what was given, what would be right.
+/// An error in configuration input, with its location and a hint on how to fix it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InputError {
-    /// Where.
+    /// The line or environment variable that contains the error.
     pub place: InputLocation,
-    /// Path of the key, `node.id`; empty when no key is meant.
+    /// The path of the affected key, such as `node.id`. Empty if the error concerns no particular key.
     pub path: String,
-    /// What is wrong, with what was given.
+    /// A description of the problem, which may quote the invalid value.
     pub wrong: String,
-    /// What would be right.
+    /// A hint on how to fix the problem. May be empty.
     pub right: String,
 }
 
@@ -53,14 +53,14 @@ impl fmt::Display for InputError {
     }
 }
 
-/// All mistakes of one input, in the order of the file.
+/// A collector for all errors in one configuration input.
 #[derive(Clone, Debug, Default)]
 pub struct InputErrors {
     found: Vec<InputError>,
 }
 
 impl InputErrors {
-    /// Adds one.
+    /// Records an error for the key at `path`. `wrong` describes the problem, and `right` is a hint that may be empty.
     pub fn add(&mut self, place: InputLocation, path: &str, wrong: impl Into<String>, right: impl Into<String>) {
         self.found.push(InputError {
             place,
@@ -70,62 +70,63 @@ impl InputErrors {
         });
     }
 
-    /// None so far.
+    /// Returns whether no errors have been recorded.
     pub fn is_empty(&self) -> bool {
         self.found.is_empty()
     }
 
-    /// All, sorted by place.
+    /// Returns the recorded errors, sorted by location.
     pub fn into_sorted(mut self) -> Vec<InputError> {
         self.found.sort_by(|a, b| a.place.cmp(&b.place));
         self.found
     }
 }
 
-/// A value with its place.
+/// A parsed TOML or JSON value with its location in the input.
 #[derive(Clone, Debug)]
 pub struct Item {
-    /// Line of the value, from 1; 0 for a value that is not from a file.
+    /// The line number, starting at 1. It is 0 if the value does not come from a TOML file.
     pub line: usize,
-    /// Path as it was written: `queue[0].order` in a file, `/order` in JSON.
+    /// The value's path as written, such as `queue[0].order` in TOML or `/order` in JSON.
     pub path: String,
-    /// The value.
+    /// The parsed value, which has not been validated.
     pub value: RawValue,
 }
 
-/// A TOML value.
+/// A TOML or JSON value that has not been validated.
 #[derive(Clone, Debug)]
 pub enum RawValue {
-    /// Text.
+    /// A string.
     Text(String),
-    /// Whole number.
+    /// A signed 64-bit integer.
     Integer(i64),
-    /// Number with a fraction, as written.
+    /// A floating-point number, or an integer that does not fit in `i64`, as text.
     Float(String),
-    /// Truth.
+    /// A boolean.
     Flag(bool),
-    /// Date or time, as written.
+    /// A TOML date or time, as text.
     Moment(String),
-    /// List.
+    /// An array, in which each element has its own location.
     List(Vec<Item>),
-    /// Table.
+    /// A TOML table or JSON object.
     Table(Table),
-    /// Nothing, as JSON has it.
+    /// The JSON value `null`.
     Null,
-    /// What JSON gave twice.
+    /// A marker that replaces the value of a duplicate key in a JSON object.
     Twice,
 }
 
-/// A table: key to (line of the key, value).
+/// A TOML table or JSON object. Maps each key to its line number and value.
 pub type Table = BTreeMap<String, (usize, Item)>;
 
 impl RawValue {
-    /// What was given, in words short enough for an error. Never used for secrets.
+    /// Describes the value for an error message, such as `the number 3`. Long strings are truncated. Use [`Self::kind`]
+    /// if the value may be secret.
     pub fn describe(&self) -> String {
         match self {
-            Self::Text(text) => format!("the text {:?}", shortened(text)),
+            Self::Text(text) => format!("the string {:?}", shortened(text)),
             Self::Integer(number) => format!("the number {number}"),
-            Self::Float(number) => format!("the fraction {number}"),
+            Self::Float(number) => format!("the number {number}"),
             Self::Flag(flag) => format!("`{flag}`"),
             Self::Moment(moment) => format!("the date {moment}"),
             Self::List(_) => "a list".to_owned(),
@@ -134,17 +135,17 @@ impl RawValue {
         }
     }
 
-    /// The kind alone, for where the value may be a secret.
+    /// Describes the value's type, such as `a string`, without revealing the value.
     pub fn kind(&self) -> &'static str {
         match self {
-            Self::Text(_) => "a text",
+            Self::Text(_) => "a string",
             Self::Integer(_) => "a number",
-            Self::Float(_) => "a fraction",
-            Self::Flag(_) => "true or false",
+            Self::Float(_) => "a floating-point number",
+            Self::Flag(_) => "a boolean",
             Self::Moment(_) => "a date",
             Self::List(_) => "a list",
             Self::Table(_) => "a table",
-            Self::Null | Self::Twice => "nothing",
+            Self::Null | Self::Twice => "null",
         }
     }
 }
@@ -157,7 +158,7 @@ fn shortened(text: &str) -> String {
     text.chars().take(SHOWN_CHARS).chain(['…']).collect()
 }
 
-/// Parses a file. Syntax errors are added to `mistakes`; what could be read is returned all the same.
+/// Parses a TOML document. Adds syntax errors to `mistakes` and returns everything that could still be parsed.
 pub fn parse(text: &str, mistakes: &mut InputErrors) -> Table {
     let lines = Lines::of(text);
     let (table, errors) = DeTable::parse_recoverable(text);
@@ -165,12 +166,12 @@ pub fn parse(text: &str, mistakes: &mut InputErrors) -> Table {
         let place = error
             .span()
             .map_or(InputLocation::File, |span| InputLocation::Line(lines.line(span.start)));
-        mistakes.add(place, "", format!("not TOML: {}", error.message().trim()), "");
+        mistakes.add(place, "", format!("invalid TOML: {}", error.message().trim()), "");
     }
     table_of(table.get_ref(), &lines, "")
 }
 
-/// Parses one TOML value, as an environment variable may hold it.
+/// Parses a single TOML value, for example from an environment variable. Returns `None` if the syntax is invalid.
 pub fn parse_value(text: &str) -> Option<RawValue> {
     let value = DeValue::parse(text).ok()?;
     Some(value_of(value.get_ref(), &Lines::of(""), ""))
@@ -236,7 +237,8 @@ fn value_of(value: &DeValue<'_>, lines: &Lines, path: &str) -> RawValue {
     }
 }
 
-/// The option that was probably meant by `given`, for "did you mean".
+/// Returns the option most similar to `given`, for a "did you mean" hint. Ignores case, and returns `None` if no option
+/// is close.
 pub fn nearest<'a>(given: &str, options: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
     let given = given.to_lowercase();
     let distances = options
@@ -248,7 +250,8 @@ pub fn nearest<'a>(given: &str, options: impl IntoIterator<Item = &'a str>) -> O
         .map(|(_, o)| o)
 }
 
-/// What to say of an unknown name.
+/// Returns a hint for the unknown name `given`. It suggests the most similar option, or lists up to 24 options if none
+/// is close.
 pub fn suggestion<'a>(given: &str, options: impl IntoIterator<Item = &'a str> + Clone) -> String {
     const LISTED: usize = 24;
     if let Some(option) = nearest(given, options.clone()) {
@@ -258,13 +261,14 @@ pub fn suggestion<'a>(given: &str, options: impl IntoIterator<Item = &'a str> + 
     let more = if all.len() > LISTED { ", …" } else { "" };
     all.truncate(LISTED);
     if all.is_empty() {
-        "there are none".to_owned()
+        "none are defined".to_owned()
     } else {
-        format!("known are: {}{more}", all.join(", "))
+        format!("expected one of: {}{more}", all.join(", "))
     }
 }
 
-/// Levenshtein's distance, with a swap of neighbours as one edit.
+/// Returns the optimal string alignment distance: the Levenshtein distance with adjacent transpositions counted as one
+/// edit.
 fn edits(a: &str, b: &str) -> usize {
     let a: Vec<char> = a.chars().collect();
     let b: Vec<char> = b.chars().collect();
@@ -284,7 +288,9 @@ fn edits(a: &str, b: &str) -> usize {
     rows[a.len()][b.len()]
 }
 
-/// Reads the keys of one table; [`Reader::finish`] reports those that nobody asked for.
+/// A typed reader for the keys of one TOML table. [`Reader::finish`] reports the keys that were never read.
+///
+/// Each getter returns `None` if its key is absent. If the value is invalid, it also records an error.
 pub struct Reader<'a> {
     path: String,
     line: usize,
@@ -293,7 +299,7 @@ pub struct Reader<'a> {
 }
 
 impl<'a> Reader<'a> {
-    /// Reads `table`, whose path is `path` and which begins in `line`.
+    /// Creates a reader for `table`. Its `path` and starting `line` are used in error messages.
     pub fn new(path: impl Into<String>, line: usize, table: &'a Table) -> Self {
         Self {
             path: path.into(),
@@ -303,12 +309,12 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Line in which the table begins.
+    /// Returns the line on which the table begins.
     pub fn line(&self) -> usize {
         self.line
     }
 
-    /// Path of a key of this table.
+    /// Returns the full dotted path of `key` in this table.
     pub fn path_of(&self, key: &str) -> String {
         if self.path.is_empty() {
             key.to_owned()
@@ -317,23 +323,24 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// Line of a key's value; the table's own when it is absent.
+    /// Returns the line of `key`, or the table's first line if the key is absent.
     pub fn line_of(&self, key: &str) -> usize {
         self.table.get(key).map_or(self.line, |(line, _)| *line)
     }
 
-    /// Adds a mistake about a key of this table.
+    /// Records an error for `key` in `mistakes`. `wrong` describes the problem, and `right` is a hint that may be
+    /// empty.
     pub fn wrong(&self, key: &str, mistakes: &mut InputErrors, wrong: impl Into<String>, right: impl Into<String>) {
         mistakes.add(InputLocation::Line(self.line_of(key)), &self.path_of(key), wrong, right);
     }
 
-    /// The value of a key, if it is there.
+    /// Returns the raw value of `key`, if present, and marks the key as known.
     pub fn item(&mut self, key: &'static str) -> Option<&'a Item> {
         self.known.push(key);
         self.table.get(key).map(|(_, item)| item)
     }
 
-    /// A text.
+    /// Reads an optional string. Records an error and returns `None` if the value has another type.
     pub fn text(&mut self, key: &'static str, mistakes: &mut InputErrors) -> Option<&'a str> {
         let item = self.item(key)?;
         if let RawValue::Text(text) = &item.value {
@@ -342,28 +349,28 @@ impl<'a> Reader<'a> {
         self.wrong(
             key,
             mistakes,
-            format!("{} is not a text", item.value.describe()),
-            "write it in quotation marks",
+            format!("{} is not a string", item.value.describe()),
+            "enclose it in quotation marks",
         );
         None
     }
 
-    /// A text that must be there and must not be empty.
+    /// Reads a required string. Records an error and returns `None` if it is missing, empty or has another type.
     pub fn required_text(&mut self, key: &'static str, mistakes: &mut InputErrors) -> Option<&'a str> {
         if !self.table.contains_key(key) {
             self.known.push(key);
-            self.wrong(key, mistakes, "missing", "a text is needed");
+            self.wrong(key, mistakes, "missing", "expected a non-empty string");
             return None;
         }
         let text = self.text(key, mistakes)?;
         if text.is_empty() {
-            self.wrong(key, mistakes, "empty", "a text is needed");
+            self.wrong(key, mistakes, "empty value", "expected a non-empty string");
             return None;
         }
         Some(text)
     }
 
-    /// A whole number of a range.
+    /// Reads an optional integer. Records an error and returns `None` if the value is not an integer within `range`.
     pub fn integer(
         &mut self,
         key: &'static str,
@@ -377,12 +384,12 @@ impl<'a> Reader<'a> {
         {
             return Some(number);
         }
-        let right = format!("a whole number from {} to {} is wanted", range.start(), range.end());
-        self.wrong(key, mistakes, format!("{} does not fit", item.value.describe()), right);
+        let right = format!("expected an integer from {} to {}", range.start(), range.end());
+        self.wrong(key, mistakes, format!("{} is not valid", item.value.describe()), right);
         None
     }
 
-    /// True or false.
+    /// Reads an optional boolean. Records an error and returns `None` if the value has another type.
     pub fn flag(&mut self, key: &'static str, mistakes: &mut InputErrors) -> Option<bool> {
         let item = self.item(key)?;
         if let RawValue::Flag(flag) = item.value {
@@ -391,13 +398,14 @@ impl<'a> Reader<'a> {
         self.wrong(
             key,
             mistakes,
-            format!("{} is not a truth value", item.value.describe()),
-            "write `true` or `false`",
+            format!("{} is not a boolean", item.value.describe()),
+            "use `true` or `false`",
         );
         None
     }
 
-    /// A duration (`"20s"`, `"1m30s"`, `"250ms"`, `"24h"`, `"30d"`), in milliseconds, at most `most_ms`.
+    /// Reads an optional duration, such as `"1m30s"`, in milliseconds. Records an error and returns `None` if it is
+    /// malformed or exceeds `most_ms`.
     pub fn duration_ms(&mut self, key: &'static str, most_ms: u64, mistakes: &mut InputErrors) -> Option<u64> {
         let item = self.item(key)?;
         let parsed = match &item.value {
@@ -411,7 +419,7 @@ impl<'a> Reader<'a> {
                 self.wrong(key, mistakes, format!("{} is too long", item.value.describe()), right);
             }
             None => {
-                let right = "a duration is written like \"20s\", \"250ms\", \"1m30s\", \"24h\" or \"7d\"";
+                let right = "use a duration such as \"20s\", \"250ms\", \"1m30s\", \"24h\" or \"7d\"";
                 self.wrong(
                     key,
                     mistakes,
@@ -423,7 +431,8 @@ impl<'a> Reader<'a> {
         None
     }
 
-    /// A list of texts, each with its line.
+    /// Reads an optional list of strings, each with its line number. Records an error if the value is not a list, and
+    /// for each element that is not a string.
     pub fn texts(&mut self, key: &'static str, mistakes: &mut InputErrors) -> Option<Vec<(usize, &'a str)>> {
         let item = self.item(key)?;
         let RawValue::List(list) = &item.value else {
@@ -431,7 +440,7 @@ impl<'a> Reader<'a> {
                 key,
                 mistakes,
                 format!("{} is not a list", item.value.describe()),
-                "write [\"…\", \"…\"]",
+                "use [\"…\", \"…\"]",
             );
             return None;
         };
@@ -440,12 +449,12 @@ impl<'a> Reader<'a> {
             match &item.value {
                 RawValue::Text(text) => texts.push((item.line, text.as_str())),
                 other => {
-                    let wrong = format!("{} is not a text", other.describe());
+                    let wrong = format!("{} is not a string", other.describe());
                     mistakes.add(
                         InputLocation::Line(item.line),
                         &self.path_of(key),
                         wrong,
-                        "write it in quotation marks",
+                        "enclose it in quotation marks",
                     );
                 }
             }
@@ -453,14 +462,15 @@ impl<'a> Reader<'a> {
         Some(texts)
     }
 
-    /// A table under a key.
+    /// Returns a reader for the optional table at `key`. Records an error and returns `None` if the value has another
+    /// type.
     pub fn table(&mut self, key: &'static str, mistakes: &mut InputErrors) -> Option<Reader<'a>> {
         let line = self.line_of(key);
         let item = self.item(key)?;
         if let RawValue::Table(table) = &item.value {
             return Some(Reader::new(self.path_of(key), line, table));
         }
-        let right = format!("write a table, `[{}]` or `{{ … }}`", self.path_of(key));
+        let right = format!("use `[{}]` or `{{ … }}`", self.path_of(key));
         self.wrong(
             key,
             mistakes,
@@ -470,11 +480,12 @@ impl<'a> Reader<'a> {
         None
     }
 
-    /// A list of tables under a key (`[[key]]`).
+    /// Returns a reader for each `[[key]]` table, or an empty list if the key is absent. Records an error for values of
+    /// other types.
     pub fn tables(&mut self, key: &'static str, mistakes: &mut InputErrors) -> Vec<Reader<'a>> {
         let Some(item) = self.item(key) else { return Vec::new() };
         let path = self.path_of(key);
-        let right = format!("write `[[{path}]]`");
+        let right = format!("use `[[{path}]]`");
         let RawValue::List(list) = &item.value else {
             self.wrong(
                 key,
@@ -497,12 +508,12 @@ impl<'a> Reader<'a> {
         readers
     }
 
-    /// All entries, for a table whose keys are the writer's own names.
+    /// Returns the key, line number and value of every entry, for tables with user-defined keys.
     pub fn entries(&mut self) -> impl Iterator<Item = (&'a str, usize, &'a Item)> + use<'a> {
         self.table.iter().map(|(key, (line, item))| (key.as_str(), *line, item))
     }
 
-    /// Reports every key that was not asked for.
+    /// Records an "unknown key" error for every key that was not read.
     pub fn finish(self, mistakes: &mut InputErrors) {
         for (key, (line, _)) in self.table {
             if !self.known.contains(&key.as_str()) {
@@ -513,7 +524,8 @@ impl<'a> Reader<'a> {
     }
 }
 
-/// Parses a duration into milliseconds: numbers with units `ms`, `s`, `m`, `h`, `d`, larger units first.
+/// Parses a duration such as `1m30s` into milliseconds. The units are `d`, `h`, `m`, `s` and `ms`, and must appear in
+/// that order. Returns `None` for invalid input or overflow.
 pub fn duration_ms(text: &str) -> Option<u64> {
     const UNITS: [(&str, u64); 5] = [
         ("d", 86_400_000),
@@ -544,7 +556,7 @@ pub fn duration_ms(text: &str) -> Option<u64> {
     Some(total)
 }
 
-/// Writes milliseconds as [`duration_ms`] reads them.
+/// Formats milliseconds as a duration such as `1m30s`, which [`duration_ms`] can parse.
 pub fn format_duration(ms: u64) -> String {
     if ms == 0 {
         return "0s".to_owned();
@@ -618,7 +630,7 @@ mod tests {
     }
 
     #[test]
-    fn all_mistakes_of_a_table_are_reported() {
+    fn all_errors_in_a_table_are_reported() {
         let mut mistakes = InputErrors::default();
         let table = parse("name = 3\nsise = 4\nfast = \"yes\"\nwait = \"20 s\"\n", &mut mistakes);
         let mut reader = Reader::new("", 1, &table);

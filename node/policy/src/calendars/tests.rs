@@ -32,7 +32,7 @@ fn exception(date: &str, hours: &[(u16, u16)]) -> CalendarException {
     }
 }
 
-/// The first intervals from a moment on, as `from/to`.
+/// Returns the first `count` open intervals after `now`, formatted as `from/to`.
 fn first(settings: &CalendarSettings, now: &str, count: usize) -> Vec<String> {
     let made = build(settings, ms(now)).unwrap();
     let text = |at: Millis| Timestamp::from_millisecond(at as i64).unwrap().to_string();
@@ -43,7 +43,7 @@ fn first(settings: &CalendarSettings, now: &str, count: usize) -> Vec<String> {
 }
 
 #[test]
-fn local_hours_move_with_the_summer_time() {
+fn local_hours_follow_daylight_saving_time() {
     let berlin = calendar("Europe/Berlin", weekly(1..=5, 9, 17));
     assert_eq!(
         first(&berlin, "2026-03-27T12:00:00Z", 2),
@@ -62,7 +62,7 @@ fn local_hours_move_with_the_summer_time() {
 }
 
 #[test]
-fn an_hour_that_the_clock_skips_begins_when_it_skips() {
+fn skipped_local_time_resolves_to_the_transition() {
     // 2026-03-29: 02:00 CET is 03:00 CEST.
     let mut berlin = calendar("Europe/Berlin", Vec::new());
     berlin.exceptions = vec![exception("2026-03-29", &[(150, 300)])];
@@ -78,13 +78,13 @@ fn an_hour_that_the_clock_skips_begins_when_it_skips() {
             "2026-03-29T01:30:00Z/2026-03-29T03:00:00Z"
         ]
     );
-    // Wholly within the hour that is not: not open at all.
+    // A range that lies entirely within the skipped hour never opens.
     berlin.exceptions = vec![exception("2026-03-29", &[(130, 170)])];
     assert_eq!(first(&berlin, "2026-03-28T12:00:00Z", 9), [""; 0]);
 }
 
 #[test]
-fn an_hour_that_the_clock_shows_twice_is_open_throughout() {
+fn repeated_hour_stays_open_throughout() {
     // 2026-10-25: 03:00 CEST is 02:00 CET; 02:30 is at 00:30Z and at 01:30Z.
     let mut berlin = calendar("Europe/Berlin", Vec::new());
     berlin.exceptions = vec![exception("2026-10-25", &[(150, 300)])];
@@ -105,7 +105,7 @@ fn an_hour_that_the_clock_shows_twice_is_open_throughout() {
 }
 
 #[test]
-fn tokyo_has_neither_and_holidays_close() {
+fn exceptions_override_weekly_hours() {
     let mut tokyo = calendar("Asia/Tokyo", weekly(1..=5, 9, 18));
     tokyo.exceptions = vec![
         exception("2026-11-23", &[]),
@@ -117,7 +117,7 @@ fn tokyo_has_neither_and_holidays_close() {
     assert_eq!(
         first(&tokyo, "2026-11-20T15:00:00Z", 1),
         ["2026-11-24T00:00:00Z/2026-11-24T09:00:00Z"],
-        "Friday's night; Monday is a holiday"
+        "starts on Friday night, and Monday is a holiday"
     );
     assert_eq!(
         first(&tokyo, "2026-12-28T15:00:00Z", 2),
@@ -125,7 +125,7 @@ fn tokyo_has_neither_and_holidays_close() {
             "2026-12-29T01:00:00Z/2026-12-29T03:00:00Z",
             "2026-12-31T00:00:00Z/2026-12-31T09:00:00Z"
         ],
-        "a date of one year goes before the same date of every year"
+        "a dated exception overrides a yearly one"
     );
     assert_eq!(
         first(&tokyo, "2028-02-28T12:00:00Z", 1),
@@ -134,7 +134,7 @@ fn tokyo_has_neither_and_holidays_close() {
 }
 
 #[test]
-fn midnight_joins_and_round_the_clock_is_one_interval() {
+fn intervals_merge_across_midnight() {
     let always = calendar("Asia/Tokyo", weekly(1..=7, 0, 24));
     let made = build(&always, ms("2026-11-21T04:00:00Z")).unwrap();
     assert_eq!(made.hours.len(), 1);
@@ -149,7 +149,7 @@ fn midnight_joins_and_round_the_clock_is_one_interval() {
 }
 
 #[test]
-fn days_begin_when_they_begin_there() {
+fn day_starts_follow_the_time_zone() {
     let starts = |zone: &str, now: &str| day_starts(zone, ms(now)).unwrap();
     // Sao Paulo, 2018-11-04: midnight was skipped, the day began at 01:00; 2018-02-17 had 25 hours.
     let forward = starts("America/Sao_Paulo", "2018-11-03T12:00:00Z");
@@ -166,7 +166,7 @@ fn days_begin_when_they_begin_there() {
     assert_eq!(
         starts("America/Sao_Paulo", "2026-11-04T12:00:00Z")[0],
         ms("2026-11-04T03:00:00Z"),
-        "none since 2019"
+        "no daylight saving time since 2019"
     );
     assert_eq!(
         starts("Europe/Berlin", "2026-03-29T12:00:00Z")[..2],
@@ -191,7 +191,7 @@ fn days_begin_when_they_begin_there() {
 }
 
 #[test]
-fn coverage_is_extended_from_where_it_ends_and_only_when_it_runs_out() {
+fn coverage_is_extended_only_when_running_out() {
     let tokyo = calendar("Asia/Tokyo", weekly(1..=7, 9, 18));
     let now = ms("2026-11-21T04:00:00Z");
     let whole = build(&tokyo, now).unwrap();
@@ -201,7 +201,7 @@ fn coverage_is_extended_from_where_it_ends_and_only_when_it_runs_out() {
     let (hours, until_ms) = extend(&current(), &whole, later).unwrap().unwrap();
     assert!(until_ms > later + (CALENDAR_DAYS - 2) * DAY_MS);
     assert!(hours[0].from_ms >= whole.covered_until_ms && hours[0].from_ms < whole.covered_until_ms + DAY_MS);
-    // Piece by piece it is what it is at once.
+    // Extending a calendar gives the same intervals as building it from scratch.
     let joined: Vec<OpenHours> = whole
         .hours
         .iter()
@@ -224,12 +224,12 @@ fn coverage_is_extended_from_where_it_ends_and_only_when_it_runs_out() {
     assert_eq!(
         extend_days(&current(), "Europe/Berlin", &known, later),
         Ok(None),
-        "not days of that zone"
+        "the known days belong to another time zone"
     );
 }
 
 #[test]
-fn a_crowded_calendar_covers_less_and_stays_within_the_limit() {
+fn dense_calendar_stays_within_the_interval_limit() {
     let mut crowded = calendar("UTC", Vec::new());
     crowded.weekly = (0..63u16)
         .map(|at| WeeklyHours {
@@ -248,7 +248,7 @@ fn a_crowded_calendar_covers_less_and_stays_within_the_limit() {
 }
 
 #[test]
-fn everything_that_is_wrong_is_said() {
+fn check_reports_every_error() {
     let mut wrong = calendar("Asia/Tokio", weekly(8..=8, 9, 18));
     wrong.weekly.extend(weekly(1..=1, 18, 9));
     wrong.weekly.extend(weekly(2..=2, 9, 25));
@@ -261,16 +261,16 @@ fn everything_that_is_wrong_is_said() {
     assert_eq!(
         said,
         [
-            "there is no time zone \"Asia/Tokio\"; a name of the IANA data base is wanted, like \"Asia/Tokyo\"",
-            "18:00 to 09:00 is not part of a day",
-            "09:00 to 25:00 is not part of a day",
-            "day 3 of the week has hours that overlap",
-            "8 is not a day of the week; 1 is Monday, 7 is Sunday",
-            "\"2026-02-29\" is not a date; it is written like \"2026-12-31\", or \"12-31\" for every year",
-            "\"1-1\" is not a date; it is written like \"2026-12-31\", or \"12-31\" for every year",
-            "\"13-01\" is not a date; it is written like \"2026-12-31\", or \"12-31\" for every year",
-            "there are two exceptions for 12-24",
-            "\"today\" is not a date; it is written like \"2026-12-31\", or \"12-31\" for every year",
+            "unknown time zone \"Asia/Tokio\"; use an IANA name such as \"Asia/Tokyo\"",
+            "invalid time range 18:00 to 09:00; the end must be after the start and no later than 24:00",
+            "invalid time range 09:00 to 25:00; the end must be after the start and no later than 24:00",
+            "day 3 of the week has overlapping time ranges",
+            "invalid weekday 8; use 1 (Monday) to 7 (Sunday)",
+            "\"2026-02-29\" is not a valid date; use a date such as \"2026-12-31\", or \"12-31\" for every year",
+            "\"1-1\" is not a valid date; use a date such as \"2026-12-31\", or \"12-31\" for every year",
+            "\"13-01\" is not a valid date; use a date such as \"2026-12-31\", or \"12-31\" for every year",
+            "duplicate exception for 12-24",
+            "\"today\" is not a valid date; use a date such as \"2026-12-31\", or \"12-31\" for every year",
         ]
     );
     assert!(build(&wrong, 0).is_err());

@@ -1,4 +1,4 @@
-//! Agents: what they can never be given.
+//! Lints for agents' queues, skills and capacity.
 
 use routing::ids::AgentId;
 use routing::settings::AgentSettings;
@@ -14,7 +14,7 @@ impl Linter<'_> {
                 self.warning(
                     "agent_without_queues",
                     spot(FindingSubject::Agent(*id), "queues"),
-                    "nothing is offered to them",
+                    "the agent is not in any queue and will receive no offers",
                 );
             }
             for (queue, how) in &agent.queues {
@@ -22,13 +22,15 @@ impl Linter<'_> {
                     self.error(
                         "unknown_queue",
                         spot(FindingSubject::Agent(*id), "queues"),
-                        "they serve a queue that is not in the policy",
+                        "the agent belongs to a queue that is not in the policy",
                     );
                     continue;
                 };
                 if usize::from(how.tier) > settings.rings.len() {
                     let (queue, tier, rings) = (self.queue_name(*queue), how.tier, settings.rings.len());
-                    let why = format!("tier {tier} of {queue} is never offered anything: it has {rings} rings");
+                    let why = format!(
+                        "tier {tier} of queue {queue} never receives offers because the queue has {rings} ring(s)"
+                    );
                     self.warning("tier_without_ring", spot(FindingSubject::Agent(*id), "queues"), why);
                 }
             }
@@ -37,7 +39,7 @@ impl Linter<'_> {
                 .keys()
                 .filter(|skill| !self.policy.skills.contains_key(*skill))
             {
-                let why = format!("there is no skill `{}` in the policy", skill.0);
+                let why = format!("skill `{}` is not defined in the policy", skill.0);
                 self.error("unknown_skill", spot(FindingSubject::Agent(*id), "skills"), why);
             }
         }
@@ -47,7 +49,11 @@ impl Linter<'_> {
         let here = || spot(FindingSubject::Agent(id), "channels");
         let takes_others = agent.capacity.other_channels && agent.capacity.total > 0;
         if agent.capacity.channels.is_empty() && !takes_others && !agent.queues.is_empty() {
-            self.warning("agent_without_channels", here(), "no channel is served");
+            self.warning(
+                "agent_without_channels",
+                here(),
+                "the agent does not accept any channel",
+            );
         }
         for (channel, one) in &agent.capacity.channels {
             let pool = if one.interruptible {
@@ -57,7 +63,10 @@ impl Linter<'_> {
             };
             if one.concurrent_max == 0 || one.cost > pool {
                 let (channel, cost) = (&channel.0, one.cost);
-                let why = format!("one {channel} takes {cost} units of {pool}: it never fits");
+                let why = format!(
+                    "the agent can never take a {channel} conversation (cost {cost}, capacity {pool}); \
+                    check `cost`, `concurrent_max` and `capacity`"
+                );
                 self.error("channel_never_fits", here(), why);
             }
         }

@@ -1,4 +1,5 @@
-//! Business hours: calendars that never open, holidays that are over, minutes that nobody meant to close, queues without hours.
+//! Lints for business hours: calendars that never open, outdated holidays, one-minute gaps and queues without a
+//! calendar.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +9,7 @@ use routing::settings::CalendarSettings;
 use super::{FindingSubject, Linter, spot, step};
 use crate::calendars::{DAY_MINUTES, ExceptionDate, WEEKDAYS, build, check, clock, days_until};
 
-/// Holidays should be known for so many days ahead.
+/// The minimum number of days ahead that a calendar's dated exceptions should reach.
 const HOLIDAYS_AHEAD_DAYS: i64 = 60;
 
 impl Linter<'_> {
@@ -26,14 +27,14 @@ impl Linter<'_> {
                 self.error(
                     "calendar_never_open",
                     at("weekly"),
-                    "it does not open within the next year",
+                    "the calendar has no opening hours within the next year",
                 );
             }
             if sound {
                 self.lost_minutes(*id, &calendar.settings);
             }
             if !used(*id) {
-                self.warning("calendar_unused", at(""), "no queue has it");
+                self.warning("calendar_unused", at(""), "no queue uses this calendar");
             }
             let dates = calendar
                 .settings
@@ -47,20 +48,20 @@ impl Linter<'_> {
             if let Some(last) = last.max()
                 && days_until(last, now_ms) < HOLIDAYS_AHEAD_DAYS
             {
-                let why = format!("its last dated exception is {last}: are the holidays after that known?");
+                let why = format!("the last dated exception is {last}; add any holidays after that date");
                 self.warning("calendar_holidays_end", at("exceptions"), why);
             }
         }
         if policy.queues.values().any(|queue| queue.calendar.is_some()) {
             for (id, _) in policy.queues.iter().filter(|(_, queue)| queue.calendar.is_none()) {
-                let why = "others have business hours; this one is always open";
+                let why = "this queue has no calendar and is always open, while other queues have business hours";
                 self.warning("queue_without_hours", spot(FindingSubject::Queue(*id), "calendar"), why);
             }
         }
     }
-    /// `00:00-23:59`: an end is the first minute that is closed, and many write the last one that is open.
+    /// Warns about ranges such as `00:00-23:59`. The end is exclusive, but is often mistaken for the last open minute.
     fn lost_minutes(&mut self, id: CalendarId, settings: &CalendarSettings) {
-        // Days that lose the same minute are told once.
+        // Weekdays with the same gap share one warning.
         let mut weekly: BTreeMap<LostMinute, Vec<&str>> = BTreeMap::new();
         for (weekday, name) in (1..).zip(WEEKDAYS) {
             let day = settings.weekly.iter().filter(|hours| hours.weekday == weekday);
@@ -89,7 +90,7 @@ impl Linter<'_> {
     }
 }
 
-/// A minute that is closed between hours that were meant to meet, and the hours that it should belong to.
+/// A one-minute gap in opening hours, with the time range as written and as corrected.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct LostMinute {
     minute: u16,
@@ -101,7 +102,7 @@ impl LostMinute {
     fn words(self) -> String {
         let hours = |(from, to)| format!("{}-{}", clock(from), clock(to));
         let (minute, written, right) = (clock(self.minute), hours(self.written), hours(self.right));
-        format!("closed for the minute from {minute}: write \"{right}\" in the place of \"{written}\"")
+        format!("closed for one minute at {minute}; use \"{right}\" instead of \"{written}\"")
     }
 }
 

@@ -1,4 +1,4 @@
-//! Channel accounts whose messages would wait without an agent who can take them.
+//! Lints for channel accounts whose messages no agent can receive.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +9,7 @@ use super::{Agents, Finding, FindingSubject, Linter, spot};
 use crate::resources::ChannelAccount;
 use crate::rules::{Classifier, RoutingOverrides, RuleContext, fallback_of};
 
-/// A channel account: the name of its resource, and its settings.
+/// The resource name and settings of a channel account.
 pub type Account = (String, ChannelAccount);
 
 /// Returns the warning `channel_without_agents` for each account whose messages no agent would be offered, in the order of

@@ -1,4 +1,4 @@
-//! From queue to queue: where it can go round in a circle.
+//! Lints for moves between queues, including cycles.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,16 +7,16 @@ use routing::settings::{EscalateAction, QueueSettings, WhenClosed};
 
 use super::{FindingLocation, FindingSubject, Linter, spot, step};
 
-/// Why a conversation is moved.
+/// The reason why a queue moves a conversation to another queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum MoveReason {
-    /// By an escalation, its step.
+    /// The escalation step at this index.
     Escalation(usize),
-    /// Because the queue is closed.
+    /// The queue is outside its business hours.
     Closed,
 }
 
-/// Where a queue may move conversations to.
+/// Returns the queues to which this queue can move conversations, each with the reason.
 pub(super) fn leads_to(settings: &QueueSettings) -> impl Iterator<Item = (QueueId, MoveReason)> {
     let steps = settings.escalations.iter().enumerate();
     let escalations = steps.filter_map(|(at, one)| match one.action {
@@ -46,7 +46,7 @@ impl Linter<'_> {
                     self.error(
                         "unknown_queue",
                         spot_of(*id, why),
-                        "it moves to a queue that is not in the policy",
+                        "the target queue of this move is not in the policy",
                     );
                 }
             }
@@ -56,7 +56,7 @@ impl Linter<'_> {
                     .get(&to)
                     .is_some_and(|other| other.calendar == settings.calendar);
                 if settings.calendar.is_none() {
-                    let why = "it is never closed: it has no calendar";
+                    let why = "`when_closed` has no effect because the queue has no calendar and never closes";
                     self.warning(
                         "closed_without_calendar",
                         spot(FindingSubject::Queue(*id), "when_closed"),
@@ -64,7 +64,7 @@ impl Linter<'_> {
                     );
                 } else if same {
                     let why = format!(
-                        "{} has the same calendar: it is closed at the same time",
+                        "the target queue {} uses the same calendar, so it is closed at the same times",
                         self.queue_name(to)
                     );
                     self.warning(
@@ -74,7 +74,7 @@ impl Linter<'_> {
                     );
                 }
             } else if settings.calendar.is_none() && settings.when_closed != WhenClosed::Reject {
-                let why = "it is never closed: it has no calendar";
+                let why = "`when_closed` has no effect because the queue has no calendar and never closes";
                 self.warning(
                     "closed_without_calendar",
                     spot(FindingSubject::Queue(*id), "when_closed"),
@@ -82,16 +82,16 @@ impl Linter<'_> {
                 );
             }
         }
-        self.circles("escalation_loop", "escalations move in a circle", |why| {
+        self.circles("escalation_loop", "escalations move conversations in a loop", |why| {
             matches!(why, MoveReason::Escalation(_))
         });
-        self.circles("closed_loop", "closed queues move in a circle", |why| {
+        self.circles("closed_loop", "closed queues move conversations in a loop", |why| {
             why == MoveReason::Closed
         });
         self.mixed_circles();
     }
 
-    /// Circles of moves of one kind: nobody would ever stay.
+    /// Reports an error for each cycle whose moves all satisfy `of_kind`.
     fn circles(&mut self, code: &'static str, what: &str, of_kind: impl Fn(MoveReason) -> bool) {
         let mut edges: BTreeMap<QueueId, Vec<(QueueId, MoveReason)>> = BTreeMap::new();
         for (id, settings) in &self.policy.queues {
@@ -103,7 +103,7 @@ impl Linter<'_> {
         }
     }
 
-    /// Circles of both kinds together: they end when the closed one opens.
+    /// Warns about cycles that mix escalations and closed queues. Such a cycle ends when the closed queue opens.
     fn mixed_circles(&mut self) {
         let queues = self.policy.queues.iter();
         let edges = queues
@@ -112,7 +112,10 @@ impl Linter<'_> {
         for circle in circles(&edges) {
             let closed = circle.iter().filter(|(_, why)| *why == MoveReason::Closed).count();
             if closed > 0 && closed < circle.len() {
-                let why = format!("escalations and closed queues move in a circle: {}", self.way(&circle));
+                let why = format!(
+                    "escalations and closed queues move conversations in a loop: {}",
+                    self.way(&circle)
+                );
                 self.warning("mixed_loop", spot_of(circle[0].0, circle[0].1), why);
             }
         }
@@ -124,12 +127,13 @@ impl Linter<'_> {
     }
 }
 
-/// Circles, each once and from its lowest id: one for every edge that closes one in a walk in depth.
+/// Finds one cycle for each back edge of a depth-first search. Cycles are deduplicated and start at their lowest queue
+/// ID.
 fn circles(edges: &BTreeMap<QueueId, Vec<(QueueId, MoveReason)>>) -> Vec<Vec<(QueueId, MoveReason)>> {
     let mut found: BTreeMap<Vec<QueueId>, Vec<(QueueId, MoveReason)>> = BTreeMap::new();
     let mut done: BTreeSet<QueueId> = BTreeSet::new();
     for start in edges.keys() {
-        // The way so far, and which edge of its last queue is next.
+        // The current path, with the index of the next edge to visit from each queue.
         let mut way: Vec<(QueueId, usize)> = vec![(*start, 0)];
         while let Some((id, next)) = way.last_mut() {
             let edge = edges.get(id).and_then(|edges| edges.get(*next)).copied();

@@ -1,4 +1,4 @@
-//! One queue at a time: times that do not fit each other, rings, weights.
+//! Lints for individual queues: conflicting timeouts, unreachable steps, rings and weights.
 
 use routing::ids::QueueId;
 use routing::settings::{
@@ -26,7 +26,7 @@ impl Linter<'_> {
         let at = |key| spot(FindingSubject::Queue(id), key);
         if s.sla_threshold_ms > 0 && s.offer_timeout_ms > s.sla_threshold_ms && !s.auto_accept {
             let (offer, target) = (s.offer_timeout_ms, s.sla_threshold_ms);
-            let why = format!("one offer may take {offer} ms, longer than the answer target of {target} ms");
+            let why = format!("the offer timeout ({offer} ms) exceeds the SLA threshold ({target} ms)");
             self.warning("offer_timeout_beyond_target", at("offer_timeout"), why);
         }
         if let ReturnWhenFull::WaitForAssigneeMs(wait_ms) = s.return_when_full
@@ -34,28 +34,29 @@ impl Linter<'_> {
             && wait_ms > s.wait_max_ms
         {
             let why = format!(
-                "the owner is waited for {wait_ms} ms, longer than anybody is let wait ({} ms)",
+                "the wait for the assignee ({wait_ms} ms) exceeds the queue's `wait_max` ({} ms)",
                 s.wait_max_ms
             );
             self.warning("return_wait_beyond_wait_max", at("return_wait"), why);
         }
         if s.silent_abandon_ms > 0 && s.idle_pause_ms > 0 && s.idle_pause_ms <= s.silent_abandon_ms {
-            let why = "it is paused before a silent abandonment can be noticed";
+            let why = "`silent_abandon` must be shorter than `idle_pause`, or conversations are paused before \
+                abandonment is detected";
             self.warning("silent_abandon_after_idle_pause", at("silent_abandon"), why);
         }
         if s.short_abandon_ms > s.sla_threshold_ms && s.sla_threshold_ms > 0 {
-            let why = "who leaves within the answer target counts as a short abandon: the service level looks better than it is";
+            let why = "`short_abandon` exceeds the SLA threshold, so late abandons count as short and inflate the service level";
             self.warning("short_abandon_beyond_target", at("short_abandon"), why);
         }
     }
 
-    /// Steps that come after the conversation has gone.
+    /// Warns about steps that are due only after an escalation has closed or moved the conversation.
     fn steps(&mut self, id: QueueId, s: &QueueSettings) {
         let mut gone: Option<(u64, &str)> = None;
         for one in &s.escalations {
             let how = match one.action {
-                EscalateAction::Close { .. } => "is closed",
-                EscalateAction::MoveQueue(_) => "is moved",
+                EscalateAction::Close { .. } => "closes",
+                EscalateAction::MoveQueue(_) => "moves",
                 _ => continue,
             };
             if let EscalateWhen::WaitedMs(ms) = one.when
@@ -65,7 +66,12 @@ impl Linter<'_> {
             }
         }
         let Some((gone_ms, how)) = gone else { return };
-        let why = |ms: u64| format!("after {ms} ms nobody is here: after {gone_ms} ms who waits {how}");
+        let why = |ms: u64| {
+            format!(
+                "the step at {ms} ms is never reached, because at {gone_ms} ms an escalation \
+            {how} the conversation"
+            )
+        };
         for (at, one) in s.escalations.iter().enumerate() {
             if let EscalateWhen::WaitedMs(ms) = one.when
                 && ms > gone_ms
@@ -108,10 +114,11 @@ impl Linter<'_> {
                 self.error(
                     "weights_all_zero",
                     spot(FindingSubject::Queue(id), "credit"),
-                    "nobody earns anything while waiting",
+                    "all credit rates are 0, so waiting conversations never gain priority",
                 );
             } else if rates[0] == 0 {
-                let why = "priority 0 earns nothing: it is served only when nobody else waits";
+                let why =
+                    "priority 0 has a credit rate of 0, so it is served only when no other conversations are waiting";
                 self.warning(
                     "priority_without_credit",
                     spot(FindingSubject::Queue(id), "credit"),
@@ -121,12 +128,12 @@ impl Linter<'_> {
         }
     }
 
-    /// What it names must be there.
+    /// Checks that the skills and the calendar that the queue refers to exist.
     fn names(&mut self, id: QueueId, s: &QueueSettings) {
         let thing = FindingSubject::Queue(id);
         for one in s.relaxations.iter().filter_map(|one| one.skill.as_ref()) {
             if !self.policy.skills.contains_key(one) {
-                let why = format!("there is no skill `{}` in the policy", one.0);
+                let why = format!("skill `{}` is not defined in the policy", one.0);
                 self.error("unknown_skill", spot(thing.clone(), "relaxations"), why);
             }
         }
@@ -142,7 +149,7 @@ impl Linter<'_> {
             self.error(
                 "unknown_calendar",
                 spot(thing, "calendar"),
-                "its calendar is not in the policy",
+                "the queue's calendar is not in the policy",
             );
         }
     }
@@ -151,16 +158,16 @@ impl Linter<'_> {
         let here = spot(FindingSubject::Queue(id), "");
         let tiers: Vec<u8> = self.members(id).iter().map(|(_, how)| how.tier).collect();
         if tiers.is_empty() {
-            self.warning("queue_without_agents", here, "nobody serves it");
+            self.warning("queue_without_agents", here, "the queue has no agents");
             return;
         }
         if !tiers.contains(&0) {
-            let why = "nobody serves it from the start: all its agents are in rings";
+            let why = "the queue has no agents in tier 0, so every conversation waits for a ring to open";
             self.warning("queue_without_first_tier", here, why);
         }
         for (at, _) in s.rings.iter().enumerate() {
             if !tiers.iter().any(|tier| usize::from(*tier) == at + 1) {
-                let why = format!("nobody is in it: no agent of the queue has tier {}", at + 1);
+                let why = format!("the ring is empty because no agent in the queue has tier {}", at + 1);
                 self.warning(
                     "ring_without_members",
                     step(FindingSubject::Queue(id), "rings", at),
@@ -169,7 +176,11 @@ impl Linter<'_> {
             }
         }
         if usize::from(s.parallel_offers) > tiers.len() {
-            let why = format!("{} offers at once, and {} agents", s.parallel_offers, tiers.len());
+            let why = format!(
+                "`parallel_offers` is {}, but the queue has only {} agent(s)",
+                s.parallel_offers,
+                tiers.len()
+            );
             self.warning(
                 "offers_beyond_agents",
                 spot(FindingSubject::Queue(id), "parallel_offers"),
@@ -178,7 +189,7 @@ impl Linter<'_> {
         }
     }
 
-    /// Terms of the choice among queues, and whether that choice asks for them.
+    /// Checks that each queue's weight, rank, ratio and cost suit the tenant's cross-queue policy.
     fn terms(&mut self) {
         let policy = self.policy;
         let cross_queue = policy.routing.cross_queue;
@@ -186,7 +197,7 @@ impl Linter<'_> {
             && !policy.queues.is_empty()
             && policy.queues.values().all(|queue| queue.cross_queue.ratio == 0)
         {
-            let why = "no queue has a ratio above 0";
+            let why = "`fixed_queue_ratio` requires at least one queue with a `ratio` above 0";
             self.error("weights_all_zero", spot(FindingSubject::Routing, "cross_queue"), why);
         }
         let usual = CrossQueueTerms::default();
@@ -199,7 +210,8 @@ impl Linter<'_> {
                 ("cost", is.cost != usual.cost, CrossQueue::GeneralizedCmu),
             ] {
                 if set && cross_queue != asks {
-                    let why = format!("its {key} counts for nothing: the choice among queues does not ask for it");
+                    let why =
+                        format!("`{key}` has no effect because the tenant's `cross_queue` policy does not use it");
                     self.warning("terms_not_asked_for", spot(FindingSubject::Queue(*id), key), why);
                 }
             }

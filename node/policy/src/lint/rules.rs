@@ -1,4 +1,4 @@
-//! Rules, their parts, the fallback.
+//! Lints for routing rules, their weighted parts and the fallback.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,13 +21,13 @@ impl Linter<'_> {
         self.shadows();
         for (at, rule) in policy.rules.iter().enumerate() {
             for (part, (weight, given)) in rule.parts.iter().enumerate() {
-                // A part that is the whole rule is written as the rule itself.
+                // Tenant files write a rule's only part inline, so report the rule itself.
                 let thing = FindingSubject::Rule(at, (rule.parts.len() > 1).then_some(part));
                 if *weight == 0 && rule.parts.len() > 1 {
                     self.warning(
                         "split_part_never",
                         spot(thing.clone(), "weight"),
-                        "its weight is 0: it is never taken",
+                        "this part has weight 0 and is never selected",
                     );
                 }
                 self.classification(thing, given);
@@ -38,7 +38,8 @@ impl Linter<'_> {
             None => {
                 let catches_all = policy.rules.iter().any(|rule| constant(&rule.when) == Some(true));
                 if !catches_all {
-                    let why = "there is none, and no rule is always true: what no rule matches is refused";
+                    let why =
+                        "no fallback or catch-all rule is defined, so conversations that match no rule are rejected";
                     self.warning("fallback_missing", spot(FindingSubject::Fallback, ""), why);
                 }
             }
@@ -52,24 +53,25 @@ impl Linter<'_> {
         for (at, rule) in self.policy.rules.iter().enumerate() {
             let here = spot(FindingSubject::Rule(at, None), "when");
             if let Some(earlier) = always {
-                let why = format!("never looked at: the rule `{earlier}` before it is always true");
+                let why = format!("this rule is never evaluated because the earlier rule `{earlier}` always matches");
                 self.warning("rule_shadowed", here, why);
                 continue;
             }
             if let Some(earlier) = seen.insert(rule.when.trim(), &rule.name) {
-                let why = format!("never true first: the rule `{earlier}` before it asks the same");
+                let why =
+                    format!("this rule never applies because the earlier rule `{earlier}` has the same condition");
                 self.warning("rule_shadowed", here, why);
                 continue;
             }
             match constant(&rule.when) {
                 Some(true) => always = Some(&rule.name),
-                Some(false) => self.warning("rule_never", here, "it is never true"),
+                Some(false) => self.warning("rule_never", here, "the rule's condition is always false"),
                 None => {}
             }
         }
     }
 
-    /// What a rule or the fallback gives.
+    /// Checks the queues, skills and preferred agent that a rule or the fallback assigns.
     fn classification(&mut self, thing: FindingSubject, given: &Classification) {
         let policy = self.policy;
         for (key, asked) in [("required", &given.required), ("preferred", &given.preferred)] {
@@ -78,7 +80,10 @@ impl Linter<'_> {
         for one in &given.preferred {
             let somebody = self.agents.values().any(|agent| agent.skills.contains_key(&one.skill));
             if !self.agents.is_empty() && !somebody {
-                let why = format!("nobody has the skill `{}`: it adds to no score", one.skill.0);
+                let why = format!(
+                    "no agent has the preferred skill `{}`, so it has no effect",
+                    one.skill.0
+                );
                 self.warning("preferred_skill_unknown_to_all", spot(thing.clone(), "preferred"), why);
             }
         }
@@ -92,18 +97,18 @@ impl Linter<'_> {
             self.error(
                 "unknown_queue",
                 spot(thing.clone(), "queues"),
-                "it names a queue that is not in the policy",
+                "a target queue is not in the policy",
             );
         }
         if let Some(preference) = &given.preferred_agent {
             let here = spot(thing.clone(), "preferred_agent");
             if !self.agents.is_empty() && !self.agents.contains_key(&preference.agent) {
-                self.error("unknown_agent", here.clone(), "it prefers an agent who is not there");
+                self.error("unknown_agent", here.clone(), "the preferred agent does not exist");
             }
             let target_ms = known.first().map_or(0, |id| policy.queues[id].sla_threshold_ms);
             if preference.wait_ms > target_ms && target_ms > 0 {
                 let why = format!(
-                    "the preferred agent is waited for {} ms, longer than the queue's answer target of {target_ms} ms",
+                    "the wait for the preferred agent ({} ms) exceeds the queue's SLA threshold ({target_ms} ms)",
                     preference.wait_ms
                 );
                 self.warning("preference_beyond_target", here, why);
@@ -117,17 +122,17 @@ impl Linter<'_> {
     pub(super) fn known_skills(&mut self, thing: &FindingSubject, key: &'static str, asked: &[Requirement]) {
         for one in asked {
             if !self.policy.skills.contains_key(&one.skill) {
-                let why = format!("there is no skill `{}` in the policy", one.skill.0);
+                let why = format!("skill `{}` is not defined in the policy", one.skill.0);
                 self.error("unknown_skill", spot(thing.clone(), key), why);
             }
         }
     }
 
-    /// Whether anybody can ever serve what is classified so, wherever it is moved.
+    /// Checks that some agent can serve a classification, either in its queues or after escalation.
     fn satisfiable(&mut self, thing: &FindingSubject, given: &Classification, known: &[QueueId]) {
         let able: Vec<bool> = known.iter().map(|id| self.serves(*id, &given.required)).collect();
         for (id, able) in known.iter().zip(&able) {
-            // A queue without anybody is reported once, as such.
+            // Empty queues are reported separately, as `queue_without_agents`.
             if *able || self.members(*id).is_empty() {
                 continue;
             }
@@ -140,11 +145,15 @@ impl Linter<'_> {
             let here = spot(thing.clone(), "required");
             if self.moves_on(*id, &given.required) {
                 let why = format!(
-                    "no agent of {queue} has {asked}, after relaxation too: it waits there only to be moved on"
+                    "no agent in queue {queue} has the required skills ({asked}), even after relaxation, so \
+                     conversations wait until they are escalated"
                 );
                 self.warning("rule_needs_escalation", here, why);
             } else {
-                let why = format!("no agent of {queue} has {asked}, after relaxation too: it would wait for ever");
+                let why = format!(
+                    "no agent in queue {queue} has the required skills ({asked}), even after \
+                    relaxation, so conversations would wait forever"
+                );
                 self.error("rule_unsatisfiable", here, why);
             }
         }
@@ -155,7 +164,8 @@ impl Linter<'_> {
         settings.is_some_and(|settings| self.can_serve(id, settings, required))
     }
 
-    /// Whether escalations end in somebody who can, or in an end.
+    /// Returns whether the conversation can reach a qualified agent, directly or through escalations, or is closed by
+    /// one.
     pub(super) fn moves_on(&self, id: QueueId, required: &[Requirement]) -> bool {
         let mut seen: BTreeSet<(QueueId, Vec<Requirement>)> = BTreeSet::new();
         let mut to_see = vec![(id, required.to_vec())];
@@ -181,7 +191,7 @@ impl Linter<'_> {
         false
     }
 
-    /// Queues that nothing leads to, skills that nothing asks for.
+    /// Warns about queues that nothing routes to and skills that nothing requests.
     fn unreached(&mut self) {
         let policy = self.policy;
         let parts = policy
@@ -207,11 +217,11 @@ impl Linter<'_> {
             }
         }
         for id in policy.queues.keys().filter(|id| !reached.contains(*id)) {
-            let why = "no rule, escalation or closed queue leads here: only transfers and requests that name it";
+            let why = "no rule, escalation or closed queue routes to this queue; only transfers and explicit requests can reach it";
             self.warning("queue_unreached", spot(FindingSubject::Queue(*id), ""), why);
         }
         for skill in policy.skills.keys().filter(|skill| !asked.contains(*skill)) {
-            let why = "no rule and no escalation asks for it: only requests that name it";
+            let why = "no rule or escalation uses this skill; it applies only when explicitly requested";
             self.warning("skill_unasked", spot(FindingSubject::Skill(skill.clone()), ""), why);
         }
     }

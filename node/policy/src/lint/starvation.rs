@@ -1,4 +1,4 @@
-//! Customers who may never get their turn: an order by priority alone, while more important ones keep coming.
+//! Lints for starvation, where a steady flow of higher-priority conversations keeps others waiting indefinitely.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,7 +7,7 @@ use routing::settings::{AgentSettings, CrossQueue, EscalateAction, EscalateWhen,
 
 use super::{FindingSubject, Linter, spot};
 
-/// Lowest and highest priority that conversations of a queue may begin to wait with.
+/// The lowest and highest priority with which conversations can enter a queue.
 type PriorityRange = (u8, u8);
 
 impl Linter<'_> {
@@ -20,8 +20,9 @@ impl Linter<'_> {
             };
             if settings.order == Order::StrictPriority && !has_relief(*id, settings, *high) {
                 let why = format!(
-                    "priority {high} goes before {low} whatever the age: while such customers keep coming, the others never get their \
-                     turn; write order = \"linear_aging\" with an aging_step, or let an escalation raise who has waited to priority {high}"
+                    "priority {high} is always served before priority {low}, which may wait indefinitely; set order = \
+                     \"linear_aging\" with an aging_step, or add an escalation that raises waiting conversations to \
+                     priority {high}"
                 );
                 self.warning("priority_may_starve", spot(FindingSubject::Queue(*id), "order"), why);
             }
@@ -33,21 +34,21 @@ impl Linter<'_> {
         }
     }
 
-    /// Of strict ranks: a queue all of whose agents have a better one to serve first.
+    /// Warns about each queue whose agents all serve a better-ranked queue under `strict_rank`.
     fn ranks(&mut self) {
         let policy = self.policy;
         let rank = |id: &QueueId| policy.queues.get(id).map(|queue| queue.cross_queue.rank);
         for id in policy.queues.keys() {
             if self.has_lowest_priority(*id, |other| rank(other).is_some_and(|it| Some(it) < rank(id))) {
-                let why = "each of its agents serves a queue of a better rank first: while somebody waits there, nobody here gets their \
-                           turn; write cross_queue = \"weighted\", or give it an agent of its own";
+                let why = "all of this queue's agents serve a better-ranked queue first, so its conversations may \
+                    wait indefinitely; set cross_queue = \"weighted\", or add a dedicated agent";
                 self.warning("rank_may_starve", spot(FindingSubject::Queue(*id), "rank"), why);
             }
         }
     }
 
-    /// Among the first of each queue the higher priority goes first, whatever the age: a queue all of whose agents have another one with
-    /// more important customers.
+    /// Warns about each queue whose agents all serve another queue with higher-priority conversations under
+    /// `priority_then_age`.
     fn priorities_across(&mut self, spans: &BTreeMap<QueueId, PriorityRange>) {
         let policy = self.policy;
         for (id, settings) in &policy.queues {
@@ -60,23 +61,23 @@ impl Linter<'_> {
             };
             if self.has_lowest_priority(*id, higher) {
                 let why = format!(
-                    "each of its agents serves a queue with customers above priority {low}, who go first whatever the age: while they keep \
-                     coming, nobody here gets their turn; write cross_queue = \"longest_wait\" or \"weighted\", let an escalation raise who \
-                     has waited, or give it an agent of its own"
+                    "all of this queue's agents also serve a queue with priorities above {low}, so its conversations \
+                     may wait indefinitely; set cross_queue = \"longest_wait\" or \"weighted\", add an escalation \
+                     that raises the priority, or add a dedicated agent"
                 );
                 self.warning("priority_may_starve", spot(FindingSubject::Queue(*id), ""), why);
             }
         }
     }
 
-    /// Whether each agent of the queue has another one that is served first.
+    /// Returns whether the queue has agents and each of them also serves another queue for which `goes_first` is true.
     fn has_lowest_priority(&self, id: QueueId, goes_first: impl Fn(&QueueId) -> bool) -> bool {
         let members = self.members(id);
         let has_another = |agent: &AgentSettings| agent.queues.keys().any(|other| *other != id && goes_first(other));
         !members.is_empty() && members.iter().all(|(agent, _)| has_another(agent))
     }
 
-    /// With what priorities conversations come to each queue: by rules, and from other queues.
+    /// Returns the range of priorities with which conversations enter each queue, from rules or from other queues.
     fn priorities(&self) -> BTreeMap<QueueId, PriorityRange> {
         let policy = self.policy;
         let parts = policy.rules.iter().flat_map(|rule| &rule.parts);
@@ -95,7 +96,7 @@ impl Linter<'_> {
             let span = spans.entry(id).or_insert((priority, priority));
             *span = (span.0.min(priority), span.1.max(priority));
             for step in &settings.escalations {
-                // Who comes when the queue is long goes before those who are there.
+                // Conversations that arrive at a long queue get the raised priority and overtake those already waiting.
                 if let (EscalateWhen::LongerThan(_), EscalateAction::RaisePriority(to)) = (&step.when, &step.action) {
                     to_see.insert((id, priority.max(*to)));
                 }
@@ -106,7 +107,8 @@ impl Linter<'_> {
     }
 }
 
-/// Whether who has waited comes first in the end, here or elsewhere.
+/// Returns whether a time-based escalation raises waiting conversations to at least `high` or moves them to another
+/// queue.
 fn has_relief(id: QueueId, settings: &QueueSettings, high: u8) -> bool {
     let waited = |step: &&Escalation| matches!(step.when, EscalateWhen::WaitedMs(_));
     settings

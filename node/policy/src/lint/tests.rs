@@ -4,7 +4,7 @@ use crate::tenant_file::TenantFile;
 /// 2026-11-21.
 const NOW_MS: Millis = 1_795_219_200_000;
 
-/// What is said of a file, errors first; without lines.
+/// Lints a tenant file and returns the severity, code and subject of each finding, errors first.
 fn said(text: &str) -> Vec<String> {
     let text = format!("[tenant]\nname = \"t\"\n{text}");
     let file = TenantFile::parse("t", &text, []).unwrap_or_else(|errors| panic!("{errors}"));
@@ -24,7 +24,7 @@ fn agent(name: &str, more: &str) -> String {
 }
 
 #[test]
-fn what_is_sound_is_not_found_fault_with() {
+fn valid_policy_has_no_findings() {
     assert_eq!(
         said(&format!("{QUEUE}{FALLBACK}{}", agent("a", "queues = [\"q\"]"))),
         [""; 0]
@@ -32,20 +32,24 @@ fn what_is_sound_is_not_found_fault_with() {
     assert_eq!(
         said(&format!("{QUEUE}{FALLBACK}")),
         [""; 0],
-        "a policy file has no agents to look at"
+        "agent checks are skipped for a policy file"
     );
-    assert_eq!(said(QUEUE), [""; 0], "the only queue takes everything");
+    assert_eq!(said(QUEUE), [""; 0], "a single queue needs no fallback");
 }
 
 #[test]
-fn a_rule_that_nobody_can_satisfy() {
+fn unsatisfiable_rule_is_reported() {
     let skills = "[[skill]]\nname = \"billing\"\n";
     let rule = "[[rule]]\nname = \"r\"\nwhen = \"attributes.x == 1\"\nqueues = [\"q\"]\nrequired = { billing = 5 }\n";
     let able = agent("a", "queues = [\"q\"]\nskills = { billing = 3 }");
     let base = |queue: &str| format!("{skills}{QUEUE}{queue}{rule}{FALLBACK}{able}");
     assert_eq!(said(&base("")), ["Error rule_unsatisfiable: rule `r`"]);
     let relaxed = "relaxations = [{ after = \"1m\", skill = \"billing\", lower_by = 2 }]\n";
-    assert_eq!(said(&base(relaxed)), [""; 0], "the level sinks to hers");
+    assert_eq!(
+        said(&base(relaxed)),
+        [""; 0],
+        "relaxation lowers the level to the agent's"
+    );
     let dropped = "relaxations = [{ after = \"1m\", drop = true }]\n";
     assert_eq!(said(&base(dropped)), [""; 0]);
     let closed = "escalations = [{ waited = \"5m\", close = \"Sorry.\" }]\n";
@@ -59,7 +63,7 @@ fn a_rule_that_nobody_can_satisfy() {
 }
 
 #[test]
-fn rules_behind_others() {
+fn shadowed_rules_are_reported() {
     let rule = |name: &str, when: &str| format!("[[rule]]\nname = \"{name}\"\nwhen = \"{when}\"\nqueues = [\"q\"]\n");
     let text = [
         QUEUE,
@@ -84,7 +88,7 @@ fn rules_behind_others() {
 }
 
 #[test]
-fn circles_of_moves() {
+fn queue_loops_are_reported() {
     let queue = |name: &str, to: &str| {
         format!("[[queue]]\nname = \"{name}\"\nescalations = [{{ waited = \"1m\", move_to = \"{to}\" }}]\n")
     };
@@ -108,7 +112,7 @@ fn circles_of_moves() {
 }
 
 #[test]
-fn business_hours() {
+fn business_hours_problems_are_reported() {
     let calendar =
         |name: &str, more: &str| format!("[[calendar]]\nname = \"{name}\"\ntime_zone = \"Asia/Tokyo\"\n{more}\n");
     let with = "[[queue]]\nname = \"b\"\ncalendar = \"k\"\nescalations = [{ longer_than = 3, move_to = \"q\" }]\n";
@@ -144,7 +148,7 @@ fn business_hours() {
 }
 
 #[test]
-fn minutes_that_nobody_meant_to_close() {
+fn one_minute_gaps_are_reported() {
     let lost = |weekly: &str, exception: &str| {
         let calendar = format!(
             "[[calendar]]\nname = \"k\"\ntime_zone = \"UTC\"\nweekly = {{ {weekly} }}\n\
@@ -159,27 +163,27 @@ fn minutes_that_nobody_meant_to_close() {
     assert_eq!(
         lost("mon-sun = \"00:00-23:59\"", "[\"00:01-10:00\"]"),
         [
-            "12-24: closed for the minute from 00:00: write \"00:00-10:00\" in the place of \"00:01-10:00\"",
-            "mon, tue, wed, thu, fri, sat, sun: closed for the minute from 23:59: write \"00:00-24:00\" in the place of \"00:00-23:59\"",
+            "12-24: closed for one minute at 00:00; use \"00:00-10:00\" instead of \"00:01-10:00\"",
+            "mon, tue, wed, thu, fri, sat, sun: closed for one minute at 23:59; use \"00:00-24:00\" instead of \"00:00-23:59\"",
         ]
     );
     assert_eq!(
         lost("fri = [\"12:00-17:00\", \"09:00-11:59\"]", "\"18:00-23:59\""),
         [
-            "12-24: closed for the minute from 23:59: write \"18:00-24:00\" in the place of \"18:00-23:59\"",
-            "fri: closed for the minute from 11:59: write \"09:00-12:00\" in the place of \"09:00-11:59\"",
+            "12-24: closed for one minute at 23:59; use \"18:00-24:00\" instead of \"18:00-23:59\"",
+            "fri: closed for one minute at 11:59; use \"09:00-12:00\" instead of \"09:00-11:59\"",
         ]
     );
     let sound = "mon = [\"09:00-12:00\", \"12:00-17:00\"], tue = [\"00:00-09:00\", \"09:02-24:00\"]";
     assert_eq!(
         lost(sound, "[]"),
         [""; 0],
-        "hours may meet, and a pause of two minutes is meant"
+        "adjacent ranges and two-minute gaps are allowed"
     );
 }
 
 #[test]
-fn customers_who_may_never_get_their_turn() {
+fn starvation_is_reported() {
     let rule = "[[rule]]\nname = \"r\"\nwhen = \"attributes.x == 1\"\nqueues = [\"q\"]\npriority = 9\n";
     let of = |queue: &str| said(&format!("{QUEUE}{queue}\n{rule}{FALLBACK}"));
     let starves = ["Warning priority_may_starve: queue `q`"];
@@ -192,11 +196,11 @@ fn customers_who_may_never_get_their_turn() {
     assert_eq!(
         said(&format!("{QUEUE}{strict}{FALLBACK}")),
         [""; 0],
-        "all have one priority"
+        "all conversations have the same priority"
     );
     let long = "escalations = [{ longer_than = 9, raise_priority = 7 }]\n";
     assert_eq!(said(&format!("{QUEUE}{strict}{long}{FALLBACK}")), starves);
-    // By a move from another queue.
+    // The higher priority can also arrive by a move from another queue.
     let other = "[[queue]]\nname = \"b\"\nescalations = [{ waited = \"1m\", move_to = \"q\" }]\n";
     let moved = format!("{QUEUE}{strict}{other}{}{FALLBACK}", rule.replace("\"q\"", "\"b\""));
     assert_eq!(said(&moved), starves);
@@ -212,7 +216,7 @@ fn customers_who_may_never_get_their_turn() {
     let own = agent("c", "queues = [\"q\"]");
     assert_eq!(said(&format!("{ranked}{fallback}{both}{own}")), [""; 0]);
 
-    // The usual way among queues: the higher priority first.
+    // The default cross-queue policy serves the higher priority first.
     let two = format!(
         "{QUEUE}[[queue]]\nname = \"b\"\n{}{FALLBACK}{both}",
         rule.replace("\"q\"", "\"b\"")
@@ -226,7 +230,7 @@ fn customers_who_may_never_get_their_turn() {
 }
 
 #[test]
-fn times_and_steps_that_do_not_fit() {
+fn conflicting_timeouts_and_steps_are_reported() {
     let queue = "[[queue]]\nname = \"q\"\noffer_timeout = \"40s\"\nshort_abandon = \"1m\"\nsilent_abandon = \"10m\"\nidle_pause = \"5m\"\n\
                  wait_max = \"20s\"\nparallel_offers = 3\nrings = [{ after = \"3m\" }, { after = \"20s\" }]\n\
                  order = \"accumulating_priority\"\ncredit = { 1 = 3 }\n\
@@ -263,7 +267,7 @@ fn times_and_steps_that_do_not_fit() {
 }
 
 #[test]
-fn people_and_names() {
+fn agent_problems_and_unknown_references_are_reported() {
     let skills = "[[skill]]\nname = \"cooking\"\n[[skill]]\nname = \"art\"\n";
     let rule = "[[rule]]\nname = \"r\"\nwhen = \"attributes.x == 1\"\nqueues = [\"q\"]\npreferred = { art = 3 }\n";
     let full = "[[agent]]\nname = \"a\"\ncapacity = 2\nqueues = [\"q\"]\nchannels = { voice = { concurrent_max = 1, cost = 3 } }\n";
@@ -280,7 +284,7 @@ fn people_and_names() {
             "Warning preferred_skill_unknown_to_all: rule `r`",
         ]
     );
-    // Only the API can name what is not there.
+    // Dangling references can only come from the API, because the file parser rejects them.
     let mut policy = Policy::default();
     let mut queue = QueueSettings::named("q");
     queue.calendar = Some(CalendarId(9));
@@ -311,7 +315,7 @@ fn people_and_names() {
 }
 
 #[test]
-fn findings_have_the_lines_of_the_file() {
+fn findings_include_line_numbers() {
     let text = format!("[tenant]\nname = \"t\"\n{QUEUE}offer_timeout = \"40s\"\n{FALLBACK}");
     let file = TenantFile::parse("t", &text, []).unwrap();
     let plan = file.standalone_plan();
@@ -323,13 +327,13 @@ fn findings_have_the_lines_of_the_file() {
     assert_eq!(
         shown,
         [
-            "line 5: warning[offer_timeout_beyond_target]: queue `q`: one offer may take 40000 ms, longer than the answer target of 30000 ms"
+            "line 5: warning[offer_timeout_beyond_target]: queue `q`: the offer timeout (40000 ms) exceeds the SLA threshold (30000 ms)"
         ]
     );
 }
 
 #[test]
-fn the_worked_policy_is_clean() {
+fn example_policy_has_no_findings() {
     let text = include_str!("../../../../ops/policy-contact-centre.toml");
     let file = TenantFile::parse("policy-contact-centre.toml", text, []).unwrap_or_else(|errors| panic!("{errors}"));
     let plan = file.standalone_plan();
@@ -343,7 +347,7 @@ fn the_worked_policy_is_clean() {
 }
 
 #[test]
-fn a_channel_needs_an_agent_in_the_queue_that_gets_its_messages() {
+fn channel_without_agents_is_reported() {
     let mailbox = "[[channel]]\nname = \"inbox\"\nchannel = \"email\"\nemail = { address = \"a@b.example\", smtp = \"smtp://127.0.0.1\" }\n";
     let warnings = |agents: &str| -> Vec<String> {
         let text = format!("[tenant]\nname = \"t\"\n{mailbox}{QUEUE}[[queue]]\nname = \"other\"\n{FALLBACK}{agents}");

@@ -1,5 +1,5 @@
-//! Who waits and could be served, and could not any more after a change: a queue that all its agents leave, a skill that only leavers
-//! had. The linter looks at what may come; this looks at who is there.
+//! Finds waiting conversations that a configuration change would make unroutable, for example by removing a queue's
+//! last agent. The other lints examine only the configuration.
 
 use std::collections::BTreeMap;
 
@@ -8,10 +8,13 @@ use routing::settings::{AgentSettings, Policy, Requirement};
 
 use super::{Agents, Linter, relaxed};
 
-/// What decides who can be served by whom.
+/// A policy and the tenant's agents, which together determine which agents can serve a conversation.
 pub type RoutingSetup<'a> = (&'a Policy, &'a Agents);
 
-/// Whether a change of an agent can strand anybody: they lose a queue, a skill or an attribute, or serve later.
+/// Returns whether a change to an agent could make waiting conversations unroutable.
+///
+/// This is the case if the agent leaves a queue, moves to a later tier, loses a skill or skill level, or has any
+/// attribute changed.
 pub fn reduces_eligibility(before: &AgentSettings, after: &AgentSettings) -> bool {
     let queues = before.queues.iter().all(|(queue, how)| {
         let now = after.queues.get(queue);
@@ -24,7 +27,9 @@ pub fn reduces_eligibility(before: &AgentSettings, after: &AgentSettings) -> boo
     !queues || !skills || before.attributes != after.attributes
 }
 
-/// Those of `waiting` whom somebody could serve before and nobody can after, in words; each queue and what is asked for once.
+/// Describes the `waiting` conversations that are routable under `before` but not under `after`.
+///
+/// Returns one message for each combination of queue and required skills.
 pub fn find_unroutable(before: RoutingSetup<'_>, after: RoutingSetup<'_>, waiting: &[ConversationView]) -> Vec<String> {
     let (before, after) = (Linter::new(before.0, before.1), Linter::new(after.0, after.1));
     let mut found: BTreeMap<(String, String), usize> = BTreeMap::new();
@@ -40,14 +45,14 @@ pub fn find_unroutable(before: RoutingSetup<'_>, after: RoutingSetup<'_>, waitin
     }
     let sentence = |((queue, asked), count): ((String, String), usize)| {
         let (who, wait) = match count {
-            1 => ("1 conversation".to_owned(), "waits"),
-            _ => (format!("{count} conversations"), "wait"),
+            1 => ("1 conversation".to_owned(), "is waiting"),
+            _ => (format!("{count} conversations"), "are waiting"),
         };
         let why = match asked.is_empty() {
-            true => "nobody would serve it any more".to_owned(),
-            false => format!("nobody there would have what they ask for any more ({asked})"),
+            true => "would have no eligible agents".to_owned(),
+            false => format!("would have no agent with the required skills ({asked})"),
         };
-        format!("{who} {wait} in queue {queue}, and {why}")
+        format!("{who} {wait} in queue {queue}, which {why}")
     };
     found.into_iter().map(sentence).collect()
 }
@@ -57,7 +62,8 @@ fn words(one: &Requirement) -> String {
 }
 
 impl Linter<'_> {
-    /// Whether somebody may serve it, where it waits or wherever it is moved; or it ends there.
+    /// Returns whether an agent can serve the conversation, in its queue or after escalation, or an escalation closes
+    /// it.
     fn finds(&self, view: &ConversationView) -> bool {
         let Some((id, settings)) = view.queue.and_then(|id| Some((id, self.policy.queues.get(&id)?))) else {
             return false;

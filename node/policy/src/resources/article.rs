@@ -5,24 +5,25 @@ use utoipa::ToSchema;
 
 use super::Resource;
 
-/// So that it fits into one message.
+/// The maximum combined size of the title and text in one language, so that an article fits in one message.
 const TEXT_MAX_BYTES: usize = 24_000;
 
-/// An answer to a common question, found by the widget, the desk and bots. Its texts are by language: `{ en = "Returns", ja = "返品" }`.
+/// A knowledge base article, searchable by the chat widget, agents and bots. Its texts are keyed by language code:
+/// `{ en = "Returns", ja = "返品" }`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Article {
-    /// Its heading, by language.
+    /// The article's title, by language code.
     #[schema(example = json!({"en": "Returning an item"}))]
     pub title: BTreeMap<String, String>,
-    /// What it says, in plain text, in the same languages.
+    /// The article's body as plain text, by language code. Must have the same languages as `title`.
     #[schema(example = json!({"en": "You can send back any item within 30 days."}))]
     pub text: BTreeMap<String, String>,
-    /// Other words by which customers ask for it, in any language. They are searched, and not shown.
+    /// Additional search terms, such as synonyms, in any language. They are not displayed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schema(max_items = 64)]
     pub keywords: Vec<String>,
-    /// Only staff finds it: not customers, bots or models.
+    /// Whether the article is visible only to staff, and hidden from customers, bots and LLMs.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub internal: bool,
 }
@@ -35,7 +36,7 @@ impl Resource for Article {
         if self.title.is_empty() || !self.title.keys().eq(self.text.keys()) {
             return Some((
                 "text",
-                "`title` and `text` need the same languages, and at least one".to_owned(),
+                "`title` and `text` must have the same languages, and at least one".to_owned(),
             ));
         }
         let mut both = self.title.values().zip(self.text.values());
@@ -43,7 +44,7 @@ impl Resource for Article {
             .then(|| {
                 (
                     "text",
-                    format!("at most {TEXT_MAX_BYTES} bytes in each language: split it"),
+                    format!("the title and text exceed {TEXT_MAX_BYTES} bytes in one language; split the article"),
                 )
             })
     }

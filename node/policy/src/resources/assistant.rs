@@ -10,47 +10,52 @@ use super::{LlmProvider, RedactionRule, Resource, Tag, id_of};
 const INTENTS_MAX: usize = 32;
 const MEANING_MAX_BYTES: usize = 300;
 
-/// What is found out about conversations, and what a model may be asked for. A tenant needs one; of several, the first by name counts.
+/// Settings for AI features: conversation classification, suggested replies, summaries and translation. If a tenant has
+/// several assistants, only the first by name is used.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Assistant {
-    /// The language of the first message becomes the attribute `language`, for rules. It needs no model.
+    /// Whether to detect the language of the first message and store it in the `language` attribute for routing rules.
+    /// Does not require an LLM.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub detect_language: bool,
-    /// The name of the LLM provider for all features below.
+    /// The name of the LLM provider. Required for all features except `detect_language`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 64)]
     pub llm_provider: Option<String>,
-    /// Where the detector does not know the language, the model chooses among these codes.
+    /// The language codes from which the LLM chooses when the built-in detector cannot identify the language.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schema(max_items = 32, example = json!(["en", "fr", "pt"]))]
     pub languages: Vec<String>,
-    /// Labels and what they mean. One of them, or `other`, becomes the attribute `intent` of a new conversation.
+    /// Intent labels and their descriptions. The LLM stores the best label, or `other`, in a new conversation's
+    /// `intent` attribute.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schema(example = json!({"billing": "payments, invoices, refunds"}))]
     pub intents: BTreeMap<String, String>,
-    /// Who writes angrily while they wait, or to a bot, gets at least this priority.
+    /// The minimum priority given to a conversation whose customer writes angrily while waiting or while talking to a
+    /// bot.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(maximum = 9)]
     pub negative_sentiment_priority: Option<u8>,
-    /// A new conversation waits so long for its labels, and is then routed without them.
+    /// The maximum time that a new conversation waits for classification before it is routed without labels.
     #[serde(default = "classification_timeout_ms")]
     #[schema(minimum = 100, maximum = 60_000)]
     pub classification_timeout_ms: u64,
-    /// It words suggested replies; otherwise they are the text of the best article.
+    /// Whether the LLM writes suggested replies. Otherwise the text of the best-matching article is suggested.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub suggestions: bool,
-    /// It sums a conversation up when that is handed over, and at its end.
+    /// Whether the LLM summarizes a conversation when it is handed off and when it ends.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub summaries: bool,
-    /// Names of tags. When a conversation is handed over, and at its end, it gets those whose description fits it.
+    /// The names of tags that the LLM may apply, based on their descriptions, when a conversation is handed off and
+    /// when it ends.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schema(max_items = 16, example = json!(["may leave"]))]
     pub tags: Vec<String>,
-    /// It translates at the desk, and articles for their authors.
+    /// Whether staff can use the LLM to translate messages and knowledge base articles.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub translation: bool,
-    /// The tenant's budget: calls of all nodes together, from midnight UTC.
+    /// The tenant's daily limit of LLM requests across all nodes. Resets at midnight UTC.
     #[serde(default = "requests_per_day")]
     pub requests_per_day: u32,
     /// Rules that redact text before it is sent to the model, in addition to card numbers and the tenant's redaction rules.
@@ -85,17 +90,22 @@ impl Resource for Assistant {
         {
             return Some((
                 "llm_provider",
-                "all but `detect_language` needs `llm_provider`".to_owned(),
+                "`llm_provider` is required for all features except `detect_language`".to_owned(),
             ));
         }
         if self.languages.iter().any(|code| !crate::language::is_code(code)) {
-            return Some(("languages", "they are written as codes: `fr`, `pt-BR`".to_owned()));
+            return Some((
+                "languages",
+                "languages must be codes such as `fr` or `pt-BR`".to_owned(),
+            ));
         }
         let is_long =
             |(label, meaning): (&String, &String)| label.len() > NAME_MAX_BYTES || meaning.len() > MEANING_MAX_BYTES;
         if self.intents.len() > INTENTS_MAX || self.intents.iter().any(is_long) {
-            let right =
-                format!("at most {INTENTS_MAX}, of {NAME_MAX_BYTES} bytes each, explained in {MEANING_MAX_BYTES}");
+            let right = format!(
+                "at most {INTENTS_MAX} intents are allowed, with labels of up to {NAME_MAX_BYTES} bytes and \
+                    descriptions of up to {MEANING_MAX_BYTES} bytes"
+            );
             return Some(("intents", right));
         }
         self.redact

@@ -5,30 +5,30 @@ use utoipa::ToSchema;
 
 use super::{Flow, Resource, Secret, id_of};
 
-/// A bot that the cluster runs: a flow, or a program of yours that is called by webhook. It works as the agent of the same name, who needs the
-/// attribute `bot = true` and has its queues and capacity.
+/// A chatbot that follows a flow or calls your webhook. It acts as the agent with the same name and uses that agent's
+/// queues and capacity. The agent must have the attribute `bot = true`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Bot {
-    /// The name of the flow that it follows.
+    /// The name of the flow that the bot follows. Set either this or `url`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 64)]
     pub flow: Option<String>,
-    /// Or: where your program is called with what the customer says.
+    /// The webhook URL that receives customer messages and returns the bot's response. Set either this or `flow`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 2000, example = "https://bot.example/turn")]
     pub url: Option<String>,
-    /// The name of the secret (`whsec_…`) with which those calls are signed.
+    /// The name of the secret (`whsec_…`) that signs webhook requests. Required with `url`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 64)]
     pub secret: Option<String>,
-    /// The queue to which it hands over, also when it fails.
+    /// The queue to which the bot hands off conversations, including when the bot fails.
     pub handoff_queue: QueueId,
-    /// A conversation goes to people when the bot has no answer within so long.
+    /// The maximum time for the bot to respond before the conversation is handed off to human agents.
     #[serde(default = "timeout_ms")]
     #[schema(minimum = 100, maximum = 300_000)]
     pub timeout_ms: u64,
-    /// It closes a conversation in which the customer has not answered for so long.
+    /// The time without a customer reply after which the bot closes the conversation.
     #[serde(default = "close_after_ms")]
     #[schema(minimum = 1000, maximum = 2_000_000_000)]
     pub close_after_ms: u64,
@@ -60,7 +60,7 @@ impl Resource for Bot {
             (None, Some(url), Some(_)) => super::webhook::url_error(url).map(|right| ("url", right)),
             _ => Some((
                 "flow",
-                "a bot has either a `flow`, or a `url` and a `secret`".to_owned(),
+                "a bot must have either `flow`, or both `url` and `secret`".to_owned(),
             )),
         }
     }

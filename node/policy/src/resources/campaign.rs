@@ -11,12 +11,12 @@ use utoipa::ToSchema;
 use super::{ChannelAccount, CustomerField, Resource, id_of};
 use crate::time_zones::current;
 
-/// Messages to customers who have not written first: reminders, offers, a question after a purchase. To whom they go is said with each
-/// (`POST …/campaigns/NAME/messages`, `kaiwa campaign`).
+/// An outbound campaign, such as reminders, offers or follow-up questions. Recipients are submitted separately, with
+/// `POST …/campaigns/NAME/messages` or `kaiwa campaign`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Campaign {
-    /// The account that sends them: a resource of the kind `channel`.
+    /// The name of the `channel` resource that sends the messages.
     #[schema(min_length = 1, max_length = 64, example = "sms")]
     pub account: String,
     /// The message template. `{{ name }}` inserts the value that is supplied under that name with each recipient.
@@ -30,8 +30,8 @@ pub struct Campaign {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 200)]
     pub subject: Option<String>,
-    /// The field of customers (`bool`) that says whether they want these messages; only those with `true` get them, and who writes STOP to the
-    /// account has `false` from then on. Leave it out only for what they have asked for themselves.
+    /// The name of a boolean customer field that records consent. Only customers with `true` receive messages, and
+    /// replying STOP sets it to `false`. Omit this only for messages that customers have requested.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 64, example = "wants_offers")]
     pub consent_field: Option<String>,
@@ -43,20 +43,22 @@ pub struct Campaign {
     #[serde(default = "eight_in_the_evening")]
     #[schema(pattern = "^([01][0-9]|2[0-3]):[0-5][0-9]$", example = "20:00")]
     pub end_time: String,
-    /// Of customers of whom no other is known: `Asia/Tokyo`.
+    /// The IANA time zone to use for customers whose own time zone is unknown.
     #[schema(min_length = 1, max_length = 64, example = "Asia/Tokyo")]
     pub time_zone: String,
-    /// Who has the answers. Nothing is sent while this queue is closed, or customers wait in it.
+    /// The queue that receives replies. Sending pauses while this queue is closed or has waiting customers.
     pub queue: QueueId,
-    /// How many of a hundred are expected to answer: so fast it goes that the free agents of the queue could serve them.
+    /// The percentage of recipients expected to reply. Sending is paced so that the queue's available agents can handle
+    /// the replies.
     #[serde(default = "ten")]
     #[schema(minimum = 1, maximum = 100)]
     pub expected_reply_percent: u8,
-    /// Never more in a minute.
+    /// The maximum number of messages sent per minute.
     #[serde(default = "sixty")]
     #[schema(minimum = 1, maximum = 60000)]
     pub per_minute_max: u32,
-    /// For so many hours an answer goes on with the message, and is for `queue`; later it is a new conversation, and the rules say whose.
+    /// The number of hours during which a reply continues the campaign's conversation and goes to `queue`. A later
+    /// reply starts a new conversation, which follows the routing rules.
     #[serde(default = "day")]
     #[schema(minimum = 1, maximum = 168)]
     pub reply_window_hours: u16,
@@ -101,7 +103,7 @@ impl Resource for Campaign {
         is_over.then(|| {
             (
                 "end_time",
-                "the day of messages ends after it begins, at 23:59 at the latest".to_owned(),
+                "`end_time` must be after `start_time` and no later than 23:59".to_owned(),
             )
         })
     }
@@ -131,12 +133,13 @@ impl Campaign {
         })
     }
 
-    /// How long it is until customers in a time zone may be written to, in milliseconds; 0: now.
+    /// Returns the number of milliseconds until the campaign's sending hours begin in the time zone `zone`, or 0 if
+    /// `now_ms` is within them.
     ///
     /// # Errors
-    /// There is no such zone: in words.
+    /// Returns a message if the time zone is unknown, the sending hours are malformed, or `now_ms` is out of range.
     pub fn waits_ms(&self, zone: &str, now_ms: u64) -> Result<u64, String> {
-        let unknown = || format!("`{zone}` is no time zone; Asia/Tokyo is one");
+        let unknown = || format!("unknown time zone `{zone}`; use an IANA name such as Asia/Tokyo");
         let zone = current().get(zone).ok_or_else(unknown)?;
         let now = Timestamp::from_millisecond(i64::try_from(now_ms).unwrap_or(i64::MAX));
         let now = now.map_err(|error| error.to_string())?.to_zoned(zone.clone());
@@ -188,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn customers_are_not_woken() {
+    fn messages_wait_for_local_sending_hours() {
         let said = serde_json::json!({
             "account": "sms", "text": "x", "time_zone": "Asia/Tokyo", "queue": "que_00000000000000000000000000000001",
         });

@@ -25,7 +25,7 @@ pub struct CannedResponse {
         example = "Good day, {{ customer }}. How can I help you?"
     )]
     pub text: String,
-    /// Answers that the customer may give with one click.
+    /// Quick replies that the customer can select with one click.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schema(max_items = 12, example = json!(["Yes", "No"]))]
     pub choices: Vec<String>,
@@ -33,11 +33,11 @@ pub struct CannedResponse {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 64, example = "35.6812, 139.7671")]
     pub location: Option<String>,
-    /// A sticker that goes instead of the text, by channel, as its service knows it.
+    /// A sticker to send instead of the text. Maps each channel name to the provider's sticker ID.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schema(example = json!({"line": "446 1988"}))]
     pub sticker: BTreeMap<String, String>,
-    /// Only for conversations of these queues; of all, if none is named.
+    /// The queues in which this response is available. Empty means all queues.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schema(max_items = 64)]
     pub queues: Vec<QueueId>,

@@ -9,32 +9,32 @@ use utoipa::ToSchema;
 use super::{Resource, Secret, id_of};
 use crate::mapping::Mapping;
 
-/// An account by which customers write who are not connected: with a messaging service, a gateway for text messages, or a mail server. Its name is
-/// part of the address at which kaiwa is told of messages: `/v1/channels/ten_…/NAME`.
+/// An account with a messaging service, SMS gateway, email server or push service. Providers deliver inbound messages
+/// to `/v1/channels/ten_…/NAME`, where `NAME` is the account's name.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ChannelAccount {
-    /// What rules, capacities and reports call it: `line`, say.
+    /// The channel name used in routing rules, agent capacity and reports, such as `line`.
     #[schema(min_length = 1, max_length = 64, example = "line")]
     pub channel: String,
-    /// A messaging service that calls over HTTP.
+    /// Settings for a provider that uses webhooks and an HTTP API.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub http: Option<HttpService>,
-    /// An email account.
+    /// Settings for an email account.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub email: Option<EmailService>,
-    /// Notifications in browsers, for customers who have left the page of their chat.
+    /// Settings for browser push notifications to customers who have left the chat page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub push: Option<PushService>,
     /// Any other channel implementation that is compiled into the server.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub driver: Option<ChannelDriver>,
-    /// Nothing is sent as long as this is so. What comes is taken.
+    /// Whether outbound messages are paused. Inbound messages are still accepted.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub paused: bool,
 }
 
-/// A channel implementation and its settings. The server refuses an unknown name, and options that the driver does not accept.
+/// A channel implementation and its settings. The server rejects unknown driver names and invalid options.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ChannelDriver {
@@ -50,17 +50,18 @@ pub struct ChannelDriver {
     pub secrets: BTreeMap<String, String>,
 }
 
-/// How a service calls, and is called. Texts marked as expressions are CEL.
+/// Settings for a messaging provider that delivers messages by webhook and sends them through an HTTP API. Expressions
+/// use CEL (Common Expression Language).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct HttpService {
-    /// Resources of the kind `secret`, by the names that expressions know: `secrets.token`.
+    /// The names of `secret` resources, by alias. Expressions read the alias `token` as `secrets.token`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub secrets: BTreeMap<String, String>,
-    /// How it proves that a call is its own.
+    /// The method for verifying that a webhook request comes from the provider.
     pub signature: Signature,
-    /// Expression over `query`, `body` and `secrets`: what is answered to a call that only asks whether this address is right; none or an empty text for
-    /// all others.
+    /// An expression over `query`, `body`, `headers` and `secrets` that returns the response to the provider's URL
+    /// verification request. It must return `null` or an empty string for all other requests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 2048)]
     pub verification: Option<String>,
@@ -69,46 +70,46 @@ pub struct HttpService {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(min_length = 1, max_length = 3)]
     pub country: Option<String>,
-    /// What customers say.
+    /// Expressions that extract customer messages from webhook requests.
     pub receive: InboundMapping,
-    /// What became of answers.
+    /// Expressions that extract delivery receipts from webhook requests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub receipts: Option<ReceiptMapping>,
-    /// How they are answered.
+    /// Expressions that build the request for an outbound message.
     pub send: OutboundMapping,
-    /// How long after their last message a customer may be answered, in hours; always, if it is not said.
+    /// The number of hours after a customer's last message during which replies are allowed. Unlimited if omitted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(minimum = 1, maximum = 720)]
     pub window_hours: Option<u16>,
 }
 
-/// How a service proves that a call is its own.
+/// Settings for verifying the signature of a provider's webhook requests.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Signature {
-    /// The header that has it; `?name`: a parameter of the address.
+    /// The HTTP header that contains the signature. Use `?name` for a query parameter.
     #[schema(min_length = 1, max_length = 64, example = "x-line-signature")]
     pub header: String,
-    /// How the signature is computed.
+    /// The algorithm that computes the signature.
     #[serde(default)]
     pub algorithm: SignatureAlgorithm,
     /// The text format of the signature.
     #[serde(default)]
     pub format: SignatureFormat,
-    /// What stands before it: `sha256=`.
+    /// A fixed prefix that precedes the signature, such as `sha256=`.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     #[schema(max_length = 16)]
     pub prefix: String,
-    /// Expression over `headers`: what is signed before the body.
+    /// An expression over `headers` for text that is prepended to the body before signing, such as a timestamp.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 2048)]
     pub signed_prefix: Option<String>,
-    /// Which of the secrets it is made with.
+    /// The alias in `secrets` of the signing secret.
     #[schema(min_length = 1, max_length = 64)]
     pub secret: String,
 }
 
-/// What a signature is.
+/// The algorithm that authenticates a provider's webhook requests.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum SignatureAlgorithm {
@@ -117,181 +118,195 @@ pub enum SignatureAlgorithm {
     HmacSha256,
     /// HMAC-SHA-1 of the body.
     HmacSha1,
-    /// The secret itself.
+    /// No signature. The request contains the secret itself.
     Secret,
 }
 
-/// How bytes are written.
+/// The text encoding of a webhook signature.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum SignatureFormat {
-    /// `6b61…`
+    /// Hexadecimal, such as `6b61…`.
     #[default]
     Hex,
-    /// `a2Fp…`
+    /// Base64, such as `a2Fp…`.
     Base64,
 }
 
-/// What customers say. `body` is what was sent, JSON or a form, or the parameters of the address; one call may have several messages.
+/// CEL expressions that extract customer messages from a webhook request. `body` is the request's JSON, form data or
+/// query parameters, and `event` is the current message. One request can contain several messages.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct InboundMapping {
-    /// Expressions that give lists, each over the items of the one before: `["body.entry", "item.changes", "item.value.messages"]`. The last items are the
-    /// messages, `event` below; those around them are `outer`, from the outside in. None: the call is one message.
+    /// Expressions that return nested lists, each evaluated for every `item` of the previous list:
+    /// `["body.entry", "item.changes", "item.value.messages"]`. Each innermost item becomes `event`, and `outer` lists
+    /// its enclosing items, outermost first. If empty, the whole request is one event.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schema(max_items = 4)]
     pub events: Vec<String>,
-    /// Whether it is a message of a customer.
+    /// An expression that returns whether the event is a customer message.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 2048)]
     pub when: Option<String>,
-    /// What the service calls it: it may come twice.
+    /// An expression for the provider's message ID, which is used to drop duplicates.
     #[schema(max_length = 2048)]
     pub id: String,
-    /// Who writes: where they are answered.
+    /// An expression for the sender's address, to which replies are sent.
     #[schema(max_length = 2048)]
     pub from: String,
-    /// What they say.
+    /// An expression for the message text.
     #[schema(max_length = 2048)]
     pub text: String,
-    /// How they are called.
+    /// An expression for the sender's display name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 2048)]
     pub name: Option<String>,
-    /// Where a picture or a file is that comes with it: an address, `{'url': …, 'name': …}`, or a list of such. It knows `secrets`, too, and is fetched with
-    /// the headers of `send`.
+    /// An expression for attachments: a URL, `{'url': …, 'name': …}`, or a list of these. It can also use `secrets`.
+    /// Files are downloaded with the headers of `send`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 2048)]
     pub file: Option<String>,
-    /// Over `answer` and `secrets`, for services that first say where a file is: its address, out of what `file` has answered.
+    /// An expression over `answer` and `secrets` for the download URL, for providers whose `file` URL returns metadata.
+    /// `answer` is that metadata.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 2048)]
     pub file_download_url: Option<String>,
-    /// Hosts that files are fetched from, `.example.org` with all below it: an address may be one that a customer wrote. By HTTPS, but for a server of
-    /// your own that is named as `http://HOST:PORT`.
+    /// The hosts from which attachments may be downloaded, because customers may control the URL. `.example.org` allows
+    /// all subdomains. Downloads use HTTPS unless the host is listed as `http://HOST:PORT`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schema(max_items = 16)]
     pub allowed_file_hosts: Vec<String>,
 }
 
-/// What became of answers.
+/// CEL expressions that extract delivery receipts for outbound messages from a webhook request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ReceiptMapping {
-    /// As of [`InboundMapping`].
+    /// Expressions that return nested lists of events, in the same way as `receive.events`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schema(max_items = 4)]
     pub events: Vec<String>,
-    /// Whether it is one.
+    /// An expression that returns whether the event is a delivery receipt.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 2048)]
     pub when: Option<String>,
-    /// What the service called the answer when it took it.
+    /// An expression for the ID that the provider assigned to the outbound message.
     #[schema(max_length = 2048)]
     pub id: String,
-    /// To whom it went.
+    /// An expression for the recipient's address.
     #[schema(max_length = 2048)]
     pub to: String,
-    /// `delivered`, `read` or `failed`; anything else says nothing.
+    /// An expression for the delivery status: `delivered`, `read` or `failed`. Other values are ignored.
     #[schema(max_length = 2048)]
     pub state: String,
-    /// Why it failed.
+    /// An expression for the reason why delivery failed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 2048)]
     pub reason: Option<String>,
 }
 
-/// How customers are answered: expressions over `to`, `text`, `choices` (answers to choose among), `key` (the same for a repeat), `secrets`; of text
-/// messages `part`: its `number`, `of` how many, its `header`, whether it has letters of `seven_bits` alone; and where an agent sends a file, `file`:
-/// its `name`, its `media_type` and the `url` where it can be fetched for a week. `file` is empty otherwise. If neither `url` nor `body` asks for it,
-/// the customer is sent the address. Likewise `place`, with `latitude` and `longitude`, which is written into the text otherwise; and `sticker`: the
-/// words by which this service knows one.
+/// CEL expressions that build the HTTP request for an outbound message.
+///
+/// They can use these variables:
+///
+/// - `to`, `text`, `choices` (quick replies) and `secrets`.
+/// - `key`: an idempotency key, which is the same for every retry.
+/// - `part`: the `number` of this part and the total count, `of`. For SMS, also `header` and `seven_bits`.
+/// - `file`: the attachment's `name`, `media_type` and `url`, valid for a week. Empty without an attachment.
+/// - `place`: a location's `latitude` and `longitude`.
+/// - `sticker`: the provider's sticker ID, split at spaces.
+///
+/// If neither `url` nor `body` uses `file` or `place`, the download link or location is sent as text.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct OutboundMapping {
-    /// Where to.
+    /// An expression for the request URL.
     #[schema(max_length = 2048, example = "'https://api.line.me/v2/bot/message/push'")]
     pub url: String,
-    /// By name.
+    /// Expressions for the request headers, by header name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub headers: BTreeMap<String, String>,
-    /// A map, sent as JSON.
+    /// An expression for the request body. It must return a map, which is encoded according to `encoding`.
     #[schema(max_length = 2048)]
     pub body: String,
-    /// How it goes: as JSON, as a form, or as parameters of the address.
+    /// The encoding of the body: JSON, form data or query parameters.
     #[serde(default)]
     pub encoding: RequestEncoding,
-    /// Over `answer`: whether the service has taken it; left out: when it answers 2xx.
+    /// An expression over the response, `answer`, that returns whether the provider accepted the message. If omitted,
+    /// any 2xx status counts as success.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 2048)]
     pub success_when: Option<String>,
-    /// Over `answer` and `key`: what it calls it.
+    /// An expression over the response, `answer`, and `key` for the provider's ID of the sent message.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 2048)]
     pub id: Option<String>,
-    /// The service drops a repeat with the same `key`. Otherwise what may have been sent, when a server died in that moment, is not sent again, and
-    /// the agent is told.
+    /// Whether the provider drops duplicate requests with the same `key`. If false, a message with an unknown outcome,
+    /// for example after a node failure, is not resent and the agent is notified.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub idempotent: bool,
-    /// It carries text messages: they are cut here, as the network wants them.
+    /// Whether the channel carries SMS. If true, kaiwa splits long messages into SMS segments.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub sms: bool,
-    /// So many answers to choose among, of so many characters each; others are written into the text.
+    /// The maximum number of quick replies and the maximum characters in each. Choices that exceed either limit are
+    /// sent as text.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub choices_max: Option<(u8, u8)>,
-    /// Characters of one message; longer ones are sent in parts.
+    /// The maximum number of characters per message. Longer messages are sent in several parts.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(minimum = 20, maximum = 8000)]
     pub length_max: Option<u16>,
-    /// Calls in a second; others wait their turn. A service that answers 429 is left alone in any case.
+    /// The maximum number of requests per second. Further requests are delayed. HTTP 429 responses cause a backoff
+    /// regardless of this limit.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(minimum = 1, maximum = 10000)]
     pub per_second_max: Option<u16>,
 }
 
-/// How an answer goes to a service.
+/// The HTTP method and body encoding of an outbound request.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum RequestEncoding {
-    /// POST, with a JSON object.
+    /// A POST request with a JSON object.
     #[default]
     Json,
-    /// POST, with a form.
+    /// A POST request with form data.
     Form,
-    /// GET, with parameters.
+    /// A GET request with query parameters.
     Query,
 }
 
-/// A mailbox: mail comes in by LMTP (`node.lmtp_listen`), and answers go out by SMTP.
+/// An email account. Email is received over LMTP (`node.lmtp_listen`) or IMAP, and sent over SMTP.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct EmailService {
-    /// Its address. The mail server must also bring what is written to `NAME+anything@HOST`.
+    /// The account's email address. The mail server must also deliver plus addresses such as `NAME+anything@HOST`.
     #[schema(min_length = 3, max_length = 254, example = "support@shop.example")]
     pub address: String,
-    /// The name that customers see.
+    /// The sender name that customers see.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     #[schema(max_length = 64)]
     pub name: String,
-    /// The server for what goes out: `smtp://HOST:PORT` (with STARTTLS if it can), `smtps://HOST:PORT`.
+    /// The outgoing mail server: `smtp://HOST:PORT` (with STARTTLS if available) or `smtps://HOST:PORT`.
     #[schema(min_length = 8, max_length = 500, example = "smtp://127.0.0.1:25")]
     pub smtp: String,
-    /// Where mail is fetched from, when no mail server can bring it: the folder INBOX at `imaps://HOST` or, within your own network, `imap://HOST:PORT`.
-    /// What has been taken is marked as read.
+    /// The IMAP server whose INBOX is fetched, as an alternative to LMTP: `imaps://HOST`, or `imap://HOST:PORT` on a
+    /// trusted network. Fetched email is marked as read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 500, example = "imaps://mail.example")]
     pub imap: Option<String>,
-    /// Who signs in at both; by IMAP it is the address unless given.
+    /// The user name for SMTP and IMAP. For IMAP, it defaults to `address`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 254)]
     pub user: Option<String>,
-    /// With which resource of the kind `secret`.
+    /// The name of the `secret` resource that contains the password.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub password: Option<String>,
-    /// Chats go on by mail: who has left the page, and an address (attribute `email`), is answered from here.
+    /// Whether chats continue by email from this account when the customer has left the page and has an `email`
+    /// attribute.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub email_continuity: bool,
-    /// Signs what goes out (RFC 6376), where the mail server does not.
+    /// DKIM settings (RFC 6376) for outgoing email. Omit them if the mail server signs it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub dkim: Option<Dkim>,
 }
@@ -300,24 +315,25 @@ pub struct EmailService {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct PushService {
-    /// The resource of the kind `secret` with the private key, as `npx web-push generate-vapid-keys` writes it. Another one ends all notifications that
-    /// customers have agreed to.
+    /// The name of the `secret` resource with the VAPID private key, as generated by
+    /// `npx web-push generate-vapid-keys`. Changing the key invalidates all existing subscriptions.
     pub key: String,
-    /// Where makers of browsers reach you if something is wrong.
+    /// A `mailto:` or `https://` URL at which push service operators can contact you.
     #[schema(
         pattern = "^(mailto:|https://).+",
         max_length = 254,
         example = "mailto:web@shop.example"
     )]
     pub contact: String,
-    /// What stands above a notification.
+    /// The title shown on each notification.
     #[schema(min_length = 1, max_length = 64, example = "Example Shop")]
     pub title: String,
-    /// The service worker of your pages that has the line `importScripts("https://YOUR-ADDRESS/web/worker.js")`.
+    /// The path of your site's service worker, which must contain
+    /// `importScripts("https://YOUR-ADDRESS/web/worker.js")`.
     #[serde(default = "worker")]
     #[schema(pattern = "^/", max_length = 200)]
     pub service_worker: String,
-    /// So begin the addresses of browsers' makers. A browser says where its notifications go, and nothing is sent anywhere else.
+    /// The URL prefixes of the allowed push services. Notifications are never sent to other endpoints.
     #[serde(default = "makers")]
     #[schema(min_items = 1, max_items = 32)]
     pub allowed_endpoints: Vec<String>,
@@ -337,42 +353,42 @@ fn makers() -> Vec<String> {
     known.map(str::to_owned).into()
 }
 
-/// How mail is signed.
+/// Settings for signing outgoing email with DKIM.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Dkim {
-    /// The domain: `shop.example`.
+    /// The signing domain, such as `shop.example`.
     #[schema(min_length = 1, max_length = 254)]
     pub domain: String,
-    /// Below `_domainkey` of the domain.
+    /// The DKIM selector. The public key is published in DNS at `SELECTOR._domainkey.DOMAIN`.
     #[schema(min_length = 1, max_length = 64)]
     pub selector: String,
-    /// The resource of the kind `secret` with the private key: Ed25519, 32 bytes in Base64.
+    /// The name of the `secret` resource with the Ed25519 private key, as 32 bytes in Base64.
     pub secret: String,
 }
 
-/// What expressions may look at.
+/// The variables available to the CEL expressions of an HTTP channel.
 pub mod variables {
-    /// Before a call is taken apart.
+    /// The variables of expressions over a whole webhook request: `verification` and `signed_prefix`.
     pub const CALL: [&str; 4] = ["body", "query", "headers", "secrets"];
-    /// Of each item.
+    /// The variables of the `events` expressions, which split a webhook request into events.
     pub const ITEM: [&str; 3] = ["body", "item", "outer"];
-    /// Of a message or a receipt.
+    /// The variables of expressions that read one inbound message or delivery receipt.
     pub const EVENT: [&str; 3] = ["event", "outer", "body"];
-    /// Of what goes out.
+    /// The variables of expressions that build an outbound request.
     pub const SEND: [&str; 9] = [
         "to", "text", "choices", "key", "secrets", "part", "file", "place", "sticker",
     ];
-    /// Of the files of a message.
+    /// The variables of `receive.file`, which locates a message's attachments.
     pub const FILE: [&str; 4] = ["event", "outer", "body", "secrets"];
-    /// Of what a service says about a file.
+    /// The variables of `receive.file_download_url`, which reads the provider's file metadata.
     pub const FILE_DOWNLOAD_URL: [&str; 2] = ["answer", "secrets"];
-    /// Of what comes back.
+    /// The variables of expressions that read the provider's response to an outbound message.
     pub const ANSWER: [&str; 2] = ["answer", "key"];
 }
 
 impl HttpService {
-    /// Every expression, with where it is and what it may look at.
+    /// Returns the field path, source and allowed variables of every expression.
     fn expressions(&self) -> Vec<(&'static str, &str, &'static [&'static str])> {
         use variables::{ANSWER, CALL, EVENT, FILE, FILE_DOWNLOAD_URL, ITEM, SEND};
         let receives = &self.receive;
@@ -430,7 +446,7 @@ impl HttpService {
 }
 
 impl ChannelAccount {
-    /// Resources of the kind `secret` that it names.
+    /// Returns the names of the `secret` resources that the account refers to.
     pub fn secrets(&self) -> impl Iterator<Item = &str> {
         let http = self.http.iter().flat_map(|http| http.secrets.values());
         let mail = self.email.iter();
@@ -470,7 +486,10 @@ impl Resource for ChannelAccount {
             }
             (Some(http), None, None, None) => {
                 if !http.secrets.contains_key(&http.signature.secret) {
-                    let wrong = format!("`secrets` names no `{}`", http.signature.secret);
+                    let wrong = format!(
+                        "the signature's secret `{}` is not listed in `secrets`",
+                        http.signature.secret
+                    );
                     return Some(("http", wrong));
                 }
                 if let Some(Err(error)) = http.country.as_deref().map(str::parse::<Country>) {
@@ -479,7 +498,7 @@ impl Resource for ChannelAccount {
                 if http.receive.file.is_some() && http.receive.allowed_file_hosts.is_empty() {
                     return Some((
                         "http",
-                        "`receive.allowed_file_hosts` names the hosts that files come from".to_owned(),
+                        "`receive.file` requires at least one host in `receive.allowed_file_hosts`".to_owned(),
                     ));
                 }
                 http.expressions().into_iter().find_map(|(at, text, over)| {
@@ -493,14 +512,14 @@ impl Resource for ChannelAccount {
                     .split_once('@')
                     .is_some_and(|(name, host)| !name.is_empty() && !host.is_empty());
                 if !is_address {
-                    return Some(("email", format!("`{}` is no address of a mailbox", mail.address)));
+                    return Some(("email", format!("`{}` is not a valid email address", mail.address)));
                 }
                 let wrong = mail
                     .imap
                     .as_ref()
                     .is_some_and(|url| !url.starts_with("imap://") && !url.starts_with("imaps://"));
                 if wrong {
-                    return Some(("email", "imap is written imaps://HOST or imap://HOST:PORT".to_owned()));
+                    return Some(("email", "`imap` must be imaps://HOST or imap://HOST:PORT".to_owned()));
                 }
                 let known = ["smtp://", "smtps://"]
                     .iter()
@@ -508,7 +527,7 @@ impl Resource for ChannelAccount {
                 (!known).then(|| {
                     (
                         "email",
-                        "smtp is written smtp://HOST:PORT or smtps://HOST:PORT".to_owned(),
+                        "`smtp` must be smtp://HOST:PORT or smtps://HOST:PORT".to_owned(),
                     )
                 })
             }

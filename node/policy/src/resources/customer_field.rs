@@ -4,38 +4,39 @@ use utoipa::ToSchema;
 
 use super::Resource;
 
-/// Something that may be known of customers, under its name: `plan`, `customer since`.
+/// The definition of a custom field on customer records, such as `plan` or `customer since`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct CustomerField {
-    /// The type of its values.
+    /// The type of the field's values.
     #[serde(default)]
     pub r#type: FieldType,
-    /// Only these texts; any, if none is named.
+    /// The allowed values of a text field. Empty allows any text.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schema(max_items = 200)]
     pub choices: Vec<String>,
-    /// What it is for.
+    /// An explanation of the field's purpose.
     #[serde(default, skip_serializing_if = "String::is_empty")]
-    #[schema(max_length = 1000, example = "What they pay for.")]
+    #[schema(max_length = 1000, example = "The customer's subscription plan.")]
     pub description: String,
 }
 
-/// What values a field of customers has.
+/// The type of a custom customer field.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum FieldType {
-    /// Any text.
+    /// A string.
     #[default]
     Text,
-    /// A number.
+    /// An integer or decimal number.
     Number,
-    /// `true` or `false`.
+    /// A boolean: `true` or `false`.
     Bool,
 }
 
 impl CustomerField {
-    /// What is wrong with a value, if anything.
+    /// Validates `value` against the field's type and choices. Returns an error message, or `None` if the value is
+    /// valid.
     pub fn wrong(&self, value: &Value) -> Option<String> {
         let fits = match value {
             Value::Text(_) => self.r#type == FieldType::Text,
@@ -44,12 +45,12 @@ impl CustomerField {
         };
         match value {
             _ if !fits => Some(match self.r#type {
-                FieldType::Text => "a text is wanted".to_owned(),
-                FieldType::Number => "a number is wanted".to_owned(),
-                FieldType::Bool => "`true` or `false` is wanted".to_owned(),
+                FieldType::Text => "expected a string".to_owned(),
+                FieldType::Number => "expected a number".to_owned(),
+                FieldType::Bool => "expected `true` or `false`".to_owned(),
             }),
             Value::Text(text) if !self.choices.is_empty() && !self.choices.contains(text) => {
-                Some(format!("possible are {}", self.choices.join(", ")))
+                Some(format!("expected one of: {}", self.choices.join(", ")))
             }
             _ => None,
         }
@@ -62,6 +63,11 @@ impl Resource for CustomerField {
 
     fn validation_error(&self) -> Option<(&'static str, String)> {
         let wrong = self.r#type != FieldType::Text && !self.choices.is_empty();
-        wrong.then(|| ("choices", "only texts are chosen among".to_owned()))
+        wrong.then(|| {
+            (
+                "choices",
+                "`choices` is allowed only for fields of type `text`".to_owned(),
+            )
+        })
     }
 }

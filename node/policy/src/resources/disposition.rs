@@ -5,15 +5,15 @@ use utoipa::ToSchema;
 
 use super::Resource;
 
-/// One of the ways in which a conversation can end, for agents to choose from when they close it or finish their wrap-up.
+/// A conversation outcome that agents select when they close a conversation or finish wrap-up.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Disposition {
-    /// When to choose it.
+    /// Guidance for agents on when to select this disposition.
     #[serde(default, skip_serializing_if = "String::is_empty")]
-    #[schema(max_length = 1000, example = "The customer has their money back.")]
+    #[schema(max_length = 1000, example = "The customer received a refund.")]
     pub description: String,
-    /// Only for conversations of these queues; of all, if none is named.
+    /// The queues in which this disposition is available. Empty means all queues.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schema(max_items = 64)]
     pub queues: Vec<QueueId>,

@@ -12,48 +12,50 @@ use super::{RequestEncoding, Resource, Secret, id_of};
 use crate::language::{folded, is_unspaced, normalize_width};
 use crate::mapping::Mapping;
 
-/// What a bot says and does, step by step. Its messages are templates by language, in which `{{ order }}` inserts that attribute. Expressions are CEL, over
-/// `attributes`, `trusted`, `channel`, `text` (what the customer has just said), `greets` (that asks nothing yet), and
-/// `open` and `staffed` (of the bot's queue for people).
+/// A bot's scripted dialog, as a sequence of steps.
+///
+/// Messages are templates keyed by language code, in which `{{ order }}` inserts the attribute `order`. Expressions use
+/// CEL, with the variables `attributes`, `trusted`, `channel`, `text` (the customer's latest message), `greets`
+/// (whether that message is only a greeting), and `open` and `staffed` (the status of the bot's handoff queue).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Flow {
-    /// It begins with the first. After the last it hands over.
+    /// The steps, starting with the first. After the last step, the conversation is handed off to human agents.
     #[schema(min_items = 1, max_items = 200)]
     pub steps: Vec<FlowStep>,
-    /// Resources of the kind `secret`, by the names that look-ups know: `secrets.token`.
+    /// The names of `secret` resources, by alias. `http_request` expressions read the alias `token` as `secrets.token`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub secrets: BTreeMap<String, String>,
 }
 
-/// Sets attributes, says something, and then does at most one thing more.
+/// A step of a bot flow. It sets attributes, sends a message, and then performs at most one action.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct FlowStep {
-    /// For steps that lead here.
+    /// A unique name that other steps use to jump to this step.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(min_length = 1, max_length = 64)]
     pub name: Option<String>,
-    /// An expression: unless it is true, the step below comes instead.
+    /// A condition, as a CEL expression. The step is skipped unless it is true.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 2048, example = "!open")]
     pub when: Option<String>,
-    /// Attributes for staff, and expressions for their values.
+    /// The attributes to set for staff, as a map from attribute name to CEL expression.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub set: BTreeMap<String, String>,
-    /// A message or a question, by language.
+    /// The message or question to send, by language code.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub say: BTreeMap<String, String>,
-    /// Waits for an answer of a type.
+    /// Waits for a free-form answer and validates it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ask: Option<FlowAsk>,
-    /// Waits for one of several answers.
+    /// Waits for the customer to select one of several options.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub choose: Option<FlowChoose>,
-    /// Sends the article that best answers what the customer has just said.
+    /// Sends the knowledge base article that best matches the customer's latest message.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub article: Option<FlowArticle>,
-    /// Asks another system over HTTP.
+    /// Sends an HTTP request to an external system.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub http_request: Option<FlowHttpRequest>,
     /// Hands the conversation off to human agents.
@@ -62,130 +64,134 @@ pub struct FlowStep {
     /// Closes the conversation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub end: Option<FlowEnd>,
-    /// The name of the step that follows; left out: the one below.
+    /// The name of the next step. Defaults to the following step in the list.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next: Option<String>,
 }
 
-/// A question whose answer is checked.
+/// Settings for validating and storing a customer's answer to a bot's question.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct FlowAsk {
-    /// The attribute that has the answer, as the customer's own word.
+    /// The attribute that stores the answer. The value counts as customer-supplied and is not trusted.
     #[schema(example = "order")]
     pub save_to: String,
-    /// What the answer has to be.
+    /// The expected type of the answer.
     #[serde(default)]
     pub r#type: FlowAnswerType,
-    /// A regular expression: the answer is what it finds in the message, unless that is a piece of a longer word or address.
+    /// A regular expression that extracts the answer from the message. Matches inside a longer word or email address
+    /// are ignored.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(min_length = 1, max_length = 1000, example = "[0-9]{5}")]
     pub pattern: Option<String>,
-    /// It is not asked when the attribute has a fitting value already, or the first message has the email address or what `pattern` finds.
+    /// Whether to skip the question if the attribute already has a valid value, or if the first message contains the
+    /// email address or a match of `pattern`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub skip_if_known: bool,
-    /// Said after an answer that does not fit; left out: the question again.
+    /// The message to send after an invalid answer, by language code. Defaults to repeating the question.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub retry: BTreeMap<String, String>,
 }
 
-/// What an answer has to be. It may stand within a sentence.
+/// The expected type of an answer to a bot's question. The value can appear anywhere in the customer's message.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum FlowAnswerType {
-    /// Anything.
+    /// Any non-empty text.
     #[default]
     Text,
     /// An email address.
     Email,
-    /// A telephone number of 7 to 15 digits.
+    /// A phone number of 7 to 15 digits.
     Tel,
-    /// A whole number.
+    /// An integer.
     Number,
-    /// A day, year first: 2027-01-31, 2027/1/31, 2027年1月31日.
+    /// A date with the year first, such as 2027-01-31, 2027/1/31 or 2027年1月31日.
     Date,
 }
 
-/// Answers to choose among: by a click, by their words, or by their number.
+/// A multiple-choice question. The customer clicks an option, or types its text or number.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct FlowChoose {
-    /// The attribute that has the chosen value.
+    /// The attribute that stores the selected option's value.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub save_to: Option<String>,
-    /// In this order.
+    /// The options, in display order.
     #[schema(min_items = 1, max_items = 12)]
     pub options: Vec<FlowOption>,
 }
 
-/// One answer.
+/// An option of a bot's multiple-choice question.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct FlowOption {
-    /// What is kept.
+    /// The value that is stored when the customer selects this option.
     #[schema(min_length = 1, max_length = 200)]
     pub value: String,
-    /// What is shown, by language; left out: the value.
+    /// The text shown to the customer, by language code. Defaults to `value`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub label: BTreeMap<String, String>,
-    /// Counts for or against the article that was sent last.
+    /// If set, selecting this option rates the most recently sent article as helpful (`true`) or unhelpful (`false`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub helpful: Option<bool>,
-    /// The step that follows this answer.
+    /// The name of the step to run when the customer selects this option.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next: Option<String>,
 }
 
-/// A search in the articles.
+/// Settings for a flow step that searches the knowledge base.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct FlowArticle {
-    /// The step that follows when none is found.
+    /// The name of the step to run if no article matches.
     pub on_no_match: String,
 }
 
-/// A call of another system: expressions, which know `secrets` too. It may be made more than once.
+/// An HTTP request from a flow to an external system. Its URL, headers and body are CEL expressions that can also use
+/// `secrets`. The request may be sent more than once.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct FlowHttpRequest {
-    /// Where to ask. Attributes and `text` are percent-encoded there.
+    /// An expression for the request URL. Attributes and `text` are percent-encoded.
     #[schema(max_length = 2048, example = "'https://shop.example/orders/' + attributes.order")]
     pub url: String,
-    /// By name.
+    /// Expressions for the request headers, by header name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub headers: BTreeMap<String, String>,
-    /// A map, sent as `encoding` says; left out: it is asked with GET.
+    /// An expression for the request body, which must return a map. If omitted, a GET request is sent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 2048)]
     pub body: Option<String>,
-    /// How the body is encoded.
+    /// The encoding of the request body.
     #[serde(default)]
     pub encoding: RequestEncoding,
-    /// Attributes for staff, and expressions for their values, over `answer` and not over `secrets`.
+    /// The attributes to set for staff, as a map from attribute name to expression. The expressions can use the
+    /// response, `answer`, but not `secrets`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub set: BTreeMap<String, String>,
-    /// The step that follows when it fails; left out: the conversation is handed over.
+    /// The name of the step to run if the request fails. If omitted, the conversation is handed off to human agents.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub on_failure: Option<String>,
 }
 
-/// The target of a handoff.
+/// The destination of a handoff from a bot to human agents.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct FlowHandoff {
-    /// Defaults to the bot's `handoff_queue`.
+    /// The queue that receives the conversation. Defaults to the bot's `handoff_queue`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub queue: Option<QueueId>,
-    /// Who is offered it first, if they are available.
+    /// The agent who is offered the conversation first, if available.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub agent: Option<AgentId>,
 }
 
-/// How it ends.
+/// The outcome that a flow records when it closes a conversation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct FlowEnd {
-    /// Reports count the customer as not helped.
+    /// Whether reports count the conversation as unresolved.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub unresolved: bool,
     /// An expression for the customer's rating, 1 to 5.
@@ -195,24 +201,25 @@ pub struct FlowEnd {
 }
 
 impl Flow {
-    /// What every expression may look at.
+    /// The variables available to every CEL expression in a flow.
     pub const OVER: [&str; 7] = ["attributes", "trusted", "channel", "text", "greets", "open", "staffed"];
 
-    /// Where the step of this name is.
+    /// Returns the index of the step with the given name, if there is one.
     pub fn step(&self, name: &str) -> Option<usize> {
         self.steps.iter().position(|step| step.name.as_deref() == Some(name))
     }
 
-    /// Whether a bot may set an attribute of this name. A dot is not allowed, because a prefix marks the origin of an attribute.
+    /// Checks that a bot may set the attribute `name`. Dots are not allowed, because a dotted prefix marks an
+    /// attribute's origin.
     ///
     /// # Errors
-    /// What would be right.
+    /// Returns a message unless the name is 1 to 48 bytes of letters, digits and underscores.
     pub fn may_set(name: &str) -> Result<(), String> {
         let is_plain = (1..=48).contains(&name.len()) && name.chars().all(|c| c.is_alphanumeric() || c == '_');
         match is_plain {
             true => Ok(()),
             false => Err(format!(
-                "`{name:.64}` cannot be set: an attribute's name has letters, digits and `_`, up to 48 bytes"
+                "attribute `{name:.64}` cannot be set: the name must be 1 to 48 bytes of letters, digits and `_`"
             )),
         }
     }
@@ -231,11 +238,12 @@ impl Flow {
         ];
         if does.iter().filter(|it| **it).count() > 1 {
             return Err(
-                "it has at most one of `ask`, `choose`, `article`, `http_request`, `handoff` and `end`".to_owned(),
+                "a step can have at most one of `ask`, `choose`, `article`, `http_request`, `handoff` and `end`"
+                    .to_owned(),
             );
         }
         if (step.ask.is_some() || step.choose.is_some()) && step.say.is_empty() {
-            return Err("the question is missing: write it in `say`".to_owned());
+            return Err("the question is missing; `ask` and `choose` require `say`".to_owned());
         }
         let options = step.choose.iter().flat_map(|choose| &choose.options);
         let mut targets = (step.next.iter())
@@ -245,7 +253,7 @@ impl Flow {
         if let Some(target) = targets.find(|name| self.step(name).is_none()) {
             let names = self.steps.iter().filter_map(|step| step.name.as_deref());
             return Err(format!(
-                "there is no step `{target}`; {}",
+                "unknown step `{target}`; {}",
                 crate::toml_input::suggestion(target, names)
             ));
         }
@@ -298,8 +306,8 @@ impl Resource for Flow {
     }
 }
 
-/// What a pattern finds in a text, if it is one thing, and whole: of two numbers nobody knows which is meant, and a piece of an address is
-/// somebody else's.
+/// Returns the only distinct match of `pattern` in `text`, or `None` if there are none or several. Matches inside a
+/// longer word or email address are ignored.
 fn only(pattern: &str, text: &str) -> Option<String> {
     let in_word = |c: char| c == '@' || (c.is_alphanumeric() && !is_unspaced(c));
     let cuts = |at| text[..at].ends_with(in_word) && text[at..].starts_with(in_word);
@@ -313,7 +321,8 @@ fn only(pattern: &str, text: &str) -> Option<String> {
 }
 
 impl FlowAsk {
-    /// The answer in what a customer wrote, if there is one.
+    /// Extracts an answer of the expected type from a customer's message. Returns `None` if the answer is missing,
+    /// invalid or ambiguous.
     pub fn answer(&self, said: &str) -> Option<Value> {
         let said = match &self.pattern {
             Some(pattern) => only(pattern, &normalize_width(said))?,
@@ -331,7 +340,8 @@ impl FlowAsk {
                     .then(|| json!(number))
             }
             FlowAnswerType::Number => {
-                // With what would change its meaning, so that it is asked for again.
+                // Also match fractions and multipliers such as "2k", so that parsing fails and the question is
+                // repeated.
                 let number =
                     find(r"-?[0-9]+(,[0-9]{3})*([.,][0-9]+)?( ?([十百千万億]|hundred|thousand|million|k\b))?")?;
                 let is_grouped = number.split(',').skip(1).all(|group| group.len() == 3);
@@ -357,7 +367,7 @@ impl FlowAsk {
 }
 
 impl FlowChoose {
-    /// The option that a customer means.
+    /// Returns the option that a customer's message selects by label, value or 1-based number. Case is ignored.
     pub fn chosen(&self, said: &str) -> Option<&FlowOption> {
         let plain = |text: &str| folded(text).trim().trim_end_matches(['.', '!', '。']).to_owned();
         let said = plain(said);
@@ -378,7 +388,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn answers_are_found_in_sentences_and_checked() {
+    fn answers_are_extracted_and_validated() {
         for (values, said, answer) in [
             ("email", "it's Ann@Example.org.", json!("ann@example.org")),
             ("email", "ａｎｎ＠ｅｘａｍｐｌｅ．ｊｐです", json!("ann@example.jp")),
@@ -403,7 +413,7 @@ mod tests {
     }
 
     #[test]
-    fn a_pattern_finds_no_piece_of_something_longer() {
+    fn pattern_ignores_partial_matches() {
         for (said, order) in [
             ("注文48213です", Some("48213")),
             ("#48213, by ann19850@example.org", Some("48213")),
@@ -415,7 +425,7 @@ mod tests {
     }
 
     #[test]
-    fn a_mistake_is_told_with_its_step() {
+    fn validation_error_names_the_step() {
         for (step, told) in [
             (json!({"next": "strat"}), "`start`"),
             (json!({"name": "start"}), "same name"),
@@ -427,7 +437,7 @@ mod tests {
             (json!({"ask": {"save_to": "x"}}), "question is missing"),
             (json!({"end": {}, "handoff": {}}), "at most one"),
             (json!({"set": {"tag.vip": "true"}}), "cannot be set"),
-            (json!({"set": {"key": "secrets.token"}}), "there is no `secrets`"),
+            (json!({"set": {"key": "secrets.token"}}), "unknown variable `secrets`"),
         ] {
             let flow: Flow = serde_json::from_value(json!({"steps": [{"name": "start"}, step]})).unwrap();
             let (_, why) = flow.validation_error().unwrap();

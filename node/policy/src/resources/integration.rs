@@ -12,38 +12,40 @@ use crate::mapping::Mapping;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Integration {
-    /// Resources of the kind `secret`, by the names that expressions know: `secrets.token`.
+    /// The names of `secret` resources, by alias. Expressions read the alias `token` as `secrets.token`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub secrets: BTreeMap<String, String>,
     /// The request that is sent when an agent opens a conversation.
     pub lookup: IntegrationLookup,
-    /// How a note is written into it.
+    /// The request that writes an agent's note to the external system.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub notes: Option<IntegrationNotes>,
 }
 
-/// What a system shows of a customer: expressions over `customer` (their `id`, and their `name`, `email` and `phone` as far as they are known, empty
-/// otherwise; `fields`; `addresses`, by channel) and `secrets`.
+/// CEL expressions that fetch a customer's records from an external system. They can use `secrets` and `customer`,
+/// which has `id`, `name`, `email`, `phone`, `fields` and `addresses` (by channel). An unknown name, email or phone is
+/// an empty string.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct IntegrationLookup {
-    /// Where to ask. What stands there of the customer is written as addresses have it (`%40`); `null`: nobody is asked.
+    /// An expression for the request URL. Customer data is percent-encoded. Return `null` to skip the lookup.
     #[schema(
         max_length = 2048,
         example = "customer.email == '' ? null : 'https://shop.example/orders?email=' + customer.email"
     )]
     pub url: String,
-    /// By name.
+    /// Expressions for the request headers, by header name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub headers: BTreeMap<String, String>,
-    /// A map, sent as `encoding` says; left out: it is asked with GET.
+    /// An expression for the request body, which must return a map. If omitted, a GET request is sent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 4096)]
     pub body: Option<String>,
-    /// How the body is encoded.
+    /// The encoding of the request body.
     #[serde(default)]
     pub encoding: RequestEncoding,
-    /// Over `answer`, too: a list of maps with `title`, and `text` and `link` where there are any.
+    /// An expression that converts the response, `answer`, to the cards shown to agents. It must return a list of maps
+    /// with `title` and, optionally, `text` and `link`.
     #[schema(
         max_length = 4096,
         example = "answer.orders.map(o, {'title': o.number, 'text': o.state})"
@@ -51,36 +53,37 @@ pub struct IntegrationLookup {
     pub cards: String,
 }
 
-/// How a note is written: expressions over `customer` and `secrets`, over `answer` (what the system shows of them now), and over `text`, `agent` (their
-/// name) and `conversation`.
+/// CEL expressions that write an agent's note to an external system. They can use `customer`, `secrets`, `answer` (the
+/// current lookup response), `text` (the note), `agent` (the agent's name) and `conversation`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct IntegrationNotes {
-    /// Where to.
+    /// An expression for the request URL.
     #[schema(max_length = 2048)]
     pub url: String,
-    /// By name.
+    /// Expressions for the request headers, by header name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub headers: BTreeMap<String, String>,
-    /// A map.
+    /// An expression for the request body, which must return a map.
     #[schema(max_length = 4096)]
     pub body: String,
-    /// How the body is encoded.
+    /// The encoding of the request body.
     #[serde(default)]
     pub encoding: RequestEncoding,
-    /// Over `answer`, which is that to the note here: whether it was taken; left out: when the system answers 2xx.
+    /// An expression that returns whether the note was accepted. Here `answer` is the response to this request. If
+    /// omitted, any 2xx status counts as success.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 2048)]
     pub success_when: Option<String>,
 }
 
-/// What expressions may look at.
+/// The variables available to the CEL expressions of an integration.
 pub mod over {
-    /// Of what is asked.
+    /// The variables of expressions that build the lookup request.
     pub const ASKED: [&str; 2] = ["customer", "secrets"];
-    /// Of what came back.
+    /// The variables of expressions that read a response: `cards` and `success_when`.
     pub const SHOWN: [&str; 3] = ["customer", "secrets", "answer"];
-    /// Of a note.
+    /// The variables of expressions that build the request for a note.
     pub const NOTE: [&str; 6] = ["customer", "secrets", "answer", "text", "agent", "conversation"];
 }
 

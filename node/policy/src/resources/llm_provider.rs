@@ -4,21 +4,21 @@ use utoipa::ToSchema;
 
 use super::{Resource, Secret, id_of};
 
-/// A language model behind an OpenAI-compatible API. It is called only for features that name it.
+/// A large language model (LLM) served by an OpenAI-compatible API. It is called only by features that refer to it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct LlmProvider {
-    /// The API's base URL: what stands before `/chat/completions`.
+    /// The API's base URL, without `/chat/completions`.
     #[schema(min_length = 1, max_length = 2000, example = "http://127.0.0.1:8080/v1")]
     pub url: String,
-    /// What the model is called there.
+    /// The provider's name for the model.
     #[schema(min_length = 1, max_length = 200, example = "qwen2.5-7b-instruct")]
     pub model: String,
-    /// The name of the secret that is sent as the bearer token; left out: none is sent.
+    /// The name of the secret that is sent as the bearer token. If omitted, no token is sent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 64)]
     pub key: Option<String>,
-    /// How long an answer is waited for.
+    /// The maximum time to wait for the model's response.
     #[serde(default = "timeout_ms")]
     #[schema(minimum = 100, maximum = 600_000)]
     pub timeout_ms: u64,
@@ -29,7 +29,7 @@ fn timeout_ms() -> u64 {
 }
 
 impl LlmProvider {
-    /// The URL of one of its endpoints: `chat/completions`.
+    /// Returns the full URL for an API path such as `chat/completions`.
     pub fn endpoint(&self, path: &str) -> String {
         format!("{}/{path}", self.url.trim_end_matches('/'))
     }

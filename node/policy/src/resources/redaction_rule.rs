@@ -4,22 +4,24 @@ use utoipa::ToSchema;
 
 use super::Resource;
 
-/// Of a pattern, when it is ready for use. It bounds the time as well: the worst that fits needs 1.7 s for the longest message, if that was
-/// written for it; usual ones need microseconds.
+/// The maximum size of a compiled pattern, which also bounds matching time. The worst pattern within this limit takes
+/// 1.7 s on a crafted message of maximum length. Typical patterns take microseconds.
 const PATTERN_MAX_BYTES: usize = 256 << 10;
-/// Digits of a payment card's number.
+/// The possible lengths of a payment card number.
 const CARD_DIGITS: std::ops::RangeInclusive<usize> = 13..=19;
-/// So many stay, at the end: people tell their cards apart by them.
+/// The number of trailing digits left visible so that the card can be identified.
 const CARD_DIGITS_SHOWN: usize = 4;
 
 /// A rule that redacts payment card numbers, or matches of a pattern, before messages are stored.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RedactionRule {
-    /// Numbers of payment cards: 13 to 19 digits, also with spaces and hyphens between, whose check digit is right. The last four stay.
+    /// Whether to redact payment card numbers: 13 to 19 digits with a valid Luhn check digit, optionally separated by
+    /// spaces or hyphens. The last four digits remain visible.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub card_numbers: bool,
-    /// What this regular expression finds, in the syntax of Rust's `regex`. It takes capitals for others; `(?i)` before it does not.
+    /// A regular expression for the text to redact, in the syntax of Rust's `regex` crate. Matching is case-sensitive
+    /// unless the pattern starts with `(?i)`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(min_length = 1, max_length = 1000, example = r"\bDE\d{20}\b")]
     pub pattern: Option<String>,
@@ -44,19 +46,19 @@ pub(super) fn compiled(pattern: &str) -> Result<Regex, regex::Error> {
         .build()
 }
 
-/// What is wrong with a pattern, and where. `regex` draws it, over several lines.
+/// Condenses a multi-line `regex` error into one line, with the position of the error.
 pub(super) fn wrong(error: &regex::Error) -> String {
     let text = match error {
         regex::Error::CompiledTooBig(max) => {
             return format!(
-                "it needs more than {max} bytes when it is used: repeat less, or write [0-9] and [A-Za-z] for \\d and \\w, which stand for \
-                 those of all scripts"
+                "the compiled pattern exceeds {max} bytes; reduce repetition counts, or replace the Unicode classes \
+                 \\d and \\w with [0-9] and [A-Za-z]"
             );
         }
         error => error.to_string(),
     };
     let why = text.lines().last().unwrap_or_default().trim_start_matches("error: ");
-    // Below the pattern, which is four places from the edge.
+    // The error has a caret below the pattern, which is indented by four spaces.
     let mark = text.lines().find(|line| line.trim_start().starts_with('^'));
     match mark.and_then(|line| line.find('^')?.checked_sub(3)) {
         Some(place) => format!("{why}, at character {place}"),
@@ -71,13 +73,13 @@ impl Resource for RedactionRule {
         match &self.pattern {
             Some(_) if self.card_numbers => Some((
                 "pattern",
-                "this is for another redaction rule: each rule has either `pattern` or `card_numbers`".to_owned(),
+                "`pattern` and `card_numbers` cannot be combined; use two redaction rules".to_owned(),
             )),
-            None if !self.card_numbers => {
-                Some(("pattern", "either this is wanted, or `card_numbers = true`".to_owned()))
-            }
+            None if !self.card_numbers => Some(("pattern", "set either `pattern` or `card_numbers = true`".to_owned())),
             Some(pattern) => match compiled(pattern) {
-                Ok(pattern) if pattern.is_match("") => Some(("pattern", "it finds nothing, everywhere".to_owned())),
+                Ok(pattern) if pattern.is_match("") => {
+                    Some(("pattern", "the pattern must not match the empty string".to_owned()))
+                }
                 Ok(_) => None,
                 Err(error) => Some(("pattern", wrong(&error))),
             },
@@ -98,7 +100,7 @@ impl FromIterator<RedactionRule> for Redactor {
         let mut all = Self::default();
         for mask in masks {
             all.card_numbers |= mask.card_numbers;
-            // It was tried when it was set.
+            // Patterns are validated when they are saved.
             let pattern = mask.pattern.and_then(|pattern| compiled(&pattern).ok());
             all.patterns.extend(pattern.map(|pattern| (pattern, mask.replacement)));
         }
@@ -107,12 +109,12 @@ impl FromIterator<RedactionRule> for Redactor {
 }
 
 impl Redactor {
-    /// Whether there are none.
+    /// Returns whether the redactor has no rules.
     pub fn is_empty(&self) -> bool {
         !self.card_numbers && self.patterns.is_empty()
     }
 
-    /// Hides in a text what is to be hidden.
+    /// Redacts `text` in place, masking card numbers first and then replacing pattern matches.
     pub fn redact(&self, text: &mut String) {
         if self.card_numbers {
             redact_cards(text);
@@ -125,7 +127,7 @@ impl Redactor {
     }
 }
 
-/// A digit in a text.
+/// A digit and its byte position in a message.
 struct Digit {
     at: usize,
     bytes: usize,
@@ -133,18 +135,18 @@ struct Digit {
     after: After,
 }
 
-/// What is before a digit.
+/// The kind of text that precedes a digit.
 #[derive(Clone, Copy, PartialEq)]
 enum After {
     /// Another digit.
     Digit,
-    /// Spaces and hyphens, and before them a digit.
+    /// Spaces or hyphens that follow a digit.
     Gap,
-    /// Something else.
+    /// Any other text, or the start of the message.
     Text,
 }
 
-/// Also those as wide as Japanese letters, which keyboards there write.
+/// Returns the value of an ASCII or full-width digit. Japanese input methods produce the latter.
 fn digit(letter: char) -> Option<u32> {
     match letter {
         '０'..='９' => Some(u32::from(letter) - u32::from('０')),
@@ -174,7 +176,7 @@ fn digits(text: &str) -> Vec<Digit> {
     digits
 }
 
-/// The length of the card's number that begins with the first of these digits, if one does: the longest, of whole groups.
+/// Returns the length of the longest valid card number that starts at the first digit and ends at a group boundary.
 fn card(digits: &[Digit]) -> Option<usize> {
     let joined = 1 + digits
         .iter()
@@ -185,7 +187,7 @@ fn card(digits: &[Digit]) -> Option<usize> {
     let ends = |length: &usize| digits.get(*length).is_none_or(|next| next.after != After::Digit);
     let is_right = |length: &usize| {
         let from_the_end = digits[..*length].iter().rev().zip([1, 2].into_iter().cycle());
-        // By Luhn: every second digit counts twice, and of what is then more than nine, the sum of its digits.
+        // Luhn algorithm: double every second digit from the right, and add up the digits of the results.
         let sum: u32 = from_the_end
             .map(|(digit, times)| digit.value * times)
             .map(|n| n / 10 + n % 10)
@@ -237,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn cards_are_known_by_their_check_digit() {
+    fn card_numbers_are_detected_by_check_digit() {
         let cards = Redactor::from_iter([RedactionRule {
             card_numbers: true,
             pattern: None,
@@ -267,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn patterns_hide_what_they_find() {
+    fn pattern_matches_are_replaced() {
         let masks = Redactor::from_iter([
             mask(r"\bKD-\d{6}\b", "[customer number]"),
             mask("(?i)secret(?-i)", "$0"),
@@ -275,12 +277,12 @@ mod tests {
         assert_eq!(
             hidden(&masks, "KD-123456 and KD-1234567: SECRET"),
             "[customer number] and KD-1234567: $0",
-            "what stands instead is no pattern"
+            "the replacement is inserted literally"
         );
     }
 
     #[test]
-    fn a_mistake_is_told_with_its_place() {
+    fn invalid_pattern_is_reported_with_its_position() {
         let wrong = |pattern: &str| {
             mask(pattern, "")
                 .validation_error()
@@ -295,13 +297,13 @@ mod tests {
             wrong(r"(a)\1").as_deref(),
             Some("pattern: backreferences are not supported, at character 4")
         );
-        let large = wrong(r"\w{500}").expect("it is refused");
-        assert!(large.contains("repeat less"), "{large}");
-        assert!(wrong(r"\d*").is_some(), "it would be everywhere");
+        let large = wrong(r"\w{500}").expect("an oversized pattern is rejected");
+        assert!(large.contains("reduce repetition counts"), "{large}");
+        assert!(wrong(r"\d*").is_some(), "matches the empty string");
         let nothing = RedactionRule {
             pattern: None,
             ..mask("", "")
         };
-        assert!(nothing.validation_error().is_some(), "it would hide nothing");
+        assert!(nothing.validation_error().is_some(), "the rule would redact nothing");
     }
 }

@@ -6,26 +6,30 @@ use utoipa::ToSchema;
 
 use super::Resource;
 
-/// How long what people say in conversations is kept, from when these began. A conversation is kept by the first rule, by name, that fits it
-/// when it begins; the rule that names neither queues nor channels keeps all others, those from before it included.
+/// A data retention period for conversation content, measured from the start of the conversation.
+///
+/// A conversation uses the first rule, by name, that matches when it starts. A rule without queues or channels applies
+/// to all other conversations, including those that started before the rule was created.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RetentionRule {
-    /// After so many days they are forgotten, for good. Conversations that are still open are kept until they are over.
+    /// The number of days after which conversations are permanently erased. Open conversations are retained until they
+    /// close.
     #[schema(minimum = 1, maximum = 36500, example = 90)]
     pub retention_days: u32,
-    /// Those that begin in these queues; in all, if none is named.
+    /// The queues in which a conversation must start for this rule to apply. Empty means all queues.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schema(max_items = 64)]
     pub queues: Vec<QueueId>,
-    /// Those of these channels; of all, if none is named.
+    /// The channels to which this rule applies. Empty means all channels.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schema(max_items = 64)]
     pub channels: Vec<Channel>,
 }
 
 impl RetentionRule {
-    /// In the ids of conversations that it keeps.
+    /// Returns the number that is embedded in the IDs of conversations under this rule. It is derived from the rule's
+    /// `name`, except that a catch-all rule uses the default number.
     pub fn number(&self, name: &str) -> RuleNumber {
         match self.queues.is_empty() && self.channels.is_empty() {
             true => RuleNumber::default(),
@@ -33,7 +37,7 @@ impl RetentionRule {
         }
     }
 
-    /// Whether it keeps what begins so.
+    /// Returns whether the rule applies to a conversation that starts in `queue` on `channel`.
     pub fn fits(&self, queue: Option<&QueueId>, channel: &Channel) -> bool {
         (self.queues.is_empty() || queue.is_some_and(|queue| self.queues.contains(queue)))
             && (self.channels.is_empty() || self.channels.contains(channel))

@@ -5,11 +5,13 @@ use utoipa::ToSchema;
 
 use super::Resource;
 
-/// Something that two sides know and nobody else: webhooks are signed with it, and channels sign in. Others name it; what it is never comes out again.
+/// A credential, such as a webhook signing secret or a provider's API token. Other resources refer to it by name. The
+/// API never returns its value.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Secret {
-    /// Of a webhook `whsec_` and 24 to 64 bytes in Base64: `echo whsec_$(openssl rand -base64 32)`. Of a channel whatever its provider gives you.
+    /// The secret value. For webhooks, use `whsec_` followed by 24 to 64 bytes in Base64:
+    /// `echo whsec_$(openssl rand -base64 32)`. For channels, use the value that the provider issued.
     #[schema(
         write_only,
         min_length = 1,
@@ -20,7 +22,8 @@ pub struct Secret {
 }
 
 impl Secret {
-    /// The bytes of a webhook's.
+    /// Decodes a webhook signing secret. Returns `None` unless the value is `whsec_` followed by 24 to 64 bytes in
+    /// Base64.
     pub fn bytes(&self) -> Option<Vec<u8>> {
         let bytes = STANDARD.decode(self.value.strip_prefix("whsec_")?).ok()?;
         (24..=64).contains(&bytes.len()).then_some(bytes)
@@ -32,7 +35,7 @@ impl Resource for Secret {
     const HIDDEN: &'static [&'static str] = &["value"];
 
     fn validation_error(&self) -> Option<(&'static str, String)> {
-        let right = "it is written `whsec_` and 24 to 64 bytes in Base64";
+        let right = "a webhook secret must be `whsec_` followed by 24 to 64 bytes in Base64";
         let is_wrong = self.value.starts_with("whsec_") && self.bytes().is_none();
         is_wrong.then(|| ("value", right.to_owned()))
     }

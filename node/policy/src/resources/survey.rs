@@ -7,18 +7,19 @@ use utoipa::ToSchema;
 
 use super::{Campaign, Resource, id_of};
 
-/// Questions to customers whom somebody has answered: in the chat when it has ended, or later by a link.
+/// A feedback survey for customers whose conversation was answered. It appears in the chat when the conversation ends,
+/// or is sent later as a link.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Survey {
-    /// In the order in which they are asked. Customers may leave any of them out.
+    /// The questions, in display order. Customers can skip any of them.
     #[schema(min_items = 1, max_items = 16)]
     pub questions: Vec<SurveyQuestion>,
-    /// After conversations of these queues; of all, if none is named.
+    /// The queues whose conversations are followed by this survey. Empty means all queues.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schema(max_items = 64)]
     pub queues: Vec<QueueId>,
-    /// It is not asked in the chat, but by a message with a link.
+    /// If set, the survey is sent later as a link instead of being shown in the chat.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub delayed: Option<SurveyDelay>,
 }
@@ -27,46 +28,47 @@ pub struct Survey {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SurveyQuestion {
-    /// What reports call it.
+    /// The question's name in reports. Must be unique within the survey.
     #[schema(min_length = 1, max_length = 64, example = "recommend")]
     pub name: String,
-    /// The question, by language; the usual words for its kind, if there is none.
+    /// The question text, by language code. Defaults to the standard wording for the question's type.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub label: BTreeMap<String, String>,
-    /// What kind of answer it has.
+    /// The type of answer that the question expects.
     #[serde(default)]
     pub r#type: SurveyQuestionType,
-    /// Of a text: only these.
+    /// The allowed answers to a `text` question. Empty allows any text.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schema(max_items = 16)]
     pub choices: Vec<String>,
 }
 
-/// What kind of answer a question has.
+/// The type of answer that a survey question expects.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum SurveyQuestionType {
-    /// Words.
+    /// Free text, or one of the question's `choices`.
     #[default]
     Text,
-    /// 1 to 5; it counts as a rating.
+    /// A customer satisfaction (CSAT) score from 1 to 5, which counts as the conversation's rating.
     Satisfaction,
-    /// 0 to 10: how likely they would recommend you.
+    /// A Net Promoter Score (NPS) answer from 0 to 10: how likely the customer is to recommend you.
     Nps,
 }
 
-/// How a survey is sent.
+/// Settings for sending a survey as a link after the conversation has ended.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SurveyDelay {
-    /// So long after the end of the conversation; five days at most.
-    // The feed, which tells of ends, is kept for seven.
+    /// The delay between the end of the conversation and the survey message. At most five days.
+    // The event feed that triggers surveys is retained for seven days.
     #[schema(minimum = 0, maximum = 432_000_000)]
     pub after_ms: u64,
-    /// A resource of the kind `campaign`, whose text may have `{{ link }}` and `{{ name }}`. Its consent, hours and pace hold.
+    /// The name of the campaign that sends the link. Its text can use `{{ link }}` and `{{ name }}`. Its consent field,
+    /// sending hours and rate limits apply.
     #[schema(min_length = 1, max_length = 64, example = "how was it")]
     pub campaign: String,
-    /// Where customers reach the cluster; the first node's `api_advertise` unless given.
+    /// The public base URL for survey links. Defaults to the first node's `api_advertise`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 200, pattern = "^https?://[^/ ]+$", example = "https://chat.example")]
     pub base_url: Option<String>,
@@ -87,13 +89,13 @@ impl Resource for Survey {
             let (name, is_number) = (&question.name, question.r#type != SurveyQuestionType::Text);
             let alike = self.questions.iter().filter(|other| other.r#type == question.r#type);
             if !names.insert(name) {
-                Some(format!("two questions are called `{name}`"))
+                Some(format!("duplicate question name `{name}`"))
             } else if is_number && alike.count() > 1 {
                 Some(format!(
-                    "`{name}`: a survey asks once for `satisfaction`, and once for `nps`"
+                    "question `{name}`: a survey can have at most one `satisfaction` and one `nps` question"
                 ))
             } else if is_number && !question.choices.is_empty() {
-                Some(format!("`{name}` asks for a number; only a `text` has choices"))
+                Some(format!("question `{name}`: only `text` questions can have `choices`"))
             } else {
                 None
             }
@@ -103,7 +105,7 @@ impl Resource for Survey {
 }
 
 impl Survey {
-    /// Whether it is asked after a conversation that ended in this queue.
+    /// Returns whether the survey applies to a conversation that ended in `queue`.
     pub fn is_for(&self, queue: Option<QueueId>) -> bool {
         self.queues.is_empty() || queue.is_some_and(|queue| self.queues.contains(&queue))
     }

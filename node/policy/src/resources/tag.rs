@@ -3,15 +3,15 @@ use utoipa::ToSchema;
 
 use super::Resource;
 
-/// A word that staff puts on conversations, to find and to count them by.
+/// A label that staff add to conversations for searching and reporting.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Tag {
-    /// When to use it.
+    /// Guidance on when to apply this tag.
     #[serde(default, skip_serializing_if = "String::is_empty")]
-    #[schema(max_length = 1000, example = "Somebody from the press asks.")]
+    #[schema(max_length = 1000, example = "An inquiry from the press.")]
     pub description: String,
-    /// It is on conversations, but put on none any more.
+    /// Whether the tag is archived. An archived tag stays on existing conversations but can no longer be added.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub archived: bool,
 }

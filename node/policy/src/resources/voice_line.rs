@@ -5,28 +5,29 @@ use utoipa::ToSchema;
 
 use super::{LlmProvider, Resource, Secret, id_of};
 
-/// A voice line: the calls that one `kaiwa bridge` holds. They are conversations of the channel `voice`.
+/// A phone line served by one `kaiwa bridge` process. Its calls become conversations on the `voice` channel.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct VoiceLine {
-    /// The name of the secret by which the bridge and the nodes know each other.
+    /// The name of the shared secret with which the bridge and the nodes authenticate each other.
     #[schema(min_length = 1, max_length = 64)]
     pub secret: String,
     /// The country of numbers that have no country calling code: an ISO 3166 code (`JP`) or a calling code (`81`).
     #[schema(min_length = 1, max_length = 3, example = "JP")]
     pub country: String,
-    /// Where the nodes reach the bridge, for agents who use the desk as their phone.
+    /// The URL at which nodes reach the bridge, for agents who take calls in the browser.
     #[schema(min_length = 1, max_length = 2000, example = "http://10.0.0.9:7600")]
     pub bridge_url: String,
-    /// Numbers that begin with one of these may be called back. None: nobody is. A caller can claim any number, so leave out what is expensive.
+    /// The phone number prefixes that are allowed for callbacks. Empty disables callbacks. Caller IDs can be spoofed,
+    /// so exclude expensive destinations.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schema(max_items = 64, example = json!(["+8190", "+813"]))]
     pub callback_prefixes: Vec<String>,
-    /// Between two announcements to a caller who waits.
+    /// The interval between announcements to a waiting caller.
     #[serde(default = "announce_every_ms")]
     #[schema(minimum = 1000, maximum = 3_600_000)]
     pub announce_every_ms: u64,
-    /// What callers and agents say to each other is kept as files of the conversation. Callers are told so.
+    /// Whether calls are recorded and stored as files of the conversation. Callers are notified of the recording.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub record: bool,
     /// The name of the LLM provider that writes a transcript of each recording.
@@ -57,14 +58,11 @@ impl Resource for VoiceLine {
         if let Some(wrong) = prefixes.find(|prefix| !prefix.strip_prefix('+').is_some_and(is_digits)) {
             return Some((
                 "callback_prefixes",
-                format!("`{wrong}` is not a plus and digits, as +8190 is"),
+                format!("invalid prefix `{wrong}`; use `+` followed by digits, such as +8190"),
             ));
         }
         if self.transcribe_with.is_some() && !self.record {
-            return Some((
-                "transcribe_with",
-                "transcripts are made of recordings: set `record = true`".to_owned(),
-            ));
+            return Some(("transcribe_with", "transcription requires `record = true`".to_owned()));
         }
         super::webhook::url_error(&self.bridge_url).map(|right| ("bridge_url", right))
     }

@@ -4,21 +4,24 @@ use utoipa::ToSchema;
 
 use super::{Resource, Secret, id_of};
 
-/// Where what happens in the tenant is sent to: its feed, event by event, signed by the rules of Standard Webhooks.
+/// An HTTP endpoint that receives the tenant's events. Requests are signed according to the Standard Webhooks
+/// specification.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Webhook {
-    /// Each event is one POST to it.
+    /// The URL that receives one POST request per event.
     #[schema(min_length = 1, max_length = 2000, example = "https://crm.example.org/kaiwa")]
     pub url: String,
-    /// Names of the secrets that it is signed with. Usually one; two while the receiver is being given another.
+    /// The names of the signing secrets. Use one normally, and two while rotating the secret.
     #[schema(min_items = 1, max_items = 2)]
     pub secrets: Vec<String>,
-    /// Only these types of events; all, if none is named. `conversation` means all that begin so.
+    /// The event types to send. A prefix such as `conversation` selects all types that start with it. Empty means all
+    /// types.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schema(max_items = 64, example = json!(["conversation.message", "conversation.closed"]))]
     pub types: Vec<String>,
-    /// Nothing is sent as long as this is so; what happens meanwhile is sent afterwards, if that is within seven days.
+    /// Whether delivery is paused. Events that occur meanwhile are sent on resumption if they are at most seven days
+    /// old.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub paused: bool,
 }
@@ -36,13 +39,13 @@ impl Resource for Webhook {
     }
 }
 
-/// What would be right, if this is no URL that can be called.
+/// Returns an error message unless `url` is an HTTP or HTTPS URL with a host and only printable ASCII characters.
 pub(super) fn url_error(url: &str) -> Option<String> {
     let after = ["https://", "http://"]
         .iter()
         .find_map(|scheme| url.strip_prefix(scheme));
     let named = after.is_some_and(|after| !after.starts_with(['/', ':', '?', '#']) && !after.is_empty());
     let written = url.bytes().all(|byte| byte.is_ascii_graphic());
-    let right = "it is written https://HOST/PATH, in ASCII and without spaces";
+    let right = "the URL must have the form https://HOST/PATH, in ASCII and without spaces";
     (!named || !written).then(|| right.to_owned())
 }

@@ -4,19 +4,20 @@ use utoipa::ToSchema;
 
 use super::{Resource, Secret, id_of};
 
-/// How browsers reach each other. Where a tenant has one, agents can turn a chat into a call, a video call or a shared screen.
+/// WebRTC settings. If a tenant has this resource, agents can start voice calls, video calls and screen sharing from a
+/// chat.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct WebRtc {
-    /// STUN and TURN servers. None: only browsers with no firewall between them are connected.
+    /// The URLs of STUN and TURN servers. If empty, browsers can connect only when no firewall is between them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schema(max_items = 8, example = json!(["turn:turn.shop.example:3478"]))]
     pub servers: Vec<String>,
-    /// The name of the secret that the TURN servers have as `static-auth-secret`.
+    /// The name of the secret that matches the TURN servers' `static-auth-secret`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 64)]
     pub secret: Option<String>,
-    /// Everything goes by way of a TURN server, so that neither side learns the other's address.
+    /// Whether all media is relayed through a TURN server, so that neither side learns the other's IP address.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub relay_only: bool,
 }
@@ -35,12 +36,15 @@ impl Resource for WebRtc {
         if let Some(wrong) = self.servers.iter().find(|url| !is_known(url)) {
             return Some((
                 "servers",
-                format!("`{wrong}` is not stun:HOST:PORT, turn:HOST:PORT or turns:HOST:PORT"),
+                format!("invalid server `{wrong}`; use stun:HOST:PORT, turn:HOST:PORT or turns:HOST:PORT"),
             ));
         }
         match self.servers.iter().any(|url| url.starts_with("turn")) {
             true if self.secret.is_none() => Some(("servers", "a TURN server needs `secret`".to_owned())),
-            false if self.relay_only => Some(("relay_only", "it needs a TURN server among `servers`".to_owned())),
+            false if self.relay_only => Some((
+                "relay_only",
+                "`relay_only` requires a TURN server in `servers`".to_owned(),
+            )),
             _ => None,
         }
     }

@@ -6,126 +6,128 @@ use utoipa::ToSchema;
 
 use super::{ChannelAccount, Resource, id_of};
 
-/// A chat window on pages of yours, by one script tag. Its texts are by language: `{ en = "Ask us", ja = "お問い合わせ" }`.
+/// A chat widget that you embed in your website with one script tag. Its texts are keyed by language code:
+/// `{ en = "Ask us", ja = "お問い合わせ" }`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Widget {
-    /// Whose pages may have it. `*`: anybody's.
+    /// The website origins that may embed the widget. `*` allows any origin.
     #[schema(min_items = 1, max_items = 64, example = json!(["https://shop.example"]))]
     pub origins: Vec<String>,
-    /// When its button is there.
+    /// The condition under which the chat button is shown.
     #[serde(default)]
     pub visibility: WidgetVisibility,
-    /// What is written above the chat.
+    /// The heading of the chat window, by language code.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub title: BTreeMap<String, String>,
-    /// What is said before the first message.
+    /// The greeting shown before the first message, by language code.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub greeting: BTreeMap<String, String>,
-    /// What is asked before it. Answers are attributes of the conversation: rules and agents see them.
+    /// The fields of the pre-chat form. Answers become conversation attributes, which routing rules and agents can see.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schema(max_items = 16)]
     pub fields: Vec<WidgetField>,
-    /// It shows articles that fit while the first message is being written.
+    /// Whether to suggest knowledge base articles while the customer types the first message.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub articles: bool,
-    /// When it speaks first, as long as somebody is there.
+    /// Messages that invite visitors to chat. They are shown only while an agent is available.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schema(max_items = 32)]
     pub proactive_messages: Vec<ProactiveMessage>,
-    /// The colour of its button and of what customers write: `#0b5fb0`.
+    /// The color of the chat button and the customer's messages, such as `#0b5fb0`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(pattern = "^#[0-9a-fA-F]{6}$", example = "#0b5fb0")]
     pub color: Option<String>,
-    /// In which corner it is.
+    /// The corner of the page in which the widget appears.
     #[serde(default)]
     pub position: WidgetPosition,
-    /// The account (a resource of the kind `channel`, with `push`) that tells customers of answers when they have left the page, if they want it.
+    /// The name of a `channel` resource with `push` settings. Customers who opt in are notified of replies after they
+    /// leave the page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 64)]
     pub push_channel: Option<String>,
 }
 
-/// When a widget's button is there.
+/// The condition under which a widget's chat button is shown.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum WidgetVisibility {
-    /// Always: who comes at night leaves a message.
+    /// Always. Outside business hours, customers can leave a message.
     #[default]
     Always,
-    /// While it is open.
+    /// Only during business hours.
     Open,
-    /// While it is open, and somebody is there.
+    /// Only during business hours and while an agent is available.
     Staffed,
 }
 
-/// In which corner a widget is; where one writes from right to left, it is the other.
+/// The corner of the page in which a widget appears. It is mirrored for right-to-left languages.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum WidgetPosition {
-    /// Below, where lines end.
+    /// Bottom right, or bottom left for right-to-left languages.
     #[default]
     End,
-    /// Below, where lines begin.
+    /// Bottom left, or bottom right for right-to-left languages.
     Start,
 }
 
-/// A question before the chat.
+/// A field of a widget's pre-chat form.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct WidgetField {
-    /// The attribute that has the answer.
+    /// The name of the conversation attribute that stores the answer.
     #[schema(min_length = 1, max_length = 64, example = "topic")]
     pub name: String,
-    /// The question; the name, if there is none.
+    /// The field's label, by language code. Defaults to `name`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub label: BTreeMap<String, String>,
     /// The input type.
     #[serde(default)]
     pub r#type: WidgetFieldType,
-    /// Only these; any, if none is named.
+    /// The allowed values. Empty allows any value.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schema(max_items = 64)]
     pub choices: Vec<String>,
-    /// There is no chat without an answer.
+    /// Whether the customer must fill in the field to start a chat.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub required: bool,
 }
 
-/// What is typed into a widget's field; browsers help with it, and phones show the right keys.
+/// The input type of a pre-chat form field. It determines the browser's input assistance and the on-screen keyboard.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum WidgetFieldType {
     /// Any text.
     #[default]
     Text,
-    /// An address for mail.
+    /// An email address.
     Email,
-    /// A telephone number.
+    /// A phone number.
     Tel,
     /// A number.
     Number,
 }
 
-/// Something that the widget says by itself, once in a visit, when all of this is so.
+/// A message that the widget shows unprompted, at most once per visit, when all of its conditions are met.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ProactiveMessage {
-    /// What it says.
-    #[schema(value_type = BTreeMap<String, String>, example = json!({"en": "Can we help you to choose?"}))]
+    /// The message text, by language code.
+    #[schema(value_type = BTreeMap<String, String>, example = json!({"en": "Can we help you choose?"}))]
     pub text: BTreeMap<String, String>,
-    /// On pages whose path is this; `*` stands for anything.
+    /// The URL path on which to show the message. `*` matches any characters.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     #[schema(max_length = 500, example = "/cart*")]
     pub page: String,
-    /// After so many seconds on the page.
+    /// The number of seconds that the visitor must have spent on the page.
     #[serde(default)]
     #[schema(maximum = 86_400)]
     pub after_s: u32,
-    /// From this visit on; a visit ends after half an hour without a page.
+    /// The minimum number of visits, including the current one. A visit ends after 30 minutes without a page view.
     #[serde(default)]
     pub visits: u32,
-    /// With at least so much in the cart, in whatever the site tells its value in.
+    /// The minimum cart value, in the unit that your site reports.
     #[serde(default)]
     pub cart: u32,
 }
@@ -148,15 +150,14 @@ impl Resource for Widget {
         };
         let wrong = self.origins.iter().find(|origin| !is_origin(origin));
         wrong.map(|wrong| {
-            let right =
-                format!("`{wrong}` is no origin: it is written https://HOST, and has no path and no slash at its end");
+            let right = format!("invalid origin `{wrong}`; use https://HOST, without a path or trailing slash");
             ("origins", right)
         })
     }
 }
 
 impl Widget {
-    /// Whether pages of an origin may have it.
+    /// Returns whether pages from `origin` may embed the widget. The comparison ignores ASCII case.
     pub fn allows_origin(&self, origin: &str) -> bool {
         let is = |known: &String| known == "*" || known.eq_ignore_ascii_case(origin);
         self.origins.iter().any(is)

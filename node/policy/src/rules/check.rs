@@ -1,4 +1,4 @@
-//! What is checked of a rule before it is saved, so that it cannot surprise when it is evaluated.
+//! Validates routing rules before they are saved, and bounds the cost of evaluating them.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -13,9 +13,10 @@ use routing::settings::{Classification, Rule};
 use super::{Classifier, RuleContext};
 use crate::toml_input::{nearest, suggestion};
 
-/// Names that a rule may use.
+/// The variables that a rule may use.
 const VARIABLES: [&str; 4] = ["attributes", "channel", "customer", "trusted"];
-/// Functions that a rule may call; operators and macros (`has`, `all`, `exists`, `exists_one`, `map`, `filter`) beside them.
+/// The functions that a rule may call, in addition to operators and the macros `has`, `all`, `exists`, `exists_one`,
+/// `map` and `filter`.
 const FUNCTIONS: [&str; 10] = [
     "size",
     "contains",
@@ -28,18 +29,18 @@ const FUNCTIONS: [&str; 10] = [
     "type",
     "dyn",
 ];
-/// Nodes of the syntax tree of one rule.
+/// The maximum number of nodes in an expression's syntax tree.
 const NODES_MAX: usize = 1_000;
-/// Who evaluates an expression calls itself for each part within a part.
+/// The maximum depth of the syntax tree, which bounds the interpreter's recursion.
 const DEPTH_MAX: usize = 100;
 const PARSER_STACK_BYTES: usize = 64 << 20;
 
-/// A place in an expression, from 1.
+/// A position in the source of a CEL expression.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize)]
 pub struct Position {
-    /// Line of the expression.
+    /// The line number, starting at 1.
     pub line: usize,
-    /// Column, in characters.
+    /// The column in characters, starting at 1.
     pub column: usize,
 }
 
@@ -49,69 +50,70 @@ impl fmt::Display for Position {
     }
 }
 
-/// What is wrong with a rule.
+/// An error in a routing rule or CEL expression.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RuleError {
-    /// Too long.
-    #[error("the expression has {0} bytes; at most {RULE_MAX_BYTES} are allowed")]
+    /// The expression exceeds the size limit. Holds its length in bytes.
+    #[error("the expression is {0} bytes long; at most {RULE_MAX_BYTES} are allowed")]
     TooLong(usize),
-    /// Not CEL.
+    /// The expression is not valid CEL.
     #[error("{position}: {message}")]
     Syntax {
-        /// Where.
+        /// The position of the syntax error in the expression.
         position: Position,
-        /// What the parser says.
+        /// The parser's error message.
         message: String,
     },
-    /// A name that is no variable.
-    #[error("{position}: there is no `{name}`; {right}")]
+    /// The expression refers to an undefined variable.
+    #[error("{position}: unknown variable `{name}`; {right}")]
     UnknownVariable {
-        /// Where.
+        /// The position of the variable in the expression.
         position: Position,
-        /// The name.
+        /// The name of the undefined variable.
         name: String,
-        /// What would be right.
+        /// A hint that suggests a similar name or lists the available variables.
         right: String,
     },
-    /// A function that is not there.
-    #[error("{position}: there is no function `{name}`; {right}")]
+    /// The expression calls an unsupported function or constructs a struct.
+    #[error("{position}: unknown function `{name}`; {right}")]
     UnknownFunction {
-        /// Where.
+        /// The position of the call in the expression.
         position: Position,
-        /// The name.
+        /// The name of the unsupported function or struct.
         name: String,
-        /// What would be right.
+        /// A hint, such as a similar name or the list of available functions.
         right: String,
     },
-    /// A loop within a loop, whose cost would multiply.
-    #[error("{0}: `all`, `exists`, `map` and `filter` may not stand within each other")]
+    /// The expression nests one loop macro in another, which would multiply its cost.
+    #[error("{0}: `all`, `exists`, `map` and `filter` cannot be nested")]
     NestedLoops(Position),
-    /// Too large a tree.
+    /// The expression's syntax tree is too large or too deep.
     #[error(
-        "the expression has more than {NODES_MAX} parts, or more than {DEPTH_MAX} within each other; split it into several rules"
+        "the expression has more than {NODES_MAX} nodes or {DEPTH_MAX} levels of nesting; split it into several rules"
     )]
     TooComplex,
-    /// Not a boolean.
-    #[error("the expression gives {0}; a rule gives true or false, by a comparison for example")]
+    /// The rule's condition does not return a boolean. Holds the name of the actual type.
+    #[error("the expression returns {0}; a rule's condition must return a boolean")]
     NotBoolean(String),
-    /// It can never be evaluated.
+    /// The expression failed in a trial evaluation. Holds the reason.
     #[error("the expression cannot be evaluated: {0}")]
     Failing(String),
-    /// No parts, or no weight.
+    /// The rule has no part with a weight above zero.
     #[error("a rule needs at least one part with a weight above zero")]
     NoParts,
-    /// A part without a queue.
-    #[error("part {0} names no queue")]
+    /// The rule part at this zero-based index has no queue. The fallback is reported as part 0.
+    #[error("part {0} must specify at least one queue")]
     NoQueue(usize),
-    /// Two rules of one name.
-    #[error("there is another rule `{0}`; names must differ, they stand in explanations")]
+    /// An earlier rule has the same name.
+    #[error("duplicate rule name `{0}`; rule names must be unique")]
     DuplicateName(String),
-    /// Too many.
-    #[error("there are {0} rules; at most {RULES_MAX} are allowed")]
+    /// The policy has too many rules. Holds the count.
+    #[error("the policy has {0} rules; at most {RULES_MAX} are allowed")]
     TooMany(usize),
 }
 
-/// Checks a list as a whole. Gives every mistake, with the index of its rule (`None`: the list or the fallback).
+/// Validates a list of rules and the fallback. Returns each error with the index of its rule, or with `None` if it
+/// concerns the whole list or the fallback.
 pub fn check_all(rules: &[Rule], fallback: Option<&Classification>) -> Vec<(Option<usize>, RuleError)> {
     let mut found = Vec::new();
     if rules.len() > RULES_MAX {
@@ -131,7 +133,11 @@ pub fn check_all(rules: &[Rule], fallback: Option<&Classification>) -> Vec<(Opti
     found
 }
 
-/// Checks one rule.
+/// Validates a routing rule's condition and parts.
+///
+/// # Errors
+/// Returns an error if the condition is not a valid boolean expression within the complexity limits, if no part has a
+/// weight above zero, or if a part has no queue.
 pub fn check(rule: &Rule) -> Result<(), RuleError> {
     check_expression(&rule.when)?;
     if rule.parts.iter().all(|(weight, _)| *weight == 0) {
@@ -147,7 +153,7 @@ pub fn check(rule: &Rule) -> Result<(), RuleError> {
     }
 }
 
-/// Checks an expression: compiles it, walks it, and tries it on a conversation without attributes.
+/// Validates a rule's condition by compiling it and evaluating it for a conversation without attributes.
 pub(crate) fn check_expression(when: &str) -> Result<(), RuleError> {
     let program = compile(when)?;
     let classifier = Classifier::default();
@@ -165,14 +171,15 @@ pub(crate) fn check_expression(when: &str) -> Result<(), RuleError> {
     let context = classifier.context(situation);
     let result = catch_unwind(AssertUnwindSafe(|| program.execute(&context)));
     match result.map_err(|_| RuleError::Failing("the interpreter panicked".to_owned()))? {
-        // An attribute that is not there is what most rules meet here.
+        // Most rules hit a missing key here, because the trial conversation has no attributes.
         Ok(cel::Value::Bool(_)) | Err(ExecutionError::NoSuchKey(_)) => Ok(()),
         Ok(other) => Err(RuleError::NotBoolean(other.type_of().to_string())),
         Err(error) => Err(RuleError::Failing(without_values(&error))),
     }
 }
 
-/// The value of an expression that looks at nothing of the conversation.
+/// Returns the value of a rule condition that does not depend on the conversation. Returns `None` if the condition uses
+/// a variable, is invalid or is not a boolean.
 pub fn constant(when: &str) -> Option<bool> {
     let program = compile(when).ok()?;
     if program
@@ -190,17 +197,17 @@ pub fn constant(when: &str) -> Option<bool> {
     }
 }
 
-/// Compiles an expression and walks its tree.
+/// Compiles a rule's condition and validates its syntax tree.
 pub(super) fn compile(when: &str) -> Result<Program, RuleError> {
     compile_over(when, &VARIABLES)
 }
 
-/// The same, over other variables.
+/// Compiles an expression that may use `variables`, and validates its syntax tree.
 pub(crate) fn compile_over(when: &str, variables: &[&str]) -> Result<Program, RuleError> {
     if when.len() > RULE_MAX_BYTES {
         return Err(RuleError::TooLong(when.len()));
     }
-    // The parser calls itself for each bracket: what may be written must not end the process.
+    // The parser recurses for each bracket. Use a large stack so that no input within the size limit can overflow it.
     std::thread::scope(|scope| {
         let thread = std::thread::Builder::new().stack_size(PARSER_STACK_BYTES);
         let parsed = thread.spawn_scoped(scope, || parse(when, variables));
@@ -222,8 +229,8 @@ fn parse(when: &str, variables: &[&str]) -> Result<Program, RuleError> {
             let first = errors.errors.first();
             let position = first.map_or(start, |error| place(error.pos));
             let message = match when.starts_with("http") {
-                true => format!("a text that stays as it is stands in quotation marks of its own: \"'{when}'\""),
-                false => first.map_or_else(|| "not an expression".to_owned(), |error| error.msg.clone()),
+                true => format!("a literal URL must be quoted as a CEL string: \"'{when}'\""),
+                false => first.map_or_else(|| "invalid expression".to_owned(), |error| error.msg.clone()),
             };
             return Err(RuleError::Syntax { position, message });
         }
@@ -247,22 +254,22 @@ fn parse(when: &str, variables: &[&str]) -> Result<Program, RuleError> {
     Ok(program)
 }
 
-/// What went wrong in an evaluation, without the values that it went wrong with: they are customers' data.
+/// Describes an evaluation error without the values involved, which may be customer data.
 pub(crate) fn without_values(error: &ExecutionError) -> String {
     match error {
         ExecutionError::NoSuchOverload(overload) => overload.to_string(),
-        ExecutionError::UndeclaredReference(name) => format!("there is no `{name}`"),
+        ExecutionError::UndeclaredReference(name) => format!("undefined reference `{name}`"),
         ExecutionError::InvalidArgumentCount { expected, actual } => {
-            format!("{expected} arguments are wanted, {actual} given")
+            format!("expected {expected} arguments, got {actual}")
         }
-        ExecutionError::UnexpectedType { got, want } => format!("{got} is given, {want} is wanted"),
-        ExecutionError::NotSupportedAsMethod { method, .. } => format!("`{method}` cannot be called on this"),
+        ExecutionError::UnexpectedType { got, want } => format!("got {got}, expected {want}"),
+        ExecutionError::NotSupportedAsMethod { method, .. } => format!("`{method}` cannot be called on this type"),
         ExecutionError::FunctionError { function, .. } => format!("`{function}` failed"),
-        ExecutionError::ValuesNotComparable(..) => "values of different types are compared".to_owned(),
+        ExecutionError::ValuesNotComparable(..) => "cannot compare values of different types".to_owned(),
         ExecutionError::DivisionByZero(_) | ExecutionError::RemainderByZero(_) => "division by zero".to_owned(),
-        ExecutionError::Overflow(operator, ..) => format!("overflow of `{operator}`"),
+        ExecutionError::Overflow(operator, ..) => format!("overflow in `{operator}`"),
         ExecutionError::IndexOutOfBounds(_) => "index out of bounds".to_owned(),
-        _ => "types do not fit".to_owned(),
+        _ => "type mismatch".to_owned(),
     }
 }
 
@@ -318,7 +325,7 @@ impl<'a> ExpressionChecker<'a> {
             Expr::Map(map) => map.entries.iter().try_for_each(|entry| self.entry(&entry.expr)),
             Expr::Struct(made) => {
                 let (position, name) = (self.position(node.id), made.type_name.clone());
-                let right = "rules make no structures".to_owned();
+                let right = "struct literals are not supported".to_owned();
                 Err(RuleError::UnknownFunction { position, name, right })
             }
             Expr::Comprehension(looped) => self.comprehension(node.id, looped),
@@ -364,9 +371,9 @@ impl<'a> ExpressionChecker<'a> {
         let right = match nearest(name, self.variables.iter().copied()) {
             Some(known) => format!("did you mean `{known}`?"),
             None if self.variables.contains(&"attributes") => {
-                format!("an attribute is written `attributes.{name}`; known are {known}")
+                format!("use `attributes.{name}` for an attribute, or one of: {known}")
             }
-            None => format!("known are {known}"),
+            None => format!("expected one of: {known}"),
         };
         Err(RuleError::UnknownVariable {
             position: self.position(id),

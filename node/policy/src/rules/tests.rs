@@ -60,7 +60,7 @@ fn matches(when: &str) -> bool {
 }
 
 #[test]
-fn expressions_look_at_attributes_channel_and_customer() {
+fn expressions_can_use_attributes_channel_and_customer() {
     for when in [
         "true",
         "attributes.language == 'ja'",
@@ -89,7 +89,7 @@ fn expressions_look_at_attributes_channel_and_customer() {
 }
 
 #[test]
-fn the_first_match_wins_and_is_named() {
+fn first_matching_rule_applies() {
     let rules = [
         rule("no", "attributes.cart > 500", 1),
         rule("yes", "attributes.vip", 2),
@@ -102,7 +102,7 @@ fn the_first_match_wins_and_is_named() {
 }
 
 #[test]
-fn without_a_match_the_fallback_is_taken_and_without_a_fallback_nothing() {
+fn unmatched_conversation_needs_a_fallback_or_override() {
     let rules = [rule("no", "false", 1)];
     let found = classify(&rules, Some(&queue(9)), &RoutingOverrides::default(), 0)
         .unwrap()
@@ -121,7 +121,7 @@ fn without_a_match_the_fallback_is_taken_and_without_a_fallback_nothing() {
 }
 
 #[test]
-fn a_tenant_of_one_queue_need_not_say_where_conversations_go() {
+fn single_queue_is_the_implicit_fallback() {
     let of = |rules: &[Rule], said, queues: &[u128]| {
         let queues = queues.iter().map(|id| QueueId(*id));
         fallback(rules, said, queues).map(|begins| (begins.queues, begins.priority))
@@ -130,7 +130,11 @@ fn a_tenant_of_one_queue_need_not_say_where_conversations_go() {
     assert_eq!(of(&[], None, &[]), None);
     assert_eq!(of(&[], None, &[1, 2]), None);
     let rules = [rule("no", "false", 1)];
-    assert_eq!(of(&rules, None, &[1]), None, "what they do not want is refused");
+    assert_eq!(
+        of(&rules, None, &[1]),
+        None,
+        "a tenant with rules has no implicit fallback"
+    );
     assert_eq!(
         of(&rules, Some(&queue(9)), &[1]),
         Some((vec![QueueId(9)], queue(9).priority))
@@ -170,7 +174,7 @@ fn parts_are_drawn_by_weight() {
 }
 
 #[test]
-fn wishes_go_over_the_rules() {
+fn overrides_take_precedence_over_rules() {
     let mut wanted = queue(1);
     wanted.required = vec![skill("language.ja", 5), skill("billing", 3)];
     let rules = [Rule {
@@ -206,7 +210,7 @@ fn wishes_go_over_the_rules() {
 }
 
 #[test]
-fn bad_rules_are_refused_with_a_position_and_what_would_be_right() {
+fn invalid_rule_is_rejected_with_position_and_hint() {
     let text = |when: &str| {
         check::check_expression(when)
             .map_err(|error| error.to_string())
@@ -214,15 +218,14 @@ fn bad_rules_are_refused_with_a_position_and_what_would_be_right() {
     };
     assert_eq!(
         text("language == 'ja'"),
-        "line 1, column 1: there is no `language`; an attribute is written `attributes.language`; known are \
-         attributes, channel, customer, trusted"
+        "line 1, column 1: unknown variable `language`; use `attributes.language` for an attribute, or one of: attributes, channel, customer, trusted"
     );
     assert_eq!(
         text("true &&\n chanel == 'x'"),
-        "line 2, column 2: there is no `chanel`; did you mean `channel`?"
+        "line 2, column 2: unknown variable `chanel`; did you mean `channel`?"
     );
     assert!(text("attributes.vip && startWith(channel, 'w')").contains("did you mean `startsWith`?"));
-    assert!(text("channel").starts_with("the expression gives string; a rule gives true or false"));
+    assert!(text("channel").starts_with("the expression returns string; a rule's condition must return a boolean"));
     assert!(
         text("channel > 3").starts_with("the expression cannot be evaluated: "),
         "{}",
@@ -244,7 +247,7 @@ fn bad_rules_are_refused_with_a_position_and_what_would_be_right() {
 }
 
 #[test]
-fn costly_rules_are_refused() {
+fn expensive_rules_are_rejected() {
     let check = check::check_expression;
     assert!(matches!(check(&"x".repeat(5_000)), Err(RuleError::TooLong(5_000))));
     let nested = "[1,2].all(a, [1,2].all(b, a == b))";
@@ -266,7 +269,7 @@ fn costly_rules_are_refused() {
 }
 
 #[test]
-fn a_list_is_checked_as_a_whole() {
+fn check_all_reports_errors_by_rule_index() {
     let mut empty = rule("b", "true", 1);
     empty.parts.clear();
     let mut homeless = rule("c", "true", 1);
@@ -278,7 +281,7 @@ fn a_list_is_checked_as_a_whole() {
 }
 
 #[test]
-fn the_cache_is_bounded() {
+fn compiled_programs_are_cached() {
     let classifier = Classifier::default();
     for n in 0..3 {
         classifier.program(&format!("size(channel) == {n}"));

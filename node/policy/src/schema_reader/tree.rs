@@ -1,4 +1,4 @@
-//! JSON as a tree in which everything knows its place.
+//! Parses JSON into an [`Item`] tree in which each value records its JSON Pointer.
 
 use std::fmt;
 
@@ -8,10 +8,11 @@ use serde::de::{DeserializeSeed, Deserializer, MapAccess, SeqAccess, Visitor};
 use super::ValidationError;
 use crate::toml_input::{Item, RawValue, Table};
 
-/// Reads JSON.
+/// Parses JSON into an [`Item`] tree for schema validation. Each value records its JSON Pointer, and duplicate keys are
+/// marked.
 ///
 /// # Errors
-/// What is no JSON, with its line and column.
+/// Returns an error with the line and column if `bytes` is not valid JSON.
 pub fn json_tree(bytes: &[u8]) -> Result<Item, serde_json::Error> {
     let mut json = serde_json::Deserializer::from_slice(bytes);
     let item = Pointer(String::new()).deserialize(&mut json)?;
@@ -20,7 +21,7 @@ pub fn json_tree(bytes: &[u8]) -> Result<Item, serde_json::Error> {
 }
 
 impl Item {
-    /// That something is wrong here.
+    /// Creates a validation error at this item's location.
     pub(crate) fn fault(
         &self,
         code: &'static str,
@@ -36,7 +37,7 @@ impl Item {
         }
     }
 
-    /// That a key of this table is missing.
+    /// Creates a `missing_field` error for `key` in this table.
     pub(crate) fn missing(&self, key: &str) -> ValidationError {
         let path = match (self.line, self.path.as_str()) {
             (0, path) => format!("{path}/{key}"),
@@ -47,12 +48,12 @@ impl Item {
         ValidationError { path, ..missing }
     }
 
-    /// The last key of its path.
+    /// Returns the last segment of the item's path.
     pub(super) fn key(&self) -> &str {
         self.path.rsplit(['/', '.']).next().unwrap_or_default()
     }
 
-    /// What is at this path below it, or the nearest thing above that.
+    /// Returns the descendant at the path `keys`, or its nearest existing ancestor.
     pub(crate) fn at<'k>(&self, keys: impl IntoIterator<Item = &'k str>) -> &Self {
         let mut at = self;
         for key in keys {
@@ -123,7 +124,7 @@ impl<'de> Visitor<'de> for Pointer {
     }
 
     fn visit_f64<E>(self, number: f64) -> Result<Item, E> {
-        // `2.0` is a whole number in JSON.
+        // JSON Schema treats `2.0` as an integer.
         let whole = number.fract() == 0.0 && number.abs() <= JSON_WHOLE_MAX as f64;
         let raw = if whole {
             RawValue::Integer(number as i64)

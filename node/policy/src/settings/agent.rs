@@ -1,4 +1,4 @@
-//! An agent.
+//! The JSON representation of an agent's settings.
 
 use std::collections::BTreeMap;
 
@@ -10,40 +10,44 @@ use utoipa::ToSchema;
 
 use protocol::attribute::{AttributeOrNull, Attributes, attributes_in, attributes_out, without_nulls};
 
-/// How long conversations are held for an agent whose connections are gone, unless set.
+/// The default time for which a disconnected agent's conversations stay assigned.
 const DISCONNECT_GRACE_DEFAULT_MS: u64 = 30_000;
 
-/// An agent. Only the name is needed.
+/// An agent's settings. Only `name` is required.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct AgentBody {
-    /// Unique within the tenant; the `sub` of the agent's tokens.
+    /// The agent's name, which is unique within the tenant and is the `sub` claim of the agent's tokens.
     #[schema(required, min_length = 1, max_length = 64, example = "aiko")]
     pub name: String,
-    /// Skills and levels.
+    /// The agent's proficiency levels, by skill name.
     #[schema(value_type = BTreeMap<SkillName, SkillLevel>)]
     pub skills: BTreeMap<SkillName, u8>,
-    /// Queues that the agent serves.
+    /// The queues from which the agent receives conversations.
     pub queues: Vec<QueueId>,
-    /// How much they can do at once. If it has no `channels`, the agent takes every channel: `total` conversations (3 by default),
-    /// or one call.
+    /// The agent's limits on concurrent conversations. If `channels` is omitted, the agent accepts every channel, up to
+    /// `total` conversations (3 by default) or one call.
     #[serde(deserialize_with = "capacity_with_defaults")]
     pub capacity: Capacity,
-    /// May take a chosen waiting conversation.
+    /// Whether the agent may pick a waiting conversation and assign it to themselves.
     pub can_self_assign: bool,
-    /// May assign by hand, override, and act on others' conversations.
+    /// Whether the agent is a supervisor, who may assign conversations manually, override routing and act on other
+    /// agents' conversations.
     pub supervisor: bool,
-    /// How long conversations are held when all connections are gone.
+    /// The time for which the agent's conversations stay assigned after the agent's last connection closes.
     #[schema(value_type = Duration)]
     pub disconnect_grace_ms: u64,
-    /// How they belong to queues, where it is not the usual; a queue that is only named here is served as well.
+    /// The agent's tier, position and weight in each queue where they differ from the defaults. The agent serves these
+    /// queues even if they are not in `queues`.
     pub memberships: BTreeMap<QueueId, Membership>,
-    /// How fast new work may come.
+    /// A limit on how quickly new conversations are assigned to the agent.
     pub rate: Option<AssignmentRate>,
-    /// After a sign-in, room grows from one conversation to all of it over so long (0: at once).
+    /// The time after sign-in over which the agent's capacity ramps up from one conversation to its full value. 0
+    /// disables the ramp.
     #[schema(value_type = Duration)]
     pub warm_up_ms: u64,
-    /// What selectors of conversations test: what agents share (a site, a licence), not what makes each another.
+    /// Attributes that routing selectors test. Use them for properties that agents share, such as a site or license,
+    /// and not for unique identifiers.
     #[serde(deserialize_with = "without_nulls")]
     #[schema(value_type = BTreeMap<String, AttributeOrNull>)]
     pub attributes: Attributes,

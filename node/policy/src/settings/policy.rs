@@ -1,4 +1,4 @@
-//! Calendars, what holds for all, whole policies.
+//! The JSON representations of calendars, tenant-wide routing settings and complete policies.
 
 use std::collections::BTreeMap;
 
@@ -12,68 +12,71 @@ use utoipa::ToSchema;
 
 use super::{ClassificationBody, RuleBody};
 
-/// What holds for the whole tenant.
+/// Routing settings that apply to the whole tenant.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct RoutingBody {
-    /// Which queue an agent serves who is free for several.
+    /// The policy that chooses a queue when an agent is available for several.
     pub cross_queue: CrossQueue,
-    /// So many conversations and agents that meet at once are matched together (0 and 1: one by one).
+    /// The maximum number of conversations and agents that are matched together in one batch. 0 or 1 matches them one
+    /// at a time.
     #[schema(maximum = 64)]
     pub batch_max: u8,
-    /// IANA zone of the tenant's day; empty: UTC.
+    /// The IANA time zone that defines the tenant's days. Empty means UTC.
     #[schema(example = "Asia/Tokyo")]
     pub time_zone: String,
-    /// First contact resolution: who does not come back within so long was helped (0: seven days).
+    /// The window for first contact resolution (FCR). A conversation counts as resolved if the customer does not return
+    /// within it. 0 means seven days.
     #[schema(value_type = Duration)]
     pub fcr_window_ms: u64,
-    /// Open conversations that a customer may have on one channel (0 and 1: one). Who starts one more goes on with the newest.
+    /// The maximum number of open conversations per customer and channel. 0 means 1. At the limit, starting a
+    /// conversation continues the newest one instead.
     #[serde(skip_serializing_if = "routing::json_encoding::is_default")]
     #[schema(maximum = 65535)]
     pub open_per_channel: u16,
 }
 
-/// Weekly hours in a time zone, and days that are different.
+/// A business hours calendar: weekly opening hours in a time zone, with exceptions such as holidays.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct CalendarBody {
-    /// Unique within the tenant.
+    /// The calendar's name, which is unique within the tenant.
     #[schema(min_length = 1, max_length = 64)]
     pub name: String,
-    /// IANA name of the time zone.
+    /// The IANA name of the time zone in which the hours apply.
     #[schema(min_length = 1, example = "Asia/Tokyo")]
     pub time_zone: String,
-    /// Every week.
+    /// The regular opening hours for each day of the week.
     #[serde(default)]
     pub weekly: Vec<WeeklyHours>,
-    /// Days that stand in the place of the weekly hours.
+    /// Dates whose hours replace the weekly hours, such as holidays.
     #[serde(default)]
     pub exceptions: Vec<ExceptionBody>,
 }
 
-/// A day that differs.
+/// A date with special opening hours, such as a holiday.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ExceptionBody {
-    /// `YYYY-MM-DD`, or `MM-DD` for every year.
+    /// The date as `YYYY-MM-DD`, or as `MM-DD` to repeat every year.
     #[schema(example = "2026-11-23")]
     pub date: String,
-    /// What for.
+    /// A label for the exception, such as the name of the holiday.
     #[serde(default)]
     pub name: String,
-    /// Open in these; none: closed all day.
+    /// The opening hours on this date. Empty means closed all day.
     #[serde(default)]
     pub hours: Vec<HoursBody>,
 }
 
-/// Hours of a day.
+/// A range of opening hours within one day.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct HoursBody {
-    /// From this minute of the local day.
+    /// The opening time, in minutes since local midnight.
     #[schema(maximum = 1440)]
     pub from_minute: u16,
-    /// To this one (1440: midnight).
+    /// The closing time (exclusive), in minutes since local midnight. 1440 is the end of the day.
     #[schema(maximum = 1440)]
     pub to_minute: u16,
 }
@@ -118,21 +121,21 @@ impl From<CalendarBody> for CalendarSettings {
     }
 }
 
-/// All that decides routing but the agents.
+/// A tenant's complete routing configuration, excluding agents.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct PolicyBody {
-    /// Known skills and what they mean.
+    /// The descriptions of the tenant's skills, by skill name.
     pub skills: BTreeMap<SkillName, String>,
-    /// Queues, by their ids: `que_…`, of the caller's choice for new ones.
+    /// The queues, by ID (`que_…`). The caller chooses the IDs of new queues.
     pub queues: BTreeMap<QueueId, QueueSettings>,
-    /// In order.
+    /// The routing rules, in evaluation order. The first matching rule applies.
     pub rules: Vec<RuleBody>,
-    /// What no rule matches.
+    /// The routing for conversations that match no rule.
     pub fallback: Option<ClassificationBody>,
-    /// By their ids: `cal_…`, of the caller's choice for new ones.
+    /// The business hours calendars, by ID (`cal_…`). The caller chooses the IDs of new calendars.
     pub calendars: BTreeMap<CalendarId, CalendarBody>,
-    /// For all.
+    /// The routing settings that apply to the whole tenant.
     pub routing: RoutingBody,
 }
 
@@ -149,7 +152,7 @@ impl From<&RoutingSettings> for RoutingBody {
 }
 
 impl From<RoutingBody> for RoutingSettings {
-    /// Without the starts of days.
+    /// Converts the settings without computing day start times. See [`crate::calendars::prepare`].
     fn from(from: RoutingBody) -> Self {
         Self {
             cross_queue: from.cross_queue,
@@ -180,7 +183,7 @@ impl From<&Policy> for PolicyBody {
 }
 
 impl From<PolicyBody> for Policy {
-    /// Without open hours and days: see [`crate::calendars::prepare`].
+    /// Converts the policy without computing open intervals or day start times. See [`crate::calendars::prepare`].
     fn from(from: PolicyBody) -> Self {
         let calendar = |body: CalendarBody| Calendar {
             settings: body.into(),

@@ -1,4 +1,4 @@
-//! What rules give.
+//! The JSON representations of routing rules and their results.
 
 use routing::command::Value;
 use routing::decimal::Number;
@@ -9,29 +9,36 @@ use utoipa::ToSchema;
 
 use protocol::attribute::{Attribute, Limit};
 
-/// What an attribute of the agent must be. What an agent does not have fails all but the negative tests.
+/// A condition on an agent's attribute. An agent without the attribute passes only `not_equals` and `not_in`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SelectorBody {
-    /// Which attribute of the agent.
+    /// The name of the agent attribute to test.
     #[schema(example = "site")]
     pub attribute: String,
-    /// What it must be.
+    /// The comparison that the attribute's value must satisfy.
     pub test: TestBody,
 }
 
-/// How an attribute is tested.
+/// A comparison that is applied to an agent's attribute.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
-#[allow(missing_docs)]
 pub enum TestBody {
+    /// The attribute equals this value.
     Equals(Attribute),
+    /// The attribute is missing or differs from this value.
     NotEquals(Attribute),
+    /// The attribute is less than this number.
     Below(Limit),
+    /// The attribute is less than or equal to this number.
     AtMost(Limit),
+    /// The attribute is greater than this number.
     Above(Limit),
+    /// The attribute is greater than or equal to this number.
     AtLeast(Limit),
+    /// The attribute equals one of these values.
     In(Vec<Attribute>),
+    /// The attribute is missing or equals none of these values.
     NotIn(Vec<Attribute>),
 }
 
@@ -81,27 +88,27 @@ impl From<&Selector> for SelectorBody {
     }
 }
 
-/// What a rule gives a conversation.
+/// The queues, priority and agent requirements that a routing rule assigns to a conversation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ClassificationBody {
-    /// In order of admission: the first that admits it takes it.
+    /// The candidate queues, in order. The conversation enters the first queue that admits it.
     #[schema(min_items = 1, max_items = 8)]
     pub queues: Vec<QueueId>,
-    /// 0–9, 9 first.
+    /// The conversation's priority, from 0 (lowest) to 9 (highest).
     #[serde(default = "priority_default")]
     #[schema(maximum = 9)]
     pub priority: u8,
-    /// Needed.
+    /// The skills and minimum levels that an agent must have.
     #[serde(default)]
     pub required: Vec<Requirement>,
-    /// Adds to the score.
+    /// Optional skills that raise the match score of agents who have them.
     #[serde(default)]
     pub preferred: Vec<Requirement>,
-    /// An agent to wait for before anyone else.
+    /// An agent to wait for before the conversation is offered to others.
     #[serde(default)]
     pub preferred_agent: Option<Preference>,
-    /// What the agent must be; all must hold.
+    /// Conditions on agent attributes. An agent must satisfy all of them.
     #[serde(default)]
     pub selectors: Vec<SelectorBody>,
 }
@@ -137,28 +144,28 @@ impl From<&Classification> for ClassificationBody {
     }
 }
 
-/// One rule.
+/// A routing rule, which classifies the conversations that match its condition.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RuleBody {
-    /// Unique in the list.
+    /// The rule's name, which must be unique within the tenant.
     #[schema(min_length = 1, max_length = 64)]
     pub name: String,
-    /// A CEL expression that gives true or false.
+    /// The rule's condition, as a CEL expression that returns a boolean.
     #[schema(example = "attributes.plan == 'gold'")]
     pub when: String,
-    /// One, or the parts of a split by weight.
+    /// The rule's outcomes. If there are several, matching conversations are split among them by weight.
     pub parts: Vec<PartBody>,
 }
 
-/// A part of a split.
+/// One outcome of a routing rule, with its share of the matching conversations.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct PartBody {
-    /// Weight among the parts.
+    /// The part's share of conversations, relative to the weights of the rule's other parts.
     #[serde(default = "weight_default")]
     pub weight: u32,
-    /// What it gives.
+    /// The queues, priority and agent requirements that this part assigns.
     pub classification: ClassificationBody,
 }
 
@@ -166,13 +173,13 @@ fn weight_default() -> u32 {
     1
 }
 
-/// All rules, first match wins.
+/// A tenant's routing rules and fallback.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RulesBody {
-    /// In order.
+    /// The rules, in evaluation order. The first matching rule applies.
     pub rules: Vec<RuleBody>,
-    /// For what no rule matches.
+    /// The routing for conversations that match no rule.
     #[serde(default)]
     pub fallback: Option<ClassificationBody>,
 }

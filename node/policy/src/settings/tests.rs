@@ -4,9 +4,8 @@ use serde_json::{Value, json};
 use super::*;
 use crate::tenant_file::TenantFile;
 
-/// Everything that a tenant file can say goes through JSON and comes back as it was.
 #[test]
-fn nothing_is_lost_on_the_way_through_the_api() {
+fn settings_round_trip_through_json() {
     let text = include_str!("../tenant_file/whole.toml");
     let plan = TenantFile::parse("whole.toml", text, []).unwrap().standalone_plan();
     let json = serde_json::to_string(&PolicyBody::from(&plan.policy)).unwrap();
@@ -20,7 +19,7 @@ fn nothing_is_lost_on_the_way_through_the_api() {
 }
 
 #[test]
-fn what_is_left_out_has_the_defaults_of_routing() {
+fn omitted_fields_use_routing_defaults() {
     let queue: QueueSettings = serde_json::from_value(json!({ "name": "q" })).unwrap();
     assert_eq!(queue, QueueSettings::named("q"));
     let policy: PolicyBody = serde_json::from_value(json!({})).unwrap();
@@ -28,7 +27,7 @@ fn what_is_left_out_has_the_defaults_of_routing() {
 }
 
 #[test]
-fn the_words_are_those_of_the_documents() {
+fn queue_json_uses_documented_field_names() {
     let body: QueueSettings = serde_json::from_value(json!({
         "name": "q",
         "relaxations": [{ "after_ms": 1, "change": { "lower_by": 2 } }, { "after_ms": 2, "skill": "x", "change": "drop" }],

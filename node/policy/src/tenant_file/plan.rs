@@ -1,4 +1,4 @@
-//! From names to ids: what to do to make a tenant what its file says.
+//! Resolves the names in a tenant file to IDs, producing the configuration to apply.
 
 use std::collections::BTreeMap;
 
@@ -15,31 +15,31 @@ use crate::schema_reader::{Kind, Names};
 use protocol::login::Login;
 use protocol::token::TenantKey;
 
-/// Ids that exist already, by name.
+/// The IDs of a tenant's existing queues, agents and calendars.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Existing {
-    /// Queues.
+    /// The IDs of existing queues, by name.
     pub queues: BTreeMap<String, QueueId>,
-    /// Agents.
+    /// The IDs of existing agents, by name.
     pub agents: BTreeMap<String, AgentId>,
-    /// Calendars.
+    /// The IDs of existing calendars, by name.
     pub calendars: BTreeMap<String, CalendarId>,
 }
 
-/// A file with ids.
+/// The contents of a tenant file with all names resolved to IDs.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Plan {
-    /// Name of the tenant.
+    /// The tenant's name, from the `[tenant]` table.
     pub name: String,
-    /// All that decides routing. Calendars and days are as written: [`crate::calendars::prepare`] makes their hours.
+    /// The routing policy. Call [`crate::calendars::prepare`] to compute its open intervals and day start times.
     pub policy: Policy,
-    /// Agents, in the order of the file.
+    /// The agents' IDs and settings, in file order.
     pub agents: Vec<(AgentId, AgentSettings)>,
-    /// Keys, for the directory.
+    /// The keys that verify the tenant's tokens. They are stored in the cluster metadata.
     pub keys: Vec<TenantKey>,
-    /// How staff signs in, if the file says it.
+    /// The staff sign-in settings, if the file has a `[login]` table.
     pub login: Option<Login>,
-    /// What each resource says, as JSON.
+    /// The ID and JSON body of each configuration resource.
     pub resources: Vec<(ResourceId, Value)>,
 }
 
@@ -53,12 +53,12 @@ impl Plan {
     }
 }
 
-/// A policy file names what it does not declare, and it is not there.
+/// An error returned when a policy file prefers an agent who does not exist. Holds the agent's name.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the file prefers the agent {0:?}, who is neither in it nor in the tenant")]
+#[error("preferred agent {0:?} is not declared in the file and does not exist in the tenant")]
 pub struct PlanError(pub String);
 
-/// Ids of what resources name.
+/// A resolver for the queue, agent and calendar names in resources.
 struct ResourceIds<'a>(&'a TenantFile, Ids<'a>);
 
 impl Names for ResourceIds<'_> {
@@ -90,7 +90,7 @@ struct Ids<'a> {
     agents: &'a [AgentId],
 }
 
-/// The thing of that name, or that was called so, or a new one.
+/// Returns the existing ID for `name` or its previous name, or generates a new ID.
 fn known_or_fresh<Id: Copy>(
     known: &BTreeMap<String, Id>,
     were: &BTreeMap<String, String>,
@@ -102,7 +102,7 @@ fn known_or_fresh<Id: Copy>(
     known.unwrap_or_else(|| made(uuid::Uuid::now_v7().as_u128()))
 }
 
-/// Those of one kind that get another name: old and new.
+/// Returns the old and new name of each existing object that is being renamed.
 fn renamed<'a, Id>(
     known: &'a BTreeMap<String, Id>,
     were: &'a BTreeMap<String, String>,
@@ -112,7 +112,7 @@ fn renamed<'a, Id>(
 }
 
 impl TenantFile {
-    /// What gets another name in a tenant where this exists: kind, old name, new name.
+    /// Returns the renames that applying this file would perform, as `(kind, old name, new name)`.
     pub fn renames<'a>(&'a self, existing: &'a Existing) -> Vec<(&'static str, &'a str, &'a str)> {
         fn of<'a>(
             kind: &'static str,
@@ -128,7 +128,10 @@ impl TenantFile {
         .concat()
     }
 
-    /// With names resolved to ids: those that exist keep theirs.
+    /// Resolves the file's names to IDs. Objects in `existing` keep their IDs, and new objects get a UUIDv7.
+    ///
+    /// # Errors
+    /// Returns an error if the file prefers an agent who is neither declared in it nor in `existing`.
     pub fn plan(&self, existing: &Existing) -> Result<Plan, PlanError> {
         let queues = self.queues.iter();
         let queues: Vec<QueueId> = queues
@@ -152,7 +155,8 @@ impl TenantFile {
         }))
     }
 
-    /// As a plan whose ids are the positions in the file, from 1: for looking at it alone.
+    /// Returns a plan whose IDs are 1-based positions in the file, for linting or inspecting the file without a
+    /// cluster.
     pub fn standalone_plan(&self) -> Plan {
         fn positions<Id>(count: usize, made: fn(u128) -> Id) -> Vec<Id> {
             (1..=count as u128).map(made).collect()
@@ -210,7 +214,7 @@ impl TenantFile {
                 .iter()
                 .filter_map(|written| {
                     let kind = resources::Kind::named(&written.resource.kind)?;
-                    // It has been read before, with other ids.
+                    // The resource was validated during parsing. Read it again with the final IDs.
                     let said = kind.read(&written.item, &ResourceIds(self, ids), &mut Vec::new())?;
                     Some((written.resource.clone(), serde_json::from_str(&said.body).ok()?))
                 })
@@ -220,7 +224,7 @@ impl TenantFile {
 }
 
 impl Ids<'_> {
-    /// A provisional id is a position, from 1; reading made it, so it is in the list.
+    /// Maps a provisional ID, a 1-based position assigned by the parser, to the final ID.
     fn queue(&self, provisional: QueueId) -> QueueId {
         self.queues[provisional.0 as usize - 1]
     }

@@ -1,4 +1,5 @@
-//! From a file's tree to a tenant: every part by its schema, and what no schema says.
+//! Converts parsed TOML to a [`TenantFile`]. Validates each section against its schema and checks additional
+//! constraints.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -22,7 +23,7 @@ use crate::toml_input::{InputErrors, InputLocation, Item, RawValue, Table, sugge
 use protocol::login::Login;
 use protocol::token::{KeyAlgorithm, TenantKey, check_key};
 
-/// What a file may have, and the most of each.
+/// The top-level sections other than resources, each with its maximum number of tables.
 const PARTS: [(&str, usize); 10] = [
     ("tenant", 1),
     ("routing", 1),
@@ -36,14 +37,14 @@ const PARTS: [(&str, usize); 10] = [
     ("login", 1),
 ];
 
-/// `[tenant]`, and everything else that is only a name.
+/// The `[tenant]` table.
 #[derive(Default, Deserialize, ToSchema)]
 struct TenantPart {
     #[schema(min_length = 1, max_length = 64)]
     name: String,
 }
 
-/// `[[skill]]`.
+/// A `[[skill]]` table.
 #[derive(Deserialize, ToSchema)]
 struct SkillPart {
     #[schema(min_length = 1, max_length = 64)]
@@ -53,7 +54,7 @@ struct SkillPart {
     description: String,
 }
 
-/// `[[key]]`: with exactly one material.
+/// A `[[key]]` table. Exactly one of `secret`, `public_key` and `secret_env` must be set.
 #[derive(Deserialize, ToSchema)]
 struct KeyPart {
     kid: String,
@@ -65,10 +66,10 @@ struct KeyPart {
     secret_env: Option<String>,
 }
 
-/// Names that a file declares; what refers to them gets their position, from 1.
+/// The names that a file declares. Each resolves to its 1-based position.
 struct Declared {
     names: [(Kind, Vec<String>); 4],
-    /// Of a policy file: agents that it names and does not declare.
+    /// The undeclared agents that a policy file refers to. `None` for a full tenant file.
     elsewhere: Option<RefCell<Vec<String>>>,
 }
 
@@ -114,7 +115,7 @@ impl Names for Declared {
     }
 }
 
-/// The tables of a list.
+/// Returns the elements of the list at `key`, or nothing if it is missing or not a list.
 fn items<'t>(file: &'t Table, key: &str) -> impl Iterator<Item = &'t Item> + use<'t> {
     let list = match file.get(key).map(|(_, item)| &item.value) {
         Some(RawValue::List(list)) => list.as_slice(),
@@ -130,7 +131,7 @@ fn name_of(item: &Item) -> Option<String> {
     }
 }
 
-/// `was = "support"`, by the name of now; nobody else looks at it.
+/// Removes the `was` keys from the tables of one kind, and returns the previous names keyed by new name.
 fn old_names(
     file: &mut Table,
     kind: Kind,
@@ -155,26 +156,22 @@ fn old_names(
         };
         let Some((_, item)) = table.remove("was") else { continue };
         let RawValue::Text(was) = &item.value else {
-            faults.push(item.fault(
-                "wrong_type",
-                "the old name is not a text",
-                "write it in quotation marks",
-            ));
+            faults.push(item.fault("wrong_type", "`was` must be a string", "enclose it in quotation marks"));
             continue;
         };
         let word = kind.word();
         if names.contains(was) {
-            let right = "take the line out once the old name is used again";
+            let right = "remove `was` to reuse the old name";
             faults.push(item.fault(
                 "invalid_value",
-                format!("there is a {word} {was:?} in this file, too"),
+                format!("{word} {was:?} is still declared in this file"),
                 right,
             ));
         } else if old.values().any(|other| other == was) {
             faults.push(item.fault(
                 "invalid_value",
-                format!("another {word} was {was:?}, too"),
-                "one becomes one",
+                format!("another {word} already has the previous name {was:?}"),
+                "each previous name can be used only once",
             ));
         }
         old.extend(name.map(|name| (name, was.clone())));
@@ -189,13 +186,13 @@ struct FileReader<'a> {
 }
 
 impl<'a> FileReader<'a> {
-    /// A part that is there once.
+    /// Reads a section that occurs at most once.
     fn one<T: ToSchema + DeserializeOwned + 'static>(&mut self, key: &str) -> Option<(&'a Item, T)> {
         let (_, item) = self.file.get(key)?;
         Some((item, schema_reader::read(item, self.names, &mut self.faults)?))
     }
 
-    /// Those that can be read, of a list.
+    /// Reads a list of tables and returns the valid ones. Reports duplicate names.
     fn all<T: ToSchema + DeserializeOwned + 'static>(&mut self, key: &str) -> Vec<(&'a Item, T)> {
         let mut seen: Vec<String> = Vec::new();
         let mut read = Vec::new();
@@ -204,9 +201,9 @@ impl<'a> FileReader<'a> {
             read.extend(one.map(|one| (item, one)));
             let Some(name) = name_of(item) else { continue };
             if seen.contains(&name) {
-                let wrong = format!("there is another {key} {name:?}");
+                let wrong = format!("duplicate {key} name {name:?}");
                 self.faults
-                    .push(item.at(["name"]).fault("invalid_value", wrong, "names must differ"));
+                    .push(item.at(["name"]).fault("invalid_value", wrong, "names must be unique"));
             }
             seen.push(name);
         }
@@ -229,16 +226,16 @@ impl<'a> FileReader<'a> {
                         .push(item.fault("unknown_field", format!("unknown field `{key}`"), right));
                 }
                 (Some((_, 1)), RawValue::Table(_)) => {}
-                (Some((_, 1)), _) => self.wrong(item, "this is not a table", &format!("write `[{key}]`")),
+                (Some((_, 1)), _) => self.wrong(item, "expected a table", &format!("use `[{key}]`")),
                 (Some((_, most)), RawValue::List(list)) if list.len() > most => {
                     self.wrong(
                         item,
-                        format!("there are {}", list.len()),
+                        format!("too many entries ({})", list.len()),
                         &format!("at most {most} are allowed"),
                     );
                 }
                 (Some(_), RawValue::List(_)) => {}
-                (Some(_), _) => self.wrong(item, "this is not a list of tables", &format!("write `[[{key}]]`")),
+                (Some(_), _) => self.wrong(item, "expected a list of tables", &format!("use `[[{key}]]`")),
             }
         }
     }
@@ -266,8 +263,8 @@ impl<'a> FileReader<'a> {
                     .filter(|(_, one)| one.exclusive && one.interruptible)
                 {
                     let both = item.at(["capacity", "channels", &channel.0, "interruptible"]);
-                    let right = "exclusive work interrupts what is interruptible; it cannot be both";
-                    self.wrong(both, "nothing comes beside what is exclusive", right);
+                    let right = "set only one of `exclusive` and `interruptible`";
+                    self.wrong(both, "a channel cannot be both exclusive and interruptible", right);
                 }
             }
         }
@@ -284,7 +281,7 @@ impl<'a> FileReader<'a> {
             }
             checked.push(rule);
         }
-        // Whatever else is wrong with a rule.
+        // Check conditions separately, so that they are reported even for rules with other errors.
         for item in items(self.file, "rule") {
             let when = item.at(["when"]);
             if let RawValue::Text(text) = &when.value
@@ -340,13 +337,13 @@ impl<'a> FileReader<'a> {
         };
         let mut routing = RoutingSettings::from(routing);
         if routing.open_per_channel == 1 {
-            // The default, which needs no version of its own.
+            // Normalize to 0, the default, which has the same meaning.
             routing.open_per_channel = 0;
         }
         routing
     }
 
-    /// Read here for their mistakes alone.
+    /// Validates the resources and returns them unresolved. They are read again once the final IDs are known.
     fn resources(&mut self) -> Vec<DeclaredResource> {
         let mut written = Vec::new();
         for kind in KINDS {
@@ -357,8 +354,8 @@ impl<'a> FileReader<'a> {
                     continue;
                 };
                 if seen.contains(&name) {
-                    let wrong = format!("there is another {} {name:?}", kind.word);
-                    self.wrong(item.at(["name"]), wrong, "names must differ");
+                    let wrong = format!("duplicate {} name {name:?}", kind.word);
+                    self.wrong(item.at(["name"]), wrong, "names must be unique");
                 }
                 let mut item = item.clone();
                 if let RawValue::Table(table) = &mut item.value {
@@ -393,16 +390,16 @@ impl<'a> FileReader<'a> {
                 if value.is_none() {
                     self.wrong(
                         item.at(["secret_env"]),
-                        format!("the variable {variable} is not set"),
-                        "set it",
+                        format!("the environment variable {variable} is not set"),
+                        "set it before loading the file",
                     );
                 }
                 value
             });
             let mut given = [key.secret, key.public_key, of_variable].into_iter().flatten();
             let (Some(material), None) = (given.next(), given.next()) else {
-                let right = "HS256 needs `secret` or `secret_env`, EdDSA `public_key` (PEM)";
-                self.wrong(item, "a key has exactly one material", right);
+                let right = "HS256 requires `secret` or `secret_env`, and EdDSA requires `public_key` (PEM)";
+                self.wrong(item, "a key must have exactly one source of key material", right);
                 continue;
             };
             let key = TenantKey {
@@ -419,7 +416,8 @@ impl<'a> FileReader<'a> {
     }
 }
 
-/// Puts the value of a variable that `client_secret_env` names where the secret itself would be; `scim_token_env` as well.
+/// Replaces `client_secret_env` and `scim_token_env` in `[login]` with the values of the environment variables that
+/// they name.
 fn secrets_of_login(file: &mut Table, environment: &BTreeMap<String, String>, faults: &mut Vec<ValidationError>) {
     let Some(RawValue::Table(login)) = file.get_mut("login").map(|(_, item)| &mut item.value) else {
         return;
@@ -433,7 +431,11 @@ fn secrets_of_login(file: &mut Table, environment: &BTreeMap<String, String>, fa
             _ => None,
         };
         let Some(value) = value else {
-            faults.push(item.fault("invalid_value", "it names no variable that is set", "set it"));
+            faults.push(item.fault(
+                "invalid_value",
+                "the environment variable is not set",
+                "set it before loading the file",
+            ));
             continue;
         };
         item.value = RawValue::Text(value.clone());
@@ -441,7 +443,7 @@ fn secrets_of_login(file: &mut Table, environment: &BTreeMap<String, String>, fa
     }
 }
 
-/// What a refusal calls `what`, in a tree.
+/// Finds the field named `what` anywhere below `item`, to locate a rejection. Falls back to `item`.
 fn place<'t>(item: &'t Item, what: &str) -> &'t Item {
     fn find<'t>(item: &'t Item, key: &str) -> Option<&'t Item> {
         let below = |one: &'t Item| find(one, key);
@@ -486,7 +488,12 @@ pub(super) fn read(mut file: Table, environment: &BTreeMap<String, String>, mist
     };
     reading.parts();
     if !file.contains_key("tenant") {
-        mistakes.add(InputLocation::File, "tenant", "missing", "write [tenant] with a name");
+        mistakes.add(
+            InputLocation::File,
+            "tenant",
+            "missing",
+            "add a [tenant] table with a name",
+        );
     }
     let tenant: TenantPart = reading.one("tenant").map(|(_, tenant)| tenant).unwrap_or_default();
     let skills: Vec<(&Item, SkillPart)> = reading.all("skill");

@@ -1,7 +1,7 @@
-//! What a file may say shorter than the API: `aging_step = "30s"` stands for `order = { linear_aging = { step = "30s" } }`. Whoever writes
-//! the long form is understood as well.
+//! Expands the shorthand keys of tenant files to the API's structure.
 //!
-//! A short form is a line of a table here: the key, and the path that it stands for.
+//! For example, `aging_step = "30s"` expands to `order = { linear_aging = { step = "30s" } }`. Files can use either
+//! form. Each table below maps shorthand keys to the paths that they stand for.
 
 use routing::limits::PRIORITIES;
 
@@ -62,7 +62,7 @@ const AGENT: ShorthandExpander = &[
     ("other_channels", "capacity.other_channels"),
 ];
 
-/// What an attribute of an agent may be tested for.
+/// The comparisons allowed in an `agent_where` selector.
 const TESTS: [&str; 8] = [
     "equals",
     "not_equals",
@@ -74,7 +74,7 @@ const TESTS: [&str; 8] = [
     "not_in",
 ];
 
-/// Everything in a file in its long form.
+/// Expands all shorthand in `file` in place, and appends any errors to `faults`.
 pub(super) fn expand(file: &mut Table, faults: &mut Vec<ValidationError>) {
     for TableCursor { table: queue, .. } in below(file, "queue") {
         for (list, forms) in [
@@ -93,7 +93,7 @@ pub(super) fn expand(file: &mut Table, faults: &mut Vec<ValidationError>) {
             apply(wrap_up, WRAP_UP, faults);
         }
         apply(queue, QUEUE, faults);
-        // The owner is waited for as long as is usual.
+        // The bare string selects the default, which is to wait for the assignee.
         if matches!(queue.get("return_when_full"), Some((_, Item { value: RawValue::Text(how), .. })) if how == "wait_for_assignee")
         {
             queue.remove("return_when_full");
@@ -173,7 +173,7 @@ pub(super) fn expand(file: &mut Table, faults: &mut Vec<ValidationError>) {
     under(file, &["fallback"]).into_iter().for_each(classification);
 }
 
-/// A table in a list, and where it is.
+/// A table in a list, with its location.
 struct TableCursor<'t> {
     line: usize,
     path: String,
@@ -203,11 +203,10 @@ fn under<'t>(table: &'t mut Table, path: &[&str]) -> Option<&'t mut Table> {
         })
 }
 
-/// What is under the keys of these forms goes to its place.
+/// Moves the value of each shorthand key in `forms` to its full path.
 fn apply(table: &mut Table, forms: ShorthandExpander, faults: &mut Vec<ValidationError>) {
     for (short, long) in forms {
         let steps: Vec<&str> = long.split('.').collect();
-        // `extension_max` under `timed` has its own name there.
         if let Some((line, item)) = table.remove(*short) {
             put(table, &steps, line, item, faults);
         }
@@ -218,7 +217,11 @@ fn put(table: &mut Table, path: &[&str], line: usize, item: Item, faults: &mut V
     let [key, rest @ ..] = path else { return };
     let Some(next) = rest.first() else {
         if table.contains_key(*key) {
-            faults.push(item.fault("duplicate_field", "this is said twice", "remove one of the two"));
+            faults.push(item.fault(
+                "duplicate_field",
+                "duplicate setting",
+                "remove either the short or the long form",
+            ));
         } else {
             table.insert((*key).to_owned(), (line, item));
         }
@@ -236,10 +239,10 @@ fn put(table: &mut Table, path: &[&str], line: usize, item: Item, faults: &mut V
     };
     let (_, there) = table.entry((*key).to_owned()).or_insert_with(made);
     if let RawValue::Text(word) = &there.value {
-        // `when_closed = "move"` and `closed_move_to`.
+        // Accept a variant name that agrees with the shorthand, as in `when_closed = "move"` with `closed_move_to`.
         if *next != word && !next.starts_with(&format!("{word}_")) {
-            let wrong = format!("{:?} has nothing of the kind", word);
-            let right = format!("remove it, or write {next:?} there");
+            let wrong = format!("this setting does not apply to {:?}", word);
+            let right = format!("remove it, or select {next:?} instead");
             return faults.push(item.fault("invalid_value", wrong, right));
         }
         there.value = RawValue::Table(Table::new());
@@ -249,7 +252,7 @@ fn put(table: &mut Table, path: &[&str], line: usize, item: Item, faults: &mut V
     }
 }
 
-/// What is not a table becomes the one field of one: `timed = "10s"`.
+/// Wraps a non-table value in a table, so that `timed = "10s"` becomes `timed = { length = "10s" }`.
 fn wrap(table: &mut Table, key: &str, field: &str) {
     if let Some((line, item)) = table.get_mut(key)
         && !matches!(item.value, RawValue::Table(_))
@@ -259,7 +262,7 @@ fn wrap(table: &mut Table, key: &str, field: &str) {
     }
 }
 
-/// `drop = true` is a word.
+/// Converts a flag such as `drop = true` to the string variant `"drop"`.
 fn flags(step: &mut Table) {
     let Some((_, change)) = step.get_mut("change") else {
         return;
@@ -280,7 +283,8 @@ fn flags(step: &mut Table) {
     }
 }
 
-/// `{ 0 = …, 8 = … }`: those between have what the lower has.
+/// Expands `{ 0 = …, 8 = … }` to a list with one value per priority. Omitted priorities inherit the next lower one's
+/// value.
 fn by_priority(slots: &mut Item, faults: &mut Vec<ValidationError>) {
     let RawValue::Table(given) = &slots.value else { return };
     let none = Item {
@@ -291,13 +295,14 @@ fn by_priority(slots: &mut Item, faults: &mut Vec<ValidationError>) {
     for (priority, (_, item)) in given {
         match priority.parse::<usize>().ok().filter(|from| *from < PRIORITIES) {
             Some(from) => list[from..].fill(item.clone()),
-            None => faults.push(item.fault("invalid_value", "no priority", "a priority is from 0 to 9")),
+            None => faults.push(item.fault("invalid_value", "invalid priority", "expected an integer from 0 to 9")),
         }
     }
     slots.value = RawValue::List(list);
 }
 
-/// Without a total, it is what all channels of its pool together can take.
+/// Fills in an omitted `total` or `interruptible` capacity with the sum of `concurrent_max * cost` over that pool's
+/// channels.
 fn totals(capacity: &mut Table) {
     let Some((
         line,
@@ -364,7 +369,7 @@ fn classification(said: &mut Table) {
     said.insert("selectors".to_owned(), (line, given));
 }
 
-/// `{ attribute = "years", at_least = 5, below = 9 }`: one selector for each test.
+/// Expands `{ attribute = "years", at_least = 5, below = 9 }` to one selector per comparison.
 fn selectors(given: &Item) -> Vec<Item> {
     let RawValue::Table(table) = &given.value else {
         return vec![given.clone()];
@@ -395,7 +400,7 @@ fn selectors(given: &Item) -> Vec<Item> {
     }
 }
 
-/// `{ billing = 5, "language.ja" = 10 }`.
+/// Expands skill maps such as `{ billing = 5, "language.ja" = 10 }` to lists of requirements.
 fn asked_for(table: &mut Table) {
     for key in ["required", "preferred"] {
         let Some((_, item)) = table.get_mut(key) else { continue };
@@ -415,7 +420,7 @@ fn asked_for(table: &mut Table) {
     }
 }
 
-/// `{ mon-fri = "09:00-18:00", sat = ["10:00-12:00", "13:00-15:00"] }`.
+/// Expands `{ mon-fri = "09:00-18:00", sat = ["10:00-12:00", "13:00-15:00"] }` to a list of weekly hours.
 fn weekly(week: &mut Item, faults: &mut Vec<ValidationError>) {
     let RawValue::Table(days) = &week.value else { return };
     let mut all = Vec::new();
@@ -423,12 +428,16 @@ fn weekly(week: &mut Item, faults: &mut Vec<ValidationError>) {
         let place = |day: &str| WEEKDAYS.iter().position(|known| *known == day);
         let (first, last) = days.split_once('-').unwrap_or((days, days));
         let (Some(first), Some(last)) = (place(first), place(last)) else {
-            let right = format!("a day is one of {}, or a range like mon-fri", WEEKDAYS.join(", "));
-            faults.push(item.fault("invalid_value", "no day of the week", right));
+            let right = format!("use one of {}, or a range such as mon-fri", WEEKDAYS.join(", "));
+            faults.push(item.fault("invalid_value", "invalid weekday", right));
             continue;
         };
         if first > last {
-            faults.push(item.fault("invalid_value", "the range goes backwards", "a week begins on Monday"));
+            faults.push(item.fault(
+                "invalid_value",
+                "the weekday range is reversed",
+                "weeks start on Monday",
+            ));
         }
         let hours = hours(item, faults);
         for day in first..=last {
@@ -449,7 +458,7 @@ fn weekly(week: &mut Item, faults: &mut Vec<ValidationError>) {
     week.value = RawValue::List(all.into_iter().map(|(_, open)| open).collect());
 }
 
-/// `"09:00-18:00"`, or a list of such.
+/// Parses a time range such as `"09:00-18:00"`, or a list of them.
 fn hours(given: &Item, faults: &mut Vec<ValidationError>) -> Vec<Item> {
     let list = match &given.value {
         RawValue::List(list) => list.as_slice(),
@@ -458,7 +467,7 @@ fn hours(given: &Item, faults: &mut Vec<ValidationError>) -> Vec<Item> {
     let mut hours = Vec::new();
     for item in list {
         let read = match &item.value {
-            // The long form.
+            // Already in the long form.
             RawValue::Table(_) => {
                 hours.push(item.clone());
                 continue;
@@ -484,9 +493,9 @@ fn hours(given: &Item, faults: &mut Vec<ValidationError>) -> Vec<Item> {
                 });
             }
             _ => {
-                let wrong = format!("{} are no hours of a day", item.value.describe());
+                let wrong = format!("{} is not a valid time range", item.value.describe());
                 let right =
-                    "write \"09:00-18:00\"; midnight at the end is 24:00; what goes beyond midnight is of two days";
+                    "use a range such as \"09:00-18:00\" that ends by 24:00, and split overnight hours across two days";
                 faults.push(item.fault("invalid_value", wrong, right));
             }
         }

@@ -1,4 +1,4 @@
-//! What a file says, in a few lines for people.
+//! Formats a short, human-readable summary of a tenant file.
 
 use std::fmt;
 

@@ -14,7 +14,7 @@ fn demo() -> TenantFile {
 
 fn mistakes(text: &str) -> String {
     TenantFile::parse("t", text, NONE)
-        .expect_err("must be refused")
+        .expect_err("the file must be rejected")
         .to_string()
 }
 
@@ -49,7 +49,7 @@ fn the_sample_file_is_read() {
 }
 
 #[test]
-fn what_was_called_otherwise_keeps_its_id() {
+fn renamed_objects_keep_their_ids() {
     let text = "[tenant]\nname = \"t\"\n\
                 [[queue]]\nname = \"help\"\nwas = \"support\"\ncalendar = \"desk\"\n\
                 [[calendar]]\nname = \"desk\"\ntime_zone = \"UTC\"\nwas = \"office\"\n\
@@ -72,7 +72,7 @@ fn what_was_called_otherwise_keeps_its_id() {
     assert_eq!(plan.policy.queues[&QueueId(77)].name, "help");
     assert_eq!(plan.policy.queues[&QueueId(77)].calendar, Some(CalendarId(99)));
     assert_eq!(plan.agents[0].0, AgentId(88));
-    // The line may stay.
+    // `was` has no effect once the rename has been applied.
     assert_eq!(file.renames(&known("help")), renames[1..]);
     assert!(
         file.plan(&known("help"))
@@ -90,12 +90,15 @@ fn what_was_called_otherwise_keeps_its_id() {
         queue("c", "a")
     );
     let said = mistakes(&twice);
-    assert!(said.contains("another queue was \"old\", too"), "{said}");
-    assert!(said.contains("there is a queue \"a\" in this file, too"), "{said}");
+    assert!(
+        said.contains("another queue already has the previous name \"old\""),
+        "{said}"
+    );
+    assert!(said.contains("queue \"a\" is still declared in this file"), "{said}");
 }
 
 #[test]
-fn the_plan_keeps_existing_ids_and_refers_to_none_that_is_not_there() {
+fn plan_keeps_existing_ids_and_resolves_all_references() {
     let file = demo();
     let existing = Existing {
         queues: BTreeMap::from([("support".to_owned(), QueueId(77))]),
@@ -112,7 +115,11 @@ fn the_plan_keeps_existing_ids_and_refers_to_none_that_is_not_there() {
     for (queue, settings) in &policy.queues {
         for step in &settings.escalations {
             if let EscalateAction::MoveQueue(to) = step.action {
-                assert!(policy.queues.contains_key(&to), "{} moves to nowhere", settings.name);
+                assert!(
+                    policy.queues.contains_key(&to),
+                    "{} moves to an unknown queue",
+                    settings.name
+                );
             }
         }
         assert_eq!(settings.name == "support", *queue == QueueId(77));
@@ -135,7 +142,7 @@ fn the_plan_keeps_existing_ids_and_refers_to_none_that_is_not_there() {
 }
 
 #[test]
-fn a_policy_file_prefers_agents_who_are_there_already() {
+fn policy_file_can_prefer_existing_agents() {
     let text = "[tenant]\nname = \"t\"\n[[queue]]\nname = \"q\"\n[[rule]]\nname = \"r\"\nwhen = \"true\"\nqueues = [\"q\"]\n\
                 preferred_agent = { agent = \"hana\" }\n";
     let file = TenantFile::parse("t", text, NONE).unwrap();
@@ -148,14 +155,14 @@ fn a_policy_file_prefers_agents_who_are_there_already() {
     let preferred = plan.policy.rules[0].parts[0].1.preferred_agent.as_ref();
     assert_eq!(preferred.map(|preference| preference.agent), Some(AgentId(88)));
     let with_agent = format!("{text}[[agent]]\nname = \"ken\"\nchannels = {{}}\n");
-    assert!(mistakes(&with_agent).contains("there is no agent \"hana\" in this file"));
+    assert!(mistakes(&with_agent).contains("agent \"hana\" is not declared in this file"));
 }
 
-/// Everything that a file can say, and back.
+/// A tenant file that covers the routing settings, for round-trip tests.
 const WHOLE: &str = include_str!("whole.toml");
 
 #[test]
-fn everything_that_can_be_said_is_read_and_written_back() {
+fn full_tenant_file_round_trips() {
     let file = TenantFile::parse("whole.toml", WHOLE, NONE).unwrap_or_else(|errors| panic!("{errors}"));
     let queue = |name: &str| file.queues.iter().find(|queue| queue.name == name).unwrap();
     let main = queue("main");
@@ -235,7 +242,7 @@ fn line_of(text: &str) -> usize {
     WHOLE.lines().position(|line| line.contains(text)).unwrap() + 1
 }
 
-/// Each expected text is in what is said of the file.
+/// Asserts that the errors for the file `text` contain each expected string.
 fn said(text: &str, expected: &[&str]) {
     let all = mistakes(text);
     for one in expected {
@@ -244,7 +251,7 @@ fn said(text: &str, expected: &[&str]) {
 }
 
 #[test]
-fn mistakes_in_what_is_new_have_their_lines_too() {
+fn calendar_and_queue_errors_have_line_numbers() {
     let text = "\
 [tenant]
 name = \"t\"
@@ -281,30 +288,30 @@ channels = { voice = { concurrent_max = 1, exclusive = true, interruptible = tru
 ";
     let expected = [
         "line 4: `routing.cross_queue`: unknown value \"wieghted\"; did you mean `weighted`?",
-        "line 5: `routing.time_zone`: there is no time zone \"Asia/Tokio\"",
-        "line 9: `calendar[0].weekly.mon-fri`: the text \"9-18\" are no hours of a day",
-        "line 9: `calendar[0].weekly.son`: no day of the week",
-        "line 11: `calendar[0].exceptions[0].date`: \"2026-02-30\" is not a date",
-        "line 12: `calendar[0].exceptions[1].hours`: the text \"22:00-02:00\" are no hours of a day",
-        "line 17: `queue[0].credit.10`: no priority",
-        "line 18: `queue[0].aging_step`: \"accumulating_priority\" has nothing of the kind",
-        "line 19: `queue[0].relaxations[1].lower_by`: one form is wanted; one of `lower_by`, `prefer`, `drop`",
-        "line 20: `queue[0].rings[0].after`: one form is wanted",
-        "line 21: `queue[0].calendar`: there is no calendar \"offcie\" in this file; declare it as [[calendar]]; did you mean `office`?",
-        "line 22: `queue[0].when_closed`: \"offline\" needs more to be said",
-        "line 23: `queue[0].parallel_offers`: the number 9 does not fit; a whole number from 1 to 8 is wanted",
-        "line 24: `queue[0].weight`: the number 0 does not fit",
+        "line 5: `routing.time_zone`: unknown time zone \"Asia/Tokio\"",
+        "line 9: `calendar[0].weekly.mon-fri`: the string \"9-18\" is not a valid time range",
+        "line 9: `calendar[0].weekly.son`: invalid weekday",
+        "line 11: `calendar[0].exceptions[0].date`: \"2026-02-30\" is not a valid date",
+        "line 12: `calendar[0].exceptions[1].hours`: the string \"22:00-02:00\" is not a valid time range",
+        "line 17: `queue[0].credit.10`: invalid priority",
+        "line 18: `queue[0].aging_step`: this setting does not apply to \"accumulating_priority\"",
+        "line 19: `queue[0].relaxations[1].lower_by`: exactly one option must be set; expected one of `lower_by`, `prefer`, `drop`",
+        "line 20: `queue[0].rings[0].after`: exactly one option must be set",
+        "line 21: `queue[0].calendar`: calendar \"offcie\" is not declared in this file; declare it as [[calendar]]; did you mean `office`?",
+        "line 22: `queue[0].when_closed`: \"offline\" requires additional settings",
+        "line 23: `queue[0].parallel_offers`: the number 9 is out of range; expected an integer from 1 to 8",
+        "line 24: `queue[0].weight`: the number 0 is out of range",
         "line 25: `queue[0].escalations[0].close`: empty",
-        "line 27: `queue[0].return_wait`: \"any_agent\" has nothing of the kind",
-        "line 30: `agent[0].queues.q.tier`: the number 8 does not fit",
-        "there is no queue \"r\" in this file",
-        "line 31: `agent[0].rate.max`: the number 0 does not fit",
+        "line 27: `queue[0].return_wait`: this setting does not apply to \"any_agent\"",
+        "line 30: `agent[0].queues.q.tier`: the number 8 is out of range",
+        "queue \"r\" is not declared in this file",
+        "line 31: `agent[0].rate.max`: the number 0 is out of range",
     ];
     said(text, &expected);
 }
 
 #[test]
-fn what_can_be_read_and_makes_no_sense_is_refused_too() {
+fn inconsistent_settings_are_rejected() {
     let queue = |more: &str| format!("[tenant]\nname = \"t\"\n[[queue]]\nname = \"q\"\n{more}\n");
     let cases = [
         (
@@ -329,7 +336,7 @@ fn what_can_be_read_and_makes_no_sense_is_refused_too() {
         ),
         (
             "[[agent]]\nname = \"a\"\nchannels = { voice = { concurrent_max = 1, exclusive = true, interruptible = true } }",
-            "`agent[0].channels.voice.interruptible`: nothing comes beside what is exclusive",
+            "`agent[0].channels.voice.interruptible`: a channel cannot be both exclusive and interruptible",
         ),
     ];
     for (more, expected) in cases {
@@ -338,7 +345,7 @@ fn what_can_be_read_and_makes_no_sense_is_refused_too() {
 }
 
 #[test]
-fn the_long_form_is_the_same_as_the_short_one() {
+fn shorthand_equals_long_form() {
     let read = |more: &str| {
         let text = format!("[tenant]\nname = \"t\"\n[[queue]]\nname = \"q\"\n{more}\n");
         let file = TenantFile::parse("t", &text, NONE).unwrap_or_else(|errors| panic!("{errors}"));
@@ -376,7 +383,7 @@ fn the_long_form_is_the_same_as_the_short_one() {
 }
 
 #[test]
-fn every_mistake_is_reported_at_once_with_its_line() {
+fn all_errors_are_reported_with_line_numbers() {
     let text = "\
 [tenant]
 name = \"\"
@@ -414,22 +421,22 @@ secret = \"short\"
 ";
     let expected = [
         "line 2: `tenant.name`: empty",
-        "line 6: `skill[1].name`: there is another skill \"billing\"",
-        "line 9: `queue[0].order`: unknown value \"agin\"; known are: strict_priority, linear_aging,",
-        "line 10: `queue[0].offer_timeout`: the text \"20 s\" is not a valid duration; a duration is written like \"20s\"",
+        "line 6: `skill[1].name`: duplicate skill name \"billing\"",
+        "line 9: `queue[0].order`: unknown value \"agin\"; expected one of: strict_priority, linear_aging,",
+        "line 10: `queue[0].offer_timeout`: the string \"20 s\" is not a valid duration; use a duration such as \"20s\"",
         "line 11: `queue[0].assignment_method`: unknown value \"longest_idel\"; did you mean `longest_idle`?",
-        "line 12: `queue[0].wrap_up`: one form is wanted; one of `none`, `timed`, `manual`",
+        "line 12: `queue[0].wrap_up`: exactly one option must be set; expected one of `none`, `timed`, `manual`",
         "line 13: `queue[0].escalations[0].action`: missing",
-        "line 13: `queue[0].escalations[1].move_to`: there is no queue \"sale\" in this file; declare it as [[queue]]; did you mean `sales`?",
+        "line 13: `queue[0].escalations[1].move_to`: queue \"sale\" is not declared in this file; declare it as [[queue]]; did you mean `sales`?",
         "line 14: `queue[0].lenght_max`: unknown field `lenght_max`; did you mean `length_max`?",
-        "there is no skill \"biling\" in this file; declare it as [[skill]]; did you mean `billing`?",
-        "line 17: `agent[0].skills.billing`: the number 11 does not fit; a whole number from 1 to 10 is wanted",
-        "line 18: `agent[0].queues[1]`: there is no queue \"spport\" in this file",
-        "line 21: `rule[0].when`: line 1, column 1: there is no `atributes`; did you mean `attributes`?",
-        "line 23: `rule[0].priority`: the number 10 does not fit; a whole number from 0 to 9 is wanted",
-        "line 25: `rule[1].name`: there is another rule \"r\"",
+        "skill \"biling\" is not declared in this file; declare it as [[skill]]; did you mean `billing`?",
+        "line 17: `agent[0].skills.billing`: the number 11 is out of range; expected an integer from 1 to 10",
+        "line 18: `agent[0].queues[1]`: queue \"spport\" is not declared in this file",
+        "line 21: `rule[0].when`: line 1, column 1: unknown variable `atributes`; did you mean `attributes`?",
+        "line 23: `rule[0].priority`: the number 10 is out of range; expected an integer from 0 to 9",
+        "line 25: `rule[1].name`: duplicate rule name \"r\"",
         "line 24: `rule[1].queues`: missing",
-        "line 28: `fallback.queues[0]`: there is no queue \"nowhere\" in this file",
+        "line 28: `fallback.queues[0]`: queue \"nowhere\" is not declared in this file",
         "line 31: `key[0].algorithm`: unknown value \"RS256\"",
         "line 33: `kee`: unknown field `kee`; did you mean `key`?",
     ];
@@ -442,7 +449,7 @@ fn an_unquoted_dot_is_explained() {
     let text = "[tenant]\nname = \"t\"\n[[skill]]\nname = \"language.ja\"\n[[agent]]\nname = \"a\"\n\
                 channels = { web_chat = { concurrent_max = 1 } }\nskills = { language.ja = 5 }\n";
     assert!(
-        mistakes(text).contains("a name with a dot is written in quotation marks"),
+        mistakes(text).contains("a name that contains a dot must be quoted"),
         "{}",
         mistakes(text)
     );
@@ -455,7 +462,7 @@ fn keys_come_from_the_file_or_a_variable() {
     let file = TenantFile::parse("t", text, environment).unwrap();
     assert_eq!(file.keys[0].material.len(), 32);
     assert!(!format!("{file:?}").contains("0123456789abcdef"));
-    assert!(mistakes(text).contains("the variable S is not set"));
+    assert!(mistakes(text).contains("the environment variable S is not set"));
     let short = text.replace("secret_env = \"S\"", "secret = \"sesame\"");
     assert!(mistakes(&short).contains("at least 32 bytes") && !mistakes(&short).contains("sesame"));
 }

@@ -1,5 +1,5 @@
-//! A file out of a policy: what [`TenantFile::parse`] reads back as the same. It says what the API shows, by names, and only what is not as usual.
-//! Keys are left out: nobody writes secrets down.
+//! Exports a policy as a tenant file that [`TenantFile::parse`] reads back unchanged. IDs are replaced by names, and
+//! default values and token keys are omitted.
 //!
 //! [`TenantFile::parse`]: super::TenantFile::parse
 
@@ -16,17 +16,17 @@ use crate::calendars::{WEEKDAYS, clock};
 use crate::settings::{AgentBody, ClassificationBody, RoutingBody, RuleBody};
 use crate::toml_input::format_duration;
 
-/// What a policy names by id.
+/// The configuration to export as a tenant file, including the objects needed to replace IDs with names.
 pub struct Named<'a> {
     /// The tenant's name.
     pub tenant: &'a str,
-    /// The policy.
+    /// The routing policy to export.
     pub policy: &'a Policy,
-    /// All agents whom it prefers, and those to be written down.
+    /// The agents to export. Must include every agent that the policy prefers, even if `with_agents` is false.
     pub agents: &'a BTreeMap<AgentId, AgentSettings>,
-    /// Whether agents are written down: without them it is a policy file.
+    /// Whether to write `[[agent]]` tables. Without them, the output is a policy file.
     pub with_agents: bool,
-    /// What resources say.
+    /// The ID and JSON body of each resource to export.
     pub resources: &'a [(ResourceId, Value)],
 }
 
@@ -38,7 +38,7 @@ fn fields(of: &impl Serialize) -> Map<String, Value> {
 }
 
 impl Named<'_> {
-    /// The text of the file.
+    /// Returns the tenant file as TOML.
     pub fn write(&self) -> String {
         let mut out = TomlWriter {
             text: String::new(),
@@ -98,7 +98,7 @@ impl Named<'_> {
         out.text.trim_start().to_owned()
     }
 
-    /// By id.
+    /// Returns the names of all queues, agents and calendars, by ID.
     fn names(&self) -> BTreeMap<String, String> {
         let queues = self
             .policy
@@ -113,7 +113,7 @@ impl Named<'_> {
     }
 }
 
-/// A classification without what it does not ask for.
+/// Returns a classification's fields, omitting nulls and empty lists.
 fn given(classification: &Value) -> Map<String, Value> {
     let said = classification.as_object().into_iter().flatten();
     let says = |value: &Value| !value.is_null() && value.as_array().is_none_or(|list| !list.is_empty());
@@ -122,7 +122,7 @@ fn given(classification: &Value) -> Map<String, Value> {
         .collect()
 }
 
-/// `{ mon = ["09:00-18:00"] }`.
+/// Returns a calendar's fields with its hours in shorthand, such as `{ mon = ["09:00-18:00"] }`.
 fn format_hours(calendar: &CalendarSettings) -> Map<String, Value> {
     let hours = |from: u16, to: u16| json!(format!("{}-{}", clock(from), clock(to)));
     let mut weekly: Map<String, Value> = Map::new();
@@ -146,7 +146,7 @@ fn format_hours(calendar: &CalendarSettings) -> Map<String, Value> {
     fields(&json!({"name": calendar.name, "time_zone": calendar.time_zone, "weekly": weekly, "exceptions": exceptions}))
 }
 
-/// Whose keys are names that people chose.
+/// The fields whose keys are user-defined names, from which `_ms` must not be stripped.
 const MAPS: [&str; 4] = ["skills", "attributes", "channels", "memberships"];
 
 struct TomlWriter {
@@ -155,7 +155,7 @@ struct TomlWriter {
 }
 
 impl TomlWriter {
-    /// A table: the name first, and what is not as usual.
+    /// Writes a table with `name` first, omitting nulls and values that equal the defaults in `usual`.
     fn section(&mut self, header: &str, said: &Map<String, Value>, usual: &Map<String, Value>) {
         let _ = writeln!(self.text, "\n{header}");
         let name = said.get_key_value("name");
@@ -165,7 +165,7 @@ impl TomlWriter {
                 continue;
             }
             let value = match value {
-                // One to a line.
+                // Write each table of a list on its own line.
                 Value::Array(list) if list.iter().any(Value::is_object) => {
                     let lines: String = list
                         .iter()
@@ -179,12 +179,12 @@ impl TomlWriter {
         }
     }
 
-    /// `offer_timeout` for `offer_timeout_ms`.
+    /// Formats a field name as a TOML key, without its `_ms` suffix.
     fn key(&self, key: &str) -> String {
         self.name(key.strip_suffix("_ms").unwrap_or(key))
     }
 
-    /// Names for ids.
+    /// Formats a TOML key, replacing an ID with its name and adding quotes if necessary.
     fn name(&self, key: &str) -> String {
         let name = self.names.get(key).map_or(key, String::as_str);
         let plain = !name.is_empty()

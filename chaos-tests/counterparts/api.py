@@ -22,7 +22,7 @@ NOT_ASKED = r"^/v1/admin/(cluster/(init|nodes|shards|version)|node/drain|failpoi
 # What no schema can say: how fields, moments and other settings go together. Each stands in an answer's text.
 RULES = [
     "at most one of queue, agent and customer",
-    "rules and request together ask for",
+    "the routing rules and the request specify",
     "must be 1 when `auto_accept` is enabled",
     "the period is empty",
     "on whose behalf?",

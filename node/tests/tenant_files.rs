@@ -59,7 +59,7 @@ async fn a_queue_with_another_name_in_the_file_is_the_same_queue_or_nothing_is_d
     let refused = load(cluster, &file("\"help\""));
     let why = String::from_utf8_lossy(&refused.stderr);
     for words in [
-        "1 conversation waits in queue `support`, and nobody would serve it any more",
+        "1 conversation is waiting in queue `support`, which would have no eligible agents",
         "write was = \"support\" below the new one",
         "nothing was done",
     ] {

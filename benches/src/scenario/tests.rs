@@ -64,7 +64,7 @@ patience = "3"
         "line 11: `agents[0].queues`: there is no queue \"genral\"; did you mean `general`?",
         "line 12: `agents[0].handle.exponental`: unknown key; did you mean `exponential`?",
         "line 17: `customers[0].arrivals.kind`: \"poison\" is not a kind of arrivals; did you mean `poisson`?",
-        "line 18: `customers[0].patience`: the text \"3\" does not fit; a duration is written like",
+        "line 18: `customers[0].patience`: the string \"3\" does not fit; a duration is written like",
     ] {
         assert!(error.contains(expected), "{expected}\n{error}");
     }

@@ -42,7 +42,7 @@ pub struct UnroutableCheckRequest {
 #[derive(Debug, Serialize, ToSchema)]
 pub struct UnroutableList {
     /// In sentences: how many, in which queue, and what they lack.
-    #[schema(example = json!(["2 conversations wait in queue `support`, and nobody would serve it any more"]))]
+    #[schema(example = json!(["2 conversations are waiting in queue `support`, which would have no eligible agents"]))]
     pub unroutable: Vec<String>,
 }
 

@@ -78,18 +78,18 @@ x = 1
     );
     let all = found.join("\n");
     for expected in [
-        "line 2: `cluster.heartbeat_ms`: the text \"fast\" does not fit; wanted is a whole number from 10 to 10000",
+        "line 2: `cluster.heartbeat_ms`: the string \"fast\" does not fit; wanted is a whole number from 10 to 10000",
         "line 3: `cluster.electoin_min_ms`: unknown key; did you mean `election_min_ms`?",
         "line 5: `node.id`: the number 0 does not fit; wanted is a whole number from 1",
         "line 6: `node.data_dir`: the number 5 does not fit; wanted is a path",
         "line 7: `node.api_lisen`: unknown key; did you mean `api_listen`?",
-        "line 8: `node.admin_listen`: the text \"localhost\" does not fit; wanted is an IP address and a port",
-        "line 12: `log.format`: the text \"jsn\" does not fit; did you mean \"json\"?",
+        "line 8: `node.admin_listen`: the string \"localhost\" does not fit; wanted is an IP address and a port",
+        "line 12: `log.format`: the string \"jsn\" does not fit; did you mean \"json\"?",
         "line 13: `log.filter`: \"loud\" is not a filter",
         "line 14: `nodes`: unknown section; did you mean `node`?",
         "line 10: `auth.allowed_origins`: `https://shop.example/` is not an origin; write it as browsers do",
         "`127.0.0.1:8080` is not an origin",
-        "environment KAIWA_NODE__DRAIN_TIMEOUT_S: `node.drain_timeout_s`: the text \"soon\" does not fit",
+        "environment KAIWA_NODE__DRAIN_TIMEOUT_S: `node.drain_timeout_s`: the string \"soon\" does not fit",
         "environment KAIWA_NODE__IDD: `node.idd`: names no setting; did you mean `id`?",
         "file: `tls.ca_file`: missing; make the files with `kaiwa cluster certs`",
     ] {

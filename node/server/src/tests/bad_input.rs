@@ -142,7 +142,7 @@ async fn the_text_says_where_and_what_would_be_right() {
         got.json["detail"]
             .as_str()
             .unwrap()
-            .contains("a text, a number, true or false"),
+            .contains("expected a string or a number or a boolean"),
         "{got:?}"
     );
 }

@@ -84,7 +84,7 @@ async fn a_queue_that_closes_a_circle_is_refused_whichever_of_them_it_is() {
     let refused = rig.admin("PUT", &third, Some(queue("third", moves_to(OTHER)))).await;
     assert_eq!(refused.problem(), (422, "policy_rejected"));
     assert!(
-        refused.json["detail"].as_str().unwrap().contains("circle"),
+        refused.json["detail"].as_str().unwrap().contains("in a loop"),
         "{refused:?}"
     );
     let forced = format!("{third}?force=true");

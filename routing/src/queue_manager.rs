@@ -1,8 +1,9 @@
-//! The decider of one tenant, on its shard's leader: who should be offered what, and which deadline has passed.
+//! The queue manager, which decides which agent is offered each conversation and which timers have expired.
 //!
-//! It is told what commits ([`QueueManager::observe`]) and what became of its own proposals ([`QueueManager::settle`]), and says
-//! what should be proposed next ([`QueueManager::decide`]). Its decisions follow from what it was told, in that order, alone.
-//! It may be thrown away at any moment: the next one starts from the state's views and decides on.
+//! A shard's leader runs one queue manager per tenant. It receives committed events ([`QueueManager::observe`]) and the
+//! outcomes of its own proposals ([`QueueManager::settle`]), and returns the commands to propose next
+//! ([`QueueManager::decide`]). Its decisions depend only on these inputs and their order. It can be discarded at any
+//! time, because a new one can be built from the state's views.
 //!
 //! ```text
 //!   observe ──► waiting, supply (the index) ◄── reservations ◄── settle
@@ -50,114 +51,156 @@ use crate::rejection::Rejection;
 use crate::settings::Classification;
 use crate::view::{NoCapacity, Presence, Views};
 
-/// Names a decision of one queue manager until it is settled; numbers start again with the next queue manager.
+/// Identifies a decision until its outcome is known. IDs are unique only within one [`QueueManager`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct DecisionId(pub u64);
 
-/// A command that should be proposed now.
+/// A command that the queue manager asks its caller to propose to the replicated log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Decision {
-    /// For [`QueueManager::settle`].
+    /// The ID to pass to [`QueueManager::settle`] with the proposal's outcome.
     pub id: DecisionId,
-    /// [`Command::Offer`], [`Command::OfferToMany`], [`Command::Fire`] or [`Command::ShareRing`].
+    /// The command to propose: [`Command::Offer`], [`Command::OfferToMany`], [`Command::Fire`] or
+    /// [`Command::ShareRing`].
     pub command: Command,
 }
 
-/// What became of a decision.
+/// The outcome of proposing a [`Decision`] to the replicated log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DecisionOutcome {
-    /// Committed and applied.
+    /// The command was committed and applied.
     Applied,
-    /// Committed and refused by the state.
+    /// The command was committed, but the state machine rejected it.
     Rejected(Rejection),
-    /// It never reached the log and never will (the proposer was full, or said no): it will be decided again a little later.
+    /// The command never reached the log and never will, for example because the proposer was overloaded. The queue
+    /// manager retries after a backoff.
     NotProposed,
-    /// Nobody can say yet: kept until [`QueueManager::barrier_passed`].
+    /// The command may or may not have been committed. The decision stays pending until its events arrive or
+    /// [`QueueManager::barrier_passed`] is called.
     Unknown,
 }
 
-/// Why a waiting conversation is not offered.
+/// An explanation of why a waiting conversation has not been offered to an agent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WaitDiagnosis {
-    /// Which.
+    /// The waiting conversation.
     pub conversation: ConversationId,
-    /// Where it waits.
+    /// The queue in which the conversation waits.
     pub queue: QueueId,
-    /// Version of the tenant's policy in force.
+    /// The version of the tenant's active routing policy.
     pub policy_version: u64,
-    /// How many of its queue are before it in the order (held ones not counted).
+    /// The number of conversations ahead of this one in the queue, excluding those held for a disconnected customer.
     pub ahead: u64,
-    /// What keeps it from being offered to anybody: `held` (the customer is gone), `proposed` (an offer is on
-    /// its way), `refused` (an offer was refused a moment ago), `closed` (it came while the queue was closed, and waits for the opening).
+    /// The reasons why the conversation cannot be offered to any agent. Empty if there are none.
+    ///
+    /// - `held`: the customer has disconnected.
+    /// - `proposed`: an offer is being committed.
+    /// - `refused`: an offer recently failed, and the retry is delayed.
+    /// - `closed`: the conversation arrived outside business hours and waits for the queue to open.
     pub withheld: Vec<&'static str>,
-    /// Agents that were considered (members of the queue).
+    /// The number of agents considered, which is the number of members of the queue.
     pub considered: u32,
-    /// Agents that could take it now.
+    /// The number of agents who could take the conversation now.
     pub eligible: u32,
-    /// What removes the others, by the first predicate that fails, and how many.
+    /// The ineligible members as `(predicate code, number of agents)`. Each agent counts toward the first predicate
+    /// that they fail.
     pub removed: Vec<(String, u32)>,
-    /// The agent that was asked about.
+    /// The eligibility of the agent passed to [`QueueManager::explain`], if any.
     pub agent: Option<AgentEligibility>,
-    /// Its queue is closed by the calendar.
+    /// Whether the queue is outside its business hours.
     pub closed: bool,
-    /// The agent that it waits for alone.
+    /// The preferred agent for whom the conversation is reserved, if any.
     pub awaited: Option<AgentId>,
-    /// Until when.
+    /// The time at which the reservation for the preferred agent ends, in Unix milliseconds.
     pub awaited_until_ms: Option<Millis>,
-    /// What time will change next.
+    /// The next scheduled change that widens the set of eligible agents, if any.
     pub next_step: Option<NextStep>,
-    /// From now on.
+    /// The estimated remaining wait, or `None` if it cannot be estimated.
     pub estimate: Option<WaitEstimate>,
 }
 
-/// A step of relaxation, or a ring, that is ahead.
+/// A scheduled change that can make more agents eligible for a waiting conversation: its skill requirements are
+/// relaxed, or another ring (tier) of agents opens.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NextStep {
-    /// When.
+    /// The time of the change, in Unix milliseconds.
     pub at_ms: Millis,
-    /// The ring that opens; `None`: a step of relaxation.
+    /// The ring that opens, or `None` if the change relaxes the skill requirements.
     pub ring: Option<u8>,
-    /// How many more agents could take it then, were they as they are now.
+    /// The number of additional agents who could then take the conversation, assuming that presence and load stay the
+    /// same.
     pub more_eligible: u32,
 }
 
-/// A predicate that an agent fails, with the values that it compares.
+/// A reason why an agent cannot be offered a conversation.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[allow(missing_docs)]
 pub enum FailedPredicate {
-    /// There is no such agent.
+    /// The agent does not exist.
     Unknown,
-    /// Not available.
-    Presence { is: &'static str },
-    /// Not a member.
-    Queue { queue: QueueId },
-    /// Not open for it, and not lent.
-    Ring { ring: u8 },
-    /// `has` 0: not at all.
-    Skill { skill: String, needs: u8, has: u8 },
-    /// A selector on this attribute does not hold.
-    Attribute { attribute: String },
-    /// Not served.
-    Channel { channel: String },
-    /// No room for it.
-    Capacity {
-        why: NoCapacity,
+    /// The agent's presence is not `available`.
+    Presence {
+        /// The agent's presence as readable text, such as `away` or `offline`.
+        is: &'static str,
+    },
+    /// The agent is not a member of the conversation's queue.
+    Queue {
+        /// The queue in which the conversation waits.
+        queue: QueueId,
+    },
+    /// The agent's ring (tier) is open neither for this conversation nor for the whole queue.
+    Ring {
+        /// The agent's ring in the queue. Ring 0 is always open.
+        ring: u8,
+    },
+    /// The agent does not have a required skill at the required level.
+    Skill {
+        /// The name of the required skill.
+        skill: String,
+        /// The minimum skill level that the conversation requires.
+        needs: u8,
+        /// The agent's skill level, or 0 if the agent does not have the skill.
+        has: u8,
+    },
+    /// The agent's attributes do not match one of the conversation's selectors.
+    Attribute {
+        /// The name of the attribute that the selector tests.
+        attribute: String,
+    },
+    /// The agent does not handle the conversation's channel.
+    Channel {
+        /// The name of the conversation's channel.
         channel: String,
+    },
+    /// The agent has no capacity for another conversation on this channel.
+    Capacity {
+        /// The capacity limit that the agent has reached.
+        why: NoCapacity,
+        /// The name of the conversation's channel.
+        channel: String,
+        /// The number of conversations that the agent has on the channel, including pending offers.
         held: u16,
+        /// The agent's maximum number of concurrent conversations on the channel.
         most: u16,
     },
-    /// Their rate or warm-up allows no more until then.
-    Pace { until_ms: Millis },
-    /// An offer was refused a moment ago.
+    /// The agent's offer rate limit or warm-up period prevents another offer for now.
+    Pace {
+        /// The time from which the agent can receive offers again, in Unix milliseconds.
+        until_ms: Millis,
+    },
+    /// The state machine recently rejected an offer to this agent, so further offers are delayed.
     Backoff,
-    /// They declined it, or let it time out.
+    /// The agent is temporarily excluded from the conversation, for example after declining it or letting an offer expire.
     Excluded,
-    /// Somebody else is waited for.
-    Preference { agent: AgentId },
+    /// The conversation is reserved for another agent.
+    Preference {
+        /// The preferred agent for whom the conversation is reserved.
+        agent: AgentId,
+    },
 }
 
 impl FailedPredicate {
-    /// Stable code, as in [`AgentEligibility::failed`].
+    /// Returns the predicate's stable code, such as `presence` or `skill:billing`, as listed in
+    /// [`AgentEligibility::failed`].
     pub fn code(&self) -> String {
         match self {
             Self::Unknown => "unknown".to_owned(),
@@ -174,52 +217,63 @@ impl FailedPredicate {
     }
 }
 
-/// Why not this agent?
+/// The result of checking whether one agent can be offered a waiting conversation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AgentEligibility {
-    /// Who.
+    /// The agent who was checked.
     pub agent: AgentId,
-    /// Each predicate that fails (`unknown`, `presence`, `queue`, `ring`, `attribute:site`, `skill:billing`, `channel`, `capacity`, `excluded`, `preference`); none: eligible.
+    /// The codes of the predicates that the agent fails, or empty if the agent is eligible.
+    ///
+    /// The codes are `unknown`, `presence`, `queue`, `ring`, `attribute:NAME`, `skill:NAME`, `channel`, `capacity`,
+    /// `excluded` and `preference`.
     pub failed: Vec<String>,
-    /// The same with values, for sentences ([`crate::describe`]).
+    /// The failed predicates with the values that were compared, for use in readable explanations.
     pub reasons: Vec<FailedPredicate>,
 }
 
-/// What the metrics tell of one queue.
+/// A snapshot of one queue's backlog, staffing and capacity.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct QueueMetrics {
-    /// Which.
+    /// The queue that these metrics describe.
     pub queue: QueueId,
-    /// Waiting, by priority 0–9 (held ones too).
+    /// The number of waiting conversations, indexed by priority (0–9). Includes those held for a disconnected customer.
     pub depth: [u32; 10],
-    /// Age of the oldest that waits.
+    /// The time at which the oldest conversation began to wait, in Unix milliseconds, or `None` if there is none.
+    /// Ignores conversations that wait for the queue to open.
     pub oldest_since_ms: Option<Millis>,
-    /// Members, by presence.
+    /// The number of queue members in each presence state.
     pub agents: AgentMetrics,
-    /// Conversations that the available members could take at most, were they idle.
+    /// The number of conversations that the available members could handle at once if they were all idle.
     pub slots: u32,
-    /// Conversations that they could still take.
+    /// The number of additional conversations that the available members could take now.
     pub free_slots: u32,
-    /// The same, of those members alone whom something that waits in this queue could be offered to.
+    /// The part of `free_slots` that is eligible for at least one conversation waiting in this queue.
     pub eligible_free_slots: u32,
 }
 
-/// Members of a queue by presence.
+/// The number of a queue's members in each presence state.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-#[allow(missing_docs)]
 pub struct AgentMetrics {
+    /// The number of agents who accept new work, whether or not they have spare capacity.
     pub available: u32,
+    /// The number of agents who are signed in but away.
     pub away: u32,
+    /// The number of agents who are finishing their current conversations and accept no new ones.
     pub draining: u32,
+    /// The number of agents who are signed in but have lost their connection.
     pub disconnected: u32,
+    /// The number of agents who are signed out.
     pub offline: u32,
 }
 
-/// The decider of one tenant.
+/// Matches one tenant's waiting conversations to agents, and fires the tenant's expired timers.
+///
+/// It performs no I/O and reads no clock. The caller supplies events and the time, and proposes the resulting commands.
 #[derive(Debug)]
 pub struct QueueManager {
     start: u64,
-    /// Events observed: a clock of its own, to tell what was heard before a decision from what was heard after.
+    /// The number of events observed. Serves as a logical clock to tell whether an event came before or after a
+    /// decision.
     heard: u64,
     now_ms: Millis,
     index: Index,
@@ -229,12 +283,14 @@ pub struct QueueManager {
 }
 
 impl QueueManager {
-    /// Starts from what there is, at index 0.
+    /// Creates a queue manager from views of the state, starting at log index 0.
     pub fn new(views: Views) -> Self {
         Self::starting_at(0, views)
     }
 
-    /// Starts from what there was at `index`: events up to and with it are in `views` and will be ignored.
+    /// Creates a queue manager from views of the state at log `index`.
+    ///
+    /// Events up to and including `index` are already reflected in `views`, so [`Self::observe`] ignores them.
     pub fn starting_at(index: u64, views: Views) -> Self {
         let mut manager = Self {
             start: index,
@@ -245,7 +301,7 @@ impl QueueManager {
             pending: PendingDecisions::default(),
             sharing: Sharing::default(),
         };
-        // Each list in the order of its ids, so that handles do not depend on who made the views.
+        // Sort each list by ID so that handles do not depend on the order in which the views were built.
         let Views {
             mut queues,
             mut supplies,
@@ -278,15 +334,17 @@ impl QueueManager {
         if !known_bugs::put_in("queue_manager::timers_unheard") {
             timers.into_iter().for_each(|due| manager.timers.set(due));
         }
-        // They began to wait before anybody here could say for how long.
+        // These conversations began to wait before this queue manager started, so they have no initial estimate.
         for conversation in std::mem::take(&mut manager.index.newcomers) {
             manager.index.remember(conversation, RecordedEstimate::Nothing);
         }
         manager
     }
 
-    /// Learns an event of the log entry `index`. Every event of an entry is told, in order, before the next [`Self::decide`];
-    /// those that are not for it are ignored, and so are those that the start already knew.
+    /// Updates the indexes with an event from the committed log entry at `index`.
+    ///
+    /// The caller must pass all events of an entry, in order, before the next call to [`Self::decide`]. Events that do
+    /// not affect routing, or that the initial views already reflect, are ignored.
     pub fn observe(&mut self, index: u64, event: &Event) {
         if index <= self.start && self.start > 0 {
             return;
@@ -305,7 +363,7 @@ impl QueueManager {
                 self.pending.end_backoff(BackoffTarget::Conversation(*conversation));
                 self.index.end_demand(*conversation);
             }
-            // A known bug, for the tests of the tests.
+            // An injected bug, used to verify that the tests detect it.
             Event::Supply(supply)
                 if supply.presence == Presence::Available && known_bugs::put_in("queue_manager::available_unheard") => {
             }
@@ -320,7 +378,7 @@ impl QueueManager {
                 self.index.end_supply(*agent);
             }
             Event::Queue(view) => {
-                // Who may have what has changed with it.
+                // A queue's settings can change which agents are eligible for any pending offer.
                 self.pending.mark_all_observed();
                 self.index.put_queue(view);
                 let handle = self.index.queue(view.queue);
@@ -334,7 +392,7 @@ impl QueueManager {
             Event::PolicyActivated { version } => self.index.policy_version = *version,
             Event::TimerSet(due) => self.timers.set(*due),
             Event::TimerCleared { timer } => self.timers.clear(*timer),
-            // These two say that an offer landed.
+            // These events confirm that a pending offer was applied.
             Event::Assigned {
                 conversation, agent, ..
             } => self.pending.mark_applied(*conversation, *agent),
@@ -358,13 +416,17 @@ impl QueueManager {
         }
     }
 
-    /// At most `limit` commands that should be proposed now: fired timers first, then offers. Each is remembered, and what it
-    /// offers is reserved, until it is settled. Time that goes back is taken as standing still.
+    /// Returns up to `limit` commands to propose at `now_ms`: expired timers first, then offers, then changes to shared
+    /// rings.
+    ///
+    /// Each decision stays pending, and an offer reserves its conversation and the agents' capacity, until its events
+    /// are observed or its failure is reported to [`Self::settle`]. If `now_ms` is earlier than in a previous call, the
+    /// later time is used.
     pub fn decide(&mut self, now_ms: Millis, limit: usize) -> Vec<Decision> {
         self.decide_with(now_ms, limit, true)
     }
 
-    /// [`Self::decide`] with empty explanations: for measuring what explanations cost.
+    /// Like [`Self::decide`], but leaves the routing explanations empty so that benchmarks can measure their cost.
     #[doc(hidden)]
     pub fn decide_unexplained(&mut self, now_ms: Millis, limit: usize) -> Vec<Decision> {
         self.decide_with(now_ms, limit, false)
@@ -372,7 +434,7 @@ impl QueueManager {
 
     fn decide_with(&mut self, now_ms: Millis, limit: usize, explained: bool) -> Vec<Decision> {
         if self.now_ms == 0 && known_bugs::put_in("queue_manager::overdue_forgotten") {
-            // A known bug, for the tests of the tests.
+            // An injected bug, used to verify that the tests detect it.
             while self.timers.propose_due(now_ms, DecisionId(0)).is_some() {}
         }
         self.now_ms = self.now_ms.max(now_ms);
@@ -435,12 +497,12 @@ impl QueueManager {
         };
         self.pending.add(id, PendingDecision::Offer(offer));
         if known_bugs::put_in("queue_manager::reservation_forgotten") {
-            self.give_back(id); // a known bug, for the tests of the tests
+            self.give_back(id); // injected bug
         }
         Some(Decision { id, command })
     }
 
-    /// Who may be lent is asked once nobody of the queue's own is free.
+    /// Returns the next decision to share or stop sharing a ring. Called only when no more offers can be made.
     fn next_share(&mut self, id: DecisionId) -> Option<Decision> {
         let share = self.sharing.next(&mut self.index, self.now_ms)?;
         self.sharing.propose(id, &share);
@@ -456,7 +518,7 @@ impl QueueManager {
         })
     }
 
-    /// Tells what became of a decision; before or after its events, in either order.
+    /// Reports the outcome of proposing a decision. May be called before or after the decision's events are observed.
     pub fn settle(&mut self, id: DecisionId, result: DecisionOutcome) {
         match self.pending.get(id) {
             None => {}
@@ -464,7 +526,8 @@ impl QueueManager {
             Some(&PendingDecision::Share(..))
                 if matches!(result, DecisionOutcome::Applied | DecisionOutcome::Unknown) =>
             {
-                // Applied: the queue's picture ends it, or the next barrier does.
+                // If the command was applied, the queue's next event ends the decision. Otherwise the next read barrier
+                // does.
                 self.pending.wait_for_barrier(id);
             }
             Some(&PendingDecision::Share(queue, ring)) => {
@@ -475,7 +538,8 @@ impl QueueManager {
             Some(PendingDecision::Offer(_))
                 if matches!(result, DecisionOutcome::Applied | DecisionOutcome::Unknown) =>
             {
-                // Applied: its events give it back; should they have been lost on the way, the next barrier does.
+                // If the offer was applied, its events release the reservation. If they never arrive, the next read
+                // barrier does.
                 self.pending.wait_for_barrier(id);
             }
             Some(PendingDecision::Offer(offer)) => {
@@ -494,7 +558,7 @@ impl QueueManager {
 
     fn settle_fire(&mut self, id: DecisionId, timer: crate::command::Timer, result: &DecisionOutcome) {
         match result {
-            // Its events clear it or set it anew, now or soon.
+            // The command's events clear or reschedule the timer.
             DecisionOutcome::Applied => {}
             DecisionOutcome::Unknown => {
                 self.pending.wait_for_barrier(id);
@@ -510,9 +574,11 @@ impl QueueManager {
         self.pending.remove(id);
     }
 
-    /// A read barrier has passed, and every event up to it was observed: decisions whose result was unknown are forgotten.
+    /// Ends the pending decisions that were settled as applied or unknown, and releases their reservations.
+    ///
+    /// Call this after a read barrier has passed and every event up to the barrier has been observed.
     pub fn barrier_passed(&mut self) {
-        // A known bug, for the tests of the tests.
+        // An injected bug, used to verify that the tests detect it.
         let forgotten = known_bugs::put_in("queue_manager::unknown_forgotten");
         for id in self.pending.take_awaiting_barrier().into_iter().filter(|_| !forgotten) {
             if let Some(&PendingDecision::Fire(timer)) = self.pending.get(id) {
@@ -526,7 +592,7 @@ impl QueueManager {
         }
     }
 
-    /// Ends a decision: what it reserved is free, as far as the pictures say so.
+    /// Ends a pending decision and releases the conversation and agent capacity that it reserved.
     fn give_back(&mut self, id: DecisionId) {
         if let Some(PendingDecision::Offer(offer)) = self.pending.remove(id) {
             for agent in offer.agents() {
@@ -547,7 +613,8 @@ impl QueueManager {
         }
     }
 
-    /// The earliest moment at which [`Self::decide`] has something to say without a further event; `None`: never.
+    /// Returns the earliest time at which [`Self::decide`] may have work without a new event, or `None` if nothing is
+    /// scheduled.
     pub fn next_wakeup(&self) -> Option<Millis> {
         let wakes = [
             self.timers.next_ms(),
@@ -558,32 +625,41 @@ impl QueueManager {
         wakes.into_iter().flatten().min()
     }
 
-    /// It is so late now: what is asked next is answered as of this moment. Time that goes back is taken as standing still.
+    /// Advances the time used for positions, estimates and explanations, without making decisions. An earlier time is
+    /// ignored.
     pub fn pass_time(&mut self, now_ms: Millis) {
         self.now_ms = self.now_ms.max(now_ms);
     }
 
-    /// Which one it is of all that wait in its queue, from 1; customers who are gone are not counted. `None` when it does
-    /// not wait. A search, not a scan: a microsecond or so among 100,000.
+    /// Returns the conversation's 1-based position in its queue, or `None` if it is not waiting.
+    ///
+    /// Conversations held for a disconnected customer are not counted. The lookup uses binary search, and takes about a
+    /// microsecond in a queue of 100,000.
     pub fn position(&self, conversation: ConversationId) -> Option<u64> {
         let &slot = self.index.waiting_of.get(&conversation)?;
         Some(self.index.ahead(slot, self.now_ms) + 1)
     }
 
-    /// How long it will wait from now until somebody has it; `None`: it does not wait, nobody is there to serve it, or nothing
-    /// has been observed of its queue yet. Also `None` if the wait would exceed [`crate::limits::ESTIMATE_MAX_MS`].
+    /// Estimates how much longer a conversation will wait until an agent takes it.
+    ///
+    /// Returns `None` if the conversation is not waiting, waits for its queue to open or has no available agent who can
+    /// serve it. Also returns `None` if an estimate needs handle times that the queue does not have yet, or exceeds
+    /// [`crate::limits::ESTIMATE_MAX_MS`].
     pub fn estimate(&self, conversation: ConversationId) -> Option<WaitEstimate> {
         self.index.estimate(conversation, self.now_ms, &self.timers)
     }
 
-    /// How long somebody would wait who came to this queue now, at the end of it and without asking for skills; `None` as for
-    /// [`Self::estimate`], or when there is no such queue.
+    /// Estimates the wait of a conversation without skill requirements that joins the end of the queue now.
+    ///
+    /// Returns `None` if the queue does not exist, or in the same cases as [`Self::estimate`].
     pub fn estimate_for_newcomer(&self, queue: QueueId) -> Option<WaitEstimate> {
         self.outlook(queue, None).1
     }
 
-    /// Returns whether an available agent, busy or not, could serve a conversation that joined this queue now, and its estimated
-    /// wait (see [`Self::estimate`]). With `asked`, only agents who have that channel and meet those requirements count.
+    /// Returns whether any available agent, busy or not, could serve a conversation that joined the queue now, and the
+    /// conversation's estimated wait (see [`Self::estimate`]).
+    ///
+    /// If `asked` is given, only agents who handle that channel and meet those requirements count.
     pub fn outlook(&self, queue: QueueId, asked: Option<(&Channel, &Classification)>) -> (bool, Option<WaitEstimate>) {
         match self.index.queue_of.get(&queue) {
             Some(&handle) if self.index.queues[handle as usize].known => self.index.outlook(handle, asked, self.now_ms),
@@ -591,17 +667,21 @@ impl QueueManager {
         }
     }
 
-    /// Why a conversation still waits, and why `agent` does not get it; `None` when it does not wait.
+    /// Explains why a conversation is still waiting and, if `agent` is given, whether that agent is eligible for it.
+    /// Returns `None` if the conversation is not waiting.
     pub fn explain(&self, conversation: ConversationId, agent: Option<AgentId>) -> Option<WaitDiagnosis> {
         self.index.diagnose(conversation, agent, self.now_ms, &self.timers)
     }
 
-    /// For the metrics: a pass over agents and waiting conversations, for every few seconds, not for every event.
+    /// Returns the metrics of every queue, sorted by queue ID.
+    ///
+    /// This scans all agents and waiting conversations, so call it every few seconds rather than after every event.
     pub fn queue_metrics(&self) -> Vec<QueueMetrics> {
         self.index.metrics()
     }
 
-    /// Everything that future decisions depend on (turns and rests aside), in a canonical form, for comparisons in tests.
+    /// Returns a canonical dump of the indexes and timers, for comparison in tests. Omits round-robin positions, stride
+    /// passes and backoffs.
     #[doc(hidden)]
     pub fn canonical_state(&self) -> String {
         let mut timers: Vec<_> = self.timers.all().collect();

@@ -215,7 +215,7 @@ const HANDLERS = {
   left_as({ conversation, why }) {
     const known = chats.get(conversation);
     // A part also ends when the conversation becomes this agent's own.
-    if (!known?.role || why === "owns it now") return;
+    if (!known?.role || why === "became the assignee") return;
     notice(say.part_over(titled(known), why));
     drop(conversation);
   },

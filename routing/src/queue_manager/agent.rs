@@ -1,4 +1,4 @@
-//! An agent, as the queue manager sees one: what they hold, what is on its way to them, and what fits.
+//! The queue manager's record of an agent: current load, pending offers and remaining capacity.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use crate::limits::CHANNELS_MAX;
 use crate::settings::AgentSettings;
 use crate::view::{HandleTimes, NoCapacity, Pace, Presence};
 
-/// Presence without its words.
+/// An agent's [`Presence`] without associated data such as the away reason.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum PresenceKind {
     Offline,
@@ -26,8 +26,8 @@ impl PresenceKind {
             Self::Offline => "offline",
             Self::Available => "available",
             Self::Away => "away",
-            Self::Draining => "finishing, and takes nothing new",
-            Self::Disconnected => "without a connection",
+            Self::Draining => "finishing current work and not accepting new conversations",
+            Self::Disconnected => "disconnected",
         }
     }
 }
@@ -44,18 +44,18 @@ impl From<&Presence> for PresenceKind {
     }
 }
 
-/// Conversations that an agent holds or is about to hold, by the profile's channels.
+/// Counts of the conversations that use an agent's capacity, either held or reserved by pending offers.
 #[derive(Debug, Default)]
 pub(super) struct AgentLoad {
-    /// By position of the channel in the profile, with one more slot for the channels that it does not list.
+    /// Conversation counts, indexed by the channel's position in the profile. The extra slot is for unlisted channels.
     pub(super) by_channel: [u16; CHANNELS_MAX + 1],
-    /// Of channels that the settings no longer name.
+    /// The number of conversations on channels that the agent no longer handles.
     pub(super) others: u32,
-    /// Units of the total.
+    /// The capacity units used by work that is not interruptible.
     pub(super) units: u32,
-    /// Of the interruptible pool.
+    /// The capacity units used by interruptible work.
     pub(super) interruptible: u32,
-    /// Offers that come of themselves.
+    /// The number of offers that count toward the agent's rate limit.
     pub(super) paced: u32,
 }
 
@@ -72,29 +72,30 @@ pub(super) struct Agent {
     pub(super) settings: Arc<AgentSettings>,
     pub(super) profile: u32,
     pub(super) presence: PresenceKind,
-    /// As the state says.
+    /// The load recorded in the replicated state.
     pub(super) held: AgentLoad,
-    /// Offered by decisions that are on their way.
+    /// The load reserved by offers that have been decided but not yet applied.
     pub(super) reserved: AgentLoad,
     pub(super) idle_since_ms: Millis,
-    /// Since `today_since_ms`.
+    /// The number of conversations assigned to the agent since `today_since_ms`.
     pub(super) handled_today: u32,
     pub(super) today_since_ms: Millis,
     pub(super) speeds: Arc<HandleTimes>,
-    /// An offer to them was refused, and nothing has been heard since.
+    /// Whether offers to the agent are delayed because one was rejected and the agent has not been updated since.
     pub(super) in_backoff: bool,
-    /// When the last picture came, on the queue manager's count of events.
+    /// The queue manager's event count at the agent's last update.
     pub(super) changed: u64,
-    /// Channels, by position, whose pool they are in.
+    /// A bit mask of the channel positions for which the agent is in the pool of free agents.
     pub(super) free: u32,
-    /// Channels, by position, of which one more fits, whatever their pace: for who asks for them by name.
+    /// A bit mask of the channel positions with spare capacity. Ignores the rate limit and warm-up, which do not apply
+    /// to conversations reserved for this agent.
     pub(super) room: u32,
-    /// Since when they are here: room grows from then on.
+    /// The sign-in time, at which the warm-up period starts.
     pub(super) signed_in_at_ms: Millis,
     pub(super) recent: Vec<Millis>,
-    /// Nothing comes of itself until then.
+    /// The time until which the rate limit or warm-up blocks automatic offers.
     pub(super) paced_until_ms: Option<Millis>,
-    /// Kept up while they are in a pool.
+    /// The agent's sort key in the pools. Only up to date while the agent is in a pool.
     pub(super) key: FreeKey,
 }
 
@@ -103,7 +104,7 @@ impl Agent {
         self.held.units.saturating_add(self.reserved.units)
     }
 
-    /// Conversations of all channels.
+    /// Returns the number of held and reserved conversations on all channels.
     pub(super) fn at_once(&self) -> u32 {
         self.held.conversations().saturating_add(self.reserved.conversations())
     }
@@ -112,7 +113,8 @@ impl Agent {
         self.held.by_channel[slot].saturating_add(self.reserved.by_channel[slot])
     }
 
-    /// [`Supply::no_capacity_for`], with what is reserved counted.
+    /// Returns the limit that prevents another conversation on the channel at `slot`, if any. Like
+    /// `Supply::no_capacity_for`, but also counts reservations.
     pub(super) fn no_capacity_for(&self, profile: &Profile, slot: usize) -> Option<NoCapacity> {
         let shape = &profile.channels()[slot];
         if self.count(slot) >= shape.concurrent_max {
@@ -134,7 +136,7 @@ impl Agent {
             .then_some(NoCapacity::ExclusiveHeld)
     }
 
-    /// What [`Self::room`] and [`Self::paced_until_ms`] should be.
+    /// Computes the current values of the `room` and `paced_until_ms` fields.
     pub(super) fn capacity_and_pace(&self, profile: &Profile, now_ms: Millis) -> (u32, Option<Millis>) {
         let mut room = 0u32;
         if self.presence == PresenceKind::Available && !self.in_backoff {
@@ -145,7 +147,7 @@ impl Agent {
         (room, if room == 0 { None } else { self.closed_until(now_ms) })
     }
 
-    /// Where they stand among the free, on the day that began at `today_ms`.
+    /// Returns the agent's sort key among free agents, for the day that began at `today_ms`.
     pub(super) fn free_key(&self, today_ms: Millis) -> FreeKey {
         let handled = if self.today_since_ms >= today_ms {
             self.handled_today
@@ -160,7 +162,7 @@ impl Agent {
         }
     }
 
-    /// Units of the pool that a channel draws on, in use.
+    /// Returns the units in use of the capacity that the channel draws on, either interruptible or total.
     pub(super) fn used_like(&self, shape: &ChannelShape) -> u32 {
         match shape.interruptible {
             true => self.held.interruptible.saturating_add(self.reserved.interruptible),
@@ -168,7 +170,7 @@ impl Agent {
         }
     }
 
-    /// When new work may come again, if the rate is reached.
+    /// Returns the time at which the rate limit and warm-up allow another offer, or `None` if they allow one now.
     pub(super) fn closed_until(&self, now_ms: Millis) -> Option<Millis> {
         if self.settings.rate.is_none() && self.settings.warm_up_ms == 0 {
             return None;
@@ -183,13 +185,12 @@ impl Agent {
         pace.closed_until(now_ms).map(|(_, until_ms)| until_ms)
     }
 
-    /// Until when their pace allows no more.
     pub(super) fn paced_until_ms(&self) -> Option<Millis> {
         self.paced_until_ms
     }
 
-    /// When they may be offered the next, and those after it, given that nothing comes of itself before `until_ms`: their rate lets in
-    /// as many in each window as in the last.
+    /// Predicts up to `most` times at which the rate limit allows the next offers, starting at `until_ms`. Assumes that
+    /// each window repeats the pattern of the last one.
     pub(super) fn openings_ms(&self, until_ms: Millis, most: usize) -> impl Iterator<Item = Millis> {
         let window_ms = self.settings.rate.map(|rate| rate.window_ms);
         let out_ms = self
@@ -207,7 +208,7 @@ impl Agent {
             .take(most)
     }
 
-    /// Whether one more fits of what they are asked for by name.
+    /// Returns whether the agent has capacity on the channel at `slot`, ignoring the rate limit and warm-up.
     pub(super) fn has_capacity(&self, slot: usize) -> bool {
         self.room & (1 << slot) != 0
     }

@@ -1,21 +1,26 @@
-//! Conversations and free agents that meet at once are matched together.
+//! Batch matching, which assigns several conversations to several free agents at once.
 //!
-//! When several conversations and several free agents meet in one decision (a sign-in, a fail-over, the top of the hour), the first
-//! `batch_max` conversations in the order are taken as rows, and the room of the agents who are best for them as columns. Then:
+//! Several conversations and agents can become matchable together, for example after a failover or at the start of a
+//! shift. The first `batch_max` conversations then form the rows of an assignment problem, and the free slots of their
+//! best agents form the columns. It is solved in two steps:
 //!
-//! 1. As many as possible are matched, and none is left out for one after it in the order: each in turn is kept if there is an
-//!    augmenting path for it (H. W. Kuhn, "The Hungarian method for the assignment problem", 1955; what can be matched together is
-//!    a transversal matroid, so taking in order gives the greatest number, too).
-//! 2. Of all ways to match those, one with the greatest sum of [`points`] (Kuhn and Munkres, of the crate `pathfinding`).
+//! 1. Select as many conversations as possible without dropping one in favor of a later one. In queue order, each
+//!    conversation is selected if it has an augmenting path (H. W. Kuhn, "The Hungarian method for the assignment
+//!    problem", 1955). The matchable sets form a transversal matroid, so this greedy selection is also the largest.
+//! 2. Find the matching of those conversations with the greatest sum of [`points`], using the Kuhn–Munkres algorithm
+//!    from the `pathfinding` crate.
 //!
-//! One by one, the same conversations would each take the best agent left; the difference in points is what an explanation
-//! shows. Columns: with n rows, a row needs no more than its n best agents, for the others take at most n − 1 of them. An agent
-//! is as many columns as conversations fit, when all that they could be given here is of one channel; else one, and what is left
-//! is matched next. Should one by one match more (which takes several channels), it is done one by one.
+//! Routing explanations report the gain in points over greedy matching, in which each conversation takes the best
+//! remaining agent.
 //!
-//! Cost: n = `batch_max` looks for the first and for its n best, each as for a single decision; at most n² columns, on each of
-//! which room is reserved and given back once; O(n² × columns) steps to match. A conversation that meets nobody, or that is
-//! alone, or an agent who is alone, is decided as ever.
+//! With n rows, each row needs only its n best agents, because the other rows take at most n − 1 of them. If all of an
+//! agent's candidate conversations are on one channel, the agent gets one column per free slot. Otherwise the agent
+//! gets one column, and any remaining capacity is matched afterward. Greedy matching can then assign more
+//! conversations, in which case its result is used.
+//!
+//! With n = `batch_max`, a batch costs n searches for a conversation and its best agents, at most n² trial reservations
+//! (one per column), and O(n² × columns) steps to match. If fewer than two conversations can be matched, or only one
+//! agent is free, conversations are decided individually.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -32,12 +37,13 @@ use crate::command::Explanation;
 use crate::ids::Millis;
 use crate::settings::AssignmentMethod;
 
-/// What one level of a skill asked for is worth; a place in the queue's choice is worth 1, and there are at most 64.
+/// The points for one level of a requested skill. One place in the queue's agent ranking is worth 1 point, and there
+/// are at most 64 places.
 const LEVEL_POINTS: i64 = 64;
-/// Below any sum of points.
+/// The weight of an ineligible pair, lower than any sum of points.
 const IMPOSSIBLE: i64 = -(1 << 40);
 
-/// A conversation taken out of its order, and who is best for it.
+/// A conversation that was taken from its queue for a batch, with its best candidate agents.
 #[derive(Debug)]
 struct Row {
     class: u32,
@@ -48,22 +54,22 @@ struct Row {
     best: Vec<Rank>,
 }
 
-/// Room at an agent.
+/// An agent who is a candidate in a batch, with the data that determines their number of columns.
 #[derive(Debug)]
 struct AgentCapacity<'a> {
     agent: u32,
-    /// The first row that names them.
+    /// The first row that lists the agent as a candidate.
     row: &'a Row,
-    /// By how many rows.
+    /// The number of rows that list the agent.
     named: usize,
-    /// All of those are of one channel.
+    /// Whether all of those rows are on the same channel.
     one_channel: bool,
 }
 
-/// Which rank of each row's best is chosen.
+/// For each row, the index of the chosen agent in `Row::best`, or `None` if the row is unmatched.
 type Matching = Vec<Option<usize>>;
 
-/// How good the `at`-th best is for a row of which the `wanted` best were looked for.
+/// Scores the row's candidate at index `at`, where `wanted` is the number of candidates requested per row.
 fn points(row: &Row, at: usize, wanted: usize) -> i64 {
     let levels = if row.by_skill { row.best[at].levels() } else { 0 };
     levels * LEVEL_POINTS + (wanted - at) as i64
@@ -80,13 +86,15 @@ fn matched(matching: &Matching) -> usize {
     matching.iter().flatten().count()
 }
 
-/// A batch's gain in as many parts, which add up to it: so do reports, of whichever of its choices come into force.
+/// Splits a batch's gain into `count` nearly equal parts that sum to it, so that reports count only the share of the
+/// offers that are applied.
 fn parts(gain: u32, count: u32) -> impl Iterator<Item = u32> {
     (0..count).map(move |place| gain / count + u32::from(place < gain % count))
 }
 
 impl Index {
-    /// Decisions of conversations matched together, at most `most`; empty when there are not two that meet two agents.
+    /// Matches up to `most` conversations as a batch. Returns no choices unless at least two agents are free and at
+    /// least two conversations can be matched.
     pub(super) fn next_batch(&mut self, now_ms: Millis, most: usize, explained: bool) -> VecDeque<Choice> {
         let wanted = most.min(usize::from(self.routing.batch_max));
         if wanted < 2 || !self.two_agents_free() || !self.two_wait() {
@@ -105,7 +113,7 @@ impl Index {
         let explanations = rows.iter().zip(&matching).map(|(row, at)| match at {
             Some(_) if explained => {
                 let mut explanation = self.explanation(row.slot, &row.best, now_ms);
-                explanation.tie_break.push_str("; best for all of a batch");
+                explanation.tie_break.push_str("; best overall match in a batch");
                 explanation.batch = count as u8;
                 explanation.batch_gain = parts.next().unwrap_or(0);
                 explanation
@@ -148,7 +156,7 @@ impl Index {
         ids.next().is_some_and(|first| ids.any(|id| id != first))
     }
 
-    /// Whether two conversations wait that may have somebody free.
+    /// Returns whether at least two waiting conversations may have a free agent.
     fn two_wait(&self) -> bool {
         let mut found = 0;
         (0..self.nonempty.word_count()).any(|word| {
@@ -162,12 +170,12 @@ impl Index {
         })
     }
 
-    /// Takes the first conversations that somebody is free for out of the order.
+    /// Removes up to `wanted` conversations that have a free agent from their queues, in routing order.
     fn take_rows(&mut self, now_ms: Millis, wanted: usize) -> Vec<Row> {
         let mut rows = Vec::new();
         while rows.len() < wanted {
             let Some(class) = self.first_class(now_ms) else { break };
-            // Offered to several, it is decided by itself.
+            // A conversation that is offered to several agents at once is decided individually.
             if self.queues[self.queue_of_class[class as usize] as usize].at_once > 1 {
                 break;
             }
@@ -203,7 +211,7 @@ impl Index {
         self.withhold(conversation, |waiting| waiting.proposed = false);
     }
 
-    /// The best matching, and by how many points it is better than one by one.
+    /// Returns the best matching and its gain in points over greedy matching.
     fn match_rows(&mut self, rows: &[Row], wanted: usize) -> (Matching, u32) {
         let one_by_one = self.match_one_by_one(rows);
         let together = match_together(rows, &self.columns(rows), wanted);
@@ -214,7 +222,7 @@ impl Index {
         (together, u32::try_from(gain).unwrap_or(0))
     }
 
-    /// Each in turn the best who is left.
+    /// Matches greedily, giving each row in turn its best remaining agent.
     fn match_one_by_one(&mut self, rows: &[Row]) -> Matching {
         let mut matching = Matching::new();
         for row in rows {
@@ -243,7 +251,8 @@ impl Index {
         slot.is_some_and(|slot| agent.is_free(slot))
     }
 
-    /// By row and place among its best: that agent's columns. Agents have them in the order in which the rows name them.
+    /// Returns the column range of each candidate, indexed by row and then by rank. Agents get their columns in order
+    /// of first appearance.
     fn columns(&mut self, rows: &[Row]) -> Vec<Vec<Range<usize>>> {
         let most = rows.iter().map(|row| row.best.len()).sum();
         let mut rooms = Vec::with_capacity(most);
@@ -305,7 +314,8 @@ fn match_together(rows: &[Row], edges: &[Vec<Range<usize>>], wanted: usize) -> M
     matching
 }
 
-/// Finds a column for the row, moving others to other columns where needed. Whoever has one keeps one.
+/// Searches for an augmenting path that gives `row` a column, and returns whether one exists. Matched rows may move to
+/// other columns but stay matched.
 fn augment(row: usize, edges: &[Vec<Range<usize>>], row_of: &mut [Option<usize>], seen: &mut [bool]) -> bool {
     for column in edges[row].iter().cloned().flatten() {
         if std::mem::replace(&mut seen[column], true) {
@@ -324,7 +334,7 @@ mod tests {
     use super::parts;
 
     #[test]
-    fn parts_of_a_gain_add_up_to_it() {
+    fn gain_parts_sum_to_total() {
         for (gain, count) in [(518, 3), (0, 2), (1, 64), (u32::MAX, 7)] {
             let parts: Vec<u32> = parts(gain, count).collect();
             assert_eq!(parts.len(), count as usize);

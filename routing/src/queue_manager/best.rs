@@ -1,4 +1,4 @@
-//! Who gets a conversation: the best of the free agents, by the queue's choice.
+//! Ranks the free agents for a conversation by the queue's assignment method.
 
 use std::cmp::Ordering;
 use std::ops::Bound;
@@ -10,15 +10,16 @@ use super::waiting::{Class, Spec};
 use crate::ids::{AgentId, Millis};
 use crate::settings::AssignmentMethod;
 
-/// Above any sum of levels.
+/// An upper bound on any sum of skill levels.
 const SCORE_MAX: u64 = 1 << 20;
 
-/// Where a candidate stands by the queue's choice; the smaller is the better. `part / whole` is compared exactly.
+/// A candidate agent's sort key under the queue's assignment method, where smaller is better. The primary key is the
+/// fraction `part / whole`, compared exactly.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Rank {
     pub(super) part: u64,
     pub(super) whole: u64,
-    /// Before the idle time.
+    /// The secondary key, compared before the idle time.
     pub(super) then: u32,
     pub(super) idle_since_ms: Millis,
     pub(super) id: AgentId,
@@ -47,20 +48,20 @@ impl Rank {
             .then(self.id.cmp(&other.id))
     }
 
-    /// In a queue that chooses by skill: the sum of levels.
+    /// Returns the agent's sum of skill levels. Only meaningful with the `MostSkilled` assignment method.
     pub(super) fn levels(&self) -> i64 {
         SCORE_MAX.saturating_sub(self.part) as i64
     }
 
-    /// What an explanation shows; higher is better.
+    /// Returns the score shown in routing explanations, where higher is better.
     pub(super) fn score(&self, choice: AssignmentMethod, now_ms: Millis) -> i64 {
         let score = match choice {
             AssignmentMethod::LongestIdle => now_ms.saturating_sub(self.idle_since_ms),
-            // Free share of the capacity, in millionths.
+            // The free share of the agent's capacity, in millionths.
             AssignmentMethod::LeastLoaded => 1_000_000 - 1_000_000 * self.part.min(self.whole) / self.whole,
             AssignmentMethod::MostSkilled => SCORE_MAX - self.part,
             AssignmentMethod::RoundRobin => 1 - self.part.min(1),
-            // How far from the front; the place in the draw; how many today; levels.
+            // For these methods, `part` is the list position, draw order, daily count or sum of skill levels.
             AssignmentMethod::FixedOrder
             | AssignmentMethod::WeightedRandom
             | AssignmentMethod::FewestHandledToday
@@ -73,7 +74,7 @@ impl Rank {
     }
 }
 
-/// The best few, best first.
+/// A bounded list of the best candidate agents found so far, best first.
 #[derive(Debug)]
 pub(super) struct TopCandidates {
     ranks: Vec<Rank>,
@@ -88,7 +89,8 @@ impl TopCandidates {
         }
     }
 
-    /// False when it is not among the best few; nobody who comes after it in the same order will be.
+    /// Inserts a candidate if it ranks among the best. Returns `false` if it does not, so a caller that iterates in
+    /// rank order can stop.
     pub(super) fn offer(&mut self, rank: Rank) -> bool {
         if self.last().is_some_and(|last| rank.compare(last) != Ordering::Less) {
             return false;
@@ -101,7 +103,7 @@ impl TopCandidates {
         true
     }
 
-    /// Whom another has to beat, once there are enough.
+    /// Returns the candidate that a new one must beat, or `None` if the list is not full.
     fn last(&self) -> Option<&Rank> {
         self.ranks.get(self.wanted - 1)
     }
@@ -120,7 +122,7 @@ impl TopCandidates {
 }
 
 impl Index {
-    /// The best agents that are free for a class, looking at the heads of its pools' sets only.
+    /// Collects the best free agents for a class into `best`, reading only the first entries of each eligible pool.
     pub(super) fn best_agents(&self, class: u32, best: &mut TopCandidates) {
         let class = &self.classes[class];
         let spec = &self.specs[class.key.spec];
@@ -154,7 +156,8 @@ impl Index {
         }
     }
 
-    /// A person asked for this agent, so neither skills nor queues are asked for; presence and room are.
+    /// Returns the rank of the class's preferred agent if they can take the conversation. They must be available, have
+    /// capacity and not be excluded, but need no skills or queue membership.
     pub(super) fn only_agent(&self, class: &Class, spec: &Spec, only: AgentId) -> Option<Rank> {
         let &handle = self.agent_of.get(&only)?;
         let agent = &self.agents[handle];
@@ -171,11 +174,11 @@ impl Index {
         })
     }
 
-    /// By what is the same for all agents of a pool, then the longest idle.
+    /// Ranks agents by `part`, a key shared by all agents of a pool, and then by longest idle time.
     fn by_idle(&self, class: &Class, spec: &Spec, best: &mut TopCandidates, part: impl Fn(u32) -> u64) {
         let mut last = (u64::MAX, Millis::MAX);
         spec.row.iter_both(&self.free_pools).for_each(|pool| {
-            // Most pools are passed over by this, and nothing else of them is fetched from memory.
+            // This check skips most pools without loading them from memory.
             let part = part(pool);
             if (part, self.idlest_ms[pool as usize]) > last {
                 return;
@@ -203,7 +206,7 @@ impl Index {
             let pool = &self.pools[pool];
             let whole = self.profiles[pool.profile].total();
             for &(used, idle_since_ms, id, agent) in pool.by_load.iter().flatten() {
-                // A capacity of nothing counts as full.
+                // An agent with zero capacity counts as fully loaded.
                 let (part, whole) = if whole == 0 {
                     (1, 1)
                 } else {
@@ -249,7 +252,8 @@ impl Index {
             let Some(all) = &self.pools[pool].by_slowdown else {
                 continue;
             };
-            // Those of whom nothing is known stand first in the set, and elsewhere among the others.
+            // Agents without observed handle times sort first in the set but rank by the queue's mean, so scan them
+            // separately.
             let apart = (Slowdown::FIRST_OBSERVED, 0, AgentId(0), 0);
             for free in [all.range(..apart), all.range(apart..)] {
                 for &(slowdown, idle_since_ms, id, agent) in free {
@@ -272,7 +276,7 @@ impl Index {
     fn by_turn(&self, class: &Class, spec: &Spec, last_turn: Option<AgentId>, best: &mut TopCandidates) {
         for pool in spec.row.iter_both(&self.free_pools) {
             let Some(ids) = &self.pools[pool].by_id else { continue };
-            // After the last turn, then from the first again.
+            // Start after the agent who had the last turn, then wrap around.
             let from = last_turn.map_or(Bound::Unbounded, |last| Bound::Excluded((last, NONE)));
             let to = last_turn.map(|last| Bound::Included((last, NONE)));
             let after = ids.range((from, Bound::Unbounded)).map(|&(id, agent)| (0, id, agent));
@@ -311,7 +315,7 @@ impl Spec {
     }
 }
 
-/// What decides, in words.
+/// Returns the description of an assignment method that is used in routing explanations.
 pub(super) fn describe(choice: AssignmentMethod) -> &'static str {
     match choice {
         AssignmentMethod::LongestIdle => "longest idle",
@@ -322,6 +326,6 @@ pub(super) fn describe(choice: AssignmentMethod) -> &'static str {
         AssignmentMethod::FixedOrder => "fixed order, then longest idle",
         AssignmentMethod::WeightedRandom => "weighted random",
         AssignmentMethod::FewestHandledToday => "fewest handled today, then longest idle",
-        AssignmentMethod::LeastSlowdown => "least slowdown, then fewest at once, then longest idle",
+        AssignmentMethod::LeastSlowdown => "least slowdown, then fewest concurrent conversations, then longest idle",
     }
 }

@@ -1,6 +1,6 @@
-//! A growing set of small numbers: one row or column of the compatibility matrix.
+//! A growable bit set, used for the rows and columns of the compatibility matrix.
 
-/// A set of handles.
+/// A set of small integer handles, stored as one bit each.
 #[derive(Clone, Debug, Default)]
 pub(super) struct BitSet {
     words: Vec<u64>,
@@ -35,7 +35,7 @@ impl BitSet {
         self.words.iter().all(|&word| word == 0)
     }
 
-    /// Keeps the allocation.
+    /// Removes all members without freeing the allocation.
     pub(super) fn clear(&mut self) {
         self.words.clear();
     }
@@ -53,7 +53,7 @@ impl BitSet {
         self.words.iter().zip(&other.words).any(|(a, b)| a & b != 0)
     }
 
-    /// The 64 members from `64 * word` on, as bits.
+    /// Returns the membership bits of the 64 handles that start at `64 * word`.
     pub(super) fn word(&self, word: usize) -> u64 {
         self.words.get(word).copied().unwrap_or(0)
     }
@@ -62,7 +62,7 @@ impl BitSet {
         self.words.len()
     }
 
-    /// Members, ascending.
+    /// Iterates over the members in ascending order.
     pub(super) fn iter(&self) -> impl Iterator<Item = u32> + '_ {
         self.words.iter().enumerate().flat_map(|(word, &bits)| Members {
             bits,
@@ -70,7 +70,7 @@ impl BitSet {
         })
     }
 
-    /// Members of both, ascending.
+    /// Iterates over the intersection with `other` in ascending order.
     pub(super) fn iter_both<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = u32> + 'a {
         self.words
             .iter()
@@ -83,7 +83,7 @@ impl BitSet {
     }
 }
 
-/// The members that one word holds.
+/// An iterator over the set bits of one word, yielding each bit's position plus `base`.
 pub(super) struct Members {
     pub(super) bits: u64,
     pub(super) base: u32,
@@ -107,7 +107,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sets_of_bits_behave_as_sets() {
+    fn bit_set_supports_set_operations() {
         let mut a = BitSet::default();
         let mut b = BitSet::default();
         for bit in [0, 63, 64, 200] {

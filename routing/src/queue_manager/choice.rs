@@ -1,4 +1,4 @@
-//! Which conversation is next, and the decision made of it and the best for it.
+//! Selects the next conversation to offer, reserves its best agent and builds the routing explanation.
 
 use std::sync::Arc;
 
@@ -14,25 +14,27 @@ use crate::command::Explanation;
 use crate::ids::{AgentId, ConversationId, Millis};
 use crate::limits::EXPLAINED_CANDIDATES;
 
-/// A conversation and who should get it; both are reserved.
+/// A conversation and the agent chosen for it. The conversation and the agent's capacity are both reserved.
 #[derive(Clone, Debug)]
 pub(super) struct Choice {
     pub(super) conversation: ConversationId,
     pub(super) agent: AgentId,
-    /// The next best, where the queue offers to several at once.
+    /// The next best agents, if the queue offers to several at once.
     pub(super) others: Box<[AgentId]>,
     pub(super) channel: SharedChannel,
-    /// Nobody asked for them by name.
+    /// Whether the offer is subject to the rate limit and warm-up. Offers to a preferred agent are not.
     pub(super) paced: bool,
     pub(super) explanation: Explanation,
 }
 
-/// Classes in vain, after which it pays to see what else is in vain: a look at every fresh pool.
+/// The number of classes found unmatchable after which it is worth scanning all fresh pools to prune the candidate
+/// classes.
 const MISSES: u32 = 16;
 
 impl Index {
-    /// The next conversation in the order that somebody free may take, and the best for it; `None` once there is none.
-    /// Those of a batch come one after the other, never more than `most`.
+    /// Chooses the next conversation that a free agent can take, and its best agent. Returns `None` if there is none.
+    ///
+    /// The choices of a batch, at most `most`, are returned by consecutive calls.
     pub(super) fn next_choice(&mut self, now_ms: Millis, most: usize, explained: bool) -> Option<Choice> {
         if self.batch.is_empty() && self.routing.batch_max > 1 {
             self.batch = self.next_batch(now_ms, most, explained);
@@ -65,7 +67,7 @@ impl Index {
         }
     }
 
-    /// Nobody is free for the class.
+    /// Records that no eligible agent is free for the class.
     pub(super) fn mark_unmatchable(&mut self, class: u32) {
         self.unmatchable.insert(class);
         self.fresh_classes.remove(class);
@@ -76,7 +78,7 @@ impl Index {
         }
     }
 
-    /// Classes of 64 that have something to offer and may have somebody free.
+    /// Returns the nonempty classes that may have a free agent, among the 64 handles that start at `64 * word`.
     pub(super) fn candidate_classes(&self, word: usize) -> Members {
         let may_have = self.reach.word(word) | self.fresh_classes.word(word);
         Members {
@@ -85,7 +87,7 @@ impl Index {
         }
     }
 
-    /// Reserves the head of the class, and room for it at each to whom it is offered.
+    /// Reserves the first conversation of the class, and capacity at each agent to whom it is offered.
     fn take(&mut self, handle: u32, best: &TopCandidates, explained: bool, now_ms: Millis) -> Option<Choice> {
         let class = &self.classes[handle];
         let spec = &self.specs[class.key.spec];
@@ -103,7 +105,7 @@ impl Index {
         let class = &self.classes[handle];
         let paced = class.key.only.is_none();
         if paced {
-            // The turn has gone round to the last of them.
+            // Round robin continues after the last agent who receives the offer.
             self.queues[queue_handle].last_turn = Some(others.last().unwrap_or(&first).id);
         }
         self.pop_head(handle);
@@ -145,7 +147,7 @@ impl Index {
         }
     }
 
-    /// What decided, in words: among queues, within the queue, among agents.
+    /// Describes the criteria that selected the queue, the conversation within the queue, and the agent.
     fn describe(&self, waiting: &Waiting, first: Option<&Rank>, class: &Class, queue: &Queue) -> String {
         let among_agents = if class.key.only.is_some() {
             "preferred agent"
@@ -154,7 +156,7 @@ impl Index {
         };
         let mut all = String::new();
         let in_vain = waiting.skipped_agent != NONE && first.is_none_or(|rank| rank.agent != waiting.skipped_agent);
-        let in_vain = in_vain.then_some("the preferred agent could not come");
+        let in_vain = in_vain.then_some("preferred agent unavailable");
         for before in [
             in_vain,
             cross::describe(self.routing.cross_queue),
@@ -170,7 +172,7 @@ impl Index {
         all
     }
 
-    /// After some classes were found to have nobody: what else the pools that ran empty have taken with them.
+    /// Recomputes the candidate classes, dropping those whose pools no longer have a free agent.
     fn drop_unreachable(&mut self) {
         self.misses = 0;
         self.queue_heads.review_all();
@@ -180,7 +182,7 @@ impl Index {
         self.unions.add_rows(&self.fresh_pools, &self.pools, &mut self.reach);
         for word in 0..self.fresh_classes.word_count() {
             for class in (Members {
-                // What a fresh pool reaches has somebody free.
+                // A class that a fresh pool can serve needs no check.
                 bits: self.fresh_classes.word(word) & !self.reach.word(word),
                 base: word as u32 * 64,
             }) {

@@ -1,18 +1,24 @@
-//! Which queue goes first, where an agent is free for several. Each queue sends the first of its own order; these are compared.
+//! Cross-queue policies, which decide the queue to serve first when an agent is free for several.
 //!
-//! - Priority, then age; strict rank of the queue; longest wait; earliest deadline: what they say.
-//! - Weighted: stride scheduling (C. A. Waldspurger, W. E. Weihl, "Stride scheduling: deterministic proportional-share resource
-//!   management", MIT/LCS/TM-528, 1995). A queue's pass grows by 1/weight with each conversation served, and the least pass goes
-//!   first. A queue that had nobody to serve begins at the pass of the last one served, so that it does not save up its share.
-//!   The state notes the same passes ([`crate::view::RotationState`]), and a new leader's queue manager goes on from them.
-//! - Fixed queue ratio: I. Gurvich, W. Whitt, "Queue-and-idleness-ratio controls in many-server service systems", Mathematics of
-//!   Operations Research 34(2), 2009. The queue i of greatest Qᵢ − pᵢ ΣQ, of all queues of the tenant, among those that somebody
-//!   is free for; Qᵢ counts what may be offered now.
-//! - Generalized cµ: A. Mandelbaum, A. L. Stolyar, "Scheduling flexible servers with convex delay costs: heavy-traffic optimality
-//!   of the generalized cµ-rule", Operations Research 52(6), 2004. Greatest C′(wait) × µ with C(wait) = cost × wait² and
-//!   1/µ the observed mean handling time; a queue without an observation counts with the mean of those that have one.
+//! Each queue nominates its first conversation, and the policy compares the nominees:
 //!
-//! What is expedited comes before all of these. Ties: priority, then age. All in integers, exactly.
+//! - Priority then age, strict queue rank, longest wait and earliest deadline compare those values directly.
+//! - Weighted uses stride scheduling (C. A. Waldspurger, W. E. Weihl, "Stride scheduling: deterministic
+//!   proportional-share resource management", MIT/LCS/TM-528, 1995). A queue's pass grows by 1/weight with each
+//!   conversation served, and the lowest pass goes first. An idle queue resumes at the pass of the last queue served,
+//!   so it cannot accumulate credit. The replicated state records the same passes ([`crate::view::RotationState`]), so
+//!   they survive a failover.
+//! - Fixed queue ratio follows I. Gurvich, W. Whitt, "Queue-and-idleness-ratio controls in many-server service
+//!   systems", Mathematics of Operations Research 34(2), 2009. Among the queues with a free agent, it serves the queue
+//!   i with the greatest Qᵢ − pᵢ ΣQ. Qᵢ is the number of conversations that can be offered now, pᵢ is the queue's
+//!   target share, and the sum covers all of the tenant's queues.
+//! - Generalized cµ follows A. Mandelbaum, A. L. Stolyar, "Scheduling flexible servers with convex delay costs:
+//!   heavy-traffic optimality of the generalized cµ-rule", Operations Research 52(6), 2004. It serves the greatest
+//!   C′(wait) × µ, where C(wait) = cost × wait² and 1/µ is the observed mean handle time. A queue without observations
+//!   uses the mean of the other queues.
+//!
+//! Expedited conversations go first under every policy. Ties are broken by priority, then age. All arithmetic uses
+//! exact integers.
 
 use std::cmp::Ordering;
 use std::sync::Arc;
@@ -23,31 +29,32 @@ use crate::ids::Millis;
 use crate::settings::{CrossQueue, RoutingSettings};
 use crate::view::{QueueRates, stride};
 
-/// Waits and handling times above this (4 000 years) count as this, so that products of three stay within 127 bits.
+/// The cap on waits and handle times (over 4,000 years), which keeps products of three factors within 127 bits.
 const SPAN_MAX_MS: Millis = 1 << 47;
 
-/// What is the same for all queues at one moment.
+/// Aggregates over all queues, used by the policies that compare a queue with the whole tenant.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Totals {
-    /// That may be offered, in all queues.
+    /// The number of conversations that can be offered now, in all queues.
     waiting: i128,
     ratios: i128,
-    /// For queues without an observation.
+    /// The mean handle time to assume for queues without observations.
     handle_ms: Millis,
 }
 
-/// How strongly the first of a queue asks to be served: the greater `gain / per` first.
+/// The precedence of a queue's first conversation under the cross-queue policy. The greatest `gain / per` is served
+/// first.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct QueueClaim {
     expedited: bool,
     gain: i128,
-    /// Above 0.
+    /// The denominator, which is always positive.
     per: i128,
     across: OrderKey,
 }
 
 impl QueueClaim {
-    /// Whether this one goes before the other.
+    /// Returns whether this claim is served before `other`.
     pub(super) fn is_before(&self, other: &Self) -> bool {
         if self.expedited || other.expedited || (self.gain, self.per) == (other.gain, other.per) {
             return self.across < other.across;
@@ -71,7 +78,7 @@ impl Index {
         self.touch(queue);
     }
 
-    /// A pass over the queues, for the policies that compare each with all.
+    /// Computes the aggregates that the cross-queue policy needs, in one pass over the queues.
     pub(super) fn totals(&self) -> Totals {
         let mut totals = Totals::default();
         match self.routing.cross_queue {
@@ -91,7 +98,7 @@ impl Index {
         totals
     }
 
-    /// Whether serving one queue changes the claims of others.
+    /// Returns whether serving one queue changes the claims of the other queues.
     pub(super) fn claims_move_together(&self) -> bool {
         matches!(
             self.routing.cross_queue,
@@ -99,7 +106,7 @@ impl Index {
         )
     }
 
-    /// The claim of a queue whose first stands at `place`.
+    /// Computes the claim of a queue whose first conversation has the ordering attributes `place`.
     pub(super) fn claim(&self, queue: &Queue, place: &OrderInput, totals: &Totals, now_ms: Millis) -> QueueClaim {
         let (gain, per) = match self.routing.cross_queue {
             CrossQueue::PriorityThenAge => (0, 1),
@@ -118,7 +125,7 @@ impl Index {
                 } else {
                     totals.handle_ms
                 };
-                // The factor 2 of the derivative is in all of them.
+                // The derivative's factor of 2 is omitted because it is the same for all queues.
                 let derivative = i128::from(queue.terms.cost) * i128::from(wait_ms);
                 (derivative, i128::from(handle_ms.clamp(1, SPAN_MAX_MS)))
             }
@@ -131,12 +138,12 @@ impl Index {
         }
     }
 
-    /// Stride scheduling: where the queue stands, were it served now.
+    /// Returns the stride scheduling pass at which the queue would start if it were served now.
     fn start_pass(&self, queue: &Queue) -> u128 {
         queue.pass.max(self.pass)
     }
 
-    /// Stride scheduling: where all stand, to be put back by [`Self::put_passes`] after a trial.
+    /// Saves the stride scheduling passes so that [`Self::put_passes`] can restore them after a trial match.
     pub(super) fn passes(&self) -> Vec<u128> {
         if self.routing.cross_queue != CrossQueue::Weighted {
             return Vec::new();
@@ -154,7 +161,8 @@ impl Index {
         }
     }
 
-    /// A conversation of the queue is served: out of turn (expedited), or because its claim was the first.
+    /// Advances the queue's stride scheduling pass after it is served. An expedited conversation (`out_of_turn`) does
+    /// not advance the global pass.
     pub(super) fn charge(&mut self, queue: u32, out_of_turn: bool) {
         if self.routing.cross_queue != CrossQueue::Weighted {
             return;
@@ -168,20 +176,21 @@ impl Index {
     }
 }
 
-/// The less, the longer it has waited; earlier commands first.
+/// Returns a key that is smaller for conversations that have waited longer, with ties broken by arrival order.
 fn age(place: &OrderInput) -> i128 {
     i128::from(place.since_ms) << 64 | i128::from(place.arrival)
 }
 
-/// What the policy says in an explanation, when it is not the usual.
+/// Returns the description of a cross-queue policy that is used in routing explanations, or `None` for the default
+/// policy.
 pub(super) fn describe(cross: CrossQueue) -> Option<&'static str> {
     match cross {
         CrossQueue::PriorityThenAge => None,
-        CrossQueue::StrictRank => Some("rank of the queue"),
-        CrossQueue::Weighted => Some("weight of the queue"),
-        CrossQueue::LongestWait => Some("longest wait of all queues"),
-        CrossQueue::EarliestDeadline => Some("closest deadline of all queues"),
-        CrossQueue::FixedQueueRatio => Some("queue furthest above its ratio"),
-        CrossQueue::GeneralizedCmu => Some("queue where serving saves most"),
+        CrossQueue::StrictRank => Some("queue rank"),
+        CrossQueue::Weighted => Some("queue weight"),
+        CrossQueue::LongestWait => Some("longest wait across queues"),
+        CrossQueue::EarliestDeadline => Some("earliest deadline across queues"),
+        CrossQueue::FixedQueueRatio => Some("queue furthest above its target ratio"),
+        CrossQueue::GeneralizedCmu => Some("queue with the highest delay cost per handle time"),
     }
 }

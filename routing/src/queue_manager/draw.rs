@@ -1,11 +1,12 @@
-//! Weighted random choice, reproducible from the log.
+//! Weighted random selection of agents, reproducible from the log.
 //!
-//! The seed is the conversation's id and the number of its offers so far; from it follow [`SplitMix64`].
-//! Candidates stand in the order of their ids, each as wide as its weight; the number drawn, uniform below the sum of weights (by rejection, so without bias), points at one of them.
-//! So the draw depends on who may have the conversation and on nothing that only one queue manager knows. What follows the first
-//! is drawn from those left.
+//! [`SplitMix64`] is seeded with the conversation's ID and its number of previous offers. Candidates are sorted by ID,
+//! and each covers an interval as wide as its weight. A number below the sum of the weights, drawn by rejection
+//! sampling to avoid bias, selects one of them. Further candidates are drawn without replacement. The result depends
+//! only on replicated state, so every queue manager draws the same agents.
 //!
-//! Cost: O(pools × log² agents) for each one drawn: agents of a profile have the same weight, so a pool's sum is its count.
+//! Each draw costs O(pools × log² agents). All agents in a pool have the same weight, so a pool's total follows from
+//! its size.
 
 use super::best::{Rank, TopCandidates};
 use super::index::{Index, Queue};
@@ -22,7 +23,7 @@ fn seeded(conversation: ConversationId, offers: u32) -> SplitMix64 {
     SplitMix64::new(seed)
 }
 
-/// Free agents of one weight, and which of them are still in question.
+/// Free agents with the same weight. `from..to` is the range that remains in the binary search.
 struct WeightGroup<'a> {
     agents: &'a Ranked<(AgentId, u32)>,
     weight: u64,
@@ -30,7 +31,7 @@ struct WeightGroup<'a> {
     to: usize,
 }
 
-/// Who may be drawn: all in the parts but those who are gone, who are in them too.
+/// The candidates of a draw: all agents in `parts` except those in `gone`, who are excluded or already drawn.
 struct Urn<'a> {
     parts: Vec<WeightGroup<'a>>,
     gone: Vec<(AgentId, u64)>,
@@ -44,13 +45,14 @@ impl Urn<'_> {
         all - self.gone.iter().map(|(_, weight)| weight).sum::<u64>()
     }
 
-    /// The first in the order of ids up to whom the weights exceed `target`, which is below the total, and their weight.
+    /// Returns the ID, handle and weight of the first agent, in ID order, whose cumulative weight exceeds `target`.
+    /// `target` must be less than the total weight.
     fn at(&mut self, target: u64) -> Option<(AgentId, u32, u64)> {
         for part in &mut self.parts {
             (part.from, part.to) = (0, part.agents.len());
         }
         let mut found = None;
-        // Halves the longest part each time; the others shrink with it.
+        // Each iteration halves the longest range and narrows the others by the same pivot.
         while let Some(longest) = (self.parts.iter())
             .filter(|part| part.to > part.from)
             .max_by_key(|part| part.to - part.from)
@@ -81,7 +83,7 @@ impl Urn<'_> {
 }
 
 impl Index {
-    /// Draws as many as are wanted for the conversation in `slot`.
+    /// Draws agents for the conversation in `slot` until `best` is full or no candidates remain.
     pub(super) fn by_draw(&self, class: &Class, spec: &Spec, queue: &Queue, slot: u32, best: &mut TopCandidates) {
         let weight_in = |profile: u32| {
             let membership = self.profiles[profile].membership(queue.id);
@@ -137,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn every_number_points_at_whom_it_should() {
+    fn each_number_selects_agent_by_cumulative_weight() {
         let (one, three, five) = (set((0..700).step_by(2)), set([3, 5, 9, 801]), set([1, 1_000]));
         let part = |agents, weight| WeightGroup {
             agents,
@@ -181,9 +183,9 @@ mod tests {
             };
             let mut numbers = seeded(ConversationId(conversation << 77 | 5), 2);
             let number = numbers.below(urn.total());
-            drawn[urn.at(number).expect("somebody").1 as usize] += 1;
+            drawn[urn.at(number).expect("the draw should select an agent").1 as usize] += 1;
         }
-        // 1000, 1000, 6000 expected: five standard deviations are below 200.
+        // The expected counts are 1000, 1000 and 6000. The tolerances are about five standard deviations.
         assert!(
             drawn[1].abs_diff(1_000) < 150 && drawn[2].abs_diff(1_000) < 150,
             "{drawn:?}"

@@ -1,4 +1,6 @@
-//! Why, and why not. Counts go by profile, not by agent, so that every decision can afford its explanation.
+//! Explains why agents are or are not eligible for a conversation.
+//!
+//! Agents are counted per profile rather than individually, which makes it cheap enough to explain every decision.
 
 use super::agent::PresenceKind;
 use super::index::{Index, Mismatch};
@@ -10,7 +12,8 @@ use crate::ids::{AgentId, ConversationId, Millis};
 use crate::limits::{REQUIREMENTS_MAX, SELECTORS_MAX};
 use crate::settings::Rings;
 
-/// Members of a queue by the first predicate that removes them, in the order of [`Counts::removed`].
+/// The number of a queue's members who fail each predicate. An agent counts toward the first failure, in the order of
+/// [`Counts::removed`].
 #[derive(Clone, Debug, Default)]
 pub(super) struct Counts {
     pub(super) considered: u32,
@@ -52,7 +55,7 @@ impl Counts {
 }
 
 impl Index {
-    /// What removes the members of the class's queue, now.
+    /// Counts the members of the class's queue who are eligible now, and those who fail each predicate.
     pub(super) fn count(&self, class: &Class) -> Counts {
         let spec = &self.specs[class.key.spec];
         let mut counts = Counts::default();
@@ -84,7 +87,7 @@ impl Index {
         if let Some(only) = class.key.only {
             let member = u32::from(is_eligible(only) && !class.excludes(only));
             counts.preference = counts.eligible - member;
-            // The one who was asked for need not be a member.
+            // The preferred agent does not have to be a member of the queue.
             counts.eligible = u32::from(self.only_agent(class, spec, only).is_some());
         }
         counts
@@ -139,14 +142,15 @@ impl Index {
         })
     }
 
-    /// How many of its queue are before it, now.
+    /// Returns the number of conversations ahead of the one in `slot` in its queue.
     pub(super) fn ahead(&self, slot: u32, now_ms: Millis) -> u64 {
         let waiting = &self.waiting[slot];
         let queue = &self.queues[self.queue_of_class[waiting.class as usize] as usize];
         queue.lanes.ahead(&queue.order, &waiting.place(), now_ms)
     }
 
-    /// What time will change first, and for how many.
+    /// Returns the conversation's next skill relaxation or ring opening, and the number of agents that it makes
+    /// eligible.
     fn next_step(&self, conversation: ConversationId, spec: &Spec, timers: &Timers) -> Option<NextStep> {
         let settings = &self.queues[spec.key.queue as usize].settings;
         let steps = (0..).zip(&settings.relaxations).filter_map(|(step, relaxation)| {
@@ -182,7 +186,7 @@ impl Index {
         })
     }
 
-    /// The same as [`Self::failed`], with values.
+    /// Returns every predicate that the agent fails for the class.
     fn reasons(&self, class: &Class, spec: &Spec, id: AgentId) -> Vec<FailedPredicate> {
         let Some(&handle) = self.agent_of.get(&id) else {
             return vec![FailedPredicate::Unknown];

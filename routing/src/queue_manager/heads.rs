@@ -1,10 +1,12 @@
-//! The first class of each queue, and the first of all, kept from one decision of a burst to the next.
+//! Tracks which class of conversations to serve next, incrementally across a burst of decisions.
 //!
-//! Hopeful classes ([`Index::candidate_classes`]) stand in *lines*: a heap for each queue, and one for all those queues together whose keys are
-//! the same within and across queues. The lines are ranked by the claims of their firsts. A decision moves one class in one line,
-//! and that line in the ranking. What no longer holds stays in its heap until it comes to the top.
+//! Candidate classes ([`Index::candidate_classes`]) are stored in heaps called *lines*. Queues whose sort keys are
+//! comparable across queues share one line, and every other queue has its own. The lines are ranked by the claim of
+//! their first class. A decision repositions one class in its line, and that line in the ranking. Stale entries are
+//! removed lazily when they reach the top of a heap.
 //!
-//! All of it lasts for one call of `decide`, during which time and settings stand still and no class comes or goes.
+//! This cache is valid for one call to `decide`, during which the time, the settings and the set of classes do not
+//! change.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -17,77 +19,78 @@ use super::slab::NONE;
 use crate::ids::Millis;
 use crate::settings::CrossQueue;
 
-/// The line of the queues that are not apart. That of a queue apart is its handle plus one.
+/// The line shared by queues with comparable sort keys. Any other queue's line is its handle plus one.
 const COMMON: u32 = 0;
-/// Classes dropped from the top of a line in a row, after which a pass over all of it pays.
+/// The number of consecutive stale entries popped from a heap after which the whole heap is filtered at once.
 const DROPS: u32 = 8;
 
 #[derive(Debug, Default)]
 struct ClassLine {
     classes: BinaryHeap<Reverse<(QueueRank, u32)>>,
-    /// The top of the heap as it was last looked at.
+    /// The top of the heap when it was last checked.
     first: Option<(QueueRank, u32)>,
-    /// Of the first, while the line is in the ranking.
+    /// The claim of the first class, while the line is in the ranking.
     claim: Option<QueueClaim>,
 }
 
-/// A line in the ranking.
+/// An entry in the ranking of lines.
 #[derive(Clone, Copy, Debug)]
 struct RankedLine {
     line: u32,
-    /// While this pool has somebody free, the line's first has. [`NONE`]: it takes a closer look.
+    /// A pool that can serve the line's first class as long as it has a free agent, or [`NONE`] if the class needs a
+    /// full check.
     pool: u32,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct QueueHeads {
     lines: Vec<ClassLine>,
-    /// Lines that have been stood in.
+    /// Lines that have held a class since the last invalidation.
     used: BitSet,
-    /// Classes that stand in their line with the head that they have now.
+    /// Classes whose heap entry matches their current first conversation.
     in_line: BitSet,
-    /// Lines whose first may be another by now.
+    /// Lines whose first class may have changed.
     dirty_lines: BitSet,
-    /// Lines that have a first and no claim yet.
+    /// Lines that have a first class but no claim yet.
     unranked: Vec<u32>,
-    /// The strongest claim last.
+    /// The ranked lines, with the strongest claim last.
     ranking: Vec<RankedLine>,
-    /// Pools that lines of the ranking have relied on.
+    /// Pools that entries in the ranking have referred to.
     relied_on: BitSet,
-    /// One of those has run empty, or a line takes a closer look: the ranking has to be gone through.
+    /// Whether the ranking must be rechecked, because a pool in `relied_on` became empty or a line needs a full check.
     needs_review: bool,
     totals: Totals,
-    /// No class has changed since the last look but those in `changed`.
+    /// Whether `changed` lists every class that has changed since the last update.
     current: bool,
     changed: Vec<u32>,
 }
 
 impl QueueHeads {
-    /// The class has another head.
+    /// Records that the class has a new first conversation.
     pub(super) fn moved(&mut self, class: u32) {
         self.in_line.remove(class);
         self.review(class);
     }
 
-    /// The class may have begun or ceased to be hopeful.
+    /// Records that the class may have become, or stopped being, a candidate.
     pub(super) fn review(&mut self, class: u32) {
         if self.current {
             self.changed.push(class);
         }
     }
 
-    /// Any class may have.
+    /// Records that any class may have become, or stopped being, a candidate.
     pub(super) fn review_all(&mut self) {
         self.current = false;
         self.changed.clear();
     }
 
-    /// Nobody is free in it any more.
+    /// Records that the pool has no free agents left.
     pub(super) fn pool_emptied(&mut self, pool: u32) {
         self.needs_review |= self.relied_on.contains(pool);
     }
 
-    /// From here on anything may change.
+    /// Clears the cache at the end of a burst of decisions.
     pub(super) fn invalidate(&mut self) {
         for line in self.used.iter() {
             let line = &mut self.lines[line as usize];
@@ -140,9 +143,11 @@ impl QueueHeads {
 }
 
 impl Index {
-    /// The class whose head is the first in the order, among those that may have somebody free. (It may turn out to have nobody:
-    /// then the next call gives another.) A queue apart sends only its own first, and one that nobody is free for must not stand
-    /// before the next of its queue: it is given, to be found out.
+    /// Returns the class to serve next, among those that may have a free agent.
+    ///
+    /// The class may turn out to have no free agent. The caller then marks it as unmatchable and calls again. If the
+    /// first class in a queue's own line is known to be unmatchable, it is returned first so that it does not block the
+    /// rest of that queue.
     pub(super) fn first_class(&mut self, now_ms: Millis) -> Option<u32> {
         self.line_up_changes(now_ms);
         while let Some(line) = self.queue_heads.dirty_lines.pop_first() {
@@ -154,7 +159,7 @@ impl Index {
             [] if self.claims_move_together() => self.strongest_now(now_ms),
             [] => self.queue_heads.ranking.last().map(|front| front.line),
             [hopeless] => Some(hopeless),
-            // Which of them comes first tells where a batch ends (`take_rows`), and nothing else.
+            // The order of unmatchable lines affects only where a batch ends (see `take_rows`).
             ref hopeless => hopeless
                 .iter()
                 .copied()
@@ -209,7 +214,7 @@ impl Index {
         self.candidate_classes(class as usize / 64).bits & (1 << (class % 64)) != 0
     }
 
-    /// The least handle among the hopeful classes of a queue.
+    /// Returns the lowest handle among a queue's candidate classes.
     fn first_candidate(&self, queue: u32) -> Option<u32> {
         let classes = &self.queues[queue as usize].classes;
         (0..classes.word_count()).find_map(|word| {
@@ -219,7 +224,7 @@ impl Index {
         })
     }
 
-    /// Drops what no longer holds from the top of a line.
+    /// Returns the first valid entry of a line, after removing stale entries from the top of its heap.
     fn first_in_line(&mut self, line: u32, now_ms: Millis) -> Option<(QueueRank, u32)> {
         let mut dropped = 0;
         loop {
@@ -237,7 +242,7 @@ impl Index {
         }
     }
 
-    /// Drops all that are hopeful no more.
+    /// Removes all classes that are no longer candidates from a line.
     fn drop_non_candidates(&mut self, line: u32) {
         let mut classes = std::mem::take(&mut self.queue_heads.lines[line as usize].classes);
         classes.retain(|&Reverse((_, class))| {
@@ -250,7 +255,7 @@ impl Index {
         self.queue_heads.lines[line as usize].classes = classes;
     }
 
-    /// Leaves those lines unranked, and only those, whose first is known to have nobody.
+    /// Updates the ranking so that the only unranked lines are those whose first class is known to have no free agent.
     fn rank_lines(&mut self, now_ms: Millis) {
         let mut end = match std::mem::take(&mut self.queue_heads.needs_review) {
             true => self.queue_heads.ranking.len(),
@@ -281,7 +286,8 @@ impl Index {
         }
     }
 
-    /// Where each decision changes all claims, the ranking tells no more than who has one.
+    /// Returns the line with the strongest claim by recomputing all claims. Used for policies under which each decision
+    /// invalidates the order of the ranking.
     fn strongest_now(&self, now_ms: Millis) -> Option<u32> {
         let totals = self.totals();
         let lines = self.queue_heads.ranking.iter().map(|front| front.line);
@@ -297,7 +303,8 @@ impl Index {
         Some(self.claim(queue, &self.waiting[*slot].place(), totals, now_ms))
     }
 
-    /// `None` when nobody is free for the first of a queue apart.
+    /// Returns the line's entry for the ranking, or `None` if it is a queue's own line and no agent is free for its
+    /// first class.
     fn front(&self, line: u32) -> Option<RankedLine> {
         let without_pool = RankedLine { line, pool: NONE };
         if line == COMMON {

@@ -1,4 +1,7 @@
-//! The matching structure: classes of conversations, profiles of agents, and who could serve whom.
+//! The index that matches conversations to agents.
+//!
+//! Conversations with the same requirements form a *class*, and interchangeable agents form a *profile*. A bit matrix
+//! records which profiles can serve which classes.
 //!
 //! ```text
 //!   conversation ∈ class ── spec (queue, channel, skills) ──┐ row: pools that can serve it
@@ -6,14 +9,16 @@
 //!   agent ∈ profile ─── pool (profile, channel) ────────────┘ row: classes that it can serve
 //! ```
 //!
-//! Properties, each checked against a naive quadratic oracle by the tests:
+//! The tests check these invariants against a naive quadratic implementation:
 //!
-//! 1. A conversation is in its class's order if, and only if, it may be offered now (not held, proposed or resting).
-//! 2. An agent is in a pool's free sets if, and only if, one more conversation of that channel fits, reservations counted.
-//! 3. Once [`Index::next_choice`] has said `None`, no conversation in any order has an agent who is free for it. Only what
-//!    arrives (`fresh_classes`) or becomes free (`fresh_pools`) after that can change it, and only that is looked at.
-//! 4. The choice made is the first of the naive order: for each queue its first conversation that somebody free may take,
-//!    among those heads the first by the tenant's policy (`cross.rs`), and for it the first agent by the queue's choice.
+//! 1. A conversation is in its class's `order` if and only if it can be offered now. It must not be held, proposed, in
+//!    backoff or waiting for the queue to open.
+//! 2. An agent is in a pool if and only if they can take another conversation on that channel, counting reservations.
+//! 3. After [`Index::next_choice`] returns `None`, no conversation that can be offered has a free agent. Only new
+//!    conversations (`fresh_classes`) and newly free agents (`fresh_pools`) can change that, so only those are
+//!    examined.
+//! 4. Each choice equals the naive one. Every queue nominates its first conversation that a free agent can take, the
+//!    cross-queue policy (`cross.rs`) selects a nominee, and the queue's assignment method selects the agent.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -36,44 +41,45 @@ use crate::limits::PARALLEL_OFFERS_MAX;
 use crate::settings::{AssignmentMethod, CrossQueueTerms, Order, QueueSettings, Rings, RoutingSettings, ShareRule};
 use crate::view::{QueueRates, QueueView, RotationState};
 
-/// A queue, as matching sees it.
+/// A queue's settings and statistics, as needed for matching.
 #[derive(Debug)]
 pub(super) struct Queue {
     pub(super) id: QueueId,
-    /// Told, and not ended.
+    /// Whether the queue exists, meaning that its settings were received and it has not been deleted.
     pub(super) known: bool,
-    /// Targets resolved.
+    /// The queue's order, with default deadline targets filled in.
     pub(super) order: Order,
     pub(super) choice: AssignmentMethod,
     pub(super) terms: CrossQueueTerms,
     pub(super) sla_threshold_ms: Millis,
-    /// As observed; 0: not.
+    /// The observed mean handle time, or 0 if there are no observations.
     pub(super) handle_ms: Millis,
-    /// Offered to so many at once, at least 1; 1 where nobody is asked.
+    /// The number of agents who receive an offer at once. At least 1, and exactly 1 if offers are accepted
+    /// automatically.
     pub(super) at_once: usize,
-    /// Round robin: who had the last turn.
+    /// The agent who had the last round-robin turn.
     pub(super) last_turn: Option<AgentId>,
-    /// Stride scheduling: where its next turn begins.
+    /// The stride scheduling pass at which the queue's next turn starts.
     pub(super) pass: u128,
-    /// Conversations that may be offered.
+    /// The number of conversations that can be offered now.
     pub(super) listed: u32,
-    /// Serve whatever waits here.
+    /// The rings that are open to every conversation in the queue.
     pub(super) rings: Rings,
-    /// The same without those that are shared.
+    /// Like `rings`, but without the rings that are currently shared.
     pub(super) rings_unshared: Rings,
-    /// As bits.
+    /// A bit mask of the rings that are currently shared with the queue.
     pub(super) shared_rings: u8,
-    /// By tier.
+    /// The conditions for sharing rings, as `(tier, rule)`.
     pub(super) share_rules: Vec<(u8, ShareRule)>,
-    /// By its calendar.
+    /// Whether the queue is within its business hours.
     pub(super) open: bool,
-    /// As observed.
+    /// The queue's observed handle time, customer patience and service level.
     pub(super) rates: QueueRates,
-    /// Mean time until an offer was accepted, as this queue manager saw it.
+    /// The moving average of the time that agents take to accept an offer, as observed by this queue manager.
     pub(super) answer_ms: u64,
-    /// What estimates of the wait are made of.
+    /// Recent arrivals by priority, for wait estimates.
     pub(super) recent_arrivals: RecentArrivals,
-    /// The same, by age.
+    /// The waiting conversations by priority and age, for position lookups.
     pub(super) lanes: Lanes,
     pub(super) settings: Arc<QueueSettings>,
     pub(super) profiles: BTreeSet<u32>,
@@ -81,88 +87,89 @@ pub(super) struct Queue {
     pub(super) classes: BitSet,
 }
 
-/// All indexes of one tenant.
+/// The matching index of one tenant's queues, waiting conversations and agents.
 #[derive(Debug, Default)]
 pub(super) struct Index {
     pub(super) queues: Vec<Queue>,
     pub(super) queue_of: BTreeMap<QueueId, u32>,
 
-    /// Queues whose rules for sharing are to be asked again.
+    /// Queues whose ring-sharing rules must be evaluated again.
     pub(super) touched: BTreeSet<u32>,
 
     pub(super) waiting: Slab<Waiting>,
-    /// Began to wait since the last decision.
+    /// Conversations that began to wait since the last call to `decide`.
     pub(super) newcomers: Vec<ConversationId>,
-    /// Conversations assigned since then, with the time if an offer was accepted. Only that measures how fast agents answer.
+    /// Conversations assigned since the last call to `decide`. The time is present if an offer was accepted, and is
+    /// used to measure how quickly agents accept.
     pub(super) answered: Vec<(ConversationId, Option<Millis>)>,
-    /// When what was last heard of agents happened.
+    /// The timestamp of the most recent agent event.
     pub(super) observed_at_ms: Millis,
-    /// Of conversations that wait no longer, but may again after an offer that came to nothing.
+    /// The initial estimates of conversations that have left the queue but may return if their offer is not accepted.
     pub(super) estimates: StoredEstimates,
     pub(super) waiting_of: IdMap<ConversationId, u32>,
     pub(super) specs: Slab<Spec>,
     pub(super) spec_of: BTreeMap<SpecKey, u32>,
     pub(super) classes: Slab<Class>,
     pub(super) class_of: BTreeMap<ClassKey, u32>,
-    /// Classes whose conversations are for one agent alone.
+    /// The classes that are reserved for a preferred agent, keyed by that agent.
     pub(super) only_classes: BTreeMap<AgentId, Vec<u32>>,
-    /// Classes without a conversation, to be swept.
+    /// Classes without conversations, to be removed by the next sweep.
     pub(super) empty_classes: BTreeSet<u32>,
-    /// By class: the first of its order.
+    /// The sort key of each class's first conversation, indexed by class handle.
     pub(super) heads: Vec<OrderKey>,
-    /// By class.
+    /// The queue handle of each class, indexed by class handle.
     pub(super) queue_of_class: Vec<u32>,
-    /// Classes whose order is not empty.
+    /// Classes with at least one conversation that can be offered.
     pub(super) nonempty: BitSet,
-    /// Classes of queues whose order is not comparable with other queues'.
+    /// Classes whose queue has an order that is not comparable with other queues.
     pub(super) apart: BitSet,
-    /// What holds for all (days).
+    /// The tenant-wide routing settings.
     pub(super) routing: Arc<RoutingSettings>,
-    /// Version of the policy in force, for explanations.
+    /// The version of the active routing policy, for explanations.
     pub(super) policy_version: u64,
-    /// Decided, and given one by one.
+    /// The choices of the current batch that have not been returned yet.
     pub(super) batch: VecDeque<Choice>,
-    /// Start of the day.
+    /// The start of the tenant's current day.
     pub(super) today_ms: Millis,
-    /// Stride scheduling: where the last turn began.
+    /// The stride scheduling pass at which the last turn started.
     pub(super) pass: u128,
 
     pub(super) agents: Slab<Agent>,
     pub(super) agent_of: IdMap<AgentId, u32>,
     pub(super) profiles: Slab<Profile>,
     pub(super) profile_of: BTreeMap<ProfileKey, u32>,
-    /// Profiles without an agent, to be swept.
+    /// Profiles without agents, to be removed by the next sweep.
     pub(super) empty_profiles: BTreeSet<u32>,
     pub(super) pools: Slab<Pool>,
-    /// By pool: since when its longest idle agent is so.
+    /// The idle start time of each pool's longest-idle agent, indexed by pool handle.
     pub(super) idlest_ms: Vec<Millis>,
 
-    /// Agents to whom nothing comes of itself until then.
+    /// Agents who are blocked by their rate limit or warm-up, sorted by the time at which the block ends.
     pub(super) paces: BTreeSet<(Millis, AgentId)>,
     pub(super) now_ms: Millis,
 
-    /// Pools with somebody free.
+    /// Pools with at least one free agent.
     pub(super) free_pools: BitSet,
-    /// Pools that somebody became free in since the last quiet.
+    /// Pools that gained a free agent since matching last ran to completion.
     pub(super) fresh_pools: BitSet,
-    /// Classes that something joined since the last quiet.
+    /// Classes that gained a conversation since matching last ran to completion.
     pub(super) fresh_classes: BitSet,
-    /// At least the classes that a fresh pool can serve.
+    /// A superset of the classes that the fresh pools can serve.
     pub(super) reach: BitSet,
-    /// Pools all of whose classes are known to be in `reach`.
+    /// Pools whose classes are all known to be in `reach`.
     pub(super) reached: BitSet,
-    /// Classes found to have nobody free, since somebody became free.
+    /// Classes found to have no free agent since a pool last gained one.
     pub(super) unmatchable: BitSet,
-    /// Classes found so since `reach` was computed.
+    /// The number of classes found unmatchable since `reach` was computed.
     pub(super) misses: u32,
-    /// The first classes, while decisions are made.
+    /// The cached order in which to serve classes, valid during one call to `decide`.
     pub(super) queue_heads: QueueHeads,
-    /// For computing `reach` anew, while decisions are made.
+    /// A cache for recomputing `reach`, valid during one call to `decide`.
     pub(super) unions: Unions,
 }
 
 impl Index {
-    /// The handle of a queue; one that was only named by others so far has default settings.
+    /// Returns a queue's handle. If the queue is not in the index yet, adds a placeholder with default settings.
     pub(super) fn queue(&mut self, id: QueueId) -> u32 {
         if let Some(&queue) = self.queue_of.get(&id) {
             return queue;
@@ -198,7 +205,7 @@ impl Index {
         queue
     }
 
-    /// A queue is new or changed: its classes are put in the new order, its pools get the orders that its choice needs.
+    /// Adds or updates a queue, and sorts its classes and pools again if its order or assignment method changed.
     pub(super) fn put_queue(&mut self, view: &QueueView) {
         let handle = self.queue(view.queue);
         let order = order::resolved(&view.settings);
@@ -237,7 +244,7 @@ impl Index {
         self.touch(handle);
     }
 
-    /// What choices before this queue manager's own left behind.
+    /// Restores the round-robin positions and stride scheduling passes from the replicated state.
     pub(super) fn put_turns(&mut self, turns: &RotationState) {
         self.pass = turns.pass;
         for (&id, &pass) in &turns.passes {
@@ -250,14 +257,14 @@ impl Index {
         }
     }
 
-    /// Something changed that a rule for sharing may ask for.
+    /// Marks the queue's ring-sharing rules, if it has any, for evaluation.
     pub(super) fn touch(&mut self, queue: u32) {
         if !self.queues[queue as usize].share_rules.is_empty() {
             self.touched.insert(queue);
         }
     }
 
-    /// Who serves the queue changed: each cell of its specs is filled anew.
+    /// Recomputes the compatibility matrix for a queue after its open rings changed.
     fn rebuild_relations(&mut self, queue: u32) {
         let specs: Vec<u32> = self.queues[queue as usize].specs.iter().copied().collect();
         for handle in specs {
@@ -300,7 +307,8 @@ impl Index {
         }
     }
 
-    /// Who could serve a class of this spec, were they free: every profile of its queue, whether it can or not, for explanations.
+    /// Computes a spec's compatibility with every profile of its queue. Incompatible profiles are recorded too, for
+    /// explanations.
     pub(super) fn relate_spec(&mut self, spec: u32) {
         let profiles: Vec<u32> = self.queues[self.specs[spec].key.queue as usize]
             .profiles
@@ -312,7 +320,7 @@ impl Index {
         }
     }
 
-    /// Fills one cell of the compatibility matrix.
+    /// Computes one cell of the compatibility matrix.
     pub(super) fn relate(&mut self, spec_handle: u32, profile_handle: u32) {
         let spec = &mut self.specs[spec_handle];
         let queue = &self.queues[spec.key.queue as usize];
@@ -335,7 +343,8 @@ impl Index {
         }
     }
 
-    /// A canonical picture of the indexes, for tests that compare one kept up with events with one made from views.
+    /// Returns a canonical dump of the index. Tests use it to compare an index updated by events with one built from
+    /// views.
     pub(super) fn canonical_state(&self) -> String {
         use std::fmt::Write as _;
         let mut lines = Vec::new();
@@ -350,7 +359,7 @@ impl Index {
             let head = class.order.first().map_or(OrderKey::LAST, |(key, _)| *key);
             assert_eq!(
                 head, self.heads[handle as usize],
-                "a head is not the first of its order"
+                "the cached head of a class differs from its first conversation"
             );
             assert_eq!(self.nonempty.contains(handle), !class.order.is_empty());
             let mut serving = Vec::new();
@@ -422,14 +431,14 @@ impl Index {
     }
 }
 
-/// How a profile stands to a spec.
+/// The compatibility of an agent profile with a set of conversation requirements (a spec).
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Relation {
     pub(super) profile: u32,
     /// The profile's pool for the spec's channel.
     pub(super) pool: u32,
     pub(super) fails: Mismatch,
-    /// Sum of the levels in the skills asked for, required and preferred.
+    /// The sum of the profile's levels in the spec's required and preferred skills.
     pub(super) score: u32,
 }
 
@@ -439,18 +448,18 @@ impl Relation {
     }
 }
 
-/// The first predicate of a spec that a profile fails.
+/// The first requirement of a spec that an agent profile does not meet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Mismatch {
     Nothing,
-    /// Their ring is not open.
+    /// The profile's ring is not open.
     Ring,
-    /// The selector of this position.
+    /// The profile does not match the selector at this index.
     Selector(u8),
-    /// The required skill of this position.
+    /// The profile does not have the required skill at this index, or its level is too low.
     Skill(u8),
     Channel,
 }
 
-/// Shared with the settings that it comes from.
+/// A reference-counted channel name that is cheap to clone.
 pub(super) type SharedChannel = Arc<crate::ids::Channel>;

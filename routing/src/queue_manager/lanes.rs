@@ -1,8 +1,9 @@
-//! How many wait in a queue, who has waited longest, and how many are before somebody, without a look at them all.
+//! Finds a queue's length, its oldest conversation and any conversation's position without a full scan.
 //!
-//! Whatever a queue's order, among the expedited, and among those of one priority, the older goes first. So a queue is kept in lanes,
-//! each by age; those of a lane that go before somebody are a prefix of it, which a search finds. A lane is a list of short sorted
-//! chunks: a search looks at O(log n) entries and adds up one length per [`CHUNK`] of those before.
+//! Under every queue order, conversations of the same priority are served oldest first, as are expedited ones. A queue
+//! is therefore split into *lanes*, one per priority and one for expedited conversations, each sorted by age. The
+//! entries that precede a given conversation form a prefix of each lane, which binary search finds. A lane is a list of
+//! short sorted chunks, so a search compares O(log n) entries and adds one length for each preceding chunk.
 
 use std::collections::VecDeque;
 
@@ -11,13 +12,13 @@ use crate::ids::Millis;
 use crate::limits::PRIORITIES;
 use crate::settings::Order;
 
-/// Entries of a chunk, at most: a chunk is moved in a few cache lines.
+/// The maximum number of entries in a chunk, which bounds the data moved by an insertion or removal.
 const CHUNK: usize = 256;
 
-/// Age and its tie.
+/// The time at which a conversation began to wait, and its arrival number as a tie-breaker.
 type Entry = (Millis, u64);
 
-/// Everybody in one queue who may be offered.
+/// The conversations that count toward positions in one queue, grouped by priority and sorted by age.
 #[derive(Debug, Default)]
 pub(super) struct Lanes {
     by_priority: [Lane; PRIORITIES],
@@ -44,7 +45,7 @@ impl Lanes {
             .min()
     }
 
-    /// How many go before this place, now.
+    /// Returns the number of conversations that precede `place` under `order` at `now_ms`.
     pub(super) fn ahead(&self, order: &Order, place: &OrderInput, now_ms: Millis) -> u64 {
         let standing = |place: &OrderInput| OrderKey::within(order, place).standing(order, now_ms);
         let mine = standing(place);
@@ -67,7 +68,7 @@ impl Lanes {
         }
     }
 
-    /// Each with what its entries have in common.
+    /// Iterates over the lanes, each with the priority and expedited flag that its entries share.
     fn all(&self) -> impl Iterator<Item = (&Lane, OrderInput)> {
         let place = |expedited, priority| OrderInput {
             expedited,
@@ -80,7 +81,7 @@ impl Lanes {
     }
 }
 
-/// Sorted chunks, none empty.
+/// A sorted list of entries, stored in nonempty chunks.
 #[derive(Debug, Default)]
 struct Lane {
     chunks: Vec<VecDeque<Entry>>,
@@ -90,7 +91,7 @@ struct Lane {
 impl Lane {
     fn insert(&mut self, entry: Entry) {
         self.len += 1;
-        // The newest comes last, as a rule.
+        // A new entry usually belongs at the end.
         let at = self.chunk_of(&entry);
         let Some(chunk) = self.chunks.get_mut(at) else {
             self.chunks.push(VecDeque::from([entry]));
@@ -111,7 +112,8 @@ impl Lane {
     }
 
     fn remove(&mut self, entry: Entry) {
-        // Who is served is among the oldest, as a rule: a walk from there touches less memory than a search.
+        // The removed entry is usually among the oldest, so a linear scan of the chunk touches less memory than a
+        // binary search.
         let at = self.chunk_of(&entry);
         if let Some(chunk) = self.chunks.get_mut(at)
             && let Some(place) = chunk.iter().position(|other| *other == entry)
@@ -128,13 +130,13 @@ impl Lane {
         self.chunks.first()?.front().copied()
     }
 
-    /// The first chunk that may hold it, or else the last.
+    /// Returns the index of the first chunk that could contain `entry`, or of the last chunk if there is none.
     fn chunk_of(&self, entry: &Entry) -> usize {
         self.chunks[..self.chunks.len().saturating_sub(1)]
             .partition_point(|chunk| chunk.back().is_some_and(|last| last < entry))
     }
 
-    /// How many, from the oldest on, `before` holds for.
+    /// Returns the number of leading entries for which `before` is true.
     fn prefix(&self, before: impl Fn(&Entry) -> bool) -> u64 {
         let at = self.chunks.partition_point(|chunk| chunk.back().is_some_and(&before));
         let whole: usize = self.chunks[..at].iter().map(VecDeque::len).sum();
@@ -168,9 +170,8 @@ mod tests {
     proptest! {
         #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(48) })]
 
-        /// Against a scan of everybody.
         #[test]
-        fn positions_are_those_of_a_scan(
+        fn positions_match_full_scan(
             order in order(),
             recent_arrivals in prop::collection::vec((prop::bool::weighted(0.1), 0..10u8, 0..1_000u64), 1..1_500),
             going in prop::collection::vec(any::<prop::sample::Index>(), 0..900),
@@ -201,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lane_in_order_of_time_fills_its_chunks() {
+    fn chronological_inserts_fill_chunks_completely() {
         let mut lane = Lane::default();
         (0..10 * CHUNK as u64).for_each(|n| lane.insert((n, n)));
         assert_eq!(lane.chunks.len(), 10);

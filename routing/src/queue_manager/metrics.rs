@@ -1,4 +1,4 @@
-//! What the metrics tell of queues: one pass over all agents and all that waits.
+//! Computes queue metrics in one pass over all agents and waiting conversations.
 
 use super::agent::{Agent, PresenceKind};
 use super::bits::BitSet;
@@ -25,7 +25,7 @@ impl Index {
             let figure = &mut figures[queue as usize];
             figure.depth[usize::from(waiting.priority.min(PRIORITY_MAX))] += 1;
             if waiting.awaits_opening {
-                continue; // has not begun to wait
+                continue; // the wait starts when the queue opens
             }
             let oldest = figure
                 .oldest_since_ms
@@ -67,7 +67,8 @@ impl Index {
         known
     }
 
-    /// Pools that can serve something that waits in one of these specs, constraints to single agents aside.
+    /// Returns the pools that can serve a waiting conversation of these specs, ignoring conversations reserved for a
+    /// preferred agent.
     fn wanted_pools(&self, specs: &std::collections::BTreeSet<u32>) -> BitSet {
         let mut wanted = BitSet::default();
         for &spec in specs {
@@ -81,13 +82,13 @@ impl Index {
     }
 }
 
-/// Conversations of its roomiest channel that an idle agent could take.
+/// Returns the largest number of conversations that an idle agent with this profile could take on any one channel.
 pub(super) fn slots(profile: &Profile) -> u32 {
     let most = (0..profile.channels().len()).map(|slot| slots_of(profile, slot));
     most.max().unwrap_or(0)
 }
 
-/// Conversations of one channel that an idle agent could take.
+/// Returns the number of conversations that an idle agent with this profile could take on the channel at `slot`.
 pub(super) fn slots_of(profile: &Profile, slot: usize) -> u32 {
     let shape = &profile.channels()[slot];
     let by_total = profile.pool_of(shape).checked_div(shape.cost).unwrap_or(u32::MAX);
@@ -95,7 +96,8 @@ pub(super) fn slots_of(profile: &Profile, slot: usize) -> u32 {
     if shape.exclusive { most.min(1) } else { most }
 }
 
-/// Conversations of its roomiest channel, among those asked for, that an agent could still take.
+/// Returns the largest number of additional conversations that an agent could take on any one channel selected by
+/// `asked`.
 fn free_slots(agent: &Agent, profile: &Profile, asked: impl Fn(usize) -> bool) -> u32 {
     let free = (profile.channels().iter().enumerate())
         .filter(|(slot, _)| agent.is_free(*slot) && asked(*slot))

@@ -1,8 +1,11 @@
-//! The order of a queue.
+//! The order of conversations within a queue.
 //!
-//! Strict priority, linear aging and deadlines give a key that never changes while a conversation waits: the smaller goes first.
-//! Accumulated priority does change, but only between priorities: within one, the older has more credit for ever. So classes of
-//! such a queue are of one priority each ([`band`]), are kept by age, and only their heads are compared at the moment of a decision
+//! Strict priority, linear aging and earliest deadline give each conversation a sort key that stays constant while it
+//! waits. The smallest key goes first.
+//!
+//! With accumulating priority, the order changes over time, but only between priorities. Within one priority, the older
+//! conversation always has more credit. Each class of such a queue therefore holds a single priority ([`band`]) and is
+//! sorted by age. Only the first conversations of the classes are compared when a decision is made
 //! ([`OrderKey::standing`]).
 
 use crate::ids::Millis;
@@ -10,7 +13,7 @@ use crate::known_bugs;
 use crate::limits::{PRIORITIES, PRIORITY_MAX};
 use crate::settings::{Order, QueueSettings};
 
-/// What of a conversation decides its place.
+/// The attributes of a conversation that determine its position in a queue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct OrderInput {
     pub(super) expedited: bool,
@@ -19,7 +22,7 @@ pub(super) struct OrderInput {
     pub(super) arrival: u64,
 }
 
-/// A place in the order.
+/// A conversation's sort key, which does not change over time. The smallest key goes first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct OrderKey {
     rank: u64,
@@ -27,18 +30,19 @@ pub(super) struct OrderKey {
     arrival: u64,
 }
 
-/// Expedited ones have rank 0, so that among them only age counts; all others are above this.
+/// The minimum rank of conversations that are not expedited. Expedited ones all have rank 0, so they are sorted by age
+/// alone.
 const ORDINARY: u64 = 1 << 63;
 
 impl OrderKey {
-    /// After everything.
+    /// A sentinel that sorts after every real key.
     pub(super) const LAST: Self = Self {
         rank: u64::MAX,
         since_ms: u64::MAX,
         arrival: u64::MAX,
     };
 
-    /// The place in a class of a queue of this order, targets [resolved].
+    /// Returns a conversation's sort key within its class. `order` must come from [`resolved`].
     pub(super) fn within(order: &Order, place: &OrderInput) -> Self {
         let below = u64::from(PRIORITY_MAX.saturating_sub(place.priority));
         let rank = match order {
@@ -48,7 +52,7 @@ impl OrderKey {
                 let target_ms = targets_ms[usize::from(place.priority.min(PRIORITY_MAX))];
                 ORDINARY | place.since_ms.saturating_add(target_ms).min(ORDINARY - 1)
             }
-            // since − priority × step, shifted by the highest priority so that it stays positive.
+            // Equivalent to since − priority × step, offset by the highest priority to stay positive.
             Order::LinearAging { step_ms } => {
                 ORDINARY
                     | place
@@ -57,7 +61,7 @@ impl OrderKey {
                         .min(ORDINARY - 1)
             }
         };
-        // A known bug, for the tests of the tests.
+        // An injected bug, used to verify that the tests detect it.
         let newest_first = known_bugs::put_in("queue_manager::newest_first");
         Self {
             rank,
@@ -70,16 +74,16 @@ impl OrderKey {
         }
     }
 
-    /// The place among the heads of several queues that one agent serves, whatever their orders: expedited, priority, age.
+    /// Returns the key for comparing conversations of different queues: expedited first, then by priority, then by age.
     pub(super) fn across(place: &OrderInput) -> Self {
         Self::within(&Order::StrictPriority, place)
     }
 
-    /// The place in the whole queue, now.
+    /// Returns the conversation's rank within its whole queue at `now_ms`.
     pub(super) fn standing(self, order: &Order, now_ms: Millis) -> QueueRank {
         let rank = match order {
             Order::AccumulatingPriority { rates } if self.rank != 0 => {
-                // Its classes' keys are those of strict priority.
+                // This order uses strict-priority keys, so the priority can be recovered from the rank.
                 let priority = u64::from(PRIORITY_MAX).saturating_sub(self.rank & (ORDINARY - 1));
                 let rate = rates.get(priority as usize).copied().unwrap_or(0);
                 let credit = u128::from(rate) * u128::from(now_ms.saturating_sub(self.since_ms));
@@ -95,7 +99,7 @@ impl OrderKey {
     }
 }
 
-/// A place in the whole queue at one moment: the smaller goes first.
+/// A conversation's rank within its queue at a given time. The smallest rank goes first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct QueueRank {
     rank: u128,
@@ -103,7 +107,7 @@ pub(super) struct QueueRank {
     arrival: u64,
 }
 
-/// The queue's order with its target in place of those that it leaves out.
+/// Returns the queue's order, with unset deadline targets replaced by the queue's SLA threshold.
 pub(super) fn resolved(settings: &QueueSettings) -> Order {
     match &settings.order {
         Order::EarliestDeadline { targets_ms } => {
@@ -117,22 +121,22 @@ pub(super) fn resolved(settings: &QueueSettings) -> Order {
     }
 }
 
-/// What of a conversation's place decides its class: its priority, where that decides how its place changes.
+/// Returns the priority if the queue order needs a separate class for each priority, or `None` otherwise.
 pub(super) fn band(order: &Order, priority: u8) -> Option<u8> {
     matches!(order, Order::AccumulatingPriority { .. }).then_some(priority)
 }
 
-/// Whether keys of classes in a queue of this order are comparable with those of other queues.
+/// Returns whether sort keys under this order can be compared directly with those of other queues.
 pub(super) fn is_common(order: &Order) -> bool {
     matches!(order, Order::StrictPriority)
 }
 
-/// What the order says in an explanation, when it is not the usual.
+/// Returns the description of a queue order that is used in routing explanations, or `None` if explanations omit it.
 pub(super) fn describe(order: &Order) -> Option<&'static str> {
     match order {
         Order::StrictPriority | Order::LinearAging { .. } => None,
-        Order::AccumulatingPriority { .. } => Some("most credit"),
-        Order::EarliestDeadline { .. } => Some("closest deadline"),
+        Order::AccumulatingPriority { .. } => Some("most accumulated priority credit"),
+        Order::EarliestDeadline { .. } => Some("earliest deadline"),
     }
 }
 
@@ -166,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn a_step_of_priority_is_worth_its_age_and_ties_go_to_the_older() {
+    fn linear_aging_trades_priority_for_age_and_breaks_ties_by_age() {
         let order = Order::LinearAging { step_ms: 100 };
         assert_eq!(
             sorted(&order, vec![place(false, 6, 1_101, 1), place(false, 5, 1_000, 2)]),
@@ -183,24 +187,24 @@ mod tests {
     }
 
     #[test]
-    fn credit_grows_with_age_by_the_rate_of_the_priority() {
+    fn credit_accumulates_at_priority_rate() {
         let mut rates = [1; PRIORITIES];
         rates[9] = 3;
         let order = Order::AccumulatingPriority { rates };
         let standing = |p: OrderInput, now_ms| OrderKey::within(&order, &p).standing(&order, now_ms);
         let (low, high) = (place(false, 2, 1_000, 1), place(false, 9, 1_200, 2));
-        // 3 × (now − 1200) exceeds now − 1000 from 1300 on; ties go to the older.
+        // 3 × (now − 1200) exceeds now − 1000 after 1300. The older conversation wins a tie.
         assert!(standing(low, 1_299) < standing(high, 1_299));
         assert!(standing(low, 1_300) < standing(high, 1_300));
         assert!(standing(low, 1_301) > standing(high, 1_301));
         assert!(standing(place(true, 0, 1_301, 3), 1_301) < standing(high, 1_301));
-        // A moment before it began to wait, and at the end of time.
+        // Edge cases: a time before the wait began, and the maximum time.
         assert!(standing(high, 0) > standing(high, 1_201));
         assert!(standing(high, u64::MAX) < standing(low, u64::MAX));
     }
 
     #[test]
-    fn deadlines_are_those_of_the_priority_or_else_the_queues() {
+    fn deadline_target_defaults_to_sla_threshold() {
         let mut settings = QueueSettings::named("q");
         settings.sla_threshold_ms = 500;
         let mut targets_ms = [0; PRIORITIES];
@@ -217,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn a_huge_step_does_not_wrap() {
+    fn huge_aging_step_does_not_overflow() {
         let order = Order::LinearAging { step_ms: u64::MAX };
         assert_eq!(
             sorted(

@@ -1,7 +1,7 @@
-//! Who comes, and how many of them go before somebody who waits already.
+//! Estimates how often new arrivals will overtake a waiting conversation.
 //!
-//! Arrivals are counted by priority over the last [`WINDOW_MS`] to [`2 × WINDOW_MS`](WINDOW_MS). This is known to one queue manager
-//! alone: estimates follow from it, decisions never do.
+//! Arrivals are counted by priority over the current and the previous window of [`WINDOW_MS`]. The counts are not
+//! replicated, so they affect only wait estimates and never routing decisions.
 
 use super::order::{OrderInput, OrderKey};
 use crate::ids::Millis;
@@ -9,10 +9,10 @@ use crate::limits::{PRIORITIES, PRIORITY_MAX};
 use crate::settings::Order;
 
 const WINDOW_MS: u64 = 5 * 60_000;
-/// Into so many parts a wait is cut, to see how long newcomers go before it.
+/// The number of points in a wait at which to test whether a new arrival would overtake the conversation.
 const PARTS: u64 = 4;
 
-/// Newcomers of one queue by priority.
+/// The number of arrivals in one queue by priority, for the current and the previous time window.
 #[derive(Debug, Default)]
 pub(super) struct RecentArrivals {
     since_ms: Millis,
@@ -24,7 +24,7 @@ impl RecentArrivals {
     pub(super) fn add(&mut self, priority: u8, now_ms: Millis) {
         let lasted_ms = now_ms.saturating_sub(self.since_ms);
         if lasted_ms >= WINDOW_MS {
-            // Who has not come for a window comes no more.
+            // Discard the counts if they are older than the previous window.
             let last = std::mem::take(&mut self.now);
             self.before = if lasted_ms < 2 * WINDOW_MS {
                 last
@@ -37,8 +37,8 @@ impl RecentArrivals {
         *count = count.saturating_add(1);
     }
 
-    /// Mean time between two newcomers who will go before somebody at `place`, should that one wait for `wait_ms` from now; 0: there
-    /// are none.
+    /// Returns the mean time between arrivals that would overtake the conversation at `place` if it waits another
+    /// `wait_ms`. Returns 0 if none are expected.
     pub(super) fn overtaken_ms(&self, order: &Order, place: &OrderInput, wait_ms: u64, now_ms: Millis) -> u64 {
         let lasted_ms = now_ms.saturating_sub(self.since_ms);
         if place.expedited || lasted_ms >= 2 * WINDOW_MS {
@@ -57,7 +57,7 @@ impl RecentArrivals {
             };
             u64::from(standing(&newcomer) < mine)
         };
-        // In parts of newcomers.
+        // The number of overtaking arrivals, scaled by `PARTS`.
         let count: u64 = (0..=PRIORITY_MAX)
             .map(|priority| {
                 let at = usize::from(priority);
@@ -69,7 +69,7 @@ impl RecentArrivals {
             })
             .sum();
         let known_ms = lasted_ms + if self.before == [0; PRIORITIES] { 0 } else { WINDOW_MS };
-        // One alone says nothing of the next.
+        // A single arrival is not enough to estimate a rate.
         match count {
             0..=PARTS => 0,
             _ => (known_ms * PARTS / count).max(1),
@@ -91,7 +91,7 @@ mod tests {
     }
 
     #[test]
-    fn only_those_count_who_go_before() {
+    fn only_overtaking_arrivals_are_counted() {
         let mut recent_arrivals = RecentArrivals::default();
         for n in 0..60 {
             recent_arrivals.add(9, n * 10_000);
@@ -102,7 +102,8 @@ mod tests {
         let near = |ms: u64| assert!(ms.abs_diff(10_000) < 500, "{ms}");
         near(between(&Order::StrictPriority, &place(5, 500_000), 1_000_000));
         assert_eq!(between(&Order::StrictPriority, &place(9, 500_000), 1_000_000), 0);
-        // Priority 9 is worth 400 s: it goes before who came 100 s ago for 300 s more.
+        // Priority 9 has a 400 s advantage over priority 5, so it overtakes a conversation that arrived 100 s ago for
+        // another 300 s.
         let aging = Order::LinearAging { step_ms: 100_000 };
         near(between(&aging, &place(5, 500_000), 100_000));
         near(between(&aging, &place(5, 500_000), 1_200_000) / 4);

@@ -1,8 +1,8 @@
-//! Decisions that are on their way, and what rests after a refusal.
+//! Tracks proposed decisions until their outcome is known, and the backoff after a failed offer.
 //!
-//! The events of an applied offer and its result arrive in either order. What it reserves is given back when the events have been
-//! seen (the offer *landed*: the pictures count it from then on), or when it is known that it never will. So a slot is never
-//! offered twice, and none is lost: each offer lands, is refused, is dropped, or is cleared up by a read barrier.
+//! The events of an applied offer and the result of its proposal can arrive in either order. A reservation is released
+//! once the events have been observed, because the agent's load then includes the offer, or once the offer is known to
+//! have failed. A read barrier releases any that remain. As a result, a slot is never offered twice and never leaks.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,22 +14,22 @@ use crate::command::Timer;
 use crate::ids::{AgentId, Channel, ConversationId, Millis};
 use crate::rejection::Rejection;
 
-/// First rest after a refusal; each further one in a row is twice as long, up to 2^8 times.
+/// The initial backoff after a failed offer. It doubles with each consecutive failure, up to 256 times this value.
 const BACKOFF_MS: u64 = 50;
 
-/// An offer that is on its way.
+/// An offer that has been decided but not yet observed in the replicated state.
 #[derive(Clone, Debug)]
 pub(super) struct PendingOffer {
     pub(super) conversation: ConversationId,
     pub(super) agent: AgentId,
-    /// To whom else; each has room reserved.
+    /// The other agents who receive the offer in parallel. Capacity is reserved for each of them.
     pub(super) others: Box<[AgentId]>,
     pub(super) channel: SharedChannel,
-    /// It comes of itself, and counts for their pace.
+    /// Whether the offer counts toward the agents' rate limits.
     pub(super) paced: bool,
-    /// The queue manager's count of events at the time of the decision.
+    /// The queue manager's event count at the time of the decision.
     pub(super) decided: u64,
-    /// Something of the conversation was heard since.
+    /// Whether an event that may affect the conversation has been observed since the decision.
     pub(super) heard: bool,
 }
 
@@ -39,16 +39,16 @@ impl PendingOffer {
     }
 }
 
-/// A decision that is on its way.
+/// A decision that has been proposed and is not yet resolved.
 #[derive(Clone, Debug)]
 pub(super) enum PendingDecision {
     Offer(PendingOffer),
     Fire(Timer),
-    /// The queue's handle, and the ring.
+    /// A change to a ring's sharing, as `(queue handle, ring)`.
     Share(u32, u8),
 }
 
-/// Who rests.
+/// The conversation or agent whose offers are delayed after a failure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum BackoffTarget {
     Conversation(ConversationId),
@@ -61,9 +61,10 @@ pub(super) struct PendingDecisions {
     all: Slab<PendingDecision>,
     handle_of: IdMap<DecisionId, u32>,
     offers: IdMap<ConversationId, DecisionId>,
-    /// Seen to be applied; given back before the next decision, when the whole entry has been observed.
+    /// Offers whose events have been observed. Their reservations are released before the next decision, when the whole
+    /// log entry has been observed.
     applied_ids: Vec<DecisionId>,
-    /// A barrier ends them: known to be applied, or not known at all.
+    /// Decisions with an applied or unknown outcome, which the next read barrier ends.
     awaiting_barrier: BTreeSet<DecisionId>,
     backoffs: BTreeMap<BackoffTarget, (u32, Millis)>,
     backoff_ends: BTreeSet<(Millis, BackoffTarget)>,
@@ -86,7 +87,7 @@ impl PendingDecisions {
         self.offers.contains_key(&conversation)
     }
 
-    /// Channels of the offers to an agent.
+    /// Returns the channel of each pending offer to an agent, and whether the offer counts toward the rate limit.
     pub(super) fn channels_of(&self, agent: AgentId) -> impl Iterator<Item = (&Channel, bool)> {
         self.all.iter().filter_map(move |(_, pending)| match pending {
             PendingDecision::Offer(offer) if offer.agents().any(|other| other == agent) => {
@@ -96,7 +97,7 @@ impl PendingDecisions {
         })
     }
 
-    /// Something of the conversation was heard.
+    /// Records that an event about the conversation was observed while its offer was pending.
     pub(super) fn mark_observed(&mut self, conversation: ConversationId) {
         if let Some(id) = self.offers.get(&conversation)
             && let Some(&handle) = self.handle_of.get(id)
@@ -106,7 +107,7 @@ impl PendingDecisions {
         }
     }
 
-    /// Something that concerns every conversation of a queue was heard.
+    /// Records that an event that may affect every pending offer was observed, such as a change to a queue.
     pub(super) fn mark_all_observed(&mut self) {
         for pending in self.all.values_mut() {
             if let PendingDecision::Offer(offer) = pending {
@@ -115,8 +116,8 @@ impl PendingDecisions {
         }
     }
 
-    /// The conversation was offered or assigned to the agent: if it was to others too, to those who could have it still, all in
-    /// one entry.
+    /// Records that the conversation was offered or assigned to the agent. One agent's event confirms a parallel offer,
+    /// because it is applied in a single log entry.
     pub(super) fn mark_applied(&mut self, conversation: ConversationId, agent: AgentId) {
         if let Some(id) = self.offers.get(&conversation)
             && let Some(PendingDecision::Offer(offer)) = self.get(*id)
@@ -138,7 +139,7 @@ impl PendingDecisions {
         self.handle_of.get(&id).map(|&handle| &self.all[handle])
     }
 
-    /// Ends a decision.
+    /// Removes a pending decision and returns it. The caller must release its reservations.
     pub(super) fn remove(&mut self, id: DecisionId) -> Option<PendingDecision> {
         let pending = self.all.remove(self.handle_of.remove(&id)?)?;
         if let PendingDecision::Offer(offer) = &pending {
@@ -154,7 +155,8 @@ impl PendingDecisions {
         }
     }
 
-    /// From when an offer was refused until something is heard of who rests, or the rest ends.
+    /// Starts an exponential backoff for the target. It lasts until it expires or an event about the target is
+    /// observed.
     pub(super) fn back_off(&mut self, who: BackoffTarget, now_ms: Millis) {
         let (count, until_ms) = self.backoffs.get(&who).copied().unwrap_or((0, 0));
         self.backoff_ends.remove(&(until_ms, who));
@@ -163,14 +165,14 @@ impl PendingDecisions {
         self.backoff_ends.insert((until_ms, who));
     }
 
-    /// Something was heard.
+    /// Cancels the target's backoff and resets its failure count.
     pub(super) fn end_backoff(&mut self, who: BackoffTarget) {
         if let Some((_, until_ms)) = self.backoffs.remove(&who) {
             self.backoff_ends.remove(&(until_ms, who));
         }
     }
 
-    /// The next whose rest has ended. The count of refusals in a row goes on.
+    /// Removes and returns the next target whose backoff has expired. Its count of consecutive failures is retained.
     pub(super) fn take_backoff_ended(&mut self, now_ms: Millis) -> Option<BackoffTarget> {
         let &(until_ms, who) = self.backoff_ends.first().filter(|(until_ms, _)| *until_ms <= now_ms)?;
         self.backoff_ends.remove(&(until_ms, who));
@@ -182,8 +184,10 @@ impl PendingDecisions {
     }
 }
 
-/// Who has to rest after an offer came to nothing; nobody: it may be tried again at once, with somebody else or later. `unheard`
-/// are those of its agents of whom nothing was heard since.
+/// Returns the conversation or agents that must back off after an offer failed. If the result is empty, matching can
+/// retry immediately.
+///
+/// `unheard` lists the offer's agents that have not been updated since the decision.
 pub(super) fn backs_off_after(
     offer: &PendingOffer,
     unheard: &[AgentId],
@@ -191,7 +195,7 @@ pub(super) fn backs_off_after(
 ) -> Vec<BackoffTarget> {
     let conversation = BackoffTarget::Conversation(offer.conversation);
     match result {
-        // The log is full: a moment's rest.
+        // The proposer is overloaded, so retry after a delay.
         DecisionOutcome::NotProposed => vec![conversation],
         DecisionOutcome::Rejected(
             Rejection::NoCapacity { .. } | Rejection::WrongPresence { .. } | Rejection::UnknownAgent(_),

@@ -1,4 +1,4 @@
-//! Pools: the free agents of a profile for one of its channels.
+//! Pools, which hold the free agents of one profile for one channel.
 
 use std::collections::BTreeSet;
 
@@ -8,13 +8,13 @@ use super::slab::Slab;
 use super::slowdown::Slowdown;
 use crate::ids::{AgentId, Millis};
 
-/// The free agents of one profile for one channel, in each order that a queue of the profile needs.
+/// The free agents of one profile for one channel, sorted in each order that the profile's queues need.
 #[derive(Debug, Default)]
 pub(super) struct Pool {
     pub(super) profile: u32,
-    /// Position of the channel in the profile.
+    /// The position of the channel in the profile.
     pub(super) slot: u8,
-    /// Classes that it can serve.
+    /// The classes that this pool can serve.
     pub(super) row: BitSet,
     pub(super) by_idle: BTreeSet<(Millis, AgentId, u32)>,
     pub(super) by_load: Option<BTreeSet<(u32, Millis, AgentId, u32)>>,
@@ -63,7 +63,7 @@ impl Pool {
         }
     }
 
-    /// Whether both keys are the same place in all of its orders.
+    /// Returns whether both keys sort identically in all of the pool's orders.
     pub(super) fn same_place(&self, a: FreeKey, b: FreeKey) -> bool {
         a.idle_since_ms == b.idle_since_ms
             && (a.used == b.used || self.by_load.is_none())
@@ -72,23 +72,24 @@ impl Pool {
     }
 }
 
-/// Pools whose rows are united, by neighbouring handles.
+/// The number of consecutive pool handles whose rows are cached as one union.
 const GROUP: usize = 16;
 
-/// What groups of pools can serve. A burst asks again and again about nearly the same pools.
+/// A cache of the classes that groups of pools can serve. A burst of decisions queries nearly the same pools
+/// repeatedly.
 #[derive(Debug, Default)]
 pub(super) struct Unions {
-    /// Which of the group's pools, as bits, and their rows in one.
+    /// For each group, a bit mask of the included pools and the union of their rows.
     groups: Vec<(u64, BitSet)>,
 }
 
 impl Unions {
-    /// From here on rows may change.
+    /// Clears the cache. Must be called before any pool's row changes.
     pub(super) fn invalidate(&mut self) {
         self.groups.clear();
     }
 
-    /// Adds what any of these pools can serve to `classes`.
+    /// Adds to `classes` every class that a pool in `these` can serve.
     pub(super) fn add_rows(&mut self, these: &BitSet, pools: &Slab<Pool>, classes: &mut BitSet) {
         self.groups
             .resize_with(these.word_count() * 64 / GROUP, Default::default);
@@ -103,12 +104,12 @@ impl Unions {
     }
 }
 
-/// Where a free agent stands in the sets of its pools.
+/// The values by which a free agent is sorted in a pool.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct FreeKey {
     pub(super) used: u32,
     pub(super) idle_since_ms: Millis,
-    /// Handled today (nothing when that count is of an earlier day), with what is on its way.
+    /// The number of conversations assigned to the agent today, including pending offers.
     pub(super) today: u32,
     pub(super) slowdown: Slowdown,
 }

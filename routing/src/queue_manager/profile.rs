@@ -1,4 +1,4 @@
-//! Profiles: agents who can do the same.
+//! Profiles, which group agents who are interchangeable for routing.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +9,7 @@ use crate::command::Value;
 use crate::ids::{Channel, QueueId, SkillName};
 use crate::settings::{AgentSettings, BOT, Membership, OTHER_CHANNEL, Rings};
 
-/// What makes agents interchangeable.
+/// The settings that define a profile. Agents with equal keys are eligible for the same conversations.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct ProfileKey {
     skills: Vec<(SkillName, u8)>,
@@ -20,10 +20,10 @@ pub(super) struct ProfileKey {
     attributes: BTreeMap<String, Value>,
 }
 
-/// A channel of a profile's capacity.
+/// A profile's capacity settings for one channel.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct ChannelShape {
-    /// `None`: all text channels that the profile does not list. They share the last slot.
+    /// The channel, or `None` for all text channels that the profile does not list. Those share the last slot.
     pub(super) channel: Option<Channel>,
     pub(super) concurrent_max: u16,
     pub(super) cost: u32,
@@ -67,7 +67,7 @@ impl ProfileKey {
 pub(super) struct Profile {
     pub(super) key: ProfileKey,
     pub(super) queues: Vec<u32>,
-    /// By position of the channel in the key.
+    /// The profile's pool handles, indexed by the channel's position in the key.
     pub(super) pools: Vec<u32>,
     pub(super) members: BTreeSet<u32>,
     pub(super) agents: u32,
@@ -83,7 +83,7 @@ impl Profile {
         self.key.total
     }
 
-    /// Units of the pool that a channel draws on.
+    /// Returns the size, in units, of the capacity that the channel draws on, either interruptible or total.
     pub(super) fn pool_of(&self, shape: &ChannelShape) -> u32 {
         match shape.interruptible {
             true => self.key.interruptible,
@@ -114,7 +114,8 @@ impl Profile {
             .map_or(0, |at| self.key.skills[at].1)
     }
 
-    /// How this profile, one of the spec's queue, stands to the spec. `rings` are those that serve it.
+    /// Computes this profile's compatibility with a spec of one of its queues. `rings` are the rings that are open for
+    /// the spec.
     pub(super) fn relation(&self, handle: u32, spec: &SpecKey, queue: QueueId, rings: Rings) -> Relation {
         let in_ring = self
             .membership(queue)

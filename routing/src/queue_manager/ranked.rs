@@ -1,9 +1,10 @@
-//! An ordered set that knows places: who is the n-th, and how many come up to a given one.
+//! An order-statistic set, which can find the n-th element and the rank of a value.
 
-/// A chunk that grows beyond this is cut in two. A change moves at most so many; a place is found by a walk over the chunks.
+/// The size above which a chunk is split in two. An update moves at most this many elements, and a rank query walks the
+/// list of chunks.
 const CHUNK_MAX: usize = 256;
 
-/// A set in chunks, each ascending, none empty.
+/// A sorted set with lookup by rank, stored in nonempty sorted chunks.
 #[derive(Clone, Debug)]
 pub(super) struct Ranked<T> {
     chunks: Vec<Vec<T>>,
@@ -57,7 +58,7 @@ impl<T: Ord + Copy> Ranked<T> {
         None
     }
 
-    /// How many are up to `value`, itself counted.
+    /// Returns the number of elements that are less than or equal to `value`.
     pub(super) fn count_up_to(&self, value: &T) -> usize {
         let at = self.chunk_of(value);
         let before: usize = self.chunks[..at].iter().map(Vec::len).sum();
@@ -72,7 +73,8 @@ impl<T: Ord + Copy> Ranked<T> {
         self.chunks.iter().flatten()
     }
 
-    /// The first chunk that does not end before `value`.
+    /// Returns the index of the first chunk whose last element is at least `value`, or the number of chunks if there is
+    /// none.
     fn chunk_of(&self, value: &T) -> usize {
         self.chunks
             .partition_point(|chunk| chunk.last().is_some_and(|last| last < value))
@@ -94,13 +96,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn places_are_those_of_a_sorted_set() {
+    fn ranks_match_btree_set() {
         let (mut ranked, mut plain) = (Ranked::default(), BTreeSet::new());
         let mut number = 1_u32;
         for step in 0..6_000 {
             number = number.wrapping_mul(1_664_525).wrapping_add(1_013_904_223);
             let value = (number >> 8) % 1_500;
-            // It grows, then shrinks to nothing.
+            // The set grows for the first half of the steps, then shrinks until it is empty.
             if step < 3_000 && !number.is_multiple_of(4) {
                 ranked.insert(value);
                 plain.insert(value);

@@ -1,7 +1,8 @@
-//! Agents who are lent to a queue while a rule holds.
+//! Ring sharing, which lends additional agents to a queue while a condition holds.
 //!
-//! A ring is shared as soon as its rule holds, and kept for at least [`RING_SHARED_AT_LEAST_MS`], so that what flickers does not flap.
-//! Estimates for the rule leave out the agents who are lent: else lending them would end what they were lent for.
+//! A ring is shared as soon as its rule holds, and stays shared for at least [`RING_SHARED_AT_LEAST_MS`] to prevent
+//! flapping. Wait estimates for a rule exclude the shared agents. Otherwise, sharing a ring would immediately clear the
+//! condition that triggered it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,22 +13,22 @@ use crate::ids::{Millis, QueueId};
 use crate::limits::{RING_SHARED_AT_LEAST_MS, SERVICE_LEVEL_SAMPLE_MIN};
 use crate::settings::{QueueSettings, RingOpens, ShareRule};
 
-/// How long nothing is proposed again after a refusal.
+/// The delay before a failed change to a ring is proposed again.
 const REJECTION_BACKOFF_MS: u64 = 1_000;
 
-/// A ring, by its queue's handle and its tier.
+/// Identifies a ring as `(queue handle, tier)`.
 type RingKey = (u32, u8);
 
-/// What is known of a ring beyond the pictures.
+/// The queue manager's local state for one conditional ring.
 #[derive(Clone, Copy, Debug, Default)]
 struct RingState {
-    /// Since when it is shared.
+    /// The time at which the ring became shared, or `None` if it is not shared.
     since_ms: Option<Millis>,
     proposed: Option<(DecisionId, bool)>,
     not_before_ms: Millis,
 }
 
-/// A ring should be shared from now on, or no longer.
+/// A decision to start or stop sharing a ring with a queue.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Share {
     pub(super) queue: QueueId,
@@ -37,7 +38,7 @@ pub(super) struct Share {
     pub(super) why: String,
 }
 
-/// Which rings should be shared, and when to look again.
+/// Tracks the state of conditional rings and when to evaluate each queue's rules next.
 #[derive(Debug, Default)]
 pub(super) struct Sharing {
     rings: BTreeMap<RingKey, RingState>,
@@ -45,7 +46,7 @@ pub(super) struct Sharing {
     wake_of: BTreeMap<u32, Millis>,
 }
 
-/// Rings with a rule, by tier from 1.
+/// Returns the queue's conditional rings as `(tier, rule)`. Tiers start at 1.
 pub(super) fn rules(settings: &QueueSettings) -> Vec<(u8, ShareRule)> {
     let numbered = (1..).zip(&settings.rings);
     numbered
@@ -57,7 +58,8 @@ pub(super) fn rules(settings: &QueueSettings) -> Vec<(u8, ShareRule)> {
 }
 
 impl Sharing {
-    /// The next ring to share, or to share no longer. It is looked at again once [`Self::propose`] has been told.
+    /// Returns the next ring to share or stop sharing. The same change is returned until it is passed to
+    /// [`Self::propose`].
     pub(super) fn next(&mut self, index: &mut Index, now_ms: Millis) -> Option<Share> {
         while let Some(&(due_ms, queue)) = self.wakes.first()
             && due_ms <= now_ms
@@ -96,7 +98,7 @@ impl Sharing {
             let known = self.rings.entry((handle, ring)).or_default();
             let shared = queue.shared_rings >> ring & 1 == 1;
             known.since_ms = shared.then(|| known.since_ms.unwrap_or(now_ms));
-            // Who waits for the opening needs nobody before.
+            // Do not start sharing a ring while the queue is closed.
             if known.proposed.is_some() || (!shared && !queue.open) {
                 continue;
             }
@@ -125,17 +127,17 @@ impl Sharing {
         None
     }
 
-    /// It is on its way.
+    /// Records that the change is being proposed as decision `id`.
     pub(super) fn propose(&mut self, id: DecisionId, share: &Share) {
         self.rings.entry((share.handle, share.ring)).or_default().proposed = Some((id, share.shared));
     }
 
-    /// Shared by an earlier queue manager.
+    /// Restores the time at which a ring became shared, from the replicated state.
     pub(super) fn restore(&mut self, handle: u32, ring: u8, since_ms: Millis) {
         self.rings.entry((handle, ring)).or_default().since_ms = Some(since_ms);
     }
 
-    /// A queue's picture came: which proposals it settles, and since when its rings are shared.
+    /// Updates a queue's rings from a committed event, and returns the pending decisions that the event confirms.
     pub(super) fn mark_observed(&mut self, handle: u32, shared_rings: u8, now_ms: Millis) -> Vec<DecisionId> {
         let mut settled = Vec::new();
         for (&(_, ring), known) in self.rings.range_mut((handle, 0)..=(handle, u8::MAX)) {
@@ -151,7 +153,7 @@ impl Sharing {
         settled
     }
 
-    /// The proposal came to nothing; looked at again after a moment (`refused`), or at once.
+    /// Discards a pending proposal so that the ring is evaluated again, after a backoff if `refused` is true.
     pub(super) fn invalidate(&mut self, key: RingKey, id: DecisionId, refused: bool, now_ms: Millis) {
         if let Some(known) = self.rings.get_mut(&key)
             && known.proposed.is_some_and(|(proposed, _)| proposed == id)
@@ -165,7 +167,8 @@ impl Sharing {
 }
 
 impl Index {
-    /// Whether a rule holds, in words, and when time alone will make it hold.
+    /// Evaluates a sharing rule. Returns whether it holds, a readable reason, and the time at which it will start to
+    /// hold if nothing else changes.
     fn holds(&self, handle: u32, rule: ShareRule, now_ms: Millis) -> (bool, String, Option<Millis>) {
         let queue = &self.queues[handle as usize];
         let length = queue.lanes.len();
@@ -178,7 +181,11 @@ impl Index {
                 let holds = length > u64::from(most);
                 (
                     holds,
-                    said(holds, format!("{length} wait"), format!("more than {most}")),
+                    said(
+                        holds,
+                        format!("the queue length is {length}"),
+                        format!("more than {most}"),
+                    ),
                     None,
                 )
             }
@@ -187,7 +194,7 @@ impl Index {
                 let wait_ms = oldest_ms.map_or(0, |since_ms| now_ms.saturating_sub(since_ms));
                 let holds = oldest_ms.is_some() && wait_ms > most_ms;
                 let later_ms = oldest_ms.map(|since_ms| since_ms.saturating_add(most_ms).saturating_add(1));
-                let is = format!("the oldest has waited {wait_ms} ms");
+                let is = format!("the longest wait is {wait_ms} ms");
                 (
                     holds,
                     said(holds, is, format!("above {most_ms} ms")),
@@ -198,8 +205,8 @@ impl Index {
                 let (within, offered) = (queue.rates.recent_within, queue.rates.recent_offered);
                 let enough = offered >= SERVICE_LEVEL_SAMPLE_MIN;
                 let holds = enough && u64::from(within) * 100 < u64::from(percent) * u64::from(offered);
-                let is = format!("{within} of {offered} within the target");
-                (holds, said(holds, is, format!("below {percent} %")), None)
+                let is = format!("{within} of {offered} answered within the SLA threshold");
+                (holds, said(holds, is, format!("below {percent}%")), None)
             }
             ShareRule::EstimatedWaitAboveMs(most_ms) => {
                 let facts = self.facts_for_newcomer(handle, queue.rings_unshared);
@@ -207,9 +214,9 @@ impl Index {
                 let nobody = facts.slots_milli == 0 && length > 0;
                 let holds = nobody || estimate.is_some_and(|estimate| estimate.p50_ms > most_ms);
                 let is = match estimate {
-                    _ if nobody => format!("{length} wait for nobody"),
-                    Some(estimate) => format!("a wait of {} ms is estimated", estimate.p50_ms),
-                    None => "no wait is estimated".to_owned(),
+                    _ if nobody => format!("the wait is unbounded ({length} waiting, no available agents)"),
+                    Some(estimate) => format!("the estimated wait is {} ms", estimate.p50_ms),
+                    None => "the wait cannot be estimated".to_owned(),
                 };
                 (holds, said(holds, is, format!("above {most_ms} ms")), None)
             }

@@ -1,11 +1,11 @@
-//! Dense handles: small numbers that index rows, columns and heads. The order of handles decides nothing.
+//! A slab allocator. Its dense integer handles index bit sets and vectors, and their order never affects a decision.
 
 use std::ops::{Index, IndexMut};
 
-/// No handle.
+/// The sentinel for a missing handle.
 pub(super) const NONE: u32 = u32::MAX;
 
-/// Values by handle; handles of removed values are used again.
+/// A collection of values addressed by integer handles. The handles of removed values are reused.
 #[derive(Debug)]
 pub(super) struct Slab<T> {
     values: Vec<Option<T>>,
@@ -55,14 +55,14 @@ impl<T> Slab<T> {
     }
 }
 
-/// Handles are only made by `insert` and dropped with their value, so a missing one is a fault of this module's users.
+/// Indexing panics if the handle's value has been removed, which indicates a bug in the caller.
 impl<T> Index<u32> for Slab<T> {
     type Output = T;
 
     fn index(&self, handle: u32) -> &T {
         self.values[handle as usize]
             .as_ref()
-            .expect("a handle outlived its value")
+            .expect("slab handle was used after its value was removed")
     }
 }
 
@@ -70,6 +70,6 @@ impl<T> IndexMut<u32> for Slab<T> {
     fn index_mut(&mut self, handle: u32) -> &mut T {
         self.values[handle as usize]
             .as_mut()
-            .expect("a handle outlived its value")
+            .expect("slab handle was used after its value was removed")
     }
 }

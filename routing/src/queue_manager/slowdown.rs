@@ -1,30 +1,33 @@
-//! By how much one more conversation slows an agent's others down.
+//! The cost of giving an agent one more conversation, for the least-slowdown assignment method.
 //!
-//! An agent who has k at once and takes h(k) for each spends k × h(k) of waiting customers' time on them; one more adds
-//! (k + 1) × h(k + 1) − k × h(k). Whoever adds least is chosen. h is what was observed of this agent at each level
-//! ([`HandleTimes`]); a level that was not observed counts as the nearest observed one below it, else above. Of an agent of whom
-//! nothing is known every further conversation counts with the queue's mean handling time, so that among such agents the one
-//! with fewest is chosen, and they stand neither before nor behind all others.
+//! Let h(k) be an agent's mean handle time with k concurrent conversations ([`HandleTimes`]). Those conversations take
+//! k × h(k) of customer time in total, so one more adds (k + 1) × h(k + 1) − k × h(k). The agent with the smallest
+//! increase is chosen.
+//!
+//! A concurrency level without observations uses the nearest observed level below it, or else above it. For an agent
+//! without any observations, the increase is the queue's mean handle time. Such agents rank as average, and the one
+//! with the fewest conversations goes first.
 
 use crate::ids::Millis;
 use crate::view::{HandleTimes, SPEED_LEVELS};
 
-/// Slowdowns may be negative (observations vary); keys are not: this is no slowdown.
+/// The key that represents zero added time. Keys are unsigned, but the added time can be negative because observations
+/// vary.
 const ZERO: u64 = 1 << 62;
 
-/// Where an agent stands; the smaller is the better.
+/// An agent's sort key for the least-slowdown assignment method, where smaller is better.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Slowdown {
-    /// Anything is known of their speed.
+    /// Whether any handle times have been observed for the agent.
     pub(super) observed: bool,
-    /// As a key; 0 where nothing was observed.
+    /// The added time in milliseconds, offset by [`ZERO`], or 0 if nothing has been observed.
     pub(super) part: u64,
-    /// Conversations at once.
+    /// The agent's number of concurrent conversations.
     pub(super) held: u32,
 }
 
 impl Slowdown {
-    /// All of whom nothing is known are before this, all others are not.
+    /// The smallest key of an agent with observations. All agents without observations sort before it.
     pub(super) const FIRST_OBSERVED: Self = Self {
         observed: true,
         part: 0,
@@ -45,12 +48,13 @@ impl Slowdown {
     }
 }
 
-/// What an agent of whom nothing is known stands with.
+/// Returns the key for an agent without observations, based on the queue's mean handle time.
 pub(super) fn unobserved(queue_handle_ms: Millis) -> u64 {
     key(i128::from(queue_handle_ms))
 }
 
-/// Milliseconds behind a key; 0 behind none.
+/// Converts a key back to the added time in milliseconds. Returns 0 for the key 0, which means that nothing was
+/// observed.
 pub(super) fn added_ms(part: u64) -> i64 {
     if part == 0 {
         return 0;
@@ -86,29 +90,29 @@ mod tests {
     }
 
     #[test]
-    fn one_more_adds_its_own_time_and_the_delay_of_the_others() {
+    fn added_time_includes_delay_to_other_conversations() {
         let known = speeds(&[100, 120, 150]);
         assert_eq!(added(&known, 0), 100);
         assert_eq!(added(&known, 1), 140);
         assert_eq!(added(&known, 2), 210);
-        // Level 4 was not observed: as level 3.
+        // Level 4 has no observations, so level 3 is used.
         assert_eq!(added(&known, 3), 150);
         assert_eq!(added(&known, 100), 150);
     }
 
     #[test]
-    fn a_gap_takes_the_nearest_below_else_above() {
+    fn unobserved_level_uses_nearest_lower_then_higher_level() {
         let gaps = speeds(&[0, 80, 0, 200]);
         assert_eq!(added(&gaps, 0), 80);
         assert_eq!(added(&gaps, 1), 80);
         assert_eq!(added(&gaps, 2), 80);
         assert_eq!(added(&gaps, 3), 4 * 200 - 3 * 80);
-        // Faster with two than with one.
+        // This agent is faster with two conversations than with one.
         assert_eq!(added(&speeds(&[300, 100]), 1), -100);
     }
 
     #[test]
-    fn who_is_not_known_counts_with_the_queues_time() {
+    fn unobserved_agent_uses_queue_handle_time() {
         let unknown = Slowdown::of(&HandleTimes::default(), 3);
         assert!(!unknown.observed && unknown.held == 3);
         assert_eq!(added_ms(unobserved(250)), 250);

@@ -1,4 +1,5 @@
-//! Agents, in profiles of those who can do the same; each profile has a pool of free ones for each of its channels.
+//! Maintains the agent side of the index: profiles of interchangeable agents, and each profile's pool of free agents
+//! per channel.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -13,12 +14,14 @@ use crate::known_bugs;
 use crate::settings::{AgentSettings, AssignmentMethod};
 use crate::view::Supply;
 
-/// Profiles without agents that are kept beyond the number of those with some.
+/// The number of empty profiles to retain, in addition to half of all profiles, before they are swept.
 const EMPTY_PROFILES_KEPT: usize = 64;
 
 impl Index {
-    /// An agent's picture changed. `reserved` names the channels of the offers to them that are on their way, and whether each counts
-    /// for their pace; it is only asked when their capacity took a new shape.
+    /// Adds or updates an agent. `changed` is the queue manager's current event count.
+    ///
+    /// `reserved` yields the channel of each pending offer to the agent, and whether it counts toward the rate limit.
+    /// It is called only if the agent is new or changes profile.
     pub(super) fn put_supply<'a, I>(&mut self, supply: &Supply, changed: u64, reserved: impl FnOnce() -> I)
     where
         I: Iterator<Item = (&'a Channel, bool)>,
@@ -78,14 +81,14 @@ impl Index {
         }
     }
 
-    /// The agent is no more.
+    /// Removes a deleted agent from the index.
     pub(super) fn end_supply(&mut self, id: AgentId) {
         if let Some(&handle) = self.agent_of.get(&id) {
             self.remove_agent(handle);
         }
     }
 
-    /// Counts, or stops counting, an offer that is on its way.
+    /// Reserves an agent's capacity for a pending offer if `on` is true, and releases it otherwise.
     pub(super) fn reserve(&mut self, id: AgentId, channel: &Channel, paced: bool, on: bool) {
         if let Some(&handle) = self.agent_of.get(&id) {
             self.count_reserved(handle, channel, paced, on);
@@ -112,7 +115,7 @@ impl Index {
         }
     }
 
-    /// Time has passed, and some agents' pace allows more.
+    /// Advances the time, and returns agents to their pools if their rate limit or warm-up now allows an offer.
     pub(super) fn advance(&mut self, now_ms: Millis) {
         self.now_ms = now_ms;
         while let Some(&(until_ms, id)) = self.paces.first()
@@ -126,7 +129,7 @@ impl Index {
         }
     }
 
-    /// When the first pace allows more.
+    /// Returns the earliest time at which a rate limit or warm-up stops blocking an agent.
     pub(super) fn next_pace_ms(&self) -> Option<Millis> {
         self.paces
             .first()
@@ -163,7 +166,8 @@ impl Index {
         }
     }
 
-    /// Unchanged settings are the same allocation; changed ones may still be of the same shape.
+    /// Returns whether `settings` map to the agent's current profile, and stores them if so. Unchanged settings are
+    /// detected by pointer equality.
     fn same_profile(&mut self, handle: u32, settings: &Arc<AgentSettings>) -> bool {
         let agent = &mut self.agents[handle];
         if Arc::ptr_eq(&agent.settings, settings) {
@@ -227,7 +231,7 @@ impl Index {
         }
     }
 
-    /// Brings the pools up to what the agent's picture and reservations say.
+    /// Updates the agent's entries in the pools to match their presence, load and reservations.
     fn refresh(&mut self, handle: u32) {
         let agent = &mut self.agents[handle];
         let profile = &self.profiles[agent.profile];
@@ -306,7 +310,8 @@ impl Index {
         }
     }
 
-    /// How many of a channel fit, up to `most`. As if each were reserved and all given back, but the pools' sets are left alone.
+    /// Returns how many more conversations on the channel the agent can take, up to `most`. Equivalent to reserving and
+    /// then releasing each one, but does not modify the pools' sorted sets.
     pub(super) fn fitting(&mut self, handle: u32, channel: &Channel, paced: bool, most: usize) -> usize {
         let Agent {
             id,
@@ -326,7 +331,7 @@ impl Index {
             count += 1;
         }
         (0..count).for_each(|_| self.count_reserved(handle, channel, paced, false));
-        // What is hopeful afterwards tells where the next batch ends.
+        // Update the candidate classes as real reservations would, because they determine where the next batch ends.
         let filled = || Members {
             bits: u64::from(free & !free_left),
             base: 0,
@@ -384,7 +389,7 @@ impl Index {
         handle
     }
 
-    /// Gives the pools of a profile the orders that its queues' choices need, and no others.
+    /// Rebuilds the sorted sets of a profile's pools, with only those that its queues' assignment methods need.
     pub(super) fn reorder_pools(&mut self, handle: u32) {
         let profile = &self.profiles[handle];
         let needs = |choice| {
@@ -416,7 +421,7 @@ impl Index {
         }
     }
 
-    /// A new day, or days that begin at other times: counts of earlier ones are 0. A look at every agent, once a day.
+    /// Sets the start of the current day. If it changed, visits every agent to reset the counts of earlier days.
     pub(super) fn put_today(&mut self, today_ms: Millis) {
         if self.today_ms != today_ms {
             self.today_ms = today_ms;
@@ -425,7 +430,7 @@ impl Index {
         }
     }
 
-    /// Forgets every profile that has no agent.
+    /// Removes all profiles that have no agents.
     pub(super) fn sweep_profiles(&mut self) {
         for handle in std::mem::take(&mut self.empty_profiles) {
             let Some(profile) = self.profiles.remove(handle) else {

@@ -1,4 +1,4 @@
-//! Deadlines that the state has set, and which of them have been proposed.
+//! Tracks the timers in the replicated state, and which of them have been proposed for firing.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,27 +6,28 @@ use super::DecisionId;
 use crate::command::{Due, Timer};
 use crate::ids::Millis;
 
-/// How long a fired timer rests that was refused for a cause that time alone does not cure.
+/// The delay before a timer is proposed again after an unexpected failure.
 const REJECTION_BACKOFF_MS: u64 = 1_000;
 
 #[derive(Clone, Copy, Debug)]
 struct Entry {
-    /// As the state set it.
+    /// The due time recorded in the replicated state.
     due_ms: Millis,
-    /// When it is proposed: the same, or later after a refusal.
+    /// The time at which to propose the timer. Equals `due_ms` unless an earlier proposal failed.
     next_ms: Millis,
     proposed: Option<DecisionId>,
 }
 
-/// All deadlines of a tenant.
+/// All timers of one tenant, ordered by when they should fire.
 #[derive(Debug, Default)]
 pub(super) struct Timers {
     entries: BTreeMap<Timer, Entry>,
-    /// Those that are not proposed.
+    /// The timers without a pending proposal.
     ready: BTreeSet<FiringOrder>,
 }
 
-/// When a deadline is proposed. Of several at once the hours come first: what they open or close decides what the others mean.
+/// The sort key for firing timers. Among simultaneous timers, business-hours changes fire first, because they affect
+/// how the others are handled.
 type FiringOrder = (Millis, bool, Timer);
 
 fn turn(at_ms: Millis, timer: Timer) -> FiringOrder {
@@ -34,7 +35,7 @@ fn turn(at_ms: Millis, timer: Timer) -> FiringOrder {
 }
 
 impl Timers {
-    /// Set, or set anew; a proposal that is under way for the old one decides nothing any more.
+    /// Sets or reschedules a timer. The outcome of any pending proposal for its previous due time is ignored.
     pub(super) fn set(&mut self, due: Due) {
         self.clear(due.timer);
         self.entries.insert(
@@ -54,7 +55,7 @@ impl Timers {
         }
     }
 
-    /// The first that is due and not proposed; from now on it is proposed under `id`.
+    /// Returns the earliest due timer that has no pending proposal, and marks it as proposed by decision `id`.
     pub(super) fn propose_due(&mut self, now_ms: Millis, id: DecisionId) -> Option<Timer> {
         self.ready.first().filter(|(next_ms, ..)| *next_ms <= now_ms)?;
         let (.., timer) = self.ready.pop_first()?;
@@ -68,14 +69,14 @@ impl Timers {
         self.ready.first().map(|(next_ms, ..)| *next_ms)
     }
 
-    /// The state knows of no such deadline.
+    /// Removes a timer that no longer exists in the replicated state, unless it was rescheduled after decision `id`.
     pub(super) fn invalidate(&mut self, timer: Timer, id: DecisionId) {
         if self.entries.get(&timer).is_some_and(|entry| entry.proposed == Some(id)) {
             self.clear(timer);
         }
     }
 
-    /// The proposal came to nothing: again, at once or later.
+    /// Schedules a timer to be proposed again at `at_ms`, unless it was rescheduled after decision `id`.
     pub(super) fn again(&mut self, timer: Timer, id: DecisionId, at_ms: Millis) {
         if let Some(entry) = self.entries.get_mut(&timer).filter(|entry| entry.proposed == Some(id)) {
             entry.proposed = None;
@@ -84,12 +85,12 @@ impl Timers {
         }
     }
 
-    /// Refused for an unforeseen cause.
+    /// Schedules a retry with backoff after the timer's proposal failed unexpectedly.
     pub(super) fn back_off(&mut self, timer: Timer, id: DecisionId, now_ms: Millis) {
         self.again(timer, id, now_ms.saturating_add(REJECTION_BACKOFF_MS));
     }
 
-    /// When it is due, as the state set it.
+    /// Returns the timer's due time in the replicated state, or `None` if the timer is not set.
     pub(super) fn due_ms(&self, timer: Timer) -> Option<Millis> {
         self.entries.get(&timer).map(|entry| entry.due_ms)
     }

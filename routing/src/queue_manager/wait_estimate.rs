@@ -1,26 +1,29 @@
-//! How long a conversation will wait until it is offered, as a median and a ninth decile.
+//! Estimates the median and 90th percentile of a conversation's wait.
 //!
-//! From its place, from who is there, and from what has been observed of service and patience; never from the place alone. With s
-//! busy slots, each served at rate µ, and n ahead of it who give up at rate θ each, the next departure comes at rate sµ + nθ, the one
-//! after it at sµ + (n − 1)θ, …, and the last, which is its own turn, at sµ: the wait is a sum of independent exponential stages
-//! (Whitt 1999, "Predicting queueing delays", Management Science 45, section 4). Mean and variance of that sum are sums of 1/rate and
-//! 1/rate². Its quantiles are those of the gamma distribution of the same mean and variance, by the cube-root approximation of
-//! Wilson and Hilferty (1931, "The distribution of chi-square", PNAS 17), which is within 2 % here, where the variance is never above
-//! the square of the mean.
+//! The estimate uses the conversation's position, the current staffing, and the observed handle times and customer
+//! patience. Suppose that s busy slots each finish at rate µ, and that n conversations ahead each abandon at rate θ.
+//! Departures then occur at rates sµ + nθ, sµ + (n − 1)θ, …, sµ, so the wait is a sum of independent exponential stages
+//! (Whitt 1999, "Predicting queueing delays", Management Science 45, section 4). Its mean and variance are the sums of
+//! 1/rate and 1/rate².
 //!
-//! Beside departures it knows what the queue manager knows of the moment:
+//! The quantiles come from the gamma distribution with the same mean and variance, using the cube-root approximation of
+//! Wilson and Hilferty (1931, "The distribution of chi-square", PNAS 17). The approximation is within 2% as long as the
+//! variance does not exceed the square of the mean.
 //!
-//! - Who will come and go before it ([`super::overtaking`]): at rate λ they take as many departures, so that each stage is one of rate
-//!   sµ + nθ − λ, and varies as a busy period does.
-//! - Who has declined it, and when they may be asked again; whom it waits for alone, and until when: up to that moment the wait is that
-//!   for the agents who are left, after it that for all ([`first_or_later`]).
-//! - Whose pace allows nothing more, and when it will: a known moment, not a stage.
-//! - How long agents take to answer an offer.
+//! The model also accounts for:
 //!
-//! There is no estimate while the conversation waits for its queue to open, or beyond [`limits::ESTIMATE_MAX_MS`].
+//! - Later arrivals that overtake the conversation at rate λ ([`super::overtaking`]). Each stage then has rate sµ + nθ
+//!   − λ and the variance of a busy period.
+//! - Excluded and preferred agents. Until the exclusion or preference ends, only the permitted agents count
+//!   ([`first_or_later`]).
+//! - Agents who are blocked by a rate limit or warm-up. They become free at a known time rather than after a random
+//!   stage.
+//! - The time that agents take to accept an offer.
 //!
-//! What it takes for granted: service goes on as it was observed, and agents stay.
-//! All in integers: stages in 2⁻²⁰ ms, ratios in 2⁻³², rates in 2⁻⁶⁴ per ms.
+//! There is no estimate while the conversation waits for its queue to open, or beyond [`limits::ESTIMATE_MAX_MS`]. The
+//! model assumes that service rates and staffing stay the same.
+//!
+//! All arithmetic is fixed-point, with stages in units of 2⁻²⁰ ms, ratios in 2⁻³² and rates in 2⁻⁶⁴ per ms.
 
 use super::agent::PresenceKind;
 use super::index::Index;
@@ -34,45 +37,50 @@ use crate::ids::{AgentId, Channel, ConversationId, Millis};
 use crate::limits::{self, PRIORITY_MAX};
 use crate::settings::{Classification, Rings};
 
-/// Fraction bits of a stage's mean.
+/// The number of fractional bits in a stage's mean duration.
 const STAGE_BITS: u32 = 20;
-/// Fraction bits of a ratio.
+/// The number of fractional bits in a ratio.
 const RATIO_BITS: u32 = 32;
-/// 0.9-quantile of the normal distribution, 1.2815515655, in 2⁻³².
+/// The 0.9 quantile of the standard normal distribution, 1.2815515655, in units of 2⁻³².
 const Z90: u128 = 5_504_222_062;
-/// Stages are added one by one up to here, and then in blocks that grow with the place (midpoint rule: an error below 10⁻⁴).
+/// The number of stages that are summed individually. Later stages are summed in growing blocks by the midpoint rule,
+/// with an error below 10⁻⁴.
 const BLOCK_FROM: u64 = 64;
-/// Beyond so many different demands in one queue, all of them count as rivals for the same agents.
+/// The number of distinct requirement sets in a queue above which all conversations are assumed to compete for the same
+/// agents.
 const SPECS_MAX: usize = 64;
-/// Fraction bits of a rate per millisecond.
+/// The number of fractional bits in a rate per millisecond.
 const RATE_BITS: u32 = 64;
-/// Of a stage's variance over the square of its mean: beyond this the quantiles would be far off.
+/// The cap on a stage's variance divided by its squared mean. Above it, the quantile approximation would be inaccurate.
 const SPREAD_MAX: u128 = 3;
-/// Openings of agents whose pace allows nothing now that are looked at; what stands further behind is extrapolated.
+/// The maximum number of upcoming offer times to consider for rate-limited agents. Positions further back are
+/// extrapolated.
 const OPENINGS_MAX: usize = 64;
-/// Longest stage that is told apart from for ever.
+/// The cap on a stage's mean duration, in fixed-point milliseconds.
 const STAGE_MAX: u128 = (limits::DURATION_MAX_MS as u128) << STAGE_BITS;
 
-/// What the wait of one place follows from.
+/// The inputs of the wait estimate for one position in a queue.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct EstimateInput {
-    /// Before it, for the same agents.
+    /// The number of conversations ahead that compete for the same agents.
     pub(super) ahead: u64,
-    /// Slots that serve it, in thousandths: a slot that serves other queues too counts in part.
+    /// The number of agent slots that can serve the conversation, in thousandths. A slot shared with other queues
+    /// counts partially.
     pub(super) slots_milli: u64,
-    /// Agents with a slot to spare.
+    /// The number of eligible agents with spare capacity.
     pub(super) free: u64,
-    /// Mean time that a conversation takes a slot; 0: not observed.
+    /// The mean time for which a conversation occupies a slot, or 0 if there are no observations.
     pub(super) handle_ms: u64,
-    /// Mean patience; 0: nobody was seen to give up.
+    /// The mean time until a customer abandons the queue, or 0 if no abandonment was observed.
     pub(super) patience_ms: u64,
-    /// Mean time between two who come later and go before it; 0: nobody does.
+    /// The mean time between later arrivals that overtake the conversation, or 0 if there are none.
     pub(super) overtaken_ms: u64,
-    /// Mean time that agents take to answer an offer.
+    /// The mean time that agents take to accept an offer.
     pub(super) answer_ms: u64,
 }
 
-/// `None`: nobody is there, or nothing has been observed.
+/// Estimates the wait. Returns `None` if no slots can serve the conversation, or if it must wait for a slot and no
+/// handle times have been observed.
 pub(super) fn wait(facts: &EstimateInput) -> Option<WaitEstimate> {
     if facts.slots_milli == 0 {
         return None;
@@ -96,18 +104,19 @@ pub(super) fn wait(facts: &EstimateInput) -> Option<WaitEstimate> {
     Some(quantiles(mean, variance))
 }
 
-/// Mean and variance of the stage in the middle of `block` stages from the one with `from` ahead.
+/// Returns the mean and variance of the middle stage in a block of `block` stages. The block's first stage has `from`
+/// conversations ahead.
 fn stage(facts: &EstimateInput, from: u64, block: u64) -> (u128, u128) {
     let per_ms = |times: u128, ms: u128| (times << RATE_BITS).checked_div(ms).unwrap_or(0);
     let served = per_ms(facts.slots_milli.into(), 1_000 * u128::from(facts.handle_ms));
-    // Twice the number ahead, so that the middle of a block is whole.
+    // Double the number ahead so that the block's midpoint is an integer.
     let give_up = per_ms((2 * from + block - 1).into(), 2 * u128::from(facts.patience_ms));
     let gone = served + give_up;
-    // Those who come before it are served at the latest some day: they never take all.
+    // Cap overtaking at 95% of departures so that the wait stays finite.
     let overtaken = per_ms(1, facts.overtaken_ms.into()).min(gone / 20 * 19);
     let mean = (1 << (RATE_BITS + STAGE_BITS)) / (gone - overtaken).max(1);
     let mean = mean.min(STAGE_MAX);
-    // A busy period's: (µ + λ) / (µ − λ)³.
+    // The variance of a busy period is (µ + λ) / (µ − λ)³.
     let spread = ((gone + overtaken) >> 32) * 1_024 / ((gone - overtaken) >> 32).max(1);
     (mean, mean * mean / 1_024 * spread.min(SPREAD_MAX * 1_024))
 }
@@ -117,7 +126,8 @@ fn is_plausible(estimate: &WaitEstimate) -> bool {
     estimate.p90_ms <= limits::ESTIMATE_MAX_MS
 }
 
-/// Up to a moment the wait is `first`, after it one that begins anew as `later`.
+/// Combines two estimates. Each quantile comes from `first` if it is at most `for_ms`, and is otherwise `for_ms` plus
+/// the quantile of `later`.
 fn first_or_later(
     first: Option<WaitEstimate>,
     for_ms: Option<u64>,
@@ -136,7 +146,8 @@ fn first_or_later(
     })
 }
 
-/// Median and ninth decile of the gamma distribution of this mean and variance (variance ≤ 3 mean²).
+/// Returns the median and 90th percentile of the gamma distribution with this mean and variance. Requires variance ≤ 3
+/// × mean².
 fn quantiles(mean: u128, variance: u128) -> WaitEstimate {
     let (mut short, mut square) = (mean, variance);
     while short >= 1 << 46 {
@@ -157,18 +168,19 @@ fn quantiles(mean: u128, variance: u128) -> WaitEstimate {
     }
 }
 
-/// Who serves a demand.
+/// The agent capacity that can serve a waiting conversation.
 #[derive(Default)]
 struct Staffing {
-    /// In thousandths, of agents whose pace allows more.
+    /// The slots of agents who are not blocked by a rate limit or warm-up, in thousandths.
     slots_milli: u64,
     free: u64,
-    /// When the others may be offered one more each, ascending, at most [`OPENINGS_MAX`].
+    /// The times at which blocked agents can receive further offers, in ascending order. At most [`OPENINGS_MAX`]
+    /// entries.
     openings_ms: Vec<Millis>,
 }
 
 impl Index {
-    /// Until somebody has it, from now on.
+    /// Estimates how much longer a conversation will wait until an agent takes it.
     pub(super) fn estimate(
         &self,
         conversation: ConversationId,
@@ -255,7 +267,8 @@ impl Index {
         queue.profiles.iter().filter_map(able).collect()
     }
 
-    /// What the wait of a newcomer until an offer follows from, nobody overtaking.
+    /// Returns the estimate inputs for a new conversation at the end of the queue, ignoring overtaking and the time to
+    /// accept an offer.
     pub(super) fn facts_for_newcomer(&self, handle: u32, rings: Rings) -> EstimateInput {
         let staff = self.staff(handle, &self.serving_newcomers(handle, rings), &[]);
         let queue = &self.queues[handle as usize];
@@ -269,7 +282,7 @@ impl Index {
         }
     }
 
-    /// Profiles that serve a queue, each with its roomiest channel.
+    /// Returns the queue's profiles in the open `rings`, each with the position of its highest-capacity channel.
     fn serving_newcomers(&self, handle: u32, rings: Rings) -> Vec<(u32, usize)> {
         let queue = &self.queues[handle as usize];
         let roomiest = |&handle: &u32| {
@@ -319,7 +332,7 @@ impl Index {
         first_or_later(estimate, Some(opens_ms), Some(at_once))
     }
 
-    /// Until one agent has room.
+    /// Estimates the wait until a specific agent has capacity and accepts the conversation.
     fn wait_for_one(&self, spec: &Spec, agent: AgentId) -> Option<WaitEstimate> {
         let agent = &self.agents[*self.agent_of.get(&agent)?];
         let profile = &self.profiles[agent.profile];
@@ -335,7 +348,8 @@ impl Index {
         })
     }
 
-    /// Of the available agents of these profiles, each with a channel's position.
+    /// Sums the capacity of the available agents in `served`, a list of `(profile, channel position)`, except for the
+    /// agents in `without`.
     fn staff(&self, queue: u32, served: &[(u32, usize)], without: &[AgentId]) -> Staffing {
         let mut staff = Staffing::default();
         for &(handle, slot) in served {
@@ -374,8 +388,8 @@ impl Index {
         staff
     }
 
-    /// What this queue has of the slots of so many agents of a profile: they serve each of their queues in proportion to what waits
-    /// there.
+    /// Returns the queue's share, in thousandths of a slot, of `agents` agents with `slots` slots each. A profile's
+    /// capacity is divided among its queues in proportion to their lengths.
     fn share(&self, profile: &Profile, queue: u32, agents: u32, slots: u32) -> u64 {
         let all = 1_000 * u64::from(agents) * u64::from(slots);
         if profile.queues.len() == 1 {
@@ -392,7 +406,8 @@ impl Index {
         all * here / (here + others)
     }
 
-    /// Of those ahead in the queue, those who need the same agents, as far as shares tell.
+    /// Estimates how many of the `ahead` conversations compete for the same agents, from the queue's mix of
+    /// requirements.
     fn rivals(&self, spec: &Spec, ahead: u64) -> u64 {
         let specs = &self.queues[spec.key.queue as usize].specs;
         if specs.len() == 1 || specs.len() > SPECS_MAX || ahead == 0 {
@@ -409,7 +424,7 @@ impl Index {
             all += members;
             rivals += members * u64::from(other.row.meets(&spec.row));
         }
-        // Rounded up.
+        // Round up.
         (ahead * rivals).div_ceil(all.max(1))
     }
 
@@ -419,16 +434,17 @@ impl Index {
         }
     }
 
-    /// What has begun to wait since the last time, and has not been offered at once, gets the estimate that it will be measured by.
+    /// Records an initial wait estimate for each new conversation, to be compared with its actual wait. Also updates
+    /// each queue's mean time to accept an offer.
     pub(super) fn remember_estimates(&mut self, now_ms: Millis, explained: bool, timers: &Timers) {
-        // Who was answered waits for somebody else, if ever again.
+        // Discard the estimates of assigned conversations. If one is queued again, that is a new wait.
         for (conversation, accepted_ms) in std::mem::take(&mut self.answered) {
             let (Some((_, queue, offered_ms)), Some(at_ms)) = (self.estimates.take(conversation), accepted_ms) else {
                 continue;
             };
             let answer_ms = &mut self.queues[queue as usize].answer_ms;
             *answer_ms = match (at_ms.saturating_sub(offered_ms), *answer_ms) {
-                // Nobody was asked.
+                // The offer was accepted automatically.
                 (0, mean_ms) => mean_ms,
                 (took_ms, 0) => took_ms,
                 (took_ms, mean_ms) => (mean_ms * 7 + took_ms + 4) / 8,
@@ -446,7 +462,7 @@ impl Index {
     }
 }
 
-/// Of a time of this mean that varies as an exponential one does.
+/// Returns the median and 90th percentile of an exponential distribution with the given mean.
 pub(super) fn quantiles_of(mean_ms: u64) -> WaitEstimate {
     let mean = u128::from(mean_ms) << STAGE_BITS;
     quantiles(mean, mean * mean)
@@ -467,45 +483,52 @@ mod tests {
     }
 
     fn near(is: u64, wanted: u64, permille: u64) {
-        assert!(is.abs_diff(wanted) * 1_000 <= wanted * permille, "{is} is not {wanted}");
+        assert!(
+            is.abs_diff(wanted) * 1_000 <= wanted * permille,
+            "expected about {wanted}, got {is}"
+        );
     }
 
     #[test]
-    fn the_head_of_the_queue_waits_for_one_departure() {
-        // Exponential with mean 10 s: median 6931 ms, ninth decile 23026 ms.
-        let next = wait(&facts(0, 6, 60_000, 0)).expect("observed");
+    fn first_in_queue_waits_for_one_departure() {
+        // An exponential distribution with a mean of 10 s has a median of 6931 ms and a 90th percentile of 23026 ms.
+        let next = wait(&facts(0, 6, 60_000, 0)).expect("an estimate should be available");
         near(next.p50_ms, 6_931, 15);
         near(next.p90_ms, 23_026, 12);
     }
 
     #[test]
-    fn without_impatience_it_is_an_erlang_distribution() {
-        // 10 stages of 1 s: median 9.669 s, ninth decile 14.206 s.
-        let tenth = wait(&facts(9, 60, 60_000, 0)).expect("observed");
+    fn wait_without_abandonment_is_erlang_distributed() {
+        // Ten stages of 1 s have a median of 9.669 s and a 90th percentile of 14.206 s.
+        let tenth = wait(&facts(9, 60, 60_000, 0)).expect("an estimate should be available");
         near(tenth.p50_ms, 9_669, 2);
         near(tenth.p90_ms, 14_206, 2);
     }
 
     #[test]
-    fn who_gives_up_shortens_the_wait_of_those_behind() {
+    fn abandonment_shortens_wait() {
         // Rates 1/s + k × 0.1/s, k = 0..=9: mean 7.1877 s, variance 5.8047 s².
-        let tenth = wait(&facts(9, 60, 60_000, 10_000)).expect("observed");
-        let patient = wait(&facts(9, 60, 60_000, 0)).expect("observed");
+        let tenth = wait(&facts(9, 60, 60_000, 10_000)).expect("an estimate should be available");
+        let patient = wait(&facts(9, 60, 60_000, 0)).expect("an estimate should be available");
         assert!(tenth.p90_ms < patient.p90_ms);
         near(tenth.p50_ms, 6_920, 10);
         near(tenth.p90_ms, 10_390, 15);
     }
 
     #[test]
-    fn blocks_of_stages_add_up_as_single_ones_do() {
+    fn block_sum_matches_sum_of_individual_stages() {
         let crowd = facts(100_000, 60, 60_000, 30_000);
         // Stages of 1,000 ms / (1 + k / 30), added up in millionths.
         let mean_ms = (0..=100_000u64).map(|k| 30_000_000_000 / (30 + k)).sum::<u64>() / 1_000_000;
-        near(wait(&crowd).expect("observed").p50_ms, mean_ms, 5);
+        near(
+            wait(&crowd).expect("an estimate should be available").p50_ms,
+            mean_ms,
+            5,
+        );
     }
 
     #[test]
-    fn nothing_is_said_of_what_nobody_serves_or_knows_and_free_slots_mean_now() {
+    fn estimate_needs_agents_and_handle_times_unless_a_slot_is_free() {
         assert_eq!(wait(&facts(3, 0, 60_000, 0)), None);
         assert_eq!(wait(&facts(3, 2, 0, 0)), None);
         let free = EstimateInput {
@@ -516,8 +539,8 @@ mod tests {
     }
 
     #[test]
-    fn who_goes_before_makes_each_stage_a_busy_period() {
-        // µ = 1/10 s, λ = 1/20 s: 20 s in the mean.
+    fn overtaking_makes_each_stage_a_busy_period() {
+        // With µ = 1/10 s and λ = 1/20 s, the mean is 20 s.
         let overtaken = EstimateInput {
             overtaken_ms: 20_000,
             ..facts(0, 6, 60_000, 0)
@@ -525,7 +548,7 @@ mod tests {
         let (mean, variance) = stage(&overtaken, 0, 1);
         near((mean >> STAGE_BITS) as u64, 20_000, 1);
         near((variance / mean) as u64 >> STAGE_BITS, 60_000, 2);
-        // More than can be served: long, and not for ever.
+        // If arrivals exceed the service rate, the wait is long but finite.
         let flooded = EstimateInput {
             overtaken_ms: 1,
             ..overtaken
@@ -534,7 +557,7 @@ mod tests {
     }
 
     #[test]
-    fn up_to_a_moment_for_some_and_then_for_all() {
+    fn later_estimate_applies_after_cutoff() {
         let of = |p50_ms, p90_ms| Some(WaitEstimate { p50_ms, p90_ms });
         assert_eq!(first_or_later(of(5, 30), Some(20), of(1, 2)), of(5, 22));
         assert_eq!(first_or_later(None, Some(20), of(0, 0)), of(20, 20));
@@ -543,7 +566,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_largest_does_not_overflow() {
+    fn maximum_inputs_do_not_overflow() {
         let most = EstimateInput {
             ahead: limits::CONVERSATIONS_MAX as u64,
             slots_milli: 1,
@@ -551,7 +574,7 @@ mod tests {
             patience_ms: limits::DURATION_MAX_MS,
             ..EstimateInput::default()
         };
-        let long = wait(&most).expect("observed");
+        let long = wait(&most).expect("an estimate should be available");
         assert!(long.p90_ms >= long.p50_ms && long.p50_ms > limits::DURATION_MAX_MS);
     }
 }

@@ -1,4 +1,5 @@
-//! Conversations that wait, in classes of those that ask for the same.
+//! Maintains the conversation side of the index: waiting conversations, grouped into classes with identical
+//! requirements.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -14,41 +15,44 @@ use crate::limits::ESTIMATES_KEPT;
 use crate::settings::{Order, Requirement, Selector};
 use crate::view::Demand;
 
-/// Empty classes that are kept beyond the number of filled ones: what empties and fills again costs nothing.
+/// The number of empty classes to retain, in addition to half of all classes, before they are swept. Retaining them
+/// avoids rebuilding classes that soon fill again.
 const EMPTY_CLASSES_KEPT: usize = 256;
 
-/// A conversation that waits. Kept small: there may be a million.
+/// A waiting conversation. The struct is compact because there can be a million of them.
 #[derive(Debug)]
 pub(super) struct Waiting {
     pub(super) conversation: ConversationId,
     pub(super) since_ms: Millis,
     pub(super) arrival: u64,
     pub(super) class: u32,
-    /// Of it so far.
+    /// The number of times that the conversation has been offered.
     pub(super) offers: u32,
     pub(super) priority: u8,
     pub(super) expedited: bool,
-    /// The customer is gone.
+    /// Whether the conversation is on hold because the customer has disconnected.
     pub(super) held: bool,
-    /// Came while its queue was closed: has a place, and is not offered before that opens.
+    /// Whether the conversation arrived outside business hours. It has a position but is not offered until the queue
+    /// opens.
     pub(super) awaits_opening: bool,
-    /// The handle of whoever was preferred and could not come in time.
+    /// The handle of a preferred agent who was skipped because they could not be available in time, or [`NONE`].
     pub(super) skipped_agent: u32,
-    /// An offer of it is on its way.
+    /// Whether an offer of the conversation has been proposed and is still pending.
     pub(super) proposed: bool,
-    /// An offer of it was refused, and nothing has been heard since.
+    /// Whether offers are delayed because one failed and the conversation has not been updated since.
     pub(super) in_backoff: bool,
-    /// What was estimated when it began to wait.
+    /// The estimate made when the conversation began to wait.
     pub(super) remembered: RecordedEstimate,
 }
 
-/// An estimate that is kept to be measured by. Kept small: there may be a million.
+/// A conversation's initial wait estimate, stored compactly for comparison with its actual wait.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum RecordedEstimate {
-    /// It began to wait before this queue manager did, or nothing could be said.
+    /// No estimate was possible, or the conversation began to wait before this queue manager started.
     #[default]
     Nothing,
-    /// It has just come: not estimated yet. Who is offered at once waits for nothing.
+    /// The conversation has just arrived and has no estimate yet. If it is offered immediately, its estimate is only
+    /// the time to accept an offer.
     New,
     Estimate {
         p50_ms: u32,
@@ -79,10 +83,11 @@ impl RecordedEstimate {
     }
 }
 
-/// What was estimated, in which queue, and since when it is offered.
+/// An initial estimate, the queue's handle, and the time at which the conversation was offered.
 type StoredEstimate = (RecordedEstimate, u32, Millis);
 
-/// Estimates of conversations that are offered, at most [`ESTIMATES_KEPT`], the oldest making room.
+/// The initial estimates of offered conversations. Holds at most [`ESTIMATES_KEPT`] entries and evicts the oldest
+/// first.
 #[derive(Debug, Default)]
 pub(super) struct StoredEstimates {
     by_conversation: IdMap<ConversationId, (u64, StoredEstimate)>,
@@ -106,7 +111,7 @@ impl StoredEstimates {
         }
     }
 
-    /// It waits again, or (for what it is forgotten) will not.
+    /// Removes and returns a conversation's estimate, when the conversation returns to the queue or is assigned.
     pub(super) fn take(&mut self, conversation: ConversationId) -> Option<StoredEstimate> {
         self.by_conversation.remove(&conversation).map(|(_, kept)| kept)
     }
@@ -126,22 +131,22 @@ impl Waiting {
         self.has_place() && !self.awaits_opening
     }
 
-    /// Whether it counts for the places of others.
+    /// Returns whether the conversation counts toward the queue positions of others.
     fn has_place(&self) -> bool {
         !self.held && !self.proposed && !self.in_backoff
     }
 }
 
-/// What conversations ask of an agent.
+/// The requirements that a conversation places on an agent. Conversations with equal keys share a spec.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct SpecKey {
     pub(super) queue: u32,
     pub(super) channel: SharedChannel,
     pub(super) required: Arc<[Requirement]>,
     pub(super) preferred: Arc<[Requirement]>,
-    /// What the agent must be; sorted.
+    /// The conditions on the agent's attributes, sorted.
     pub(super) selectors: Arc<[Selector]>,
-    /// Opened for it, as bits; what serves everybody of the queue is not in it.
+    /// A bit mask of the rings opened for this conversation. Excludes rings that are open to the whole queue.
     pub(super) rings: u8,
 }
 
@@ -149,35 +154,36 @@ pub(super) struct SpecKey {
 pub(super) struct Spec {
     pub(super) key: SpecKey,
     pub(super) classes: Vec<u32>,
-    /// Every profile of the queue, by handle.
+    /// The spec's compatibility with every profile of its queue, sorted by profile handle.
     pub(super) relations: Vec<Relation>,
-    /// Pools that can serve it.
+    /// The pools that can serve this spec.
     pub(super) row: BitSet,
 }
 
-/// Conversations of a spec that may be offered to the same agents. Most are of a class without constraint.
+/// Identifies a class: conversations with the same spec that can be offered to the same agents. Most conversations have
+/// no preferred or excluded agents.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct ClassKey {
     pub(super) spec: u32,
-    /// Whom it waits for alone.
+    /// The preferred agent for whom the conversations are reserved, if any.
     pub(super) only: Option<AgentId>,
-    /// Who declined it or let it time out; sorted.
+    /// The agents who are temporarily excluded, for example after declining an offer. Sorted by ID.
     pub(super) excluded: Box<[AgentId]>,
-    /// In a queue whose order needs classes of one priority each.
+    /// The priority of the conversations, if the queue's order needs a separate class for each priority.
     pub(super) band: Option<u8>,
 }
 
 #[derive(Debug)]
 pub(super) struct Class {
     pub(super) key: ClassKey,
-    /// All of it, held ones too.
+    /// The number of conversations in the class, including those that cannot be offered now.
     pub(super) members: u32,
-    /// Those that may be offered.
+    /// The conversations that can be offered now, as `(sort key, handle)`.
     pub(super) order: BTreeSet<(OrderKey, u32)>,
 }
 
 impl Index {
-    /// A conversation waits, or something of its waiting changed.
+    /// Adds or updates a waiting conversation. `proposed` is whether it has a pending offer.
     pub(super) fn put_demand(&mut self, demand: &Demand, proposed: bool) {
         let class = self.class(demand);
         let slot = match self.waiting_of.get(&demand.conversation) {
@@ -237,7 +243,7 @@ impl Index {
         self.enlist(slot);
     }
 
-    /// Takes all of a queue out of their classes, to be put into others by [`Self::join_bands`].
+    /// Removes all of a queue's conversations from their classes, and returns their handles for [`Self::join_bands`].
     pub(super) fn leave_bands(&mut self, queue: u32) -> Vec<u32> {
         let slots = self.waiting.iter();
         let slots: Vec<u32> = slots
@@ -251,7 +257,7 @@ impl Index {
         slots
     }
 
-    /// Puts them into the classes that the queue's new order asks for.
+    /// Adds the conversations to the classes that their queue's new order requires.
     pub(super) fn join_bands(&mut self, slots: Vec<u32>) {
         for slot in slots {
             let waiting = &self.waiting[slot];
@@ -264,7 +270,7 @@ impl Index {
         }
     }
 
-    /// It waits no longer.
+    /// Removes a conversation that is no longer waiting, and saves its initial estimate in case it returns.
     pub(super) fn end_demand(&mut self, conversation: ConversationId) {
         let Some(slot) = self.waiting_of.remove(&conversation) else {
             return;
@@ -281,7 +287,7 @@ impl Index {
         }
     }
 
-    /// Changes what keeps a conversation from being offered.
+    /// Applies `change` to the flags that prevent a conversation from being offered, and updates the index to match.
     pub(super) fn withhold(&mut self, conversation: ConversationId, change: impl FnOnce(&mut Waiting)) {
         if let Some(&slot) = self.waiting_of.get(&conversation) {
             self.delist(slot);
@@ -303,7 +309,7 @@ impl Index {
         &self.queues[self.queue_of_class[class as usize] as usize].order
     }
 
-    /// Puts a conversation into its class's order, if it may be offered.
+    /// Adds a conversation to its queue's positions and, if it can be offered, to its class's order.
     pub(super) fn enlist(&mut self, slot: u32) {
         let waiting = &self.waiting[slot];
         if waiting.has_place() {
@@ -326,7 +332,7 @@ impl Index {
         self.fresh_classes.insert(class);
     }
 
-    /// What its queue counts.
+    /// Adds a conversation to its queue's count and lanes if `on` is true, and removes it otherwise.
     fn list(&mut self, slot: u32, on: bool) {
         let waiting = &self.waiting[slot];
         let handle = self.queue_of_class[waiting.class as usize];
@@ -342,7 +348,7 @@ impl Index {
         self.touch(handle);
     }
 
-    /// Takes it out of the order, if it is there.
+    /// Removes a conversation from its queue's positions and its class's order, if it is in them.
     pub(super) fn delist(&mut self, slot: u32) {
         let waiting = &self.waiting[slot];
         if waiting.has_place() {
@@ -358,7 +364,7 @@ impl Index {
         self.renew_head(handle);
     }
 
-    /// Takes the first out of a class's order.
+    /// Removes the first conversation from a class's order.
     pub(super) fn pop_head(&mut self, handle: u32) {
         if let Some((_, slot)) = self.classes[handle].order.pop_first() {
             self.list(slot, false);
@@ -376,7 +382,7 @@ impl Index {
         }
     }
 
-    /// The queue's order changed.
+    /// Sorts a class again after its queue's order changed.
     pub(super) fn reorder_class(&mut self, handle: u32) {
         let order = self.order_of(handle).clone();
         if order::is_common(&order) {
@@ -464,7 +470,7 @@ impl Index {
         spec
     }
 
-    /// Forgets every class that is empty, and the specs that have no class left.
+    /// Removes all empty classes, and the specs that have no classes left.
     pub(super) fn sweep_classes(&mut self) {
         for handle in std::mem::take(&mut self.empty_classes) {
             let Some(class) = self.classes.remove(handle) else {

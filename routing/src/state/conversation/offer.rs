@@ -297,7 +297,8 @@ fn explain_first(d: &mut Draft<'_>, id: ConversationId, agent: AgentId, of: usiz
         why.best = vec![(agent, 0)];
     }
     let before = if why.tie_break.is_empty() { "" } else { "; " };
-    why.tie_break.push_str(&format!("{before}the first of {of} to accept"));
+    why.tie_break
+        .push_str(&format!("{before}first of {of} agents to accept"));
     row.notes.explanation = Some(Arc::new(why));
     Ok(())
 }
@@ -565,7 +566,7 @@ pub(crate) fn pull(d: &mut Draft<'_>, id: ConversationId, agent: AgentId) -> Res
         });
     }
     must_have_capacity(who, agent, &row.channel)?;
-    explain(d, id, agent, "taken from the queue by themself".to_owned())?;
+    explain(d, id, agent, "self-assigned from the queue".to_owned())?;
     let epoch = d.next_epoch(id)?;
     assign(d, id, agent)?;
     Ok(Receipt {
@@ -597,7 +598,7 @@ pub(crate) fn assign_manually(
             d,
             id,
             OfferOutcome::Withdrawn {
-                why: "assigned by hand".to_owned(),
+                why: "assigned manually".to_owned(),
             },
         )?,
         Stage::Assigned { .. } | Stage::Paused { .. } => {
@@ -619,7 +620,7 @@ pub(crate) fn assign_manually(
         Principal::Admin(name) => name.clone(),
         Principal::Customer(customer) => customer.0.clone(),
     };
-    explain(d, id, agent, format!("given by hand by {by}"))?;
+    explain(d, id, agent, format!("assigned manually by {by}"))?;
     let epoch = d.next_epoch(id)?;
     assign(d, id, agent)?;
     Ok(Receipt {

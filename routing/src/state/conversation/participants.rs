@@ -199,7 +199,7 @@ pub(crate) fn remove(
         }
         (Some(_), _) => go(d, id, agent, "removed")?,
         (None, Some(_)) => {
-            let why = "taken back".to_owned();
+            let why = "canceled by the assignee".to_owned();
             end_invitation(d, id, agent, OfferOutcome::Withdrawn { why })?;
         }
         (None, None) => return Err(Rejection::NotAParticipant),
@@ -230,7 +230,7 @@ pub(crate) fn complete_transfer(
         }
         Some(_) => must_be_connected(d.agent(to)?)?,
     }
-    let how = format!("handed over by {}, who had asked them in", offer::name_of(d, by));
+    let how = format!("received in a warm transfer from {}", offer::name_of(d, by));
     offer::explain(d, id, to, how)?;
     transfer_ownership(d, id, to, UnassignReason::Transferred)?;
     let row = d.conversation(id)?;
@@ -248,7 +248,7 @@ pub(crate) fn transfer_ownership(
     to: AgentId,
     reason: UnassignReason,
 ) -> Result<(), Rejection> {
-    end_invitations(d, id, &format!("the owner has left ({})", reason_name(&reason)))?;
+    end_invitations(d, id, &format!("the assignee left ({})", reason_name(&reason)))?;
     start::lose_owner(d, id, reason)?;
     let at_ms = d.at_ms;
     d.conversation_mut(id)?.waiting_since_ms = at_ms;
@@ -410,7 +410,12 @@ pub(crate) fn succeed(d: &mut Draft<'_>, id: ConversationId, reason: &UnassignRe
     if let Some((next, _)) = next {
         let (owner, why) = (d.conversation(id)?.owner(), reason_name(reason));
         let owner = owner.map_or_else(String::new, |owner| offer::name_of(d, owner));
-        offer::explain(d, id, next, format!("was conferring when {owner} was lost ({why})"))?;
+        offer::explain(
+            d,
+            id,
+            next,
+            format!("took over during a conference when {owner} left ({why})"),
+        )?;
         transfer_ownership(d, id, next, reason.clone())?;
     }
     Ok(next.is_some())
@@ -423,7 +428,7 @@ pub(crate) fn is_in_conference(d: &Draft<'_>, id: ConversationId, agent: AgentId
 
 /// Ends the new owner's role as a participant, if they have one. Returns the transcript entry that announces the new owner.
 pub(crate) fn becomes_owner(d: &mut Draft<'_>, id: ConversationId, agent: AgentId) -> Result<EntryKind, Rejection> {
-    const REASON: &str = "owns it now";
+    const REASON: &str = "became the assignee";
     match d.conversation(id)?.role_of(agent) {
         Some(role) if role.for_customer() => {
             end_role(d, id, (agent, role), REASON)?;
@@ -558,11 +563,11 @@ fn reason_name(reason: &UnassignReason) -> &'static str {
         UnassignReason::Closed => "closed",
         UnassignReason::Transferred => "transferred",
         UnassignReason::NoReply => "no reply",
-        UnassignReason::LeaseLost => "lease lost",
+        UnassignReason::LeaseLost => "connection lost",
         UnassignReason::SignedOut => "signed out",
         UnassignReason::Reassigned => "reassigned",
-        UnassignReason::Scheduled => "put off",
-        UnassignReason::OwnerFull => "owner full",
+        UnassignReason::Scheduled => "snoozed",
+        UnassignReason::OwnerFull => "assignee at capacity",
     }
 }
 

@@ -87,12 +87,7 @@ fn return_to_owner(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejectio
     let (channel, customer) = (Channel::clone(&row.channel), (*row.customer).clone());
     let queue = queue.ok_or(Rejection::NothingOutstanding)?;
     d.entry(id, EntryKind::Resumed)?;
-    offer::explain(
-        d,
-        id,
-        agent,
-        "it was theirs already, and goes on after a pause".to_owned(),
-    )?;
+    offer::explain(d, id, agent, "resumed with the same assignee after a pause".to_owned())?;
     let at_ms = d.at_ms;
     let row = d.enter(id, Stage::Assigned { agent, assigned_at_ms })?;
     row.offers.last_agent = Some(agent);

@@ -107,7 +107,7 @@ pub(crate) fn snooze_until(
             d,
             id,
             OfferOutcome::Withdrawn {
-                why: "put off".to_owned(),
+                why: "snoozed".to_owned(),
             },
         )?,
         Stage::Assigned { .. } | Stage::Paused { .. } => start::unassign(d, id, UnassignReason::Scheduled)?,

@@ -158,7 +158,7 @@ pub(crate) fn change(
                     d,
                     id,
                     OfferOutcome::Withdrawn {
-                        why: "moved".to_owned(),
+                        why: "moved to another queue".to_owned(),
                     },
                 )?;
             }

@@ -35,7 +35,7 @@ pub(crate) fn request(d: &mut Draft<'_>, id: ConversationId) -> Result<Receipt, 
     require_human(d, id)?;
     match stage {
         Stage::Offered { .. } if has_bot => {
-            let why = "the customer wants a person".to_owned();
+            let why = "the customer requested a human agent".to_owned();
             offer::end(d, id, OfferOutcome::Withdrawn { why })?;
         }
         Stage::Assigned { .. } | Stage::Paused { .. } if has_bot => {

@@ -16,6 +16,7 @@ mod one_model;
 mod other_formats;
 mod outbound;
 mod placed;
+mod quickstart;
 mod real_nodes;
 mod rights;
 mod strangers;

@@ -11,6 +11,7 @@ use clap::{Args, Parser};
 
 use self::runner::{Check, Step};
 use self::suites::Suite;
+use self::tools::Prerequisite;
 
 mod runner;
 mod suites;
@@ -38,6 +39,8 @@ enum Task {
     Lint,
     /// Apply clippy's fixes and format the code
     Fix,
+    /// Build the documentation site into `target/site`. Installs mdBook
+    Docs,
     /// Build the chaos harness and run it with these arguments
     #[command(disable_help_flag = true)]
     Chaos {
@@ -121,12 +124,7 @@ fn run(task: Task) -> Result<bool> {
         Task::Suite(args) => return run_suite(&workspace, args),
         Task::Install { suites } => {
             let checks: Vec<Check> = suites.iter().flat_map(|suite| suite.checks(&workspace, 0)).collect();
-            let missing = tools::install(&workspace, checks.iter().flat_map(|check| &check.needs));
-            ensure!(
-                missing.is_empty(),
-                "missing: {}",
-                Vec::from_iter(missing.into_values()).join("; ")
-            );
+            install(&workspace, checks.iter().flat_map(|check| &check.needs))?;
         }
         Task::Lint => {
             workspace.run(&Step::new("cargo fmt --all --check"))?;
@@ -136,12 +134,27 @@ fn run(task: Task) -> Result<bool> {
             workspace.run(&clippy.args(["--fix", "--allow-dirty", "--allow-staged"]))?;
             workspace.run(&Step::new("cargo fmt --all"))?;
         }
+        Task::Docs => {
+            install(&workspace, suites::SITE_TOOLS.iter())?;
+            workspace.run(&suites::build_site(workspace.target("site")))?;
+        }
         Task::Chaos { arguments } => {
             workspace.run(&suites::build_binaries())?;
             workspace.run(&Step::program(workspace.target("debug/kaiwa-chaos")).args(arguments))?;
         }
     }
     Ok(true)
+}
+
+/// Installs the prerequisites that are missing, and fails if any cannot be installed.
+fn install<'a>(workspace: &Workspace, needs: impl Iterator<Item = &'a Prerequisite>) -> Result<()> {
+    let missing = tools::install(workspace, needs);
+    ensure!(
+        missing.is_empty(),
+        "missing: {}",
+        Vec::from_iter(missing.into_values()).join("; ")
+    );
+    Ok(())
 }
 
 #[expect(clippy::print_stdout, reason = "the list is this command's output")]

@@ -1,5 +1,7 @@
 //! The checks that make up `cargo xtask test` and each suite. Checks start in the order given, so the longest come first.
 
+use std::path::PathBuf;
+
 use clap::ValueEnum;
 
 use crate::Workspace;
@@ -15,6 +17,8 @@ const PYTHON: Prerequisite = Program("python3", "Python 3.11 or later");
 const PROMETHEUS: Prerequisite = Extracted("prometheus", "prometheus");
 const SEAWEEDFS: Prerequisite = Conda("weed", "seaweedfs=4.18");
 const CARGO_DENY: Prerequisite = Conda("cargo-deny", "cargo-deny=0.19");
+const MDBOOK: Prerequisite = Conda("mdbook", "mdbook=0.5.2");
+const LYCHEE: Prerequisite = Conda("lychee", "lychee=0.23.0");
 const STANDARD_WEBHOOKS: Prerequisite = PyPi("standardwebhooks==1.4.2");
 const AXE: Prerequisite = Npm("axe-core@4.14.1");
 /// Network namespaces, loop devices and fake clocks.
@@ -24,6 +28,8 @@ const LAB: &[Prerequisite] = &[
     Debian("mkfs.xfs", "xfsprogs e2fsprogs mount util-linux"),
     FAKETIME,
 ];
+/// The tools that [`build_site`] needs. Node.js runs the preprocessor in `xtask/docs`.
+pub(crate) const SITE_TOOLS: &[Prerequisite] = &[NODE, MDBOOK];
 
 /// A named set of checks.
 #[derive(Clone, Copy, Debug, PartialEq, ValueEnum)]
@@ -56,6 +62,8 @@ pub(crate) enum Suite {
     Upgrade,
     /// The release build, its Debian package, and instruction counts
     Release,
+    /// The documentation site with its links and search, and rustdoc
+    Docs,
 }
 
 impl Suite {
@@ -91,6 +99,7 @@ impl Suite {
             Self::Fuzz => suites.fuzz(),
             Self::Upgrade => suites.upgrade(),
             Self::Release => suites.release(),
+            Self::Docs => suites.docs(),
         }
     }
 }
@@ -136,6 +145,11 @@ pub(crate) fn build_binaries() -> Step {
     Step::new("cargo build --workspace --bin kaiwa --bin kaiwa-chaos")
 }
 
+/// Builds the documentation site into `directory`.
+pub(crate) fn build_site(directory: PathBuf) -> Step {
+    Step::new("mdbook build docs --dest-dir").path(directory)
+}
+
 /// Returns a check that runs `cargo test <target> -- <filter>`.
 fn cargo_test(name: &str, target: &str, filter: &str) -> Check {
     let test = Step::new(&format!("cargo test {target} -- {filter}"));
@@ -165,13 +179,18 @@ impl Suites<'_> {
             "--package kaiwa-cluster --test cluster",
             "--ignored simulation::nothing_is_lost",
         );
-        let quickstart = cargo_test("quickstart", "--package kaiwa --test node", "--ignored first_chat::");
+        let quickstart = cargo_test(
+            "quickstart",
+            "--package kaiwa --test node",
+            "--ignored first_chat:: quickstart::",
+        );
         [
             vec![self.harness("chaos", "smoke")],
             pick(self.browser(), &["administrator", "tasks", "widget"]),
             pick(self.channels(), &["mail", "sms"]),
             pick(self.storage(), &["power-cuts"]),
             pick(self.ops(), &["alerts", "kubernetes"]),
+            pick(self.docs(), &["site", "search"]),
             vec![raft.env("KAIWA_SIMULATION_SEEDS", "0..2").load(Load::Background)],
             vec![quickstart.needs(&[CURL, NODE, PYTHON])],
         ]
@@ -441,6 +460,34 @@ impl Suites<'_> {
                 .needs(&[Debian("valgrind", "valgrind binutils")])
                 .load(Load::Exclusive),
         ]
+    }
+
+    fn docs(&self) -> Vec<Check> {
+        // The variable replaces the flags in `.cargo/config.toml`.
+        let rustdoc = Step::new("cargo doc --workspace --no-deps --keep-going")
+            .env("RUSTDOCFLAGS", "--cfg tokio_unstable --deny warnings");
+        let site = self.workspace.target("site");
+        let lychee = Step::new("lychee --offline --include-fragments --no-progress");
+        let links = [
+            build_site(site.clone()),
+            lychee.clone().args(["--extensions", "md", "."]),
+            lychee
+                .args(["--no-ignore", "--index-files", "index.html", "--root-dir"])
+                .path(site.clone())
+                .path(site),
+        ];
+        // Checks run in parallel, so this one builds its own copy of the site.
+        let copy = self.workspace.target("site-search");
+        let search = [
+            build_site(copy.clone()),
+            Step::new("node xtask/docs/search.mjs").path(copy),
+        ];
+        let checks = [
+            Check::new("rustdoc", [rustdoc]),
+            Check::new("site", links).needs(SITE_TOOLS).needs(&[LYCHEE]),
+            Check::new("search", search).needs(SITE_TOOLS),
+        ];
+        checks.map(|check| check.load(Load::Background)).into()
     }
 
     /// Returns a check that runs `kaiwa-chaos <arguments>`.

@@ -254,3 +254,6 @@ impl From<BackupError> for Problem {
         Self::new(status, code, error.to_string())
     }
 }
+
+#[cfg(test)]
+mod codes;

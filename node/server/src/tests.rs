@@ -2,6 +2,7 @@
 
 mod access_matrix;
 mod admin;
+mod api_reference;
 mod audit;
 pub(crate) mod authorization;
 mod bad_input;

@@ -146,3 +146,35 @@ fn explain_prints_sentences_or_what_there_is() {
     assert!(matches!(parsed.unwrap().command, Command::Explain(_)));
     assert!(Cli::try_parse_from(["kaiwa", "explain", "42"]).is_err());
 }
+
+/// Adds each option's environment variable to its help, because `clap_markdown` does not show it.
+fn mention_environment(command: clap::Command) -> clap::Command {
+    let mention = |arg: clap::Arg| {
+        let (Some(variable), Some(help)) = (arg.get_env(), arg.get_long_help().or(arg.get_help())) else {
+            return arg;
+        };
+        let help = format!("{help}\n\nEnvironment variable: `{}`", variable.to_string_lossy());
+        arg.long_help(help)
+    };
+    command.mut_args(mention).mut_subcommands(mention_environment)
+}
+
+#[test]
+fn the_cli_reference_page_is_up_to_date() {
+    let title = "Command line\n\n<!-- Generated from the definitions in node/src/cli.rs. Do not edit. -->";
+    let options = clap_markdown::MarkdownOptions::new()
+        .title(title.to_owned())
+        .show_table_of_contents(false)
+        .show_footer(false);
+    let markdown = clap_markdown::help_markdown_command_custom(&mention_environment(Cli::command()), &options);
+    // As headings, "Options" and "Arguments" would clutter the site's navigation.
+    let page = format!("{}\n", markdown.replace("###### ", "").trim_end());
+    let path = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/reference/cli.md");
+    if std::env::var_os("KAIWA_UPDATE").is_some() {
+        std::fs::write(&path, &page).unwrap();
+    }
+    assert!(
+        std::fs::read_to_string(&path).unwrap_or_default() == page,
+        "docs/reference/cli.md is out of date: run the test with KAIWA_UPDATE=1"
+    );
+}

@@ -1,8 +1,9 @@
-//! Links between nodes. One link per pair and purpose, so that bulk never delays votes.
+//! Message transport between nodes. Each node has a separate link to each peer for each [`Purpose`], so bulk transfers
+//! never delay Raft votes.
 //!
-//! Frames of one link arrive in the order in which they were given to [`Transport::call`] and [`Transport::send`], and
-//! [`Handler`] is called in that order; replies come in any order. Nothing is retried here: a link that breaks fails
-//! its outstanding calls, and says so to the watchers.
+//! Frames on one link reach the peer's [`Handler`] in the order in which they were passed to [`Transport::call`] and
+//! [`Transport::send`]. Replies can arrive in any order. The transport never resends a frame. When a connection breaks,
+//! its pending calls fail and a [`LinkEvent::Down`] is emitted.
 
 mod address;
 pub mod certificates;
@@ -37,7 +38,7 @@ pub use address::{NoAddress, PeerAddress};
 #[cfg(feature = "fuzz")]
 pub(crate) use frame::read_all;
 
-/// A node's number, unique for ever within its cluster.
+/// A node's identifier. IDs are unique within a cluster and are never reused.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Serialize, serde::Deserialize)]
 pub struct NodeId(pub u64);
 
@@ -47,25 +48,25 @@ impl std::fmt::Display for NodeId {
     }
 }
 
-/// What a link is for.
+/// The class of traffic that a link to a peer carries. Each purpose has its own connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[repr(u8)]
 pub enum Purpose {
-    /// Votes, appends, heartbeats.
+    /// Raft votes, log replication and heartbeats.
     Raft = 0,
-    /// Commands and queries forwarded to a leader.
+    /// Commands and queries forwarded to a leader, and cluster management requests.
     Commands = 1,
-    /// Frames for listeners.
+    /// Updates pushed to the nodes that deliver them to subscribed clients.
     FanOut = 2,
-    /// Snapshots and rows.
+    /// Bulk transfers of snapshots and stored rows.
     Snapshots = 3,
 }
 
 impl Purpose {
-    /// Every purpose.
+    /// All purposes, in the order of their wire values.
     pub const ALL: [Self; 4] = [Self::Raft, Self::Commands, Self::FanOut, Self::Snapshots];
 
-    /// Its name in metrics and logs.
+    /// Returns the `purpose` label used in metrics and logs, such as `fan_out`.
     pub fn name(self) -> &'static str {
         match self {
             Self::Raft => "raft",
@@ -76,59 +77,77 @@ impl Purpose {
     }
 }
 
-/// Why a call gave no reply.
+/// An error sending a frame to a peer or receiving its reply.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CallError {
-    /// No link, and the peer refused a new one: its process is gone.
+    /// The peer's host refused the connection, which indicates that its process is not running. The frame was not
+    /// delivered.
     #[error("node {0} refused the connection")]
     Refused(NodeId),
-    /// No link; the frame was certainly not delivered.
+    /// There is no connection to the peer, or the frame is too large. The frame was not delivered. The string gives the
+    /// reason.
     #[error("node {0} is unreachable: {1}")]
     Unreachable(NodeId, String),
-    /// No link, because the peer runs a build with another data format. The frame was not delivered.
+    /// The peer runs a build with a different data format. The frame was not delivered.
     #[error("node {0} runs an incompatible build: {1}")]
     Incompatible(NodeId, String),
-    /// The link broke, or the deadline passed, after the frame was queued: the outcome is unknown.
+    /// The frame was queued, but the connection broke, the deadline passed or the peer failed to reply. The peer may
+    /// have processed the frame.
     #[error("no reply from node {0}: {1}")]
     OutcomeUnknown(NodeId, String),
-    /// The link's queue is full; the frame was not queued.
-    #[error("the link to node {0} is full")]
+    /// The link has too many queued frames or pending calls. The peer's handler did not receive the frame, so it is
+    /// safe to retry.
+    #[error("the link to node {0} is overloaded")]
     Busy(NodeId),
 }
 
-/// What happens to links; the raft module fails over by it.
+/// A change in the state of a link to a peer. Failover uses these events to detect a dead leader early.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LinkEvent {
-    /// Our link to the peer came up, or a probe met it (then with [`Purpose::Raft`], and no `Down` follows).
+    /// An outbound link connected, or a probe reached the peer. A probe reports [`Purpose::Raft`] and is not followed
+    /// by a `Down` event.
     Up {
-        /// Who answers.
+        /// The peer that accepted the connection.
         peer: NodeId,
-        /// What the link is for.
+        /// The class of traffic that the link carries.
         purpose: Purpose,
-        /// New for every start of the peer's process.
+        /// A number that changes each time the peer's process starts.
         incarnation: u64,
     },
-    /// Our link to the peer ended. Not said of links that this node itself lets go.
+    /// An outbound link lost its connection. Not emitted for links that this node closes on purpose.
     Down {
-        /// Who was connected.
+        /// The peer that was disconnected.
         peer: NodeId,
-        /// What the link was for.
+        /// The class of traffic that the link carried.
         purpose: Purpose,
-        /// The peer said that it stops.
+        /// Whether the peer announced a graceful shutdown.
         goodbye: bool,
     },
-    /// Our own connect was refused: nobody listens there. Said once per link until something changes, and by every probe.
+    /// A connection attempt was refused because no process is listening at the peer's address.
+    ///
+    /// Each link emits this once for a series of refused attempts. Every refused probe also emits it.
     Refused {
-        /// Who should listen.
+        /// The peer that was expected at the address.
         peer: NodeId,
     },
 }
 
-/// Sends frames. `kind` is the user's; ranges: 1–99 this crate's raft module, 100–199 this crate's commands, 1000+ the user of the crate.
+/// Sends frames to other nodes.
+///
+/// Each frame has a `kind`, a message type that the transport does not interpret. Kinds 1–99 are reserved for Raft and
+/// 100–199 for this crate's other requests. Applications use 1000 and above.
 pub trait Transport: Send + Sync + 'static {
-    /// This node.
+    /// Returns the ID of the local node.
     fn node(&self) -> NodeId;
-    /// Queues the frame at once (before the future is polled), in order; resolves with the reply, or by `deadline`.
+    /// Sends a request to the node `to` and waits up to `deadline` for its reply.
+    ///
+    /// The frame is queued before this method returns, so the order of frames does not depend on when the future is
+    /// polled.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`CallError::OutcomeUnknown`] if the frame was queued but no reply arrived. Any other error means that
+    /// the peer did not process the frame.
     fn call(
         &self,
         to: NodeId,
@@ -137,50 +156,76 @@ pub trait Transport: Send + Sync + 'static {
         body: Bytes,
         deadline: Duration,
     ) -> BoxFuture<'static, Result<Bytes, CallError>>;
-    /// Queues a frame that has no reply.
+    /// Queues a one-way frame for the node `to`. Success does not guarantee delivery.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the link is down, its queue is full or the frame is too large.
     fn send(&self, to: NodeId, purpose: Purpose, kind: u16, body: Bytes) -> Result<(), CallError>;
-    /// Replaces the set of peers: new ones are connected, those missing are let go.
+    /// Replaces the set of peers. Connects to new peers and closes the links to those that are no longer listed.
     fn set_peers(&self, peers: BTreeMap<NodeId, PeerAddress>);
-    /// Tries a fresh connect to the peer now; `Refused` when nobody listens there. Its result also goes to the watchers.
+    /// Opens a new connection to `peer` and returns its incarnation, a number that changes each time its process
+    /// starts.
+    ///
+    /// A successful or refused probe is also reported as a [`LinkEvent`].
+    ///
+    /// # Errors
+    ///
+    /// Returns [`CallError::Refused`] if no process is listening at the peer's address, and [`CallError::Unreachable`]
+    /// for any other failure.
     fn probe(&self, peer: NodeId) -> BoxFuture<'static, Result<u64, CallError>>;
-    /// Whether the peer answers at this address; nothing is kept of it. Here: whether it answers, for links without addresses.
+    /// Checks that `peer` is reachable at the given address, without storing the address.
+    ///
+    /// The default implementation ignores the address and calls [`Self::probe`].
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the connection or the handshake fails.
     fn probe_at(&self, peer: NodeId, _address: &PeerAddress) -> BoxFuture<'static, Result<(), CallError>> {
         let met = self.probe(peer);
         async move { met.await.map(drop) }.boxed()
     }
-    /// Events of links from now on.
+    /// Subscribes to future changes in the state of this node's outbound links.
     fn watch(&self) -> broadcast::Receiver<LinkEvent>;
 }
 
-/// Answers a call, once; dropping it fails the caller's call.
+/// A handle for replying to a call from a peer. Dropping it without replying fails the call.
 pub struct Reply(pub oneshot::Sender<Bytes>);
 
 impl Reply {
-    /// Sends the answer.
+    /// Sends `body` to the caller as the reply to its call.
     pub fn send(self, body: Bytes) {
-        // A caller that stopped waiting is no error.
+        // The caller may have stopped waiting, which is not an error.
         let _ = self.0.send(body);
     }
 }
 
-/// Who a frame came from: `connection` is unique in this process, so that ordered lanes can be kept per connection.
+/// The node and connection from which a frame was received.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Caller {
-    /// The peer's node id; with TLS, the one that its certificate names.
+    /// The sender's node ID. With TLS, it has been verified against the sender's certificate.
     pub node: NodeId,
-    /// Number of the connection.
+    /// A connection ID that is unique within this process. Handlers use it to preserve the order of frames per
+    /// connection.
     pub connection: u64,
 }
 
-/// Takes frames, in the order of their link. Must return at once: queue or spawn.
+/// Handles frames received from peers, in the order in which they were sent on each link.
+///
+/// Methods must not block. Queue the work or spawn a task instead.
 pub trait Handler: Send + Sync + 'static {
-    /// A frame that wants a reply. How many may be unanswered is bounded per connection; the caller of more is told `busy`.
+    /// Handles a request that expects a reply.
+    ///
+    /// The transport limits the unanswered calls per connection. Calls over the limit fail with [`CallError::Busy`] and
+    /// never reach the handler.
     fn on_call(&self, from: Caller, purpose: Purpose, kind: u16, body: Bytes, reply: Reply);
-    /// A frame that wants none. Nothing bounds them but the handler: drop them, or queue them within a limit.
+    /// Handles a one-way frame.
+    ///
+    /// The transport applies no backpressure to these frames, so the handler must drop them or use a bounded queue.
     fn on_send(&self, from: Caller, purpose: Purpose, kind: u16, body: Bytes);
-    /// A connection ended.
+    /// Handles the end of an inbound connection. Does nothing by default.
     fn on_disconnect(&self, _from: Caller) {}
 }
 
-/// Shared handler.
+/// A reference-counted [`Handler`].
 pub type SharedHandler = Arc<dyn Handler>;

@@ -1,6 +1,6 @@
-//! How long a shard is without service when its leader's process is killed: three processes, kill -9.
+//! Measures how long a shard is unavailable after its leader's process is killed with SIGKILL.
 //!
-//! The test binary starts itself again for nodes 2 and 3; node 1 lives in the test and proposes.
+//! Nodes 2 and 3 are child processes of the test binary. Node 1 runs in the test process and proposes commands.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -47,7 +47,8 @@ async fn start(config: Config) -> Shards {
     Shards::start(config, factory, Arc::new(Echo)).await.unwrap()
 }
 
-/// Not a test: a node, when [`CHILD`] says which.
+/// The entry point of the child processes, not a real test. Runs the node described by the environment variable
+/// [`CHILD`], if it is set.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn child_process() {
     let Ok(child) = std::env::var(CHILD) else {
@@ -57,7 +58,7 @@ async fn child_process() {
     let node = parts.next().unwrap().parse().unwrap();
     let address = parts.next().unwrap().parse().unwrap();
     let _shards = start(config(node, Path::new(parts.next().unwrap()), address)).await;
-    // Until it is killed, or the test's process is gone.
+    // Run until this process is killed or its parent exits.
     let parent = std::os::unix::process::parent_id();
     while std::os::unix::process::parent_id() == parent {
         tokio::time::sleep(Duration::from_millis(200)).await;
@@ -89,7 +90,7 @@ impl Drop for Process {
     }
 }
 
-/// Makes this node the leader and waits until both others have what it has.
+/// Makes node 1 the leader and waits until both followers have caught up with its log.
 async fn all_caught_up(shards: &Shards, round: usize) {
     shards.transfer_leader(SHARD, NodeId(1)).await.unwrap();
     let index = propose_surely(shards, SHARD, &format!("all{round}")).await.index;
@@ -109,7 +110,7 @@ async fn all_caught_up(shards: &Shards, round: usize) {
     }
 }
 
-/// Tries until a command is acknowledged.
+/// Proposes commands until one is acknowledged, and returns the time elapsed since `started`.
 async fn time_to_next_ack(shards: &Shards, round: usize, started: Instant) -> Duration {
     for attempt in 0.. {
         let command = Bytes::from(format!("after{round}-{attempt}"));
@@ -120,7 +121,10 @@ async fn time_to_next_ack(shards: &Shards, round: usize, started: Instant) -> Du
         {
             break;
         }
-        assert!(started.elapsed() < harness::DEADLINE, "no service after the kill");
+        assert!(
+            started.elapsed() < harness::DEADLINE,
+            "the shard did not recover after its leader was killed"
+        );
     }
     started.elapsed()
 }
@@ -152,7 +156,7 @@ async fn a_killed_leader_is_replaced_before_the_election_timeout() {
     outages.sort();
     eprintln!("kill -9 of the leader to the next acknowledged write: {outages:?}");
     shards.stop().await;
-    // The timeouts alone need election_max (the lease) and then at least election_min.
+    // Failover by timeout alone takes `election_max_ms` for the lease to expire, plus at least `election_min_ms`.
     let times = RaftTimeouts::default();
     let by_timeout = Duration::from_millis(times.election_max_ms + times.election_min_ms);
     assert!(

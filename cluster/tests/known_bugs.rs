@@ -1,7 +1,7 @@
-//! Bugs that a store of this kind could have, put back in one after the other: the simulation must find each.
+//! Injects typical replication bugs one at a time and checks that the simulation detects each of them.
 //!
-//! One test in a binary of its own, because the switches hold for the whole process. It prints which seed found which bug,
-//! and by which invariant.
+//! This test has its own binary because failpoints are global to the process. It prints the seed and the invariant that
+//! detected each bug.
 
 #[path = "simulation/harness.rs"]
 #[allow(dead_code, reason = "the faults are counted in simulation.rs")]
@@ -9,36 +9,37 @@ mod harness;
 
 use harness::run::{Settings, run_all};
 
-/// Within so many seeds a bug must have been found.
+/// The number of seeds within which each bug must be detected.
 const SEEDS: u64 = 300;
 
-/// A bug, and what it does.
+/// A bug that can be injected into the simulation.
 struct Bug {
     name: &'static str,
     what: &'static str,
-    /// Where the search begins: the seed that found it the last time. Any other does, too, but may take minutes.
+    /// The first seed to try, which detected the bug last time. Starting from another seed also works, but can take
+    /// minutes.
     seed: u64,
 }
 
 const BUGS: [Bug; 10] = [
     Bug {
         name: "cluster::ack_before_fsync",
-        what: "the log calls back before it has flushed",
+        what: "the log acknowledges a write before flushing it",
         seed: 1,
     },
     Bug {
         name: "cluster::fsync_error_ignored",
-        what: "the log goes on after a flush failed",
+        what: "the log ignores a failed flush",
         seed: 2,
     },
     Bug {
         name: "cluster::fsync_retried",
-        what: "the log flushes again after a flush failed, and believes it",
+        what: "the log retries a failed flush and trusts the result",
         seed: 2,
     },
     Bug {
         name: "cluster::vote_not_durable",
-        what: "votes are kept in memory",
+        what: "votes are stored only in memory",
         seed: 0,
     },
     Bug {
@@ -48,7 +49,7 @@ const BUGS: [Bug; 10] = [
     },
     Bug {
         name: "cluster::snapshot_without_rows",
-        what: "a replica that lacks rows gets the state alone",
+        what: "a snapshot is sent without the rows that the replica lacks",
         seed: 0,
     },
     Bug {
@@ -63,7 +64,7 @@ const BUGS: [Bug; 10] = [
     },
     Bug {
         name: "cluster::unknown_called_failed",
-        what: "an unknown outcome is called a certain failure",
+        what: "an unknown outcome is reported as a definite failure",
         seed: 0,
     },
     Bug {
@@ -73,13 +74,14 @@ const BUGS: [Bug; 10] = [
     },
 ];
 
-/// A setting of openraft, and no switch of ours.
+/// The name of the one bug that is injected through an openraft setting instead of a failpoint.
 const LEADER_RESTORE: &str = "enable_leader_restore";
 
-/// The first seed that finds a bug, and what it says.
+/// Injects `bug` and returns the first seed that detects it, with the violation that it reported.
 fn first_that_finds(bug: &Bug) -> Option<(u64, String)> {
     let is_setting = bug.name == LEADER_RESTORE;
-    let _switched = (!is_setting).then(|| fail::FailGuard::new(bug.name, "return").expect("a switch"));
+    let _switched =
+        (!is_setting).then(|| fail::FailGuard::new(bug.name, "return").expect("the failpoint can be configured"));
     let settings = |seed| Settings {
         leader_restore: (!is_setting).then_some(false),
         ..Settings::new(seed)

@@ -1,10 +1,15 @@
-//! The real links over simulated TCP, from one seed: three nodes call each other while hosts crash, networks are cut, one
-//! way or both, and stall, and what is held arrives late.
+//! Runs the real transport over simulated TCP. Three nodes call each other while hosts crash and the network is
+//! partitioned or stalled.
 //!
-//! What must hold: a reply belongs to its call; every call ends by its deadline; the frames of one connection arrive in
-//! order, and none twice on any; a peer that lives is not reported gone; what waits is bounded; equal seeds give equal runs.
+//! The tests check that:
 //!
-//! Without TLS, whose keys and nonces come from no seed.
+//! - Each reply matches its call, and every call completes by its deadline.
+//! - Frames arrive in order on each connection and are never duplicated.
+//! - A running peer is never reported as dead.
+//! - Send queues are bounded.
+//! - The same seed produces the same run.
+//!
+//! TLS is disabled because its keys and nonces cannot be derived from the seed.
 
 #[path = "links/chatter.rs"]
 mod chatter;
@@ -25,15 +30,17 @@ use self::truth::{Seen, Truth};
 const NODES: [u64; 3] = [1, 2, 3];
 const SEEDS: u64 = 8;
 const FAULTS_FOR: Duration = Duration::from_secs(12);
-/// Links that broke are up again within this.
+/// The fault-free period within which broken links must reconnect.
 const QUIET: Duration = Duration::from_secs(6);
 
 fn host(node: u64) -> String {
     format!("node-{node}")
 }
 
-/// tokio drops the tasks of a crashed host in an order that follows from their numbers, modulo a small power of two, and
-/// they are numbered through the whole process: every run begins at a multiple, and no other goes on beside it.
+/// Advances Tokio's task ID counter to a multiple of 64, to keep runs deterministic.
+///
+/// Tokio drops a crashed host's tasks in an order that depends on their IDs modulo a small power of two. The counter is
+/// global to the process, so runs must not overlap.
 fn align_task_numbers() {
     let runtime = tokio::runtime::Builder::new_current_thread().build();
     let runtime = runtime.expect("a runtime can be built");
@@ -48,7 +55,7 @@ fn align_task_numbers() {
     while next() % 64 != 0 {}
 }
 
-/// Runs one seed, on a thread of its own: seeds of libraries are kept per thread.
+/// Runs one seed on a new thread, because some libraries keep their random state per thread.
 fn run(seed: u64) -> Seen {
     static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
     let _one = ONE_AT_A_TIME.lock();
@@ -136,7 +143,8 @@ impl Driver<'_, '_> {
         }
     }
 
-    /// A process dies, which ends its connections; sometimes the machine, which ends none of them.
+    /// Crashes and restarts a node. A process crash closes its connections, while a power loss leaves its peers
+    /// unaware.
     fn crash(&mut self, node: u64) {
         let name = host(node);
         let loses_power = self.random.random_bool(0.3);
@@ -162,7 +170,7 @@ impl Driver<'_, '_> {
 }
 
 #[test]
-fn links_keep_their_promises() {
+fn link_invariants_hold_under_faults() {
     let mut all = Seen::default();
     let seeds = seeds::range(SEEDS);
     let count = seeds.end - seeds.start;
@@ -173,7 +181,10 @@ fn links_keep_their_promises() {
     }
     eprintln!("{count} seeds: {all:#?}");
     for fault in ["crash", "power lost", "partition", "one-way partition", "hold"] {
-        assert!(all.count(fault) >= count / 4, "{fault} is too rare: {all:#?}");
+        assert!(
+            all.count(fault) >= count / 4,
+            "{fault} was injected too rarely: {all:#?}"
+        );
     }
     for outcome in [
         "answered",
@@ -185,7 +196,10 @@ fn links_keep_their_promises() {
         "up",
         "goodbye",
     ] {
-        assert!(all.count(outcome) > 0, "nothing was {outcome}: {all:#?}");
+        assert!(
+            all.count(outcome) > 0,
+            "the outcome `{outcome}` never occurred: {all:#?}"
+        );
     }
     assert!(all.count("answered") > count * 1_000, "{all:#?}");
 }

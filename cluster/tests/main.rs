@@ -1,5 +1,7 @@
-//! Replication from outside. One program, because each costs a build of the Raft library's generic code; `known_bugs` and
-//! `links` are alone, because their switches and their randomness are the process's.
+//! Integration tests for replication.
+//!
+//! They share one binary because each binary compiles openraft's generic code again. `known_bugs` and `links` are
+//! separate because they depend on process-wide failpoints and random state.
 
 mod failover;
 mod power_cut;

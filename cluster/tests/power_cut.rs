@@ -1,10 +1,10 @@
-//! Power cuts: what a log or the rows acknowledged is there afterwards.
+//! Checks that writes acknowledged by the log or the row store survive a power failure.
 //!
-//! A writer, in a process of its own, works on an ext4 file system in an image file and says what it was promised. It is
-//! stopped in the midst of it, and the image is copied: the copy is what the disk holds if the power fails now, without
-//! anything that is still in the page cache of the file system. The copy is mounted, and read by another process.
+//! A child process writes to an ext4 image and prints each acknowledgment. The test suspends it and copies the image.
+//! The copy lacks everything that is still in the file system's page cache, like a disk after a power failure. Another
+//! process then reads the mounted copy.
 //!
-//! Needs root, `mkfs.ext4` and loop devices.
+//! Requires root, `mkfs.ext4` and loop devices.
 
 mod disk;
 mod roles;
@@ -24,7 +24,7 @@ use rand::{Rng, SeedableRng};
 const CUTS: u64 = 10;
 const DEADLINE: Duration = Duration::from_secs(60);
 
-/// Not a test: what the child processes of this binary do.
+/// The entry point of the writer and reader child processes, not a real test.
 #[test]
 fn child() {
     if let (Ok(role), Ok(folder)) = (std::env::var(ROLE), std::env::var(FOLDER)) {
@@ -34,13 +34,13 @@ fn child() {
 
 #[test]
 #[ignore = "needs root and loop devices: cargo xtask suite storage"]
-fn a_power_cut_takes_nothing_acknowledged_from_the_log() {
+fn acknowledged_log_writes_survive_power_loss() {
     cut_the_power("log", 1);
 }
 
 #[test]
 #[ignore = "needs root and loop devices: cargo xtask suite storage"]
-fn a_power_cut_takes_no_row_behind_a_barrier() {
+fn rows_written_before_a_barrier_survive_power_loss() {
     cut_the_power("rows", 2);
 }
 
@@ -50,11 +50,11 @@ fn cut_the_power(what: &str, seed: u64) {
     let mut lost_controls = 0;
     for cut in 0..CUTS {
         let name = format!("run-{cut}");
-        // Early cuts find new files and folders, late ones changes of file.
+        // Early cuts hit newly created files and directories. Later cuts hit file rotation.
         let wanted = if cut < 4 { cut } else { random.random_range(10..150) };
         let mut writer = Writer::start(what, &disk.folder().join(&name), cut);
         let promised = writer.run_until(wanted);
-        // Never synced, so it must not survive: otherwise these were no power cuts.
+        // This control file is never synced. Losing it shows that the simulated power failure works.
         std::fs::write(disk.folder().join(format!("control-{cut}")), "unsynced").unwrap();
         let promised = writer.stop(promised);
         let copy = disk.copy_as_if_the_power_failed();
@@ -73,14 +73,14 @@ fn cut_the_power(what: &str, seed: u64) {
     }
     assert!(
         lost_controls >= CUTS / 2,
-        "only {lost_controls} of {CUTS} cuts lost what was not synced: no power cuts"
+        "only {lost_controls} of {CUTS} cuts lost unsynced data, so the simulated power failure is ineffective"
     );
 }
 
-/// Kind and number, as `entries 17`.
+/// The latest acknowledged number for each kind of write, such as `("entries", 17)`.
 type Promises = Vec<(String, u64)>;
 
-/// A process that writes, and prints a line for whatever it was acknowledged.
+/// A child process that writes continuously and prints a line for each acknowledged write.
 struct Writer {
     child: Child,
     lines: Receiver<(String, u64)>,
@@ -108,7 +108,7 @@ impl Writer {
         Self { child, lines }
     }
 
-    /// Takes in promises until there are more than `count`.
+    /// Reads `count + 1` acknowledgments from the writer and returns the latest of each kind.
     fn run_until(&mut self, count: u64) -> Promises {
         let deadline = Instant::now() + DEADLINE;
         let mut promises = Promises::new();
@@ -116,13 +116,13 @@ impl Writer {
             let left = deadline.saturating_duration_since(Instant::now());
             keep(
                 &mut promises,
-                self.lines.recv_timeout(left).expect("the writer goes on"),
+                self.lines.recv_timeout(left).expect("the writer makes progress"),
             );
         }
         promises
     }
 
-    /// Stops the process where it is, and takes in what it said before.
+    /// Suspends the writer with SIGSTOP and adds its remaining acknowledgments to `promises`.
     fn stop(&mut self, mut promises: Promises) -> Promises {
         signal(&self.child, rustix::process::Signal::STOP);
         while let Ok(promise) = self.lines.recv_timeout(Duration::from_millis(30)) {
@@ -139,7 +139,7 @@ impl Drop for Writer {
     }
 }
 
-/// Later promises of a kind stand for the earlier ones.
+/// Records an acknowledgment, replacing any earlier one of the same kind.
 fn keep(promises: &mut Promises, promise: (String, u64)) {
     promises.retain(|(kind, _)| *kind != promise.0);
     promises.push(promise);
@@ -164,7 +164,7 @@ fn read_back(what: &str, folder: &Path, cut: u64) -> Promises {
     text.lines().filter_map(roles::parse).collect()
 }
 
-/// This binary again, in another role.
+/// Builds a command that runs this test binary as a child process in the given role.
 fn role_command(role: &str, folder: &Path, cut: u64) -> Command {
     let mut command = Command::new(std::env::current_exe().unwrap());
     command

@@ -1,4 +1,4 @@
-//! The seeds of the simulations.
+//! Selects the random seeds that the simulation tests run.
 
 use std::ops::Range;
 

@@ -1,16 +1,17 @@
-//! Three replicas (or five) with the real openraft, in one thread, on paused time, from one seed.
+//! Deterministic simulation of three or five replicas with the real openraft, on one thread with paused time.
 //!
-//! Disk, links, clocks and randomness are simulated; everything between them is the code that runs in production. A run
-//! has two phases: first faults, of machines, links and members at the same time, while clients propose and read and the
-//! invariants are checked at every step; then the faults end, and the cluster must heal, serve, agree, and still have
-//! everything that it acknowledged.
+//! Disks, links, clocks and randomness are simulated. Everything else is production code. A run has two phases:
+//!
+//! 1. Machine, network and membership faults are injected concurrently while clients write and read. Invariants are
+//!    checked at every step.
+//! 2. The faults stop. The cluster must recover, serve requests, converge and retain every acknowledged write.
 //!
 //! ```text
 //!   seed ──► tokio's scheduler, openraft's timeouts, disks, links, faults, clients ──► trace hash (equal for equal seeds)
 //! ```
 //!
-//! The invariants are in `simulation/invariants`, by the letters of the project's list; the faults in `simulation/faults`.
-//! `known_bugs.rs` shows that they find what they are there for.
+//! The invariants are in `simulation/invariants` and the faults are in `simulation/faults`. `known_bugs.rs` verifies
+//! that the invariants detect injected bugs.
 
 #[path = "simulation/harness.rs"]
 mod harness;
@@ -22,23 +23,23 @@ use self::harness::faults::FAULTS;
 use self::harness::run::{Report, Settings, run, run_all};
 use self::harness::stillness::Stillness;
 
-/// Enough for every fault to meet every other a few times.
+/// The default number of seeds, which is enough for each pair of faults to overlap a few times.
 const SEEDS: u64 = 16;
 
-/// What the nodes say goes to the error output when `RUST_LOG` asks for it; best of a single seed.
+/// Sends the nodes' logs to stderr if `RUST_LOG` is set. This is most useful with a single seed.
 fn log() {
     if let Ok(filter) = tracing_subscriber::EnvFilter::try_from_default_env() {
         let log = tracing_subscriber::fmt()
             .with_env_filter(filter)
             .with_writer(std::io::stderr);
-        // Another test was first.
+        // Another test may have installed a subscriber already.
         let _ = log.try_init();
     }
 }
 
 #[test]
 #[ignore = "slow unless optimized: cargo xtask suite simulation"]
-fn nothing_is_lost_and_service_comes_back() {
+fn nothing_is_lost_and_the_cluster_recovers() {
     log();
     let seeds = crate::seeds::range(SEEDS);
     let count = seeds.end - seeds.start;
@@ -49,19 +50,19 @@ fn nothing_is_lost_and_service_comes_back() {
         all.add(&report);
         if !report.violations.is_empty() {
             eprintln!(
-                "seed {seed}: {:#?}\nagain: KAIWA_SIMULATION_SEEDS={seed}..{} cargo test -p kaiwa-cluster --test cluster \
+                "seed {seed}: {:#?}\nto reproduce: KAIWA_SIMULATION_SEEDS={seed}..{} cargo test -p kaiwa-cluster --test cluster \
                  simulation::nothing_is_lost -- --include-ignored --nocapture",
                 report.violations,
                 seed + 1
             );
             failed.push(seed);
         }
-        // All of a large run's failures are worth knowing, up to a point.
+        // Continue after a failure, up to ten failing seeds.
         failed.len() < 10
     });
     let speed = Duration::from_millis(all.simulated_ms).div_duration_f64(started.elapsed());
     eprintln!("{count} seeds, {speed:.0} simulated seconds per second: {all:#?}");
-    assert!(failed.is_empty(), "seeds {failed:?}");
+    assert!(failed.is_empty(), "failed seeds: {failed:?}");
     if count < SEEDS {
         return;
     }
@@ -70,7 +71,7 @@ fn nothing_is_lost_and_service_comes_back() {
         .iter()
         .filter(|fault| all.fired.get(*fault).is_none_or(|fired| *fired < count / 10))
         .collect();
-    assert!(rare.is_empty(), "too rare: {rare:?}");
+    assert!(rare.is_empty(), "faults injected too rarely: {rare:?}");
     assert!(
         all.acknowledged > count * 50 && all.unknown > count && all.reads > count * 10,
         "{all:#?}"
@@ -85,16 +86,16 @@ fn equal_seeds_give_equal_runs() {
     for seed in [3, 8] {
         let (first, second) = (run(Settings::new(seed)), run(Settings::new(seed)));
         assert_eq!(first, second);
-        assert!(traces.insert(first.trace), "another seed gave the same run");
+        assert!(traces.insert(first.trace), "two different seeds produced the same run");
     }
 }
 
 #[test]
 #[ignore = "slow unless optimized: cargo xtask suite simulation"]
-fn a_node_with_a_fast_clock_does_not_go_on_leading() {
+fn leader_with_a_fast_clock_gives_up_leadership() {
     for seed in 0..3 {
         let settings = Settings {
-            // It founds the cluster, so it leads first; and there are no faults that could depose it.
+            // Node 1 initializes the cluster, so it is the first leader. No other fault can replace it.
             fast_clock: Some(1),
             faults_for: Duration::ZERO,
             quiet_for: Duration::from_secs(10),
@@ -110,7 +111,7 @@ fn a_node_with_a_fast_clock_does_not_go_on_leading() {
 }
 
 #[test]
-fn a_leader_that_stands_still_is_replaced_soon_and_one_that_is_slow_stays() {
+fn stalled_leader_is_replaced_quickly_but_slow_leader_is_not() {
     let replaced_after_ms = |core, links, ms| {
         let length = Duration::from_millis(ms);
         let report = run(Settings {
@@ -124,7 +125,11 @@ fn a_leader_that_stands_still_is_replaced_soon_and_one_that_is_slow_stays() {
     let all = usize::MAX;
     let stopped = replaced_after_ms(true, all, 1_000);
     assert!(stopped.is_some_and(|ms| ms <= 400), "{stopped:?}");
-    assert_eq!(replaced_after_ms(true, all, 150), None, "for a moment");
-    assert_eq!(replaced_after_ms(true, 0, 500), None, "its process answers");
-    assert_eq!(replaced_after_ms(false, 1, 1_000), None, "one bad link");
+    assert_eq!(replaced_after_ms(true, all, 150), None, "the stall is brief");
+    assert_eq!(
+        replaced_after_ms(true, 0, 500),
+        None,
+        "the leader's process still responds"
+    );
+    assert_eq!(replaced_after_ms(false, 1, 1_000), None, "only one link is stalled");
 }

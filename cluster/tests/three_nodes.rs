@@ -1,4 +1,4 @@
-//! Three real nodes in one process: links over loopback TCP, logs and rows on disk.
+//! Tests with three real nodes in one process, using loopback TCP and on-disk storage.
 
 #[path = "three_nodes/backup.rs"]
 mod backup;
@@ -40,7 +40,7 @@ use self::slow_line::Line;
 const SHARD: ShardId = ShardId(1);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_node_takes_commands_and_reads_are_linearizable() {
+async fn every_node_accepts_commands_and_reads_are_linearizable() {
     let mut cluster = Cluster::start(1, 1_000).await;
     let mut acked = Vec::new();
     for round in 0..30 {
@@ -49,7 +49,7 @@ async fn every_node_takes_commands_and_reads_are_linearizable() {
         let proposed = propose(&cluster.shards(node), SHARD, &command).await.unwrap();
         acked.push(command.clone());
         assert_eq!(proposed.reply, Bytes::from(acked.len().to_string()));
-        // Another node, at once: its barrier must show what was just acknowledged.
+        // An immediate read on another node must see the acknowledged command.
         let reader = cluster.shards((round + 1) % 3 + 1);
         let index = reader.read_barrier(SHARD, Duration::from_secs(5)).await.unwrap();
         assert!(index >= proposed.index);
@@ -87,7 +87,7 @@ async fn all_nodes_restart_from_disk() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_that_was_away_catches_up_by_log_and_by_snapshot() {
+async fn restarted_node_catches_up_by_log_and_by_snapshot() {
     let mut cluster = Cluster::start(1, 50).await;
     let mut acked = Vec::new();
     let next = |acked: &mut Vec<String>| {
@@ -95,14 +95,14 @@ async fn a_node_that_was_away_catches_up_by_log_and_by_snapshot() {
         acked.last().unwrap().clone()
     };
     propose_surely(&cluster.shards(1), SHARD, &next(&mut acked)).await;
-    // A few entries: they are still in the leader's log.
+    // The node misses a few entries, which are still in the leader's log.
     cluster.close(3).await;
     for _ in 0..5 {
         propose_surely(&cluster.shards(1), SHARD, &next(&mut acked)).await;
     }
     cluster.open(3).await;
     cluster.assert_equal(SHARD, &[1, 2, 3], &acked).await;
-    // Many: the leader has purged them, so state and rows come as a snapshot.
+    // The node misses so many entries that the leader purges them and must send a snapshot.
     cluster.close(3).await;
     for _ in 0..300 {
         propose_surely(&cluster.shards(1), SHARD, &next(&mut acked)).await;
@@ -110,7 +110,7 @@ async fn a_node_that_was_away_catches_up_by_log_and_by_snapshot() {
     let lacks = acked.len() as u64 / 2;
     cluster
         .wait("the log to be purged", || {
-            // Whichever leads.
+            // Either node may be the leader.
             let purged = |node| cluster.status(node, SHARD).purged_index > lacks;
             (purged(1) && purged(2)).then_some(())
         })
@@ -118,14 +118,14 @@ async fn a_node_that_was_away_catches_up_by_log_and_by_snapshot() {
     cluster.open(3).await;
     cluster.assert_equal(SHARD, &[1, 2, 3], &acked).await;
     assert!(cluster.status(3, SHARD).snapshot_index > lacks);
-    // And what came as a snapshot is still there after a restart.
+    // The installed snapshot survives a restart.
     cluster.close(3).await;
     cluster.open(3).await;
     cluster.assert_equal(SHARD, &[1, 2, 3], &acked).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn leadership_is_handed_over() {
+async fn leadership_can_be_transferred() {
     let cluster = Cluster::start(2, 1_000).await;
     for to in [2, 3, 1, 3] {
         cluster.shards(1).transfer_leader(SHARD, NodeId(to)).await.unwrap();
@@ -170,7 +170,7 @@ async fn a_fourth_node_joins_and_the_first_leaves_under_traffic() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_same_over_mutual_tls() {
+async fn replication_works_over_mutual_tls() {
     let mut cluster = Cluster::start_with_tls(1).await;
     let mut acked = Vec::new();
     for round in 0..10 {
@@ -186,7 +186,7 @@ async fn the_same_over_mutual_tls() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_member_whose_disk_was_emptied_is_not_taken_back() {
+async fn member_with_a_wiped_disk_cannot_rejoin() {
     let mut cluster = Cluster::start(0, 1_000).await;
     propose_surely(&cluster.shards(1), ShardId(0), "before").await;
     cluster.close(3).await;
@@ -202,12 +202,14 @@ async fn a_member_whose_disk_was_emptied_is_not_taken_back() {
     propose_surely(&cluster.shards(1), ShardId(0), "after").await;
 }
 
-/// A leader hears nothing new for a while, as one that was stopped. An entry was under way: the answer of one follower makes it
-/// committed, of which the leader tells both; then comes the answer of the other, to the entry and not to that. It says
-/// nothing of who leads now, when a successor has acknowledged something since.
+/// Checks that a deposed leader does not confirm a read with responses to requests that it sent before the read began.
+///
+/// The leader is isolated while an entry is in flight, and a successor acknowledges a newer write. After the read
+/// starts, one follower's delayed response commits the old entry, and then the other's arrives. Neither response proves
+/// that the old leader still leads.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn answers_from_before_a_read_do_not_confirm_it() {
-    /// How frames of openraft that carry entries are numbered.
+async fn stale_append_responses_do_not_confirm_a_read() {
+    /// The frame kind of Raft's AppendEntries requests.
     const APPEND: u16 = 1;
     const A_MOMENT: Duration = Duration::from_millis(10);
     let mut cluster = Cluster::start(1, 1_000).await;
@@ -238,13 +240,17 @@ async fn answers_from_before_a_read_do_not_confirm_it() {
     let acknowledged = propose_surely(&cluster.shards(successor), SHARD, "after").await.index;
 
     let reader = cluster.shards(3);
-    assert_eq!(cluster.status(3, SHARD).leader, Some(NodeId(3)), "it knows of nothing");
+    assert_eq!(
+        cluster.status(3, SHARD).leader,
+        Some(NodeId(3)),
+        "node 3 still considers itself the leader"
+    );
     let reading = tokio::spawn(async move { reader.read_barrier(SHARD, Duration::from_secs(10)).await });
-    // The read has reached the core, and time has passed, before anything else comes.
+    // Let the read reach the Raft core before any response arrives.
     tokio::time::sleep(A_MOMENT).await;
     line.let_through(1);
     cluster
-        .wait("the entry to be committed where nobody leads any more", || {
+        .wait("the entry to be committed on the deposed leader", || {
             (cluster.status(3, SHARD).commit_index >= in_progress).then_some(())
         })
         .await;
@@ -254,11 +260,12 @@ async fn answers_from_before_a_read_do_not_confirm_it() {
     line.heal();
     let index = reading.await.unwrap().unwrap();
     assert!(index >= acknowledged, "read at {index}, acknowledged at {acknowledged}");
-    // Whatever became of it.
+    // The outcome of the proposal does not matter.
     let _ = proposing.await.unwrap();
 }
 
-/// How often `one` is done in a second by so many at a time, over three seconds; it is told who does it, and how often they did.
+/// Runs `one` in a loop on `in_flight` concurrent clients for three seconds, and returns the operations per second.
+/// `one` receives the client's number and its iteration count.
 async fn rate<F: Future<Output: Send> + Send + 'static>(
     in_flight: u32,
     one: impl Fn(u32, u64) -> F + Clone + Send + 'static,
@@ -280,9 +287,9 @@ async fn rate<F: Future<Output: Send> + Send + 'static>(
     total as f64 / started.elapsed().as_secs_f64()
 }
 
-/// Not a test but a measurement: `--ignored --nocapture`.
+/// Measures write and read throughput. This benchmark runs only with `--ignored --nocapture`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-#[ignore = "a measurement"]
+#[ignore = "a benchmark, not a test"]
 async fn throughput() {
     for in_flight in [1_u32, 64, 512] {
         let cluster = Cluster::start(1, 1_000_000).await;
@@ -310,7 +317,7 @@ async fn throughput() {
     }
 }
 
-/// Node 3 on a disk that can be made to fail; it leads.
+/// Starts a cluster led by node 3, whose disk can be made to fail with errors of the given `kind`.
 async fn with_a_disk(kind: std::io::ErrorKind) -> (Cluster, Disk) {
     let mut cluster = Cluster::start(1, 1_000).await;
     let disk = Disk::failing_with(kind);
@@ -319,7 +326,7 @@ async fn with_a_disk(kind: std::io::ErrorKind) -> (Cluster, Disk) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_full_disk_closes_replicas_and_room_opens_them_again() {
+async fn full_disk_closes_replicas_until_space_is_freed() {
     let (mut cluster, disk) = with_a_disk(std::io::ErrorKind::StorageFull).await;
     let mut acked = Vec::new();
     for round in 0..20 {
@@ -331,7 +338,7 @@ async fn a_full_disk_closes_replicas_and_room_opens_them_again() {
     disk.set_failing(true);
     for round in 0..20 {
         let command = format!("during{round}");
-        // By way of the node without room too: it knows the others.
+        // Also propose through the node with the full disk, which forwards to the others.
         propose_surely(&cluster.shards(round % 3 + 1), SHARD, &command).await;
         acked.push(command);
     }
@@ -352,7 +359,7 @@ async fn a_full_disk_closes_replicas_and_room_opens_them_again() {
 
     disk.set_failing(false);
     cluster
-        .wait("everything to be open", || {
+        .wait("all replicas to reopen", || {
             cluster.shards(3).closed_shards().is_empty().then_some(())
         })
         .await;
@@ -362,7 +369,7 @@ async fn a_full_disk_closes_replicas_and_room_opens_them_again() {
         .read_barrier(SHARD, Duration::from_secs(5))
         .await
         .unwrap();
-    // Who watched before sees who leads now.
+    // A subscription from before the replica closed still receives leadership updates.
     let led = leadership.wait_for(|now| now.leader.is_some());
     tokio::time::timeout(Duration::from_secs(5), led)
         .await
@@ -374,7 +381,7 @@ async fn a_full_disk_closes_replicas_and_room_opens_them_again() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_failing_disk_stops_the_node_and_is_not_tried_again() {
+async fn disk_failure_stops_the_node_without_a_retry() {
     let (mut cluster, disk) = with_a_disk(std::io::ErrorKind::Other).await;
     propose_surely(&cluster.shards(1), SHARD, "before").await;
     disk.set_failing(true);
@@ -384,7 +391,7 @@ async fn a_failing_disk_stops_the_node_and_is_not_tried_again() {
         .await
         .unwrap();
     assert!(why.starts_with("shard "), "{why}");
-    // Were the disk well again: what is on it is known only when it is read by a new start.
+    // The replica stays stopped even if the disk recovers, because only a restart can establish what is on it.
     disk.set_failing(false);
     propose_surely(&cluster.shards(1), SHARD, "after").await;
     assert_eq!(cluster.status(3, SHARD).role, cluster::status::Role::Stopped);
@@ -398,7 +405,8 @@ async fn a_failing_disk_stops_the_node_and_is_not_tried_again() {
     }
 }
 
-/// Proposes by way of a node until told to stop; gives back what was acknowledged.
+/// Spawns a task that proposes commands through `shards` until `stop` is set. The task returns the acknowledged
+/// commands.
 fn traffic(shards: Shards, stop: &Arc<AtomicBool>) -> tokio::task::JoinHandle<Vec<String>> {
     let stop = stop.clone();
     tokio::spawn(async move {
@@ -427,14 +435,14 @@ async fn leadership_moves_away_from_a_slow_disk_and_stays_away() {
         .await;
     let leader = cluster.leader(SHARD).await;
     let term = cluster.status(leader, SHARD).term;
-    // The slow node follows, and is slow for longer than a leader may be; then the disk is well again.
+    // Keep the follower slow for longer than a leader is allowed to be, and check that the term does not change.
     let since = cluster.status(leader, SHARD).applied_index;
     let long = Duration::from_secs(5);
     let moved = tokio::time::timeout(long, async {
         let mut leadership = cluster.shards(leader).leadership(SHARD).unwrap();
         leadership.wait_for(|now| now.term != term).await.map(|now| *now)
     });
-    assert!(moved.await.is_err(), "it did not stay");
+    assert!(moved.await.is_err(), "leadership changed again");
     assert!(cluster.status(leader, SHARD).applied_index > since);
     disk.set_delay(None);
     stop.store(true, Ordering::Relaxed);
@@ -454,7 +462,7 @@ async fn leadership_moves_away_from_a_disk_that_hangs() {
     cluster.lead_with(SHARD, |environment| disk.under(environment)).await;
     propose_surely(&cluster.shards(1), SHARD, "before").await;
     disk.set_delay(Some(Duration::from_secs(3_600)));
-    // One command is enough: the flush under way is what tells.
+    // One command is enough, because the flush in progress reveals the hang.
     propose_surely(&cluster.shards(1), SHARD, "during").await;
     let remote_shards = |node| {
         let leader = cluster.status(node, SHARD).leader;
@@ -475,7 +483,7 @@ async fn leadership_moves_away_from_a_disk_that_hangs() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_election_on_slow_disks_is_given_its_time() {
+async fn election_on_slow_disks_completes_in_few_terms() {
     let mut cluster = Cluster::start(1, 1_000).await;
     let disk = SlowDisk::default();
     for node in [1, 2] {
@@ -489,7 +497,7 @@ async fn an_election_on_slow_disks_is_given_its_time() {
         propose_surely(&cluster.shards(1), SHARD, &before).await;
         cluster.assert_equal(SHARD, &[1, 2, 3], &[before]).await;
         let term = cluster.status(1, SHARD).term;
-        // An election takes two flushes, and so longer than survivors first wait for it.
+        // An election needs two flushes, which now take longer than the survivors initially wait for it.
         disk.set_delay(Some(Duration::from_millis(60)));
         cluster.close(3).await;
         propose_surely(&cluster.shards(1), SHARD, &format!("after {round}")).await;
@@ -502,7 +510,7 @@ async fn an_election_on_slow_disks_is_given_its_time() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_replica_that_panics_is_closed_and_its_clients_are_served_by_way_of_others() {
+async fn panicked_replica_is_closed_and_its_node_forwards_commands() {
     let mut cluster = Cluster::start(1, 1_000).await;
     let leader = cluster.leader(SHARD).await;
     let odd = leader % 3 + 1;
@@ -511,7 +519,7 @@ async fn a_replica_that_panics_is_closed_and_its_clients_are_served_by_way_of_ot
     propose_surely(&cluster.shards(leader), SHARD, &all[0]).await;
     propose_surely(&cluster.shards(leader), SHARD, &all[1]).await;
     cluster
-        .wait("it to be closed", || {
+        .wait("the replica to be closed", || {
             let closed = cluster.shards(odd).closed_shards();
             (closed.get(&SHARD) == Some(&Closed::Fault)).then_some(())
         })

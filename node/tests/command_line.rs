@@ -101,7 +101,7 @@ fn certificates_are_made_once() {
     }
     let again = kaiwa(&arguments);
     assert_eq!(code(&again), Some(1));
-    assert!(err(&again).contains("is not overwritten"), "{}", err(&again));
+    assert!(err(&again).contains("will not be overwritten"), "{}", err(&again));
 }
 
 #[test]

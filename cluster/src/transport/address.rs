@@ -1,4 +1,4 @@
-//! Where a peer listens.
+//! Network addresses of peers.
 
 use std::fmt;
 use std::net::SocketAddr;
@@ -6,16 +6,17 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-/// The longest name that DNS has.
+/// The maximum length of a DNS name.
 const NAME_MAX_BYTES: usize = 253;
 
-/// Where a peer listens: `10.0.0.1:7000`, or `kaiwa-1.example:7000`. A name is looked up at each connect, so that a node may come back
-/// under another address.
+/// The address at which a peer listens, such as `10.0.0.1:7000` or `kaiwa-1.example:7000`.
+///
+/// Host names are resolved on every connection attempt, so a node can restart with a different IP address.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PeerAddress {
-    /// An address.
+    /// An IP address and port.
     At(SocketAddr),
-    /// A host name, and the port there.
+    /// A DNS host name and port.
     Named(String, u16),
 }
 
@@ -34,9 +35,11 @@ impl fmt::Display for PeerAddress {
     }
 }
 
-/// A text that is no address.
+/// The error returned when a string is not a valid peer address. Contains the rejected string.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("`{0}` is no address that other nodes can connect to: write 10.0.0.1:7000 or kaiwa-1.example:7000")]
+#[error(
+    "`{0}` is not an address that other nodes can connect to: use a host and port, such as 10.0.0.1:7000 or kaiwa-1.example:7000"
+)]
 pub struct NoAddress(pub String);
 
 impl FromStr for PeerAddress {
@@ -57,7 +60,7 @@ impl FromStr for PeerAddress {
         };
         let is_name = host.len() <= NAME_MAX_BYTES
             && host.strip_suffix('.').unwrap_or(host).split('.').all(plain)
-            // `10.0.0.300` is a mistyped address, and no name ends in a number.
+            // A DNS name never ends in a numeric label, so `10.0.0.300` is a mistyped IP address.
             && !host.rsplit('.').next().is_some_and(|last| last.bytes().all(|byte| byte.is_ascii_digit()) && !last.is_empty());
         match port.parse() {
             Ok(port) if port != 0 && is_name => Ok(Self::Named(host.to_owned(), port)),
@@ -71,7 +74,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn addresses_and_names_are_read_as_they_are_written() {
+    fn valid_addresses_round_trip_and_invalid_ones_are_rejected() {
         for text in [
             "10.0.0.1:7000",
             "[2001:db8::1]:7000",

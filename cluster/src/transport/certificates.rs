@@ -1,7 +1,8 @@
-//! Makes a small authority and certificates of nodes, for clusters that have no authority of their own.
+//! Generates a certificate authority (CA) and node certificates, for clusters that do not have their own CA.
 //!
-//! The files of one folder: `ca.pem`, `ca.key`, and for node 7 `node-7.pem` and `node-7.key`. Keys can be read by their
-//! owner alone. Nothing is ever overwritten. `ca.key` belongs on no node: whoever has it can be any node.
+//! All files are in one directory: `ca.pem`, `ca.key` and, for node 7, `node-7.pem` and `node-7.key`. Private keys are
+//! readable only by their owner, and existing files are never overwritten. Do not copy `ca.key` to the nodes, because
+//! it can be used to impersonate any of them.
 
 use std::fs::{self, OpenOptions};
 use std::io::Write;
@@ -19,26 +20,31 @@ use crate::transport::NodeId;
 
 const AUTHORITY_DAYS: i64 = 3_650;
 const NODE_DAYS: i64 = 730;
-/// A certificate is valid from a day ago, for nodes whose clocks are behind.
+/// How far the start of a certificate's validity is moved back, to tolerate nodes whose clocks are behind.
 const BACKDATED: Duration = Duration::DAY;
 const KEY_MODE: u32 = 0o600;
 const CERTIFICATE_MODE: u32 = 0o644;
 
-/// Why no certificate was made.
+/// An error generating a CA or node certificate.
 #[derive(Debug, thiserror::Error)]
 pub enum CertificateError {
-    /// A file is there already.
-    #[error("{0} exists and is not overwritten")]
+    /// A file that would be created already exists.
+    #[error("{0} already exists and will not be overwritten")]
     Exists(PathBuf),
-    /// A file cannot be read or written.
-    #[error("{0}: {1}")]
+    /// A file or directory could not be read or written.
+    #[error("cannot access {0}: {1}")]
     File(PathBuf, #[source] std::io::Error),
-    /// An address is no IP address or DNS name, or the authority's files are damaged.
-    #[error("certificate: {0}")]
+    /// The certificate could not be generated, for example because an address is invalid or the CA's files are corrupt.
+    #[error("cannot generate the certificate: {0}")]
     Make(#[from] rcgen::Error),
 }
 
-/// Makes an authority in a folder, which is made when missing.
+/// Generates a self-signed CA that is valid for ten years, and writes `ca.pem` and `ca.key` to `dir`. Creates the
+/// directory if needed.
+///
+/// # Errors
+///
+/// Returns an error if either file already exists or cannot be written, or if the CA cannot be generated.
 pub fn make_authority(dir: &Path) -> Result<(), CertificateError> {
     fs::create_dir_all(dir).map_err(|error| CertificateError::File(dir.to_owned(), error))?;
     let key = KeyPair::generate()?;
@@ -51,8 +57,16 @@ pub fn make_authority(dir: &Path) -> Result<(), CertificateError> {
     write_pair(&dir.join("ca.pem"), &certificate.pem(), &dir.join("ca.key"), &key)
 }
 
-/// Makes the certificate of a node with the authority of the same folder. `addresses`, IP or DNS, are for people and other
-/// tools: links go by the node's name alone.
+/// Issues a certificate for `node` that is valid for two years, signed by the CA in `dir`. Writes it and its key to
+/// `dir` and returns the paths.
+///
+/// `addresses` are IP addresses or DNS names to add as subject alternative names for other tools. Peers verify only the
+/// name `node-<id>`.
+///
+/// # Errors
+///
+/// Returns an error if the CA cannot be loaded, an address is invalid, or the node's files already exist or cannot be
+/// written.
 pub fn issue_node(dir: &Path, node: NodeId, addresses: &[String]) -> Result<TlsFiles, CertificateError> {
     let read = |name: &str| {
         let path = dir.join(name);
@@ -91,14 +105,14 @@ fn set_validity(params: &mut CertificateParams, days: i64) {
     params.not_after = now + Duration::days(days);
 }
 
-/// Writes both or neither.
+/// Writes a certificate and its private key. Removes the key again if the certificate cannot be written.
 fn write_pair(certificate: &Path, pem: &str, key: &Path, pair: &KeyPair) -> Result<(), CertificateError> {
     if certificate.exists() {
         return Err(CertificateError::Exists(certificate.to_owned()));
     }
     write_new(key, &pair.serialize_pem(), KEY_MODE)?;
     write_new(certificate, pem, CERTIFICATE_MODE).inspect_err(|_| {
-        // This call made it, and it belongs to no certificate.
+        // This call created the key, which is useless without its certificate.
         let _ = fs::remove_file(key);
     })
 }
@@ -144,7 +158,7 @@ mod tests {
             Err(CertificateError::Exists(_))
         ));
         assert_eq!(all(), before);
-        // One file of the pair alone stops it as well, and leaves nothing new behind.
+        // One existing file of the pair is enough to fail, and no new file is left behind.
         fs::remove_file(&files.certificate).unwrap();
         assert!(matches!(
             issue_node(&dir, NodeId(7), &[]),
@@ -161,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn no_authority_and_bad_addresses_are_said() {
+    fn missing_ca_and_invalid_addresses_are_reported() {
         let folder = tempfile::tempdir().unwrap();
         assert!(
             matches!(issue_node(folder.path(), NodeId(1), &[]), Err(CertificateError::File(path, _)) if path.ends_with("ca.pem"))

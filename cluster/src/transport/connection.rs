@@ -1,4 +1,5 @@
-//! Makes connections: TCP, TLS and the hellos of both sides, each within a deadline.
+//! Establishes connections between nodes. The TCP connect, the TLS handshake and the exchange of hello frames share one
+//! timeout.
 
 use std::collections::BTreeSet;
 use std::io::ErrorKind;
@@ -16,29 +17,30 @@ use super::tls::TlsContext;
 use crate::transport::{NodeId, PeerAddress, Purpose};
 use crate::version::UNRECORDED;
 
-/// How builds of format [`UNRECORDED`] begin their refusal of a hello with another format.
+/// The prefix of the message with which builds of format [`UNRECORDED`] reject a hello of a different format.
 const UNRECORDED_REFUSAL: &[u8] = b"the peer speaks protocols";
 
-/// Times of a link.
+/// The timeouts and retry intervals of a link to a peer.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct LinkTimeouts {
-    /// For TCP, TLS and hellos together.
+    /// The time limit for the TCP connect, the TLS handshake and the hello exchange combined.
     pub handshake: Duration,
-    /// Between two looks at whether the peer still speaks; the dialler pings at every second.
+    /// The interval between liveness checks. The connecting side sends a ping on every second tick.
     pub tick: Duration,
-    /// Looks without a byte from the peer, after which the connection is cut. Looks, not time: a process that was itself
-    /// stopped for a while must not hold its peers for dead.
+    /// The number of ticks without data from the peer after which the connection is closed.
+    ///
+    /// Ticks are counted instead of elapsed time so that a process that was suspended does not consider its peers dead.
     pub silent_ticks: u32,
-    /// Between attempts to connect, at first.
+    /// The initial delay between connection attempts.
     pub backoff_min: Duration,
-    /// Between attempts to connect, at most.
+    /// The maximum delay between connection attempts.
     pub backoff_max: Duration,
-    /// For the last frames of a clean stop.
+    /// How long a closing connection waits for its last frames to be exchanged.
     pub farewell: Duration,
 }
 
 impl LinkTimeouts {
-    /// A peer that acknowledges nothing for so long is gone.
+    /// Returns how long sent data may remain unacknowledged before the peer is considered dead.
     fn dead_after(&self) -> Duration {
         self.tick * self.silent_ticks
     }
@@ -57,13 +59,15 @@ impl Default for LinkTimeouts {
     }
 }
 
-/// Who this process says it is, and what it reaches others over.
+/// The local node's identity as presented in handshakes, with its admission list, TLS settings and socket
+/// implementation.
 pub(super) struct Identity {
     pub node: NodeId,
     pub format: u16,
     pub incarnation: u64,
     pub cluster: RwLock<Option<[u8; 16]>>,
-    /// Who may connect; `None` for everybody (with TLS: who has a certificate of the authority).
+    /// The nodes that may connect. `None` admits any node, although with TLS it still needs a certificate from the
+    /// cluster's CA.
     pub admitted: RwLock<Option<BTreeSet<NodeId>>>,
     pub tls: Option<TlsContext>,
     pub sockets: Arc<dyn Sockets>,
@@ -88,7 +92,7 @@ impl Identity {
         }
     }
 
-    /// Whether this node may connect to us.
+    /// Returns whether `node` may connect to the local node.
     pub(super) fn admits(&self, node: NodeId) -> bool {
         self.admitted
             .read()
@@ -105,7 +109,8 @@ impl Identity {
         }
     }
 
-    /// Whether a peer that says this cluster id may be talked to.
+    /// Returns whether a peer's cluster ID is compatible with the local one. It is if they are equal or either is
+    /// unset.
     pub(super) fn same_cluster(&self, theirs: Option<[u8; 16]>) -> bool {
         match (*self.cluster.read(), theirs) {
             (Some(ours), Some(theirs)) => ours == theirs,
@@ -114,47 +119,47 @@ impl Identity {
     }
 }
 
-/// A connection on which both have said hello.
+/// A connection on which both sides have exchanged hello frames.
 pub(super) struct Connection {
     pub reader: FrameReader<ReadHalf>,
     pub writer: WriteHalf,
     pub peer: Hello,
 }
 
-/// Why there is no connection.
+/// An error establishing a connection with a peer.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum ConnectError {
-    #[error("connection refused: nobody listens there")]
+    #[error("connection refused: no process is listening at the address")]
     ConnectionRefused,
-    #[error("no connection: {0}")]
+    #[error("TCP connection failed: {0}")]
     Tcp(#[source] std::io::Error),
-    #[error("TLS: {0}")]
+    #[error("TLS handshake failed: {0}")]
     Tls(#[source] std::io::Error),
-    #[error("certificate: {0}")]
+    #[error("invalid peer certificate: {0}")]
     Certificate(String),
-    #[error("deadline passed")]
+    #[error("connection setup timed out")]
     Deadline,
-    #[error("closed without a hello")]
+    #[error("the peer closed the connection during the handshake")]
     NoHello,
     #[error(transparent)]
     Hello(#[from] HelloError),
     #[error(transparent)]
     Frame(#[from] FrameError),
-    #[error("a {0:?} frame instead of a hello")]
+    #[error("expected a Hello frame, but received a {0:?} frame")]
     NotHello(FrameType),
-    #[error("the peer refuses: {0}")]
+    #[error("the peer rejected the connection: {0}")]
     Refused(String),
-    #[error("another cluster")]
+    #[error("the nodes belong to different clusters")]
     OtherCluster,
-    #[error("node {0} is not a member")]
+    #[error("node {0} is not a member of the cluster")]
     NotAdmitted(NodeId),
-    #[error("node {found} answers where node {wanted} was expected")]
+    #[error("found node {found} at the address of node {wanted}")]
     OtherNode { wanted: NodeId, found: NodeId },
-    #[error("purpose {0} is unknown")]
+    #[error("unknown link purpose {0}")]
     Purpose(u8),
 }
 
-/// Connects and says hello.
+/// Connects to `peer` and performs the handshake, which verifies its node ID, cluster and data format.
 pub(super) async fn dial(
     identity: &Identity,
     times: &LinkTimeouts,
@@ -198,7 +203,7 @@ pub(super) async fn dial(
         .unwrap_or(Err(ConnectError::Deadline))
 }
 
-/// Connects to the first address that answers; the last one's error is told.
+/// Resolves `to` and connects to the first address that accepts. If none does, returns the last error.
 async fn connect(sockets: &dyn Sockets, to: &PeerAddress) -> std::io::Result<Box<dyn Socket>> {
     let addresses = match to {
         PeerAddress::At(address) => vec![*address],
@@ -214,7 +219,7 @@ async fn connect(sockets: &dyn Sockets, to: &PeerAddress) -> std::io::Result<Box
     Err(last)
 }
 
-/// Takes an incoming connection as far as both hellos. A peer that is refused is told why.
+/// Performs the handshake on an inbound connection. A peer whose hello is rejected is sent the reason.
 pub(super) async fn accept(
     identity: &Identity,
     times: &LinkTimeouts,
@@ -251,7 +256,7 @@ pub(super) async fn accept(
                     ConnectError::Hello(HelloError::Format { .. }) => Hello::format_only(identity.format),
                     other => refusal(other),
                 };
-                // It will learn why, or it is gone and will not.
+                // Best effort, because the peer may already have disconnected.
                 let _ = say(&mut writer, answer).await;
                 let _ = writer.shutdown().await;
                 Err(error)
@@ -277,11 +282,11 @@ async fn greet(
         let wanted = super::tls::node_name(NodeId(hello.node));
         if !names.contains(&wanted) {
             return Err(ConnectError::Certificate(format!(
-                "names {names:?}, but the peer says it is {wanted}"
+                "issued for {names:?}, but the peer claims to be {wanted}"
             )));
         }
     }
-    // After the certificate: who is a member is told to nobody who cannot prove a name.
+    // Checked after the certificate, so that membership is not revealed to unauthenticated peers.
     if !identity.admits(NodeId(hello.node)) {
         return Err(ConnectError::NotAdmitted(NodeId(hello.node)));
     }
@@ -309,12 +314,12 @@ async fn read_hello(reader: &mut FrameReader<ReadHalf>, ours: u16) -> Result<Hel
     }
 }
 
-/// The frame that tells a peer why its connection ends.
+/// Builds the `Refused` frame that tells a peer why its connection is being closed.
 pub(super) fn refusal(error: &dyn std::fmt::Display) -> Frame {
     Frame::control(FrameType::Refused, 0, shortened(error.to_string()))
 }
 
-/// The reason in a `Refused` or `Failed` frame.
+/// Returns the reason in a `Refused` or `Failed` frame, truncated to 512 bytes.
 pub(super) fn reason(frame: &Frame) -> String {
     shortened(String::from_utf8_lossy(&frame.body).into_owned())
 }
@@ -335,7 +340,7 @@ fn split(stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static) -> (ReadH
     (Box::new(reader), Box::new(writer))
 }
 
-/// Counts the bytes of links of this purpose.
+/// Returns the counter of bytes transferred on links of this purpose. `direction` is `in` or `out`.
 pub(super) fn byte_counter(purpose: Purpose, direction: &'static str) -> Counter {
     counter!("kaiwa_link_bytes_total", "purpose" => purpose.name(), "direction" => direction)
 }

@@ -1,11 +1,11 @@
-//! Frames on the wire. All integers are little endian.
+//! The wire format of frames between nodes. All integers in the header are little-endian.
 //!
 //! ```text
 //!   length u32 | schema u16 | type u8 | reserved u8 | kind u16 | call id u64 | body
 //!              '------------------------- length -----------------------------------'
 //! ```
 //!
-//! The length is checked before anything is reserved for it, and memory grows only with what has arrived.
+//! The length is validated first, and the read buffer grows only as data arrives.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use serde::{Deserialize, Serialize};
@@ -16,43 +16,43 @@ use crate::limits::FRAME_MAX_BYTES;
 use crate::limits::HELLO_MAX_BYTES;
 use crate::transport::Purpose;
 
-/// Version of the frame header.
+/// The version of the frame header's layout.
 pub(super) const SCHEMA: u16 = 1;
-/// Bytes before the body, the length included.
+/// The size of a frame header, including the length prefix.
 pub(super) const HEADER_BYTES: usize = 18;
 const MAGIC: [u8; 8] = *b"kaiwalnk";
-/// The purpose of a connection that only asks who is there.
+/// The purpose value of a probe connection, which is closed right after the handshake.
 pub(super) const PURPOSE_PROBE: u8 = 255;
-/// Bytes that a read makes room for.
+/// The number of bytes reserved when the read buffer grows after the handshake.
 const READ_BYTES: usize = 64 << 10;
-/// Room below which a read makes more.
+/// The read buffer grows when its spare capacity falls below this many bytes.
 const READ_SPARE_MIN: usize = 4 << 10;
-/// Bodies up to this size are copied out of the read buffer; larger ones take their part of it along.
+/// The largest body that is copied out of the read buffer. Larger bodies share the buffer's allocation.
 const COPY_MAX_BYTES: usize = 16 << 10;
 
-/// What a frame is. Numbers are for ever.
+/// The type of a frame. The numeric values are part of the wire format and must never change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub(super) enum FrameType {
-    /// First frame of both sides.
+    /// The handshake, which is the first frame that each side sends.
     Hello = 1,
-    /// Wants a reply with the same call id.
+    /// A request that expects a response with the same call ID.
     Call = 2,
-    /// Wants none.
+    /// A one-way message that expects no response.
     Send = 3,
-    /// Answers a call.
+    /// The successful response to a call.
     Reply = 4,
-    /// The call was handed over, and will have no answer; the body says why.
+    /// The handler received the call, but there will be no reply. The body contains the reason.
     Failed = 5,
-    /// The call was not handed over: too many are open.
+    /// The call was not passed to the handler because too many calls are pending.
     Busy = 6,
-    /// Are you there?
+    /// A liveness check, which the peer answers with a `Pong`.
     Ping = 7,
-    /// I am, with the ping's call id.
+    /// The response to a `Ping`, with the same call ID.
     Pong = 8,
-    /// The sender stops.
+    /// The sender is closing the connection gracefully.
     Goodbye = 9,
-    /// The sender closes the connection; the body says why.
+    /// The sender is closing the connection because of an error. The body contains the reason.
     Refused = 10,
 }
 
@@ -74,24 +74,24 @@ impl FrameType {
     }
 }
 
-/// Why what arrived is no frame.
+/// An error reading or decoding a frame.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum FrameError {
-    #[error("a frame of {0} bytes")]
+    #[error("invalid frame length of {0} bytes")]
     Length(u32),
-    #[error("frame schema {0} (this node reads {SCHEMA})")]
+    #[error("unsupported frame schema {0} (this node supports {SCHEMA})")]
     Schema(u16),
-    #[error("frame type {0}")]
+    #[error("unknown frame type {0}")]
     Type(u8),
-    #[error("reserved byte {0}")]
+    #[error("the frame's reserved byte is {0}, expected 0")]
     Reserved(u8),
-    #[error("connection closed inside a frame")]
+    #[error("connection closed in the middle of a frame")]
     Cut,
     #[error(transparent)]
     Io(#[from] std::io::Error),
 }
 
-/// One frame.
+/// A single message on a connection between two nodes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Frame {
     pub frame_type: FrameType,
@@ -101,7 +101,7 @@ pub(super) struct Frame {
 }
 
 impl Frame {
-    /// A frame of the link itself.
+    /// Creates a frame with `kind` 0, for replies and the transport's own control messages.
     pub(super) fn control(frame_type: FrameType, call: u64, body: impl Into<Bytes>) -> Self {
         Self {
             frame_type,
@@ -111,12 +111,12 @@ impl Frame {
         }
     }
 
-    /// Bytes on the wire.
+    /// Returns the encoded size of the frame in bytes, including the header.
     pub(super) fn wire_bytes(&self) -> usize {
         HEADER_BYTES + self.body.len()
     }
 
-    /// Writes all but the body.
+    /// Appends the frame's header to `buffer`.
     pub(super) fn put_header(&self, buffer: &mut BytesMut) {
         debug_assert!(self.body.len() <= FRAME_MAX_BYTES);
         buffer.put_u32_le((self.wire_bytes() - 4) as u32);
@@ -127,7 +127,7 @@ impl Frame {
         buffer.put_u64_le(self.call);
     }
 
-    /// The whole frame.
+    /// Encodes the header and the body into a new buffer.
     pub(super) fn to_bytes(&self) -> BytesMut {
         let mut buffer = BytesMut::with_capacity(self.wire_bytes());
         self.put_header(&mut buffer);
@@ -136,7 +136,7 @@ impl Frame {
     }
 }
 
-/// Takes frames out of a stream of bytes. A body holds on to memory in proportion to its size.
+/// Decodes frames from a byte stream. Each returned body retains memory in proportion to its own size.
 pub(super) struct FrameReader<R> {
     reader: R,
     buffer: BytesMut,
@@ -144,7 +144,7 @@ pub(super) struct FrameReader<R> {
 }
 
 impl<R: AsyncRead + Unpin> FrameReader<R> {
-    /// A reader that accepts only bodies as small as a hello's, until [`Self::trust`].
+    /// Creates a reader that limits bodies to [`HELLO_MAX_BYTES`] until [`Self::trust`] is called.
     pub(super) fn new(reader: R) -> Self {
         Self {
             reader,
@@ -153,7 +153,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         }
     }
 
-    /// Accepts bodies of full size from now on.
+    /// Raises the body size limit to [`FRAME_MAX_BYTES`], once the handshake has succeeded.
     pub(super) fn trust(&mut self) {
         self.body_max = FRAME_MAX_BYTES;
     }
@@ -163,7 +163,10 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         &mut self.reader
     }
 
-    /// Reads some bytes; 0 when the peer closed between frames. May be dropped and called again: nothing is lost.
+    /// Reads more data into the buffer and returns the number of bytes read, or 0 if the peer closed the connection
+    /// between frames.
+    ///
+    /// This method is cancel safe.
     pub(super) async fn fill(&mut self) -> Result<usize, FrameError> {
         let room = self.buffer.capacity() - self.buffer.len();
         if room < READ_SPARE_MIN {
@@ -181,7 +184,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         Ok(read)
     }
 
-    /// The next frame, when it has arrived whole.
+    /// Decodes the next frame from the buffer. Returns `None` if it has not fully arrived.
     pub(super) fn next_frame(&mut self) -> Result<Option<Frame>, FrameError> {
         let Some(prefix) = self.buffer.first_chunk::<4>() else {
             return Ok(None);
@@ -207,7 +210,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         }
         let kind = frame.get_u16_le();
         let call = frame.get_u64_le();
-        // A small body that somebody keeps must not keep the whole buffer with it.
+        // Copy small bodies, so that retaining one does not keep the whole buffer allocated.
         let body = if frame.len() <= COPY_MAX_BYTES {
             let body = Bytes::copy_from_slice(frame);
             self.buffer.advance(4 + rest);
@@ -224,7 +227,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         }))
     }
 
-    /// Waits for the next whole frame; `None` when the peer closed.
+    /// Waits for the next complete frame. Returns `None` if the peer closed the connection.
     pub(super) async fn read_frame(&mut self) -> Result<Option<Frame>, FrameError> {
         loop {
             if let Some(frame) = self.next_frame()? {
@@ -237,7 +240,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
     }
 }
 
-/// The bodies of all frames in these bytes, up to the first that is none.
+/// Decodes `bytes` for fuzzing and returns the body of each frame before the first invalid one.
 #[cfg(feature = "fuzz")]
 pub(crate) async fn read_all(bytes: &[u8], is_trusted: bool) -> Vec<Bytes> {
     let (mut reader, mut bodies) = (FrameReader::new(bytes), Vec::new());
@@ -251,7 +254,7 @@ pub(crate) async fn read_all(bytes: &[u8], is_trusted: bool) -> Vec<Bytes> {
     bodies
 }
 
-/// Who speaks, and what for.
+/// The handshake message, which identifies the sender and the purpose of the connection.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Hello {
     pub cluster: Option<[u8; 16]>,
@@ -260,14 +263,14 @@ pub(super) struct Hello {
     pub purpose: u8,
 }
 
-/// Why a hello is not accepted.
+/// An error decoding a peer's handshake message.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum HelloError {
-    #[error("no kaiwa node speaks there")]
+    #[error("the peer is not a kaiwa node")]
     Magic,
     #[error("the peer uses data format {theirs}, but this node uses format {ours}: run the same build on all nodes")]
     Format { theirs: u16, ours: u16 },
-    #[error("unreadable hello: {0}")]
+    #[error("cannot decode the peer's handshake: {0}")]
     Body(#[from] codec::CodecError),
 }
 
@@ -275,7 +278,7 @@ pub(super) enum HelloError {
 fn hello_prefix(format: u16) -> BytesMut {
     let mut body = BytesMut::new();
     body.put_slice(&MAGIC);
-    // Twice, because builds of format 1 read a range.
+    // Written twice, because builds of format 1 expect a range.
     body.put_u16_le(format);
     body.put_u16_le(format);
     body
@@ -294,7 +297,7 @@ impl Hello {
         Frame::control(FrameType::Hello, 0, hello_prefix(format).freeze())
     }
 
-    /// Decodes what [`Self::to_frame`] wrote, provided that the peer's format is `ours`.
+    /// Decodes the body of a hello frame. Fails if the peer's data format differs from `ours`.
     pub(super) fn from_body(mut body: Bytes, ours: u16) -> Result<Self, HelloError> {
         if body.len() < MAGIC.len() + 4 || !body.starts_with(&MAGIC) {
             return Err(HelloError::Magic);
@@ -308,7 +311,7 @@ impl Hello {
     }
 }
 
-/// The purpose with this number.
+/// Returns the purpose with the given wire value, or `None` if the value is unknown.
 pub(super) fn purpose_from_u8(number: u8) -> Option<Purpose> {
     Purpose::ALL.into_iter().find(|purpose| *purpose as u8 == number)
 }
@@ -332,7 +335,7 @@ mod tests {
     }
 
     #[test]
-    fn the_header_never_changes() {
+    fn header_encoding_is_stable() {
         let frame = Frame {
             frame_type: FrameType::Call,
             kind: 0x1234,
@@ -353,7 +356,7 @@ mod tests {
     }
 
     #[test]
-    fn the_hello_never_changes() {
+    fn hello_encoding_is_stable() {
         let mut bytes = vec![54, 0, 0, 0, 1, 0, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0];
         bytes.extend_from_slice(b"kaiwalnk\x01\x00\x01\x00");
         bytes.push(1);
@@ -367,7 +370,7 @@ mod tests {
     }
 
     #[test]
-    fn other_formats_and_strangers_are_told_apart() {
+    fn format_mismatch_is_distinguished_from_invalid_hello() {
         let body = hello().to_frame(1).body;
         let changed = |at: usize, byte: u8| {
             let mut body = body.to_vec();
@@ -386,7 +389,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn frames_come_out_however_the_bytes_are_cut() {
+    async fn frames_decode_regardless_of_read_boundaries() {
         let frames: Vec<_> = (0..40)
             .map(|n| Frame {
                 frame_type: FrameType::Send,
@@ -409,7 +412,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_cut_or_wrong_frame_is_an_error() {
+    async fn truncated_or_malformed_frame_is_rejected() {
         let wire = Frame::control(FrameType::Ping, 5, "body").to_bytes();
         for cut in 1..wire.len() {
             let read = FrameReader::new(&wire[..cut]).read_frame().await;
@@ -420,21 +423,21 @@ mod tests {
             wire[at] = byte;
             FrameReader::new(&wire[..]).read_frame().await.unwrap_err().to_string()
         };
-        assert_eq!(wrong(0, 13).await, "a frame of 13 bytes");
-        assert_eq!(wrong(3, 255).await, "a frame of 4278190098 bytes");
-        assert_eq!(wrong(4, 2).await, "frame schema 2 (this node reads 1)");
-        assert_eq!(wrong(6, 77).await, "frame type 77");
-        assert_eq!(wrong(7, 1).await, "reserved byte 1");
+        assert_eq!(wrong(0, 13).await, "invalid frame length of 13 bytes");
+        assert_eq!(wrong(3, 255).await, "invalid frame length of 4278190098 bytes");
+        assert_eq!(wrong(4, 2).await, "unsupported frame schema 2 (this node supports 1)");
+        assert_eq!(wrong(6, 77).await, "unknown frame type 77");
+        assert_eq!(wrong(7, 1).await, "the frame's reserved byte is 1, expected 0");
     }
 
     #[tokio::test]
-    async fn garbage_neither_panics_nor_takes_memory() {
+    async fn random_input_neither_panics_nor_grows_the_buffer() {
         let mut random = SmallRng::seed_from_u64(7);
         for round in 0..2_000 {
             let mut garbage = vec![0; random.random_range(1..3 * LARGEST)];
             random.fill_bytes(&mut garbage);
             if round % 2 == 0 {
-                // A length that is believed.
+                // Prepend a plausible length, so that decoding gets past the length check.
                 let length = random.random_range(0..LARGEST as u32 + 3);
                 garbage.splice(..0, length.to_le_bytes());
             }
@@ -449,7 +452,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_claimed_length_reserves_nothing_before_its_bytes_come() {
+    async fn declared_length_is_not_allocated_in_advance() {
         let claim = (FRAME_MAX_BYTES as u32).to_le_bytes();
         let mut reader = FrameReader::new(&claim[..]);
         reader.trust();

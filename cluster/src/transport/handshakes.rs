@@ -1,13 +1,11 @@
-//! Who is being greeted: so many at a time, and members' addresses have places of their own.
+//! Limits the number of concurrent inbound handshakes.
 //!
-//! ```text
-//!   accepted ──► from a member's address? ──yes──► members' places  ─┐
-//!                                  └───────no────► strangers' places ─┴─► all taken: whoever has had theirs longest is let go
-//! ```
+//! Connections from the addresses of cluster members have their own pool of slots, and all other connections share a
+//! second pool. When a pool is full, its oldest handshake is canceled.
 //!
-//! A member greets within milliseconds, whoever is silent holds a place until the deadline. So the newest always gets one, and a member
-//! comes in even from an address that nobody knows: behind a NAT, by another interface, under a name that now means another
-//! address. Having come in once, it is known there.
+//! A member completes its handshake within milliseconds, while an idle connection holds a slot until it times out.
+//! Because the newest connection always gets a slot, a member can connect even from an unknown address, for example
+//! through NAT, on another interface or after a DNS change. That address is then remembered as a member's.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -19,7 +17,7 @@ use tokio_util::sync::CancellationToken;
 use crate::limits::{HANDSHAKES_MAX, HANDSHAKES_OF_MEMBERS_MAX, INBOUND_MAX};
 use crate::transport::{NodeId, PeerAddress};
 
-/// The places of one listener.
+/// The handshake slots of one listener, and the addresses known to belong to cluster members.
 #[derive(Default)]
 pub(super) struct Handshakes {
     known: RwLock<KnownPeers>,
@@ -30,34 +28,34 @@ pub(super) struct Handshakes {
 #[derive(Default)]
 struct KnownPeers {
     nodes: BTreeSet<NodeId>,
-    /// What they are reached at.
+    /// The IP addresses that members advertise.
     told: BTreeSet<IpAddr>,
-    /// Where they came from.
+    /// Other IP addresses from which members have completed a handshake.
     seen: BTreeMap<IpAddr, NodeId>,
 }
 
-/// Those under way, oldest first.
+/// A pool of handshakes in progress, ordered from oldest to newest.
 #[derive(Default)]
 struct Slots {
     next: u64,
     taken: BTreeMap<u64, CancellationToken>,
 }
 
-/// One handshake; its place is free again when it is dropped.
+/// A guard for a handshake in progress. Dropping it frees its slot.
 pub(super) struct Handshake {
     handshakes: Arc<Handshakes>,
     of_member: bool,
     number: u64,
-    /// Somebody newer has its place.
+    /// A token that is canceled when a newer connection evicts this handshake.
     pub(super) release: CancellationToken,
 }
 
 impl Handshakes {
-    /// Who the members are from now on, and where.
+    /// Replaces the set of cluster members and their advertised addresses.
     pub(super) fn set_members(&self, peers: &BTreeMap<NodeId, PeerAddress>) {
         let mut known = self.known.write();
         known.nodes = peers.keys().copied().collect();
-        // Who has a name is known by where they came from.
+        // Members with a host name are recognized only by the addresses that they have connected from.
         let addresses = peers.values().filter_map(|peer| match peer {
             PeerAddress::At(address) => Some(address.ip().to_canonical()),
             PeerAddress::Named(..) => None,
@@ -66,7 +64,7 @@ impl Handshakes {
         known.seen.retain(|_, node| peers.contains_key(node));
     }
 
-    /// A node has proved its name, coming from there.
+    /// Records that `node` completed a handshake from the address `from`. Has no effect unless the node is a member.
     pub(super) fn seen(&self, node: NodeId, from: IpAddr) {
         let from = from.to_canonical();
         if self.is_known(from) {
@@ -83,7 +81,7 @@ impl Handshakes {
         known.told.contains(&from) || known.seen.contains_key(&from)
     }
 
-    /// Takes a place. The second tells whether somebody else had to go for it.
+    /// Acquires a slot for a connection from `from`. Returns the guard and whether an older handshake was evicted.
     pub(super) fn begin(self: &Arc<Self>, from: IpAddr) -> (Handshake, bool) {
         let of_member = self.is_known(from.to_canonical());
         let release = CancellationToken::new();
@@ -131,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn strangers_let_each_other_go_and_never_a_member() {
+    fn unknown_peers_evict_each_other_but_never_a_member() {
         let handshakes = Arc::new(Handshakes::default());
         let address = std::net::SocketAddr::from((ip(1), 7000));
         handshakes.set_members(&BTreeMap::from([(NodeId(1), address.into())]));
@@ -142,11 +140,11 @@ mod tests {
         assert!(crowded && unknown_peers[0].0.release.is_cancelled() && !unknown_peers[1].0.release.is_cancelled());
         assert!(!member.release.is_cancelled() && !newest.release.is_cancelled());
         unknown_peers.pop();
-        assert!(!handshakes.begin(ip(9)).1, "a place is free again");
+        assert!(!handshakes.begin(ip(9)).1, "dropping a handshake frees its slot");
     }
 
     #[test]
-    fn a_member_is_known_where_it_came_from_until_it_leaves() {
+    fn source_address_is_remembered_until_the_member_leaves() {
         let handshakes = Handshakes::default();
         let peers = |node| {
             let address = std::net::SocketAddr::from((ip(1), 7000));

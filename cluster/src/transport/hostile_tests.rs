@@ -1,4 +1,4 @@
-//! Strangers and broken peers: raw sockets against a transport, without TLS.
+//! Tests with malicious and broken peers, which use raw sockets against a transport without TLS.
 
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -25,7 +25,7 @@ fn hello(node: u64) -> Hello {
     }
 }
 
-/// A peer that has said hello and been greeted, and does as the test likes.
+/// Connects to `address` as node 9, completes the handshake and returns the raw connection.
 async fn raw(address: std::net::SocketAddr) -> FrameReader<TcpStream> {
     let mut tcp = TcpStream::connect(address).await.unwrap();
     tcp.write_all(&hello(9).to_frame(FORMAT).to_bytes()).await.unwrap();
@@ -43,10 +43,10 @@ async fn next(reader: &mut FrameReader<TcpStream>) -> Frame {
         .expect("a frame")
 }
 
-/// Waits for the end of a connection; what came before it.
+/// Reads until the connection closes and returns the data received.
 async fn rest(tcp: &mut TcpStream) -> Vec<u8> {
     let mut bytes = Vec::new();
-    // A reset is an end as well.
+    // A connection reset also counts as closed.
     let _ = timeout(TIMEOUT, tcp.read_to_end(&mut bytes))
         .await
         .expect("the connection ends");
@@ -63,7 +63,7 @@ fn call(kind: u16, call: u64, body: impl Into<Bytes>) -> Frame {
 }
 
 #[tokio::test]
-async fn garbage_from_strangers_is_refused_and_service_goes_on() {
+async fn invalid_handshakes_are_rejected_without_disrupting_service() {
     let ((one, _), (two, handler)) = (start(ONE, None), start(TWO, None));
     let huge = u32::MAX.to_le_bytes();
     let above = (HELLO_MAX_BYTES as u32 + HEADER_BYTES as u32).to_le_bytes();
@@ -127,7 +127,7 @@ async fn a_build_of_format_1_is_recognized_by_its_refusal() {
 }
 
 #[tokio::test]
-async fn a_greeted_peer_that_breaks_the_protocol_is_told_why_and_cut() {
+async fn protocol_violation_closes_the_connection_with_a_reason() {
     let (two, handler) = start(TWO, None);
     let unknown_type = {
         let mut bytes = call(ECHO, 1, "x").to_bytes();
@@ -144,8 +144,8 @@ async fn a_greeted_peer_that_breaks_the_protocol_is_told_why_and_cut() {
     let broken: [(&[u8], &str); 4] = [
         (&unknown_type, "frame type 99"),
         (&unknown_schema, "frame schema 2"),
-        (&oversized, "a frame of 8388626 bytes"),
-        (&misplaced, "Reply frame has no place"),
+        (&oversized, "invalid frame length of 8388626 bytes"),
+        (&misplaced, "unexpected Reply frame"),
     ];
     for (count, (bytes, why)) in (1..).zip(broken) {
         let mut peer = raw(two.local_addr()).await;
@@ -154,19 +154,19 @@ async fn a_greeted_peer_that_breaks_the_protocol_is_told_why_and_cut() {
         assert_eq!(told.frame_type, FrameType::Refused);
         assert!(reason(&told).contains(why), "{}", reason(&told));
         rest(peer.get_mut()).await;
-        until("the handler hears of the end", || handler.gone.lock().len() == count).await;
+        until("the handler sees the disconnect", || handler.gone.lock().len() == count).await;
     }
-    // A frame that is never completed is never handed over.
+    // An incomplete frame never reaches the handler.
     let mut peer = raw(two.local_addr()).await;
     let whole = call(ECHO, 1, "x").to_bytes();
     peer.get_mut().write_all(&whole[..whole.len() - 1]).await.unwrap();
     peer.get_mut().shutdown().await.unwrap();
-    until("the handler hears of the end", || handler.gone.lock().len() == 5).await;
+    until("the handler sees the disconnect", || handler.gone.lock().len() == 5).await;
     assert!(handler.came.lock().is_empty());
 }
 
 #[tokio::test]
-async fn a_slow_handshake_is_cut_at_its_deadline() {
+async fn slow_handshake_times_out() {
     let times = LinkTimeouts {
         handshake: Duration::from_millis(200),
         ..quick()
@@ -174,7 +174,7 @@ async fn a_slow_handshake_is_cut_at_its_deadline() {
     let (two, _) = start_at(TWO, loopback(), None, 1, times);
     let mut idle = TcpStream::connect(two.local_addr()).await.unwrap();
     assert!(rest(&mut idle).await.is_empty());
-    // Bytes that trickle in do not put the deadline off.
+    // Sending one byte at a time does not extend the deadline.
     let mut slow = TcpStream::connect(two.local_addr()).await.unwrap();
     let trickle = async {
         for byte in hello(9).to_frame(FORMAT).to_bytes() {
@@ -185,12 +185,12 @@ async fn a_slow_handshake_is_cut_at_its_deadline() {
         }
         false
     };
-    // 68 bytes need 1.4 s.
+    // Sending all 68 bytes would take 1.4 s.
     let cut = trickle.await;
     assert!(cut || rest(&mut slow).await.is_empty());
 }
 
-/// Connects from an address of its own.
+/// Connects to `to` from the source IP address `from`.
 async fn stranger(from: [u8; 4], to: SocketAddr) -> TcpStream {
     let socket = TcpSocket::new_v4().unwrap();
     socket.bind((from, 0).into()).unwrap();
@@ -198,8 +198,8 @@ async fn stranger(from: [u8; 4], to: SocketAddr) -> TcpStream {
 }
 
 #[tokio::test]
-async fn silent_strangers_keep_no_node_out() {
-    // A silent one would stay for longer than the test.
+async fn idle_connections_cannot_lock_out_a_node() {
+    // Make sure that idle connections do not time out during the test.
     let times = LinkTimeouts {
         handshake: 2 * TIMEOUT,
         ..quick()
@@ -211,9 +211,9 @@ async fn silent_strangers_keep_no_node_out() {
         silent.push(stranger([127, 0, 0, 2], address).await);
     }
     for tcp in &mut silent[..HANDSHAKES_MAX] {
-        assert!(rest(tcp).await.is_empty(), "the oldest are let go");
+        assert!(rest(tcp).await.is_empty(), "the oldest connections are evicted");
     }
-    // Others keep coming. Node one is not known by its address yet, and is when it returns.
+    // Keep opening idle connections. Node 1's address is unknown on its first connection and known afterward.
     let flood = tokio::spawn(async move {
         loop {
             silent.push(stranger([127, 0, 0, 2], address).await);
@@ -233,7 +233,7 @@ async fn silent_strangers_keep_no_node_out() {
 }
 
 #[tokio::test]
-async fn a_peer_that_falls_silent_is_cut_from_both_sides() {
+async fn unresponsive_peer_is_disconnected_in_both_directions() {
     let times = LinkTimeouts {
         tick: Duration::from_millis(30),
         ..quick()
@@ -274,18 +274,18 @@ async fn a_peer_that_falls_silent_is_cut_from_both_sides() {
     );
     assert_eq!(
         call.await,
-        Err(CallError::OutcomeUnknown(TWO, "the peer is silent".into()))
+        Err(CallError::OutcomeUnknown(TWO, "the peer stopped responding".into()))
     );
     mute.abort();
 
     let mut silent = raw(one.local_addr()).await;
     let told = next(&mut silent).await;
-    assert!(reason(&told).contains("silent"), "{told:?}");
-    until("the handler hears of the end", || handler.gone.lock().len() == 1).await;
+    assert!(reason(&told).contains("stopped responding"), "{told:?}");
+    until("the handler sees the disconnect", || handler.gone.lock().len() == 1).await;
 }
 
 #[tokio::test]
-async fn calls_beyond_the_bytes_bound_are_busy_and_the_rest_goes_on() {
+async fn calls_over_the_byte_limit_are_rejected_as_busy() {
     let (two, handler) = start(TWO, None);
     let mut peer = raw(two.local_addr()).await;
     let body = Bytes::from(vec![1; FRAME_MAX_BYTES]);
@@ -321,13 +321,13 @@ async fn calls_beyond_the_bytes_bound_are_busy_and_the_rest_goes_on() {
 }
 
 #[tokio::test]
-async fn a_peer_that_does_not_read_its_replies_is_cut() {
+async fn peer_that_does_not_read_replies_is_disconnected() {
     let (two, handler) = start(TWO, None);
     let mut peer = raw(two.local_addr()).await;
     let frame = call(ECHO, 1, vec![1; FRAME_MAX_BYTES]).to_bytes();
     let flood = async { while peer.get_mut().write_all(&frame).await.is_ok() {} };
-    timeout(TIMEOUT, flood).await.expect("it is cut");
-    until("the handler hears of the end", || handler.gone.lock().len() == 1).await;
+    timeout(TIMEOUT, flood).await.expect("the peer is disconnected");
+    until("the handler sees the disconnect", || handler.gone.lock().len() == 1).await;
 }
 
 #[tokio::test]
@@ -339,6 +339,6 @@ async fn a_newer_connection_of_the_same_node_replaces_the_older() {
     assert!(reason(&told).contains("newer"), "{told:?}");
     newer.get_mut().write_all(&call(ECHO, 1, "x").to_bytes()).await.unwrap();
     assert_eq!(next(&mut newer).await.body, "x");
-    until("the older is gone", || handler.gone.lock().len() == 1).await;
+    until("the older connection closes", || handler.gone.lock().len() == 1).await;
     assert_ne!(handler.gone.lock()[0].connection, handler.came.lock()[0].0.connection);
 }

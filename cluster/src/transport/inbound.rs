@@ -1,4 +1,4 @@
-//! Connections that other nodes made to us: their calls come in, our replies go out.
+//! Accepts connections from other nodes, passes their frames to the handler and sends back the replies.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -27,7 +27,7 @@ use super::sockets::{Listener, Socket};
 use crate::limits::{FRAME_MAX_BYTES, INBOUND_MAX, LINK_CALLS_MAX, LINK_CALLS_MAX_BYTES, LINK_QUEUE_BYTES};
 use crate::transport::{Caller, NodeId, Purpose, Reply, SharedHandler};
 
-/// Pause after the process ran out of descriptors, or the like.
+/// The delay before retrying a failed `accept`, for example when the process has run out of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
 
 struct Open {
@@ -36,7 +36,7 @@ struct Open {
     cut: CancellationToken,
 }
 
-/// Everything about incoming connections.
+/// The state shared by the listener and all inbound connections.
 pub(super) struct Inbound {
     pub identity: Arc<Identity>,
     pub times: LinkTimeouts,
@@ -49,7 +49,7 @@ pub(super) struct Inbound {
     connections: AtomicUsize,
 }
 
-/// How a connection ended.
+/// The reason an inbound connection ended.
 enum End {
     Closed,
     Broken(String),
@@ -77,7 +77,7 @@ impl Inbound {
         }
     }
 
-    /// Accepts until stopped; then the port is free.
+    /// Accepts connections until the transport stops, and then releases the port.
     pub(super) async fn listen(self: Arc<Self>, listener: Box<dyn Listener>) {
         let mut failing = false;
         loop {
@@ -92,7 +92,7 @@ impl Inbound {
                 }
                 Err(error) => {
                     if !std::mem::replace(&mut failing, true) {
-                        tracing::warn!(%error, "connections of other nodes cannot be accepted; it is tried again");
+                        tracing::warn!(%error, "failed to accept a peer connection; retrying");
                     }
                     tokio::time::sleep(ACCEPT_PAUSE).await;
                     continue;
@@ -127,14 +127,14 @@ impl Inbound {
             Ok(connection) => purpose_from_u8(connection.peer.purpose).map(|purpose| (connection, purpose)),
             Err(error) => {
                 match &error {
-                    // A wrong certificate or cluster is the operator's to mend; garbage from a stranger is not worth a line.
+                    // These errors need an operator's attention. Others, such as junk from a port scanner, do not.
                     ConnectError::OtherCluster
                     | ConnectError::Certificate(_)
                     | ConnectError::NotAdmitted(_)
                     | ConnectError::Hello(HelloError::Format { .. }) => {
-                        tracing::warn!(%from, %error, "connection refused");
+                        tracing::warn!(%from, %error, "rejected a peer connection");
                     }
-                    _ => tracing::debug!(%from, %error, "connection refused"),
+                    _ => tracing::debug!(%from, %error, "rejected a peer connection"),
                 }
                 refused(match error {
                     ConnectError::OtherCluster => "cluster",
@@ -164,16 +164,17 @@ impl Inbound {
         let mut write = AbortOnDropHandle::new(tokio::spawn(async move { queue.write_to(writer, written).await }));
         let end = serving.run(&mut reader, &mut write, &cut).await;
         if let End::Broken(why) = end {
-            tracing::info!(peer = %peer.node, purpose = purpose.name(), why, "incoming connection ended");
+            tracing::info!(peer = %peer.node, purpose = purpose.name(), why, "closing an inbound peer connection");
             serving.outbox.close_with(refusal(&why));
-            // Joined already when it was the writing that failed.
+            // The writer may have finished already, and a finished task must not be polled again.
             if !write.is_finished() {
                 let _ = timeout(self.times.farewell, &mut write).await;
             }
         }
     }
 
-    /// The newest connection of a node and purpose is the one that counts: an older one is a remainder of its past.
+    /// Registers an inbound connection and closes any older one with the same node and purpose. Returns `None` if
+    /// [`INBOUND_MAX`] connections are already open.
     fn register(
         &self,
         node: NodeId,
@@ -204,7 +205,7 @@ impl Inbound {
         })
     }
 
-    /// Cuts connections that would not be accepted now.
+    /// Closes connections from nodes that belong to a different cluster or are no longer admitted.
     pub(super) fn disconnect_foreign(&self) {
         for ((node, _), open) in &*self.open.lock() {
             if !self.identity.same_cluster(open.cluster) || !self.identity.admits(*node) {
@@ -214,7 +215,7 @@ impl Inbound {
     }
 }
 
-/// A served connection's place in the books; whatever ends it, the books are right and the handler knows.
+/// A guard for a registered inbound connection. Dropping it unregisters the connection and notifies the handler.
 struct Registered<'a> {
     inbound: &'a Inbound,
     caller: Caller,
@@ -237,7 +238,9 @@ impl Drop for Registered<'_> {
     }
 }
 
-/// A call that its handler has not answered. Resolves when it has, or let the reply fall.
+/// A future for a call that the handler has not answered yet.
+///
+/// Resolves to the call ID, the request's size in bytes and the reply, which is `None` if the handler dropped the call.
 struct Unanswered {
     call: u64,
     bytes: usize,
@@ -253,7 +256,7 @@ impl Future for Unanswered {
     }
 }
 
-/// One connection at work.
+/// The state of an established inbound connection, including its unanswered calls.
 struct Serving<'a> {
     inbound: &'a Inbound,
     caller: Caller,
@@ -265,7 +268,8 @@ struct Serving<'a> {
 
 impl<'a> Serving<'a> {
     fn new(inbound: &'a Inbound, caller: Caller, purpose: Purpose) -> Self {
-        // Replies to all open calls, and as many refusals. A peer that reads none of them is cut off.
+        // Space for a reply to every pending call and as many `Busy` frames. A peer that lets the queue fill up is
+        // disconnected.
         let outbox = Arc::new(Outbox::new(2 * LINK_CALLS_MAX, LINK_QUEUE_BYTES));
         Self {
             inbound,
@@ -301,12 +305,12 @@ impl<'a> Serving<'a> {
                 },
                 Some(answered) = self.unanswered.next() => self.dispatch(answered),
                 _ = tick.tick() => {
-                    // The dialler pings, so it is never silent for long.
+                    // The connecting side sends pings, so a healthy connection is never idle for long.
                     silent_ticks += 1;
-                    if silent_ticks > times.silent_ticks { Err(End::Broken("the peer is silent".into())) } else { Ok(()) }
+                    if silent_ticks > times.silent_ticks { Err(End::Broken("the peer stopped responding".into())) } else { Ok(()) }
                 }
                 _ = &mut *write => Err(End::Closed),
-                () = cut.cancelled() => Err(End::Broken("replaced by a newer connection, or not admitted any more".into())),
+                () = cut.cancelled() => Err(End::Broken("a newer connection replaced this one, or the node is no longer admitted".into())),
                 () = self.inbound.stop.cancelled() => {
                     self.outbox.close_with(Frame::control(FrameType::Goodbye, 0, Bytes::new()));
                     let until_closed = async { while !matches!(reader.read_frame().await, Ok(None) | Err(_)) {} };
@@ -320,7 +324,7 @@ impl<'a> Serving<'a> {
         }
     }
 
-    /// Takes the frames that have arrived whole.
+    /// Processes every complete frame in the read buffer.
     fn take_frames<R: AsyncRead + Unpin>(&mut self, reader: &mut FrameReader<R>) -> Result<(), End> {
         while let Some(frame) = reader.next_frame().map_err(|error| End::Broken(error.to_string()))? {
             match frame.frame_type {
@@ -333,7 +337,7 @@ impl<'a> Serving<'a> {
                     .outbox
                     .push_urgent(Frame::control(FrameType::Pong, frame.call, Bytes::new())),
                 FrameType::Goodbye => return Err(End::Closed),
-                other => return Err(End::Broken(format!("a {other:?} frame has no place here"))),
+                other => return Err(End::Broken(format!("received an unexpected {other:?} frame"))),
             }
         }
         Ok(())
@@ -368,15 +372,19 @@ impl<'a> Serving<'a> {
                 call,
                 format!("a reply of {} bytes is too large", body.len()),
             ),
-            None => Frame::control(FrameType::Failed, call, "the call was let fall"),
+            None => Frame::control(
+                FrameType::Failed,
+                call,
+                "the handler dropped the request without replying",
+            ),
         })
     }
 
     fn reply(&self, frame: Frame) -> Result<(), End> {
-        // `Closed` cannot be here: only the end of this connection closes its queue.
+        // The error is always `Full`, because the outbox is closed only when this connection ends.
         self.outbox
             .push(frame)
-            .map_err(|_| End::Broken("the peer does not read its replies".into()))
+            .map_err(|_| End::Broken("the peer is not reading the replies to its requests".into()))
     }
 }
 

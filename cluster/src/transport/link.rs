@@ -1,7 +1,7 @@
-//! Our own link to one peer for one purpose: calls go out on it, their replies come back on it.
+//! An outbound link to one peer for one purpose. It carries this node's calls and their replies.
 //!
 //! ```text
-//!   down(reason) ──connect──► up ──broken, silent, goodbye──► down ──back-off──► …
+//!   down(reason) ──connect──► up ──error, timeout, goodbye──► down ──backoff──► …
 //! ```
 
 use std::collections::HashMap;
@@ -27,7 +27,7 @@ use crate::limits::{FRAME_MAX_BYTES, LINK_CALLS_MAX, LINK_QUEUE, LINK_QUEUE_BYTE
 use crate::simulation::next_seed;
 use crate::transport::{CallError, LinkEvent, NodeId, PeerAddress, Purpose};
 
-/// A longer deadline is taken for this one: no reply takes a day.
+/// The upper bound on a call's timeout. Longer timeouts are clamped to this value.
 const DEADLINE_MAX: Duration = Duration::from_secs(86_400);
 
 type Answer = oneshot::Sender<Result<Bytes, CallError>>;
@@ -40,37 +40,38 @@ enum State {
 struct Up {
     outbox: Arc<Outbox>,
     open: HashMap<u64, Answer>,
-    /// What the peer said its cluster is.
+    /// The cluster ID that the peer sent in its handshake.
     cluster: Option<[u8; 16]>,
-    /// Ends this connection, not the link.
+    /// Closes the current connection when canceled. The link then reconnects.
     cut: CancellationToken,
 }
 
-/// How a connection ended.
+/// The reason an outbound connection ended.
 enum End {
     Goodbye,
     Broken(String),
-    /// By our own will.
+    /// The local node removed the peer or is shutting down.
     Release,
 }
 
-/// One link.
+/// An outbound link to one peer for one purpose, which reconnects automatically.
 pub(super) struct Link {
     peer: NodeId,
     purpose: Purpose,
     address: PeerAddress,
     next_call: std::sync::atomic::AtomicU64,
     state: Mutex<State>,
-    /// Ends the link.
+    /// Shuts the link down permanently when canceled.
     pub(super) release: CancellationToken,
 }
 
-/// Told from the start: an alarm that watches for growth must see the zero before it.
+/// Returns the counter of a link's failed connection attempts. New links initialize it to 0, so that alerts can detect
+/// the first increase.
 fn connect_failures(peer: NodeId, purpose: Purpose) -> metrics::Counter {
     counter!("kaiwa_link_connect_failures_total", "peer" => peer.to_string(), "purpose" => purpose.name())
 }
 
-/// Takes a call out of the table when nobody waits for it any more.
+/// A guard that removes a call from the link's pending calls when the caller stops waiting.
 struct Forget {
     link: Arc<Link>,
     call: u64,
@@ -102,7 +103,7 @@ impl Link {
         &self.address
     }
 
-    /// Queues a call now; the future only waits.
+    /// Queues a call immediately and returns a future that waits up to `deadline` for the reply.
     pub(super) fn call(
         self: &Arc<Self>,
         kind: u16,
@@ -132,14 +133,14 @@ impl Link {
             let _forget = forget;
             match timeout_at(deadline, answered).await {
                 Ok(Ok(result)) => result,
-                Ok(Err(_)) => Err(CallError::OutcomeUnknown(peer, "link ended".into())),
-                Err(_) => Err(CallError::OutcomeUnknown(peer, "deadline passed".into())),
+                Ok(Err(_)) => Err(CallError::OutcomeUnknown(peer, "the link was closed".into())),
+                Err(_) => Err(CallError::OutcomeUnknown(peer, "the request timed out".into())),
             }
         }
         .boxed()
     }
 
-    /// Queues a frame without reply.
+    /// Queues a one-way frame, which gets no reply.
     pub(super) fn send(&self, kind: u16, body: Bytes) -> Result<(), CallError> {
         self.queue(
             Frame {
@@ -161,7 +162,8 @@ impl Link {
             );
             return Err(CallError::Unreachable(peer, reason));
         }
-        // One lock for queue and table: the order of calls is the order of frames, and a break finds every call.
+        // One lock covers the queue and the pending calls, so frames are sent in order and a disconnect fails every
+        // call.
         let mut state = self.state.lock();
         let up = match &mut *state {
             State::Down(error) => return Err(error.clone()),
@@ -173,7 +175,7 @@ impl Link {
         let call = frame.call;
         up.outbox.push(frame).map_err(|error| match error {
             NotQueued::Full => CallError::Busy(peer),
-            NotQueued::Closed => CallError::Unreachable(peer, "link is closing".into()),
+            NotQueued::Closed => CallError::Unreachable(peer, "the link is closing".into()),
         })?;
         if let Some(answer) = answer {
             up.open.insert(call, answer);
@@ -197,7 +199,7 @@ impl Link {
         let before = std::mem::replace(&mut *self.state.lock(), State::Down(error));
         if let State::Up(up) = before {
             up.outbox.discard();
-            // In the order of the calls, so that a run of the simulation follows from its seed.
+            // Fail the calls in order, to keep simulation runs deterministic.
             let mut open: Vec<_> = up.open.into_iter().collect();
             open.sort_unstable_by_key(|(call, _)| *call);
             for (_, answer) in open {
@@ -211,13 +213,13 @@ impl Link {
             State::Up(up) => up.open.remove(&call),
             State::Down(_) => None,
         };
-        // None: the caller's deadline has passed.
+        // There is no entry if the caller has stopped waiting.
         if let Some(answer) = answer {
             let _ = answer.send(result);
         }
     }
 
-    /// Cuts the connection when the peer belongs to another cluster than the one this node now knows to be its own.
+    /// Closes the current connection if the peer's cluster ID conflicts with the local node's.
     pub(super) fn disconnect_if_foreign(&self, identity: &Identity) {
         if let State::Up(up) = &*self.state.lock()
             && !identity.same_cluster(up.cluster)
@@ -226,7 +228,7 @@ impl Link {
         }
     }
 
-    /// Keeps the link up until it is let go.
+    /// Keeps the link connected until `release` is canceled, reconnecting with jittered exponential backoff.
     pub(super) async fn run(
         self: Arc<Self>,
         identity: Arc<Identity>,
@@ -261,10 +263,14 @@ impl Link {
                 () = release.cancelled() => break,
             }
         }
-        self.go_down(CallError::Unreachable(self.peer, "not a peer".into()), "link let go");
+        self.go_down(
+            CallError::Unreachable(self.peer, "not a known peer".into()),
+            "this node closed the link",
+        );
     }
 
-    /// One connection, from Up to Down; false when the link was let go.
+    /// Runs one connection until it ends and emits its `Up` and `Down` events. Returns `false` if the link was shut
+    /// down and must not reconnect.
     async fn live(
         self: &Arc<Self>,
         connection: Connection,
@@ -275,7 +281,7 @@ impl Link {
         let incarnation = connection.peer.incarnation;
         let cut = CancellationToken::new();
         let outbox = self.go_up(&connection, cut.clone());
-        tracing::info!(%peer, purpose = purpose.name(), "link up");
+        tracing::info!(%peer, purpose = purpose.name(), "connected to a peer");
         let _ = events.send(LinkEvent::Up {
             peer,
             purpose,
@@ -283,11 +289,11 @@ impl Link {
         });
         let (goodbye, why) = match self.drive(connection, &outbox, &cut, times).await {
             End::Release => return false,
-            End::Goodbye => (true, "the peer stops".to_owned()),
+            End::Goodbye => (true, "the peer is shutting down".to_owned()),
             End::Broken(why) => (false, why),
         };
         self.go_down(CallError::Unreachable(peer, why.clone()), &why);
-        tracing::info!(%peer, purpose = purpose.name(), goodbye, why, "link down");
+        tracing::info!(%peer, purpose = purpose.name(), goodbye, why, "lost the connection to a peer");
         let _ = events.send(LinkEvent::Down { peer, purpose, goodbye });
         true
     }
@@ -303,14 +309,14 @@ impl Link {
         };
         let before = std::mem::replace(&mut *self.state.lock(), State::Down(now.clone()));
         connect_failures(peer, self.purpose).increment(1);
-        // Once per change, not per attempt.
+        // Report only when the error changes, not on every attempt.
         if matches!(&before, State::Down(before) if *before == now) {
             return;
         }
         if matches!(now, CallError::Incompatible(..)) {
             tracing::error!(%peer, purpose = self.purpose.name(), why, "the peer runs an incompatible build");
         } else {
-            tracing::info!(%peer, purpose = self.purpose.name(), why, "no link");
+            tracing::info!(%peer, purpose = self.purpose.name(), why, "cannot connect to a peer");
         }
         if refused {
             let _ = events.send(LinkEvent::Refused { peer });
@@ -336,7 +342,7 @@ impl Link {
         loop {
             tokio::select! {
                 read = reader.fill() => match read {
-                    Ok(0) => return End::Broken("closed by the peer".into()),
+                    Ok(0) => return End::Broken("the peer closed the connection".into()),
                     Err(error) => return End::Broken(error.to_string()),
                     Ok(bytes) => {
                         silent_ticks = 0;
@@ -349,13 +355,13 @@ impl Link {
                 _ = tick.tick() => {
                     silent_ticks += 1;
                     if silent_ticks > times.silent_ticks || !writing {
-                        return End::Broken("the peer is silent".into());
+                        return End::Broken("the peer stopped responding".into());
                     }
                     pings.tick(outbox);
                 }
-                // A goodbye may still be on its way to us: read on, for a tick at most.
+                // A `Goodbye` frame may still be in flight, so keep reading until the next tick.
                 _ = &mut write, if writing => writing = false,
-                () = cut.cancelled() => return End::Broken("another cluster".into()),
+                () = cut.cancelled() => return End::Broken("the nodes belong to different clusters".into()),
                 () = self.release.cancelled() => {
                     outbox.close_with(Frame::control(FrameType::Goodbye, 0, Bytes::new()));
                     let until_closed = async { while !matches!(reader.read_frame().await, Ok(None) | Err(_)) {} };
@@ -366,7 +372,7 @@ impl Link {
         }
     }
 
-    /// Takes the frames that have arrived whole.
+    /// Processes every complete frame in the read buffer. Returns `Some` if the connection must end.
     fn take_frames<R: tokio::io::AsyncRead + Unpin>(
         &self,
         reader: &mut FrameReader<R>,
@@ -386,17 +392,23 @@ impl Link {
                 FrameType::Pong => pings.pong(frame.call),
                 FrameType::Goodbye => return Some(End::Goodbye),
                 FrameType::Refused => {
-                    return Some(End::Broken(format!("the peer refuses: {}", reason(&frame))));
+                    return Some(End::Broken(format!(
+                        "the peer rejected the connection: {}",
+                        reason(&frame)
+                    )));
                 }
                 FrameType::Hello | FrameType::Call | FrameType::Send | FrameType::Ping => {
-                    return Some(End::Broken(format!("a {:?} frame has no place here", frame.frame_type)));
+                    return Some(End::Broken(format!(
+                        "received an unexpected {:?} frame",
+                        frame.frame_type
+                    )));
                 }
             }
         }
     }
 }
 
-/// Pings at every second tick; measures the way there and back.
+/// Sends a ping on every second tick and records the round-trip time.
 struct Pings {
     sent: u64,
     sent_at: Instant,

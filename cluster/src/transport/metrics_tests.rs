@@ -1,4 +1,4 @@
-//! What links report.
+//! Tests for the transport's metrics.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -76,9 +76,9 @@ impl Recorder for Recording {
     }
 }
 
-// On one thread, so that the recorder of the thread sees every task.
+// Runs on a single thread, so that the thread-local recorder sees every task.
 #[tokio::test]
-async fn links_count_their_bytes_and_time_their_pings() {
+async fn links_record_bytes_and_round_trip_times() {
     let recording = Recording::default();
     let sums = Arc::clone(&recording.sums);
     let _installed = metrics::set_default_local_recorder(&recording);
@@ -87,7 +87,7 @@ async fn links_count_their_bytes_and_time_their_pings() {
     let body = Bytes::from(vec![0; 10_000]);
     one.call(TWO, Purpose::Commands, ECHO, body, TIMEOUT).await.unwrap();
     let sum = |name: &str| sums.lock().get(name).copied().unwrap_or_default();
-    // The body went there and back, and both nodes are counted here.
+    // Each direction counts the body twice, as request and as reply, because both nodes share the recorder.
     until("bytes are counted", || {
         ["in", "out"].into_iter().all(|direction| {
             let bytes = sum(&format!(

@@ -1,4 +1,4 @@
-//! What waits to be written to one connection. Bounded in frames and in bytes; filling it never waits.
+//! A connection's queue of outgoing frames. It is bounded by frame count and total size, and pushing never blocks.
 
 use std::collections::VecDeque;
 
@@ -10,17 +10,17 @@ use tokio::sync::Notify;
 
 use super::frame::{Frame, HEADER_BYTES};
 
-/// Bytes taken for one round of writing.
+/// The number of bytes that the writer dequeues per batch. The last frame of a batch may exceed it.
 const ROUND_BYTES: usize = 256 << 10;
-/// Bodies up to this size are copied together into one write; larger ones are written from where they are.
+/// The largest body that is copied into the write buffer. Larger bodies are written directly.
 const COPY_MAX_BYTES: usize = 16 << 10;
 
-/// Why a frame was not taken.
+/// The reason a frame could not be queued for sending.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum NotQueued {
-    /// At the bound.
+    /// The queue has reached its frame or byte limit.
     Full,
-    /// The connection ends.
+    /// The connection is closing.
     Closed,
 }
 
@@ -31,7 +31,7 @@ struct Waiting {
     closed: bool,
 }
 
-/// A queue with many writers and one reader, [`Outbox::write_to`].
+/// A bounded queue of outgoing frames with many producers and one consumer, [`Outbox::write_to`].
 pub(super) struct Outbox {
     waiting: Mutex<Waiting>,
     filled: Notify,
@@ -49,13 +49,13 @@ impl Outbox {
         }
     }
 
-    /// Queues a frame behind the others.
+    /// Appends a frame to the queue. Fails if the queue is full or closed.
     pub(super) fn push(&self, frame: Frame) -> Result<(), NotQueued> {
         let mut waiting = self.waiting.lock();
         if waiting.closed {
             return Err(NotQueued::Closed);
         }
-        // One frame always fits, however large it is.
+        // An empty queue accepts a frame of any size.
         let bytes = waiting.bytes + frame.wire_bytes();
         if waiting.frames.len() >= self.max_frames || (bytes > self.max_bytes && !waiting.frames.is_empty()) {
             return Err(NotQueued::Full);
@@ -70,8 +70,8 @@ impl Outbox {
         Ok(())
     }
 
-    /// Queues a ping or pong before the others, so that a long queue does not look like a dead peer. At most one frame of
-    /// its type waits: a newer one replaces it.
+    /// Puts a ping or pong at the front of the queue, so that a backlog is not mistaken for a dead peer. Replaces the
+    /// frame at the front if it has the same type.
     pub(super) fn push_urgent(&self, frame: Frame) {
         let mut waiting = self.waiting.lock();
         if waiting.closed {
@@ -91,7 +91,8 @@ impl Outbox {
         self.filled.notify_one();
     }
 
-    /// Queues a last frame; what waits is still written, and then the connection's sending side is closed.
+    /// Appends a final frame and closes the queue. The writer sends the remaining frames and then shuts down its half
+    /// of the connection.
     pub(super) fn close_with(&self, last: Frame) {
         let mut waiting = self.waiting.lock();
         if !waiting.closed {
@@ -103,7 +104,7 @@ impl Outbox {
         self.filled.notify_one();
     }
 
-    /// Drops what waits and takes nothing more.
+    /// Discards all queued frames and closes the queue.
     pub(super) fn discard(&self) {
         let mut waiting = self.waiting.lock();
         *waiting = Waiting {
@@ -114,7 +115,8 @@ impl Outbox {
         self.filled.notify_one();
     }
 
-    /// Moves up to [`ROUND_BYTES`] into `round`; false when closed and empty.
+    /// Waits for frames and moves about [`ROUND_BYTES`] of them at most into `round`. Returns `false` once the queue is
+    /// closed and empty.
     async fn take(&self, round: &mut Vec<Frame>) -> bool {
         loop {
             {
@@ -138,7 +140,8 @@ impl Outbox {
         }
     }
 
-    /// Writes what comes, many frames per write, until closed; then shuts the writer down.
+    /// Writes queued frames in batches until the queue is closed and empty, and then shuts down `writer`. Adds the
+    /// bytes sent to `written`.
     pub(super) async fn write_to<W: AsyncWrite + Unpin>(&self, mut writer: W, written: Counter) -> std::io::Result<()> {
         let mut round = Vec::new();
         let mut buffer = BytesMut::with_capacity(READY_BYTES);
@@ -168,7 +171,7 @@ impl Outbox {
     }
 }
 
-/// Bytes gathered before they are written.
+/// The size in bytes at which the write buffer is written to the connection.
 const READY_BYTES: usize = 64 << 10;
 
 const _: () = assert!(COPY_MAX_BYTES + HEADER_BYTES < READY_BYTES);
@@ -208,7 +211,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn both_bounds_hold_and_order_is_kept() {
+    async fn limits_are_enforced_and_order_is_preserved() {
         let outbox = Outbox::new(3, 2 * HEADER_BYTES + 100);
         assert_eq!(outbox.push(frame(1, 60)), Ok(()));
         assert_eq!(outbox.push(frame(2, 41)), Err(NotQueued::Full), "bytes");
@@ -222,7 +225,7 @@ mod tests {
             ]
         );
         let outbox = Outbox::new(2, 1_000);
-        assert_eq!(outbox.push(frame(1, 5_000)), Ok(()), "one always fits");
+        assert_eq!(outbox.push(frame(1, 5_000)), Ok(()), "an empty queue accepts any frame");
         assert_eq!(outbox.push(frame(2, 0)), Err(NotQueued::Full));
         let outbox = Outbox::new(2, 1_000);
         assert_eq!((outbox.push(frame(1, 0)), outbox.push(frame(2, 0))), (Ok(()), Ok(())));
@@ -230,7 +233,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn pings_go_first_and_do_not_heap_up() {
+    async fn pings_are_sent_first_and_do_not_accumulate() {
         let outbox = Outbox::new(2, 1_000);
         outbox.push(frame(1, 10)).unwrap();
         outbox.push(frame(2, 10)).unwrap();
@@ -249,7 +252,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn large_and_small_bodies_mix_over_many_rounds() {
+    async fn mixed_body_sizes_are_written_in_order() {
         let outbox = Outbox::new(1_000, 100 << 20);
         let sizes = [
             0,
@@ -272,7 +275,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn nothing_is_taken_after_the_end() {
+    async fn discarded_outbox_accepts_no_frames() {
         let outbox = Outbox::new(10, 1_000);
         outbox.push(frame(1, 10)).unwrap();
         outbox.discard();

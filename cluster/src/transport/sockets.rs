@@ -1,4 +1,4 @@
-//! Where streams come from: the system's TCP, or a simulated one.
+//! Socket traits that let the transport run over real or simulated TCP.
 
 use std::io;
 use std::net::SocketAddr;
@@ -14,35 +14,64 @@ pub type ReadHalf = Box<dyn AsyncRead + Send + Unpin>;
 /// The sending half of a stream.
 pub type WriteHalf = Box<dyn AsyncWrite + Send + Unpin>;
 
-/// A connected stream.
+/// A connected, bidirectional byte stream.
 pub trait Socket: AsyncRead + AsyncWrite + Send + Sync + Unpin {
-    /// Sends small writes at once, and ends when the peer acknowledges nothing for so long, as far as the system can.
+    /// Disables Nagle's algorithm and, where the system supports it, closes the connection if sent data remains
+    /// unacknowledged for `dead_after`.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if a socket option cannot be set.
     fn configure(&self, dead_after: Duration) -> io::Result<()>;
-    /// Both directions, to be used at the same time. Dropping the sending half ends that direction.
+    /// Splits the stream into halves that can be used concurrently. Dropping the write half shuts down that direction.
     fn split(self: Box<Self>) -> (ReadHalf, WriteHalf);
 }
 
-/// Takes connections.
+/// A socket that accepts inbound connections.
 pub trait Listener: Send + Sync + 'static {
-    /// Where; tells the port when port 0 was asked for.
+    /// Returns the address that the listener is bound to, including the assigned port if port 0 was requested.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the system cannot report the address.
     fn local_addr(&self) -> io::Result<SocketAddr>;
-    /// The next connection, and where it comes from.
+    /// Waits for the next inbound connection and returns it with its remote address.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the connection cannot be accepted, for example because the process has run out of file
+    /// descriptors.
     fn accept(&self) -> BoxFuture<'_, io::Result<(Box<dyn Socket>, SocketAddr)>>;
 }
 
-/// Makes streams.
+/// A network implementation that creates listeners and outbound connections.
 pub trait Sockets: Send + Sync + 'static {
-    /// Listens; on return nobody is refused any more. Called on a tokio runtime.
+    /// Binds a listener to `at`. Connections are no longer refused once this returns. Must be called within a Tokio
+    /// runtime.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the address cannot be bound, for example because it is in use.
     fn listen(&self, at: SocketAddr) -> io::Result<Box<dyn Listener>>;
-    /// Connects; [`io::ErrorKind::ConnectionRefused`] only when nobody listens there.
+    /// Opens a connection to the address `to`.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the connection fails. Implementations must use [`io::ErrorKind::ConnectionRefused`] only if
+    /// no process is listening at the address.
     fn connect(&self, to: SocketAddr) -> BoxFuture<'static, io::Result<Box<dyn Socket>>>;
-    /// The addresses that a host name has now, at least one. Here: names are not known.
+    /// Resolves a host name to one or more socket addresses.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the name cannot be resolved. The default implementation always fails with
+    /// [`io::ErrorKind::Unsupported`].
     fn look_up(&self, _host: String, _port: u16) -> BoxFuture<'static, io::Result<Vec<SocketAddr>>> {
         std::future::ready(Err(io::ErrorKind::Unsupported.into())).boxed()
     }
 }
 
-/// The system's TCP.
+/// The [`Sockets`] implementation that uses the operating system's TCP stack.
 pub(super) struct SystemSockets;
 
 impl Sockets for SystemSockets {
@@ -55,7 +84,7 @@ impl Sockets for SystemSockets {
     fn connect(&self, to: SocketAddr) -> BoxFuture<'static, io::Result<Box<dyn Socket>>> {
         async move {
             let tcp = TcpStream::connect(to).await?;
-            // Linux may join a connect to a port of its own ephemeral range with itself.
+            // On Linux, a socket that connects to an unused local port in the ephemeral range can connect to itself.
             if tcp.local_addr().ok() == tcp.peer_addr().ok() {
                 return Err(io::ErrorKind::ConnectionRefused.into());
             }
@@ -67,10 +96,13 @@ impl Sockets for SystemSockets {
     fn look_up(&self, host: String, port: u16) -> BoxFuture<'static, io::Result<Vec<SocketAddr>>> {
         async move {
             let mut found: Vec<_> = tokio::net::lookup_host((host.as_str(), port)).await?.collect();
-            // IPv4 first: that is what most clusters listen at.
+            // Try IPv4 first, because most clusters listen on it.
             found.sort_by_key(SocketAddr::is_ipv6);
             if found.is_empty() {
-                return Err(io::Error::new(io::ErrorKind::NotFound, "the name has no address"));
+                return Err(io::Error::new(
+                    io::ErrorKind::NotFound,
+                    "the host name did not resolve to any address",
+                ));
             }
             Ok(found)
         }
@@ -93,7 +125,7 @@ impl Listener for TcpListener {
 }
 
 impl Socket for TcpStream {
-    /// The kernel's own watch over the peer, beside our pings: it also ends connections whose writes nobody acknowledges.
+    /// Also enables TCP keepalive, so that the kernel detects dead peers independently of the transport's pings.
     fn configure(&self, dead_after: Duration) -> io::Result<()> {
         self.set_nodelay(true)?;
         let socket = socket2::SockRef::from(self);

@@ -25,32 +25,34 @@ use crate::transport::{
     CallError, Caller, Handler, LinkEvent, NodeId, PeerAddress, Purpose, Reply, SharedHandler, Transport,
 };
 
-/// Events that a slow watcher may lag behind before it misses some (and is told so).
+/// The number of link events buffered for subscribers. A subscriber that falls further behind gets a `Lagged` error.
 const EVENT_CAPACITY: usize = 1_024;
 
-/// Why a transport does not start.
+/// An error starting a [`TcpTransport`].
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
-    /// The address cannot be listened on.
+    /// The listen address could not be bound.
     #[error("cannot listen on {0}: {1}")]
     Listen(SocketAddr, #[source] std::io::Error),
-    /// The certificates cannot be used.
-    #[error("TLS: {0}")]
+    /// The TLS certificate, key or CA could not be loaded.
+    #[error("cannot set up TLS: {0}")]
     Tls(#[from] TlsError),
 }
 
-/// A handler that is bound later: for a user whose handler needs the transport that it is given to. Until then calls are
-/// let fall (their caller is told), and frames without reply are dropped.
+/// A [`Handler`] that forwards to another handler, which is set later. Use it when the real handler needs a reference
+/// to the transport.
+///
+/// Until [`Self::bind`] is called, calls fail and one-way frames are dropped.
 #[derive(Default)]
 pub struct LateHandler(OnceLock<SharedHandler>);
 
 impl LateHandler {
-    /// An unbound one.
+    /// Creates a handler that has no target yet.
     pub fn new() -> Arc<Self> {
         Arc::default()
     }
 
-    /// Binds it; the first binding stays.
+    /// Sets the handler to which frames are forwarded. Only the first call has an effect.
     pub fn bind(&self, handler: SharedHandler) {
         let _ = self.0.set(handler);
     }
@@ -76,8 +78,10 @@ impl Handler for LateHandler {
     }
 }
 
-/// Links over TCP. Ends with [`TcpTransport::stop`]; when dropped, its tasks end the same way in the background. A handler that
-/// holds its transport keeps both alive: it should hold it weakly, or let go after the stop.
+/// A [`Transport`] over TCP, with optional mutual TLS.
+///
+/// Call [`TcpTransport::stop`] to shut it down. Dropping it starts the same shutdown in the background. To avoid a
+/// reference cycle, a handler must hold its transport weakly or release it after stopping.
 pub struct TcpTransport {
     identity: Arc<Identity>,
     inbound: Arc<Inbound>,
@@ -91,8 +95,14 @@ pub struct TcpTransport {
 }
 
 impl TcpTransport {
-    /// Listens, and is ready to connect. Must be called on a tokio runtime. `incarnation` is a random number, new for
-    /// every start of the process. Without `tls` anyone who reaches the port is believed. Peers with another `format` are refused.
+    /// Starts a transport that listens on `listen`. Must be called within a Tokio runtime.
+    ///
+    /// `incarnation` is a random number that must change each time the process starts. Peers with a different data
+    /// `format` are rejected. Without `tls`, peers are not authenticated.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the TLS files cannot be loaded or the address cannot be bound.
     pub fn start(
         node: NodeId,
         format: u16,
@@ -104,7 +114,11 @@ impl TcpTransport {
         Self::start_with(node, format, listen, tls, incarnation, handler, LinkTimeouts::default())
     }
 
-    /// Like [`Self::start`], without TLS, over other streams than the system's: for a simulation.
+    /// Starts a transport without TLS over custom `sockets`, for simulations. See [`Self::start`].
+    ///
+    /// # Errors
+    ///
+    /// Returns [`StartError::Listen`] if the address cannot be bound.
     pub fn start_over(
         sockets: Arc<dyn Sockets>,
         node: NodeId,
@@ -112,7 +126,7 @@ impl TcpTransport {
         incarnation: u64,
         handler: SharedHandler,
     ) -> Result<Arc<Self>, StartError> {
-        // All nodes of a simulation are of one build, so any format will do.
+        // All nodes in a simulation run the same build, so the format does not matter.
         let identity = Identity::new(node, 0, incarnation, None, sockets);
         Self::start_as(identity, listen, handler, LinkTimeouts::default())
     }
@@ -163,13 +177,15 @@ impl TcpTransport {
         }))
     }
 
-    /// Where it listens; tells the port when port 0 was asked for.
+    /// Returns the address that the transport listens on, including the assigned port if port 0 was requested.
     pub fn local_addr(&self) -> SocketAddr {
         self.local_addr
     }
 
-    /// Tells peers from now on which cluster this node belongs to; those of another are cut off and refused. A node or peer
-    /// that has none yet is not refused for it, so call this before [`Transport::set_peers`] wherever the id is known.
+    /// Sets the cluster ID sent in handshakes. Peers from other clusters are disconnected and rejected from then on.
+    ///
+    /// The check is skipped while either side has no cluster ID, so call this before [`Transport::set_peers`] if the ID
+    /// is known.
     pub fn set_cluster_id(&self, cluster: Option<[u8; 16]>) {
         *self.identity.cluster.write() = cluster;
         self.inbound.disconnect_foreign();
@@ -178,35 +194,41 @@ impl TcpTransport {
         }
     }
 
-    /// Which nodes may connect from now on; others are cut off and refused. `None`, as at the start: everybody (with TLS,
-    /// everybody with a certificate of the authority). A node that was removed still has its certificate.
+    /// Restricts inbound connections to `nodes` and disconnects all other nodes. This locks out removed nodes, whose
+    /// certificates remain valid.
+    ///
+    /// `None`, the default, admits any node. With TLS, it still needs a certificate from the cluster's CA.
     pub fn set_admitted(&self, nodes: Option<BTreeSet<NodeId>>) {
         *self.identity.admitted.write() = nodes;
         self.inbound.disconnect_foreign();
     }
 
-    /// Reads the certificate files again, for new handshakes. On an error the old ones stay in force.
+    /// Reloads the TLS files for future handshakes. Existing connections are not affected. Does nothing without TLS.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the files are unreadable or invalid. The previous certificates then remain in use.
     pub fn reload(&self) -> Result<(), TlsError> {
         self.identity.tls.as_ref().map_or(Ok(()), TlsContext::reload)
     }
 
-    /// When this node's certificate ends, seconds since 1970; `None` without TLS.
+    /// Returns when this node's certificate expires, in seconds since the Unix epoch, or `None` without TLS.
     pub fn not_after_unix(&self) -> Option<i64> {
         self.identity.tls.as_ref().map(TlsContext::not_after_unix)
     }
 
-    /// Says goodbye on every connection, closes them, and frees the port. Open calls fail.
+    /// Closes all connections gracefully and releases the listening port. Pending calls fail.
     pub async fn stop(&self) {
         self.stop.cancel();
         self.links.write().clear();
         self.tasks.close();
-        // Every task bounds its own farewell.
+        // Each task also has its own shutdown timeout.
         let _ = timeout(self.times.farewell * 4, self.tasks.wait()).await;
     }
 
     fn link(&self, to: NodeId, purpose: Purpose) -> Result<Arc<Link>, CallError> {
         let link = self.links.read().get(&(to, purpose)).cloned();
-        link.ok_or_else(|| CallError::Unreachable(to, "not a peer".into()))
+        link.ok_or_else(|| CallError::Unreachable(to, "not a known peer".into()))
     }
 }
 

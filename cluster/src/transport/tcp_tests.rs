@@ -1,4 +1,4 @@
-//! Two or more transports on loopback.
+//! Tests that connect TCP transports over the loopback interface.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -18,7 +18,7 @@ use crate::transport::{
     CallError, Caller, Handler, LinkEvent, NodeId, PeerAddress, Purpose, Reply, SharedHandler, Transport,
 };
 
-/// What no test may wait longer for.
+/// The longest time that a test waits for any one thing.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(20);
 pub(super) const FORMAT: u16 = 2;
 pub(super) const ECHO: u16 = 1000;
@@ -28,7 +28,7 @@ const LET_FALL: u16 = 1002;
 pub(super) const ONE: NodeId = NodeId(1);
 pub(super) const TWO: NodeId = NodeId(2);
 
-/// Echoes, holds or lets fall, by kind, and records what came.
+/// A handler that records each frame and, depending on its kind, echoes, holds or drops the call.
 #[derive(Default)]
 pub(super) struct Recorder {
     pub came: Mutex<Vec<(Caller, u16, Bytes)>>,
@@ -55,7 +55,7 @@ impl Handler for Recorder {
     }
 }
 
-/// Times that make tests quick, with room for a busy machine.
+/// Returns the default link timeouts with a shorter reconnect backoff, to speed up tests.
 pub(super) fn quick() -> LinkTimeouts {
     LinkTimeouts {
         backoff_max: Duration::from_millis(100),
@@ -88,7 +88,7 @@ pub(super) fn peer(node: NodeId, address: SocketAddr) -> BTreeMap<NodeId, PeerAd
     BTreeMap::from([(node, address.into())])
 }
 
-/// The next event that the test asks for; others pass.
+/// Waits for the next event that matches `wanted`, skipping all others.
 pub(super) async fn event(
     events: &mut broadcast::Receiver<LinkEvent>,
     wanted: impl Fn(&LinkEvent) -> bool,
@@ -102,7 +102,7 @@ pub(super) async fn event(
         }
     })
     .await
-    .expect("the event comes")
+    .expect("the event arrives in time")
 }
 
 pub(super) fn up(event: &LinkEvent) -> bool {
@@ -125,7 +125,7 @@ fn down(event: &LinkEvent) -> bool {
     )
 }
 
-/// Waits until a condition holds.
+/// Polls until `holds` returns true. Panics with the message `what` after [`TIMEOUT`].
 pub(super) async fn until(what: &str, holds: impl Fn() -> bool) {
     let wait = async {
         while !holds() {
@@ -147,7 +147,7 @@ fn body(number: u32) -> Bytes {
 }
 
 #[tokio::test]
-async fn frames_arrive_in_the_order_of_their_queueing_and_are_answered() {
+async fn frames_arrive_in_queue_order_and_calls_are_answered() {
     let ((one, _), (two, handler)) = (start(ONE, None), start(TWO, None));
     connected(&one, &two).await;
     let mut calls = Vec::new();
@@ -155,14 +155,14 @@ async fn frames_arrive_in_the_order_of_their_queueing_and_are_answered() {
         if number % 3 == 0 {
             one.send(TWO, Purpose::Commands, 7, body(number)).unwrap();
         } else {
-            // Not polled before all are queued.
+            // No future is polled until all frames are queued.
             calls.push((number, one.call(TWO, Purpose::Commands, ECHO, body(number), TIMEOUT)));
         }
     }
     for (number, call) in calls.into_iter().rev() {
         assert_eq!(call.await.unwrap(), body(number));
     }
-    until("all frames come", || handler.came.lock().len() == 2000).await;
+    until("all frames arrive", || handler.came.lock().len() == 2000).await;
     let came = handler.came.lock();
     assert!(came.iter().enumerate().all(|(at, (from, kind, bytes))| {
         from.node == ONE && *bytes == body(at as u32) && (*kind == 7) == (at % 3 == 0)
@@ -170,15 +170,18 @@ async fn frames_arrive_in_the_order_of_their_queueing_and_are_answered() {
 }
 
 #[tokio::test]
-async fn a_deadline_ends_a_call_whose_late_reply_disturbs_nobody() {
+async fn call_times_out_and_its_late_reply_is_ignored() {
     let ((one, _), (two, handler)) = (start(ONE, None), start(TWO, None));
     connected(&one, &two).await;
     let late = one
         .call(TWO, Purpose::Commands, HOLD, body(1), Duration::from_millis(50))
         .await;
-    assert_eq!(late, Err(CallError::OutcomeUnknown(TWO, "deadline passed".into())));
+    assert_eq!(
+        late,
+        Err(CallError::OutcomeUnknown(TWO, "the request timed out".into()))
+    );
     let next = one.call(TWO, Purpose::Commands, HOLD, body(2), TIMEOUT);
-    until("both are held", || handler.held.lock().len() == 2).await;
+    until("both calls are held", || handler.held.lock().len() == 2).await;
     for (body, reply) in handler.held.lock().drain(..) {
         reply.send(body);
     }
@@ -186,13 +189,13 @@ async fn a_deadline_ends_a_call_whose_late_reply_disturbs_nobody() {
 }
 
 #[tokio::test]
-async fn replies_out_of_order_find_their_calls() {
+async fn out_of_order_replies_are_matched_to_their_calls() {
     let ((one, _), (two, handler)) = (start(ONE, None), start(TWO, None));
     connected(&one, &two).await;
     let calls: Vec<_> = (0..50)
         .map(|n| one.call(TWO, Purpose::Commands, HOLD, body(n), TIMEOUT))
         .collect();
-    until("all are held", || handler.held.lock().len() == 50).await;
+    until("all calls are held", || handler.held.lock().len() == 50).await;
     let held: Vec<_> = handler.held.lock().drain(..).collect();
     for (body, reply) in held.into_iter().rev() {
         reply.send(body);
@@ -203,18 +206,21 @@ async fn replies_out_of_order_find_their_calls() {
 }
 
 #[tokio::test]
-async fn a_call_that_the_handler_lets_fall_fails_at_once_as_unknown() {
+async fn dropped_call_fails_immediately_with_unknown_outcome() {
     let ((one, _), (two, _)) = (start(ONE, None), start(TWO, None));
     connected(&one, &two).await;
     let call = one.call(TWO, Purpose::Commands, LET_FALL, body(1), TIMEOUT).await;
     assert_eq!(
         call,
-        Err(CallError::OutcomeUnknown(TWO, "the call was let fall".into()))
+        Err(CallError::OutcomeUnknown(
+            TWO,
+            "the handler dropped the request without replying".into()
+        ))
     );
 }
 
 #[tokio::test]
-async fn a_late_handler_lets_calls_fall_until_it_is_bound() {
+async fn late_handler_drops_calls_until_it_is_bound() {
     let late = LateHandler::new();
     let two = TcpTransport::start(TWO, FORMAT, loopback(), None, 2, late.clone()).unwrap();
     let (one, _) = start(ONE, None);
@@ -226,7 +232,7 @@ async fn a_late_handler_lets_calls_fall_until_it_is_bound() {
 }
 
 #[tokio::test]
-async fn large_frames_pass_and_too_large_ones_are_refused_both_ways() {
+async fn frame_size_limit_applies_to_requests_and_replies() {
     let ((one, _), (two, handler)) = (start(ONE, None), start(TWO, None));
     connected(&one, &two).await;
     let largest = Bytes::from(vec![7; FRAME_MAX_BYTES]);
@@ -238,14 +244,15 @@ async fn large_frames_pass_and_too_large_ones_are_refused_both_ways() {
         Err(CallError::Unreachable(..))
     ));
     let answered = call(HOLD, body(1));
-    until("it is held", || handler.held.lock().len() == 1).await;
+    until("the call is held", || handler.held.lock().len() == 1).await;
     let (_, reply) = handler.held.lock().pop().unwrap();
     reply.send(larger);
     assert!(matches!(answered.await, Err(CallError::OutcomeUnknown(_, why)) if why.contains("too large")));
     assert_eq!(call(ECHO, body(2)).await.unwrap(), body(2));
 }
 
-/// A transport on a runtime of its own, whose end is like the end of a process: no goodbye, sockets closed by the kernel.
+/// Starts a transport on its own runtime. Shutting that runtime down simulates a crash, because sockets close without a
+/// `Goodbye` frame.
 fn start_mortal(node: NodeId, listen: SocketAddr, incarnation: u64) -> (tokio::runtime::Runtime, Arc<TcpTransport>) {
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(1)
@@ -259,7 +266,7 @@ fn start_mortal(node: NodeId, listen: SocketAddr, incarnation: u64) -> (tokio::r
 }
 
 #[tokio::test]
-async fn death_of_the_peer_fails_open_calls_and_its_restart_has_a_new_incarnation() {
+async fn peer_crash_fails_pending_calls_and_restart_changes_the_incarnation() {
     let (one, _) = start(ONE, None);
     let (process, two) = start_mortal(TWO, loopback(), 41);
     let address = two.local_addr();
@@ -282,12 +289,12 @@ async fn death_of_the_peer_fails_open_calls_and_its_restart_has_a_new_incarnatio
     );
     event(&mut events, |event| matches!(event, LinkEvent::Refused { peer: TWO })).await;
     let refused = || one.send(TWO, Purpose::Commands, 7, body(1)) == Err(CallError::Refused(TWO));
-    until("the link knows that nobody listens", refused).await;
+    until("the link reports a refused connection", refused).await;
     let call = one.call(TWO, Purpose::Commands, ECHO, body(1), TIMEOUT).await;
     assert_eq!(call, Err(CallError::Refused(TWO)));
     assert_eq!(one.probe(TWO).await, Err(CallError::Refused(TWO)));
 
-    // Another test may be connecting from this very port.
+    // Another test may be using this port as its source port.
     until("the port is free", || std::net::TcpListener::bind(address).is_ok()).await;
     let (process, _two) = start_mortal(TWO, address, 42);
     let again = event(&mut events, up).await;
@@ -308,7 +315,7 @@ async fn death_of_the_peer_fails_open_calls_and_its_restart_has_a_new_incarnatio
 }
 
 #[tokio::test]
-async fn a_clean_stop_says_goodbye_and_the_other_side_hears_of_the_disconnect() {
+async fn graceful_stop_sends_goodbye_and_notifies_the_peer() {
     let ((one, handler_of_one), (two, handler_of_two)) = (start(ONE, None), start(TWO, None));
     let mut events = connected(&one, &two).await;
     connected(&two, &one).await;
@@ -319,7 +326,7 @@ async fn a_clean_stop_says_goodbye_and_the_other_side_hears_of_the_disconnect() 
     };
     until("all links are up", all_up).await;
     let call = one.call(TWO, Purpose::Commands, HOLD, body(1), TIMEOUT);
-    until("it is held", || handler_of_two.held.lock().len() == 1).await;
+    until("the call is held", || handler_of_two.held.lock().len() == 1).await;
     two.stop().await;
     assert!(matches!(call.await, Err(CallError::OutcomeUnknown(TWO, _))));
     let ended = event(&mut events, down).await;
@@ -336,7 +343,7 @@ async fn a_clean_stop_says_goodbye_and_the_other_side_hears_of_the_disconnect() 
     })
     .await;
     assert!(handler_of_one.gone.lock().iter().all(|caller| caller.node == TWO));
-    // Not at once: another test may connect from this very port.
+    // Poll, because another test may be using this port as its source port.
     until("the port is free", || {
         std::net::TcpListener::bind(two.local_addr()).is_ok()
     })
@@ -348,7 +355,7 @@ async fn a_clean_stop_says_goodbye_and_the_other_side_hears_of_the_disconnect() 
 }
 
 #[tokio::test]
-async fn a_peer_that_is_let_go_is_disconnected_without_an_event_and_unknown_afterwards() {
+async fn removed_peer_is_disconnected_without_an_event() {
     let ((one, _), (two, handler)) = (start(ONE, None), start(TWO, None));
     let mut events = connected(&one, &two).await;
     let all_up = || {
@@ -358,7 +365,7 @@ async fn a_peer_that_is_let_go_is_disconnected_without_an_event_and_unknown_afte
     };
     until("all links are up", all_up).await;
     let call = one.call(TWO, Purpose::Commands, HOLD, body(1), TIMEOUT);
-    until("it is held", || handler.held.lock().len() == 1).await;
+    until("the call is held", || handler.held.lock().len() == 1).await;
     one.set_peers(BTreeMap::new());
     assert!(matches!(call.await, Err(CallError::OutcomeUnknown(TWO, _))));
     until("all connections are gone", || handler.gone.lock().len() == 4).await;
@@ -373,12 +380,12 @@ async fn a_peer_that_is_let_go_is_disconnected_without_an_event_and_unknown_afte
 }
 
 #[tokio::test]
-async fn another_node_at_the_address_is_not_taken_for_the_peer() {
+async fn wrong_node_at_the_peer_address_is_rejected() {
     let ((one, _), (two, handler)) = (start(ONE, None), start(TWO, None));
     one.set_peers(peer(NodeId(3), two.local_addr()));
     let probed = one.probe(NodeId(3)).await;
     assert!(
-        matches!(&probed, Err(CallError::Unreachable(_, why)) if why.contains("node 2 answers")),
+        matches!(&probed, Err(CallError::Unreachable(_, why)) if why.contains("found node 2 at")),
         "{probed:?}"
     );
     assert!(matches!(
@@ -389,15 +396,15 @@ async fn another_node_at_the_address_is_not_taken_for_the_peer() {
 }
 
 #[tokio::test]
-async fn clusters_do_not_mix_once_both_know_theirs() {
+async fn nodes_with_different_cluster_ids_are_disconnected() {
     let ((one, _), (two, _)) = (start(ONE, None), start(TWO, None));
     let mut events = connected(&one, &two).await;
     one.set_cluster_id(Some([1; 16]));
-    // A node without a cluster is still met: that is how it joins.
+    // A node without a cluster ID is reachable, so that it can join.
     assert_eq!(one.probe(TWO).await, Ok(200));
     two.set_cluster_id(Some([1; 16]));
     assert_eq!(one.probe(TWO).await, Ok(200));
-    // A link made while both know their cluster, so that the change is seen on it.
+    // Reconnect so that both cluster IDs are recorded on the connection and the change affects it.
     one.set_peers(BTreeMap::new());
     one.set_peers(peer(TWO, two.local_addr()));
     event(&mut events, up).await;
@@ -405,19 +412,19 @@ async fn clusters_do_not_mix_once_both_know_theirs() {
     event(&mut events, down).await;
     let probed = one.probe(TWO).await;
     assert!(
-        matches!(&probed, Err(CallError::Unreachable(_, why)) if why.contains("another cluster")),
+        matches!(&probed, Err(CallError::Unreachable(_, why)) if why.contains("different clusters")),
         "{probed:?}"
     );
 }
 
 #[tokio::test]
-async fn a_link_at_its_bound_is_busy_and_recovers() {
+async fn full_link_returns_busy_and_recovers() {
     let ((one, _), (two, handler)) = (start(ONE, None), start(TWO, None));
     connected(&one, &two).await;
     let mut calls: Vec<_> = (0..100)
         .map(|n| one.call(TWO, Purpose::Commands, ECHO, body(n), TIMEOUT))
         .collect();
-    // Nothing is written while this test does not yield: the queue fills to its bound (a ping may have a place).
+    // Nothing is written until this test yields, so the queue fills up. A ping may occupy one slot.
     let mut queued = calls.len();
     let busy = loop {
         match one.send(TWO, Purpose::Commands, 7, body(0)) {
@@ -434,7 +441,7 @@ async fn a_link_at_its_bound_is_busy_and_recovers() {
     for (number, call) in (0..).zip(calls.drain(..)) {
         assert_eq!(call.await.unwrap(), body(number));
     }
-    until("what was queued comes", || handler.came.lock().len() == queued).await;
+    until("all queued frames arrive", || handler.came.lock().len() == queued).await;
     assert_eq!(
         one.call(TWO, Purpose::Commands, ECHO, body(1), TIMEOUT).await.unwrap(),
         body(1)
@@ -442,7 +449,7 @@ async fn a_link_at_its_bound_is_busy_and_recovers() {
 }
 
 #[tokio::test]
-async fn a_node_that_is_not_admitted_is_cut_and_refused() {
+async fn node_that_is_not_admitted_is_disconnected_and_rejected() {
     let ((one, _), (two, handler)) = (start(ONE, None), start(TWO, None));
     let mut events = connected(&one, &two).await;
     two.set_admitted(Some([NodeId(3)].into()));

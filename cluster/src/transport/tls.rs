@@ -1,4 +1,5 @@
-//! Mutual TLS 1.3 between nodes: both sides show a certificate of the cluster's authority, and its name is the node's.
+//! Mutual TLS 1.3 between nodes. Each side presents a certificate that is signed by the cluster's certificate authority
+//! (CA) and issued for its node name.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -16,45 +17,45 @@ use x509_parser::prelude::{FromDer, GeneralName, X509Certificate};
 use super::sockets::Socket;
 use crate::transport::NodeId;
 
-/// Files of a node's certificate.
+/// The paths of the files that a node needs for mutual TLS.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TlsFiles {
-    /// The cluster's authority, PEM.
+    /// The path of the cluster's CA certificate, in PEM format.
     pub authority: PathBuf,
-    /// This node's certificate, PEM; its name is `node-<id>`.
+    /// The path of this node's certificate, in PEM format. It must be issued for the name `node-<id>`.
     pub certificate: PathBuf,
-    /// This node's key, PEM.
+    /// The path of this node's private key, in PEM format.
     pub key: PathBuf,
 }
 
-/// Why certificates cannot be used. The running ones stay in force.
+/// An error loading TLS certificates. After a failed reload, the previous certificates remain in use.
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
-    /// A file cannot be read, or holds no PEM of its kind.
+    /// A file could not be read or does not contain the expected PEM data.
     #[error("{path}: {reason}")]
     File {
-        /// The file.
+        /// The path of the file that failed to load.
         path: String,
-        /// What is wrong.
+        /// A description of the I/O or parse error.
         reason: String,
     },
-    /// The certificate is not this node's.
-    #[error("the certificate names {names:?}; this node needs {wanted}")]
+    /// The certificate was not issued for this node.
+    #[error("the certificate is issued for {names:?}, but this node needs one for {wanted}")]
     Name {
-        /// What it names.
+        /// The DNS names in the certificate.
         names: Vec<String>,
-        /// What it must name.
+        /// The name that the certificate must contain, `node-<id>`.
         wanted: String,
     },
-    /// Key, certificate and authority do not fit together.
-    #[error("unusable: {0}")]
+    /// The TLS library rejected the files, for example because the key does not match the certificate.
+    #[error("invalid TLS configuration: {0}")]
     Unusable(String),
 }
 
 impl From<rustls::Error> for TlsError {
     fn from(error: rustls::Error) -> Self {
         Self::Unusable(match error {
-            rustls::Error::InconsistentKeys(_) => "the key is not that of the certificate".to_owned(),
+            rustls::Error::InconsistentKeys(_) => "the private key does not match the certificate".to_owned(),
             other => other.to_string(),
         })
     }
@@ -69,21 +70,22 @@ impl TlsError {
     }
 }
 
-/// A certificate with those that vouch for it, and its key.
+/// A TLS certificate chain and its private key.
 pub struct Identity {
-    /// The certificate itself comes first.
+    /// The certificate chain, starting with the leaf certificate.
     pub chain: Vec<CertificateDer<'static>>,
-    /// Its key.
+    /// The private key of the leaf certificate.
     pub key: PrivateKeyDer<'static>,
-    /// When it ends, seconds since 1970.
+    /// The expiry time of the leaf certificate, in seconds since the Unix epoch.
     pub not_after_unix: i64,
 }
 
 impl Identity {
-    /// Reads both from PEM files.
+    /// Loads a certificate chain and its private key from PEM files.
     ///
     /// # Errors
-    /// A file cannot be read, or holds no PEM of its kind.
+    ///
+    /// Returns [`TlsError::File`] if either file cannot be read or does not contain the expected PEM data.
     pub fn load(certificate: &Path, key: &Path) -> Result<Self, TlsError> {
         let chain = certificates(certificate)?;
         let (_, own) = X509Certificate::from_der(&chain[0]).map_err(|error| TlsError::file(certificate, error))?;
@@ -102,20 +104,20 @@ struct Loaded {
     not_after_unix: i64,
 }
 
-/// What new handshakes use.
+/// The reloadable TLS configuration for connections between nodes.
 pub(super) struct TlsContext {
     node: NodeId,
     files: TlsFiles,
     loaded: RwLock<Arc<Loaded>>,
 }
 
-/// The name that a node's certificate bears.
+/// Returns the DNS name that the certificate of `node` must contain, such as `node-7`.
 pub fn node_name(node: NodeId) -> String {
     format!("node-{node}")
 }
 
 impl TlsContext {
-    /// Reads the files of this node.
+    /// Loads the TLS files and checks that the certificate was issued for `node`.
     pub(super) fn load(node: NodeId, files: &TlsFiles) -> Result<Self, TlsError> {
         let loaded = RwLock::new(Arc::new(read(node, files)?));
         Ok(Self {
@@ -125,14 +127,14 @@ impl TlsContext {
         })
     }
 
-    /// Reads the files again; new handshakes use them, existing links go on.
+    /// Reloads the TLS files for future handshakes. Existing connections are not affected.
     pub(super) fn reload(&self) -> Result<(), TlsError> {
         let fresh = Arc::new(read(self.node, &self.files)?);
         *self.loaded.write() = fresh;
         Ok(())
     }
 
-    /// When the certificate ends, seconds since 1970.
+    /// Returns when the certificate expires, in seconds since the Unix epoch.
     pub(super) fn not_after_unix(&self) -> i64 {
         self.loaded.read().not_after_unix
     }
@@ -153,9 +155,9 @@ impl TlsContext {
     }
 }
 
-/// The DNS names in the certificate of a peer.
+/// Returns the DNS subject alternative names of the leaf certificate in `chain`.
 pub(super) fn names(chain: Option<&[CertificateDer<'_>]>) -> Result<Vec<String>, String> {
-    let certificate = chain.and_then(<[_]>::first).ok_or("none was shown")?;
+    let certificate = chain.and_then(<[_]>::first).ok_or("no certificate was presented")?;
     let (_, certificate) = X509Certificate::from_der(certificate).map_err(|error| error.to_string())?;
     let extension = certificate
         .subject_alternative_name()
@@ -172,10 +174,13 @@ pub(super) fn names(chain: Option<&[CertificateDer<'_>]>) -> Result<Vec<String>,
         .collect())
 }
 
-/// When the certificate of this node ends, seconds since 1970, with everything checked that a start would check.
+/// Validates a node's TLS files as at startup, and returns when its certificate expires, in seconds since the Unix
+/// epoch.
 ///
 /// # Errors
-/// As a start would give: a file is not there, or they do not fit together or to this node.
+///
+/// Returns an error if a file is unreadable or invalid, the key does not match the certificate, or the certificate was
+/// not issued for `node`.
 pub fn certificate_expiry_unix(node: NodeId, files: &TlsFiles) -> Result<i64, TlsError> {
     Ok(read(node, files)?.not_after_unix)
 }
@@ -206,7 +211,7 @@ fn read(node: NodeId, files: &TlsFiles) -> Result<Loaded, TlsError> {
         .with_protocol_versions(&[&TLS13])?
         .with_client_cert_verifier(verifier)
         .with_single_cert(chain.clone(), key.clone_key())?;
-    // No resumption: after a reload every handshake is judged by the new authority.
+    // Disable session resumption, so that every handshake after a reload is verified against the new CA.
     server.send_tls13_tickets = 0;
     let mut client = ClientConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&TLS13])?
@@ -224,12 +229,12 @@ fn read(node: NodeId, files: &TlsFiles) -> Result<Loaded, TlsError> {
     })
 }
 
-/// At least one.
+/// Reads all certificates in a PEM file. Fails if there are none.
 fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, TlsError> {
     let found: Result<Vec<_>, _> = CertificateDer::pem_file_iter(path).and_then(Iterator::collect);
     let found = found.map_err(|error| TlsError::file(path, error))?;
     if found.is_empty() {
-        return Err(TlsError::file(path, "no certificate in it"));
+        return Err(TlsError::file(path, "the file contains no PEM certificate"));
     }
     Ok(found)
 }

@@ -1,4 +1,4 @@
-//! Mutual TLS between transports, and what must not pass.
+//! Tests for mutual TLS between transports, including connections that must be rejected.
 
 use std::fs;
 use std::path::Path;
@@ -48,7 +48,7 @@ fn unreachable<T: std::fmt::Debug>(result: Result<T, CallError>) -> String {
 }
 
 #[tokio::test]
-async fn nodes_of_one_authority_talk() {
+async fn nodes_with_the_same_ca_connect() {
     let dir = authority();
     let (one, _) = start(ONE, Some(&files(&dir, ONE)));
     let (two, handler) = start(TWO, Some(&files(&dir, TWO)));
@@ -72,7 +72,7 @@ async fn nodes_of_one_authority_talk() {
 }
 
 #[tokio::test]
-async fn another_authority_is_refused_in_both_directions() {
+async fn different_ca_is_rejected_in_both_directions() {
     let (ours, theirs) = (authority(), authority());
     let (one, handler_of_one) = start(ONE, Some(&files(&ours, ONE)));
     let (two, handler_of_two) = start(TWO, Some(&files(&theirs, TWO)));
@@ -80,18 +80,18 @@ async fn another_authority_is_refused_in_both_directions() {
     two.set_peers(peer(ONE, one.local_addr()));
     assert!(unreachable(one.probe(TWO).await).contains("certificate"));
     assert!(unreachable(two.probe(ONE).await).contains("certificate"));
-    // One that believes our authority, but shows a certificate of its own.
+    // This node trusts our CA but presents a certificate from the other one.
     let mut mixed = files(&theirs, THREE);
     mixed.authority = ours.path().join("ca.pem");
     let (three, _) = start(THREE, Some(&mixed));
     three.set_peers(peer(ONE, one.local_addr()));
     let why = unreachable(three.probe(ONE).await);
-    assert!(why.contains("alert") || why.contains("hello"), "{why}");
+    assert!(why.contains("alert") || why.contains("during the handshake"), "{why}");
     assert!(handler_of_one.came.lock().is_empty() && handler_of_two.came.lock().is_empty());
 }
 
 #[tokio::test]
-async fn the_certificate_of_one_node_does_not_pass_for_another() {
+async fn node_cannot_use_the_certificate_of_another_node() {
     let dir = authority();
     let (one, _) = start(ONE, Some(&files(&dir, ONE)));
     let of_two = files(&dir, TWO);
@@ -105,16 +105,16 @@ async fn the_certificate_of_one_node_does_not_pass_for_another() {
     );
     assert!(matches!(started.err(), Some(StartError::Tls(TlsError::Name { .. }))));
 
-    // A process that does not check itself, as the dialler: it shows node 2's certificate and says that it is node 3.
+    // An impostor skips the startup check and connects with node 2's certificate while claiming to be node 3.
     let liar = identity(THREE, Some(TlsContext::load(TWO, &of_two).unwrap()));
     let times = LinkTimeouts::default();
     let dialled = dial(&liar, &times, ONE, &one.local_addr().into(), PURPOSE_PROBE).await;
     let Err(ConnectError::Refused(why)) = dialled.map(|_| ()) else {
-        panic!("not refused")
+        panic!("the impostor was not rejected")
     };
     assert!(why.contains("node-2") && why.contains("node-3"), "{why}");
 
-    // And as the dialled.
+    // The impostor is also rejected when it is the accepting side.
     let listener = TcpListener::bind(loopback()).await.unwrap();
     one.set_peers(peer(THREE, listener.local_addr().unwrap()));
     let accepting = tokio::spawn(async move {
@@ -129,7 +129,7 @@ async fn the_certificate_of_one_node_does_not_pass_for_another() {
 }
 
 #[tokio::test]
-async fn plain_text_and_tls_do_not_meet() {
+async fn plaintext_and_tls_nodes_cannot_connect() {
     let dir = authority();
     let (plain, handler_of_plain) = start(ONE, None);
     let (secure, handler_of_secure) = start(TWO, Some(&files(&dir, TWO)));
@@ -137,7 +137,7 @@ async fn plain_text_and_tls_do_not_meet() {
     secure.set_peers(peer(ONE, plain.local_addr()));
     unreachable(plain.probe(TWO).await);
     unreachable(secure.probe(ONE).await);
-    // What a plain stranger gets to read is no hello.
+    // A plaintext client never receives a hello from the TLS node.
     let mut tcp = TcpStream::connect(secure.local_addr()).await.unwrap();
     let hello = Hello {
         cluster: None,
@@ -151,12 +151,13 @@ async fn plain_text_and_tls_do_not_meet() {
     let mut answer = Vec::new();
     let _ = timeout(TIMEOUT, tcp.read_to_end(&mut answer))
         .await
-        .expect("it is closed");
+        .expect("the connection is closed");
     assert!(!answer.windows(8).any(|bytes| bytes == b"kaiwalnk"));
     assert!(handler_of_plain.came.lock().is_empty() && handler_of_secure.came.lock().is_empty());
 }
 
-/// Connects with a configuration of the test's own, says hello as node 2, and tells whether it was greeted.
+/// Connects as node 2 with the given TLS versions, and returns whether the handshake succeeded. The client presents its
+/// certificate only if `show` is true.
 async fn greeted(to: &TcpTransport, dir: &Path, versions: &[&'static SupportedProtocolVersion], show: bool) -> bool {
     let mut roots = RootCertStore::empty();
     roots
@@ -190,12 +191,12 @@ async fn greeted(to: &TcpTransport, dir: &Path, versions: &[&'static SupportedPr
     let _ = tokio::io::AsyncWriteExt::write_all(&mut stream, &hello).await;
     let answer = timeout(TIMEOUT, FrameReader::new(stream).read_frame())
         .await
-        .expect("an answer or an end");
+        .expect("the peer responds or closes the connection");
     matches!(answer, Ok(Some(frame)) if frame.frame_type == FrameType::Hello)
 }
 
 #[tokio::test]
-async fn a_certificate_and_tls_1_3_are_demanded() {
+async fn client_certificate_and_tls_1_3_are_required() {
     let dir = authority();
     let (one, _) = start(ONE, Some(&files(&dir, ONE)));
     files(&dir, TWO);
@@ -206,7 +207,7 @@ async fn a_certificate_and_tls_1_3_are_demanded() {
 }
 
 #[tokio::test]
-async fn a_reload_counts_for_new_handshakes_and_a_failed_one_changes_nothing() {
+async fn reload_applies_to_new_handshakes_and_failed_reload_changes_nothing() {
     let (dir_one, dir_two, new) = (authority(), tempfile::tempdir().unwrap(), authority());
     let (of_one, old_two) = (files(&dir_one, ONE), files(&dir_one, TWO));
     let of_two = copy(&old_two, dir_two.path());
@@ -215,7 +216,7 @@ async fn a_reload_counts_for_new_handshakes_and_a_failed_one_changes_nothing() {
     let mut events = connected(&one, &two).await;
     let before = two.not_after_unix();
 
-    // Node 2 gets files of the new authority; the link that is up stays, new handshakes fail until node 1 follows.
+    // Node 2 switches to the new CA. The existing link stays up, but new handshakes fail until node 1 switches too.
     fs::write(&of_two.key, "damaged").unwrap();
     assert!(matches!(two.reload(), Err(TlsError::File { .. })));
     assert_eq!(one.probe(TWO).await, Ok(200));
@@ -223,7 +224,7 @@ async fn a_reload_counts_for_new_handshakes_and_a_failed_one_changes_nothing() {
     fs::copy(&new_two.key, &of_two.key).unwrap();
     assert!(
         matches!(two.reload(), Err(TlsError::Unusable(_))),
-        "the key is of another certificate"
+        "the key does not match the certificate"
     );
     assert_eq!(one.probe(TWO).await, Ok(200));
     copy(&new_two, dir_two.path());

@@ -1,4 +1,4 @@
-//! What a node does: it calls the others, answers them, and listens to what its links say.
+//! The workload of a simulated node, which calls its peers, answers their calls and records link events.
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -21,7 +21,7 @@ use super::{NODES, host};
 const CALL: u16 = 1_000;
 const FLOOD: u16 = 1_001;
 
-/// Answers after a while, or lets the call fall.
+/// A handler that echoes each call after a random delay, and drops 2% of calls.
 struct Answers {
     node: u64,
     random: Mutex<SmallRng>,
@@ -47,7 +47,7 @@ impl Handler for Answers {
     fn on_send(&self, _from: Caller, _purpose: Purpose, _kind: u16, _body: Bytes) {}
 }
 
-/// One life of a node.
+/// Runs a node from startup until it crashes or is told to stop.
 pub(super) async fn run(node: u64, seed: u64, truth: Truth) -> turmoil::Result {
     let incarnation = truth.begins(node);
     let seed = seed.wrapping_mul(1_000_003) ^ incarnation;
@@ -66,7 +66,7 @@ pub(super) async fn run(node: u64, seed: u64, truth: Truth) -> turmoil::Result {
     });
     transport.set_peers(peers.collect::<BTreeMap<_, _>>());
     let mut random = SmallRng::seed_from_u64(seed + 1);
-    // Unique over all lives.
+    // Call numbers are unique across restarts.
     let mut number = incarnation << 32;
     while !truth.is_to_stop(node) {
         tokio::time::sleep(Duration::from_millis(random.random_range(1..20))).await;
@@ -77,7 +77,7 @@ pub(super) async fn run(node: u64, seed: u64, truth: Truth) -> turmoil::Result {
     std::future::pending().await
 }
 
-/// One call; rarely, many frames at once.
+/// Makes one call to a random peer or, rarely, floods a link with one-way frames.
 fn chat(node: u64, transport: &Arc<TcpTransport>, random: &mut SmallRng, number: u64, truth: &Truth) {
     let peer = 1 + (node + random.random_range(0..2)) % NODES.len() as u64;
     let purpose = Purpose::ALL[random.random_range(0..Purpose::ALL.len())];

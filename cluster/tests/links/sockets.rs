@@ -1,4 +1,4 @@
-//! turmoil's TCP behind the trait of the links.
+//! Implements the transport's socket traits for turmoil's simulated TCP.
 
 use std::io;
 use std::net::SocketAddr;
@@ -20,12 +20,13 @@ struct Accepting(TcpListener);
 
 impl Sockets for SimulatedSockets {
     fn listen(&self, at: SocketAddr) -> io::Result<Box<dyn Listener>> {
-        // It waits for nothing.
+        // turmoil's `bind` completes immediately.
         let listener = TcpListener::bind(at).now_or_never().expect("ready at once")?;
         Ok(Box::new(Accepting(listener)))
     }
 
-    /// turmoil calls a connect refused whose first segment is lost; TCP hears nothing then.
+    /// Connects to `to`. turmoil reports a lost SYN as a refused connection, so this hangs instead, like real TCP, if
+    /// the peer is running.
     fn connect(&self, to: SocketAddr) -> BoxFuture<'static, io::Result<Box<dyn Socket>>> {
         let truth = self.0.clone();
         async move {

@@ -1,4 +1,4 @@
-//! What is so, what the links say, and whether the two fit.
+//! The test oracle, which compares what the transport reports with the actual state of the simulation.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -8,12 +8,13 @@ use std::time::Duration;
 use cluster::transport::{CallError, Caller, NodeId, Purpose};
 use parking_lot::Mutex;
 
-/// A refusal is remembered by a link until it tries again: its longest back-off, a handshake, and a bit.
+/// How long a link may keep reporting a refused connection after the peer restarts. Covers the maximum backoff, a
+/// handshake and a margin.
 const REMEMBERED: Duration = Duration::from_millis(3_500);
 const TICK: Duration = Duration::from_millis(2);
 pub(super) const PORT: u16 = 7_000;
 
-/// What a run gave.
+/// The results of a run: invariant violations, a hash of all events, and event counts.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Seen {
     pub(super) violations: Vec<String>,
@@ -47,15 +48,15 @@ struct State {
     seen: Seen,
     now: Duration,
     lives: BTreeMap<u64, Life>,
-    /// The last frame of every connection, and every frame.
+    /// The number of the last frame received on each connection.
     last: BTreeMap<(u64, Caller, u8), u64>,
     came: BTreeSet<(u64, u64)>,
-    /// When each node last answered each other.
+    /// The time of the last successful call, by caller and callee.
     answered: BTreeMap<(u64, u64), Duration>,
     stops: bool,
 }
 
-/// Clones are the same.
+/// The oracle that records events and checks the transport's invariants. Clones share the same state.
 #[derive(Clone)]
 pub(super) struct Truth(Arc<Mutex<State>>);
 
@@ -83,7 +84,7 @@ impl State {
     }
 }
 
-/// turmoil gives its hosts addresses in the order in which they are made.
+/// Returns the node that has `address`. turmoil assigns addresses in the order in which hosts are created.
 fn node_at(address: SocketAddr) -> u64 {
     match address.ip() {
         std::net::IpAddr::V4(ip) => u64::from(ip.octets()[3]),
@@ -118,7 +119,7 @@ impl Truth {
         (life.is_dead, life.last_dead) = (false, now);
     }
 
-    /// A process begins; its incarnation.
+    /// Records that a node's process started, and returns its new incarnation number.
     pub(super) fn begins(&self, node: u64) -> u64 {
         let mut state = self.0.lock();
         let life = state.lives.entry(node).or_default();
@@ -137,19 +138,21 @@ impl Truth {
         life.is_some_and(|life| !life.is_dead && !life.stops && life.deaths == deaths && life.incarnation > 0)
     }
 
-    /// A frame came: in order on its connection, and never before.
+    /// Records a frame received by node `at`, and checks that it is in order and not a duplicate.
     pub(super) fn came(&self, at: u64, from: Caller, purpose: Purpose, number: u64) {
         let state = &mut *self.0.lock();
         state.note("came", &[at, from.node.0, number]);
         let before = state.last.insert((at, from, purpose as u8), number).unwrap_or(0);
         state.demand(number > before, || {
-            format!("node {at}: frame {number} of {from:?} came after {before}")
+            format!("node {at}: frame {number} of {from:?} arrived after frame {before}")
         });
         let is_new = state.came.insert((from.node.0, number));
-        state.demand(is_new, || format!("node {at}: frame {number} of {from:?} came twice"));
+        state.demand(is_new, || {
+            format!("node {at}: frame {number} of {from:?} arrived twice")
+        });
     }
 
-    /// A call ended.
+    /// Records the result of a call, and checks its duration, its reply and whether a refusal was justified.
     pub(super) fn ended(
         &self,
         from: u64,
@@ -161,11 +164,13 @@ impl Truth {
     ) {
         let state = &mut *self.0.lock();
         state.demand(took <= deadline + TICK, || {
-            format!("a call of node {from} took {took:?}, its deadline was {deadline:?}")
+            format!("a call from node {from} took {took:?}, but its deadline was {deadline:?}")
         });
         let what = match result {
             Ok(reply) => {
-                state.demand(reply == sent, || format!("node {from}: a reply to another call"));
+                state.demand(reply == sent, || {
+                    format!("node {from} received the reply to a different call")
+                });
                 let now = state.now;
                 state.answered.insert((from, to), now);
                 "answered"
@@ -173,7 +178,7 @@ impl Truth {
             Err(CallError::Refused(NodeId(peer))) => {
                 let was_dead = state.was_dead_lately(*peer);
                 state.demand(was_dead, || {
-                    format!("node {from}: node {peer} refuses, though it lives")
+                    format!("node {from}: node {peer} reportedly refused the connection, but it is running")
                 });
                 "refused"
             }
@@ -189,7 +194,7 @@ impl Truth {
         state.note("up", &[at, peer, incarnation]);
         let newest = state.lives.get(&peer).map_or(0, |life| life.incarnation);
         state.demand((1..=newest).contains(&(incarnation - peer * 1_000)), || {
-            format!("node {at} met incarnation {incarnation} of node {peer}, which there never was")
+            format!("node {at} connected to incarnation {incarnation} of node {peer}, which never existed")
         });
     }
 
@@ -198,7 +203,7 @@ impl Truth {
         state.note(if goodbye { "goodbye" } else { "down" }, &[at, peer]);
         let stops = state.lives.get(&peer).is_some_and(|life| life.stops);
         state.demand(!goodbye || stops, || {
-            format!("node {at} heard a goodbye of node {peer}, which did not stop")
+            format!("node {at} received a goodbye from node {peer}, which did not stop")
         });
     }
 
@@ -206,15 +211,17 @@ impl Truth {
         let state = &mut *self.0.lock();
         state.note("reported gone", &[at, peer]);
         let was_dead = state.was_dead_lately(peer);
-        state.demand(was_dead, || format!("node {at} reports node {peer} gone, which lives"));
+        state.demand(was_dead, || {
+            format!("node {at} reported node {peer} as dead, but it is running")
+        });
     }
 
-    /// More frames were given than a link may keep.
+    /// Records that a flooded link accepted `taken` frames, and checks this against the queue limit `most`.
     pub(super) fn flooded(&self, from: u64, taken: usize, most: usize) {
         let state = &mut *self.0.lock();
         state.note("flooded", &[from, taken as u64]);
         state.demand(taken <= most, || {
-            format!("node {from}: a link took {taken} frames at once; at most {most} may wait")
+            format!("node {from}: a link queued {taken} frames, but the limit is {most}")
         });
     }
 
@@ -222,20 +229,20 @@ impl Truth {
         self.0.lock().note("busy", &[]);
     }
 
-    /// Every node was answered by every other, lately.
+    /// Checks that every node received a reply from every other node within the period `lately` before `now`.
     pub(super) fn demand_service(&self, lately: Duration, now: Duration) {
         let state = &mut *self.0.lock();
         for from in super::NODES {
             for to in super::NODES.into_iter().filter(|&to| to != from) {
                 let last = state.answered.get(&(from, to)).copied();
                 state.demand(last.is_some_and(|last| last + lately >= now), || {
-                    format!("node {from} hears nothing of node {to} since {last:?}")
+                    format!("node {from} has had no reply from node {to} since {last:?}")
                 });
             }
         }
     }
 
-    /// All stop, one after the other, with a goodbye.
+    /// Tells all nodes to shut down gracefully.
     pub(super) fn stop(&self) {
         self.0.lock().stops = true;
     }

@@ -8,9 +8,9 @@ use std::time::{Duration, Instant};
 
 use tempfile::TempDir;
 
-/// A mounted image; unmounted and removed when dropped.
+/// A mounted disk image, which is unmounted and deleted when dropped.
 pub(super) struct ImageDisk {
-    // In this order: unmount, then remove.
+    // Fields are dropped in order, so the image is unmounted before its directory is removed.
     mount: Mount,
     place: TempDir,
 }
@@ -35,7 +35,8 @@ impl ImageDisk {
         &self.mount.point
     }
 
-    /// The disk as it is now, without what the page cache holds. Nobody may write meanwhile.
+    /// Returns a mounted copy of the image without the data that is still in the page cache. No process may write to
+    /// the disk during the call.
     pub(super) fn copy_as_if_the_power_failed(&self) -> Self {
         let deadline = Instant::now() + Duration::from_secs(30);
         loop {
@@ -43,21 +44,22 @@ impl ImageDisk {
             let place = tempfile::tempdir().unwrap();
             let (from, to) = (self.place.path().join("image"), place.path().join("image"));
             run(Command::new("cp").arg("--sparse=always").arg(&from).arg(&to)).unwrap();
-            // A copy takes time. One during which the kernel wrote by itself is of no single moment.
+            // The copy is inconsistent if the kernel wrote to the device in the meantime. Retry in that case.
             if before.is_some() && before == self.writes_done() {
                 return Self::mount(place);
             }
-            assert!(Instant::now() < deadline, "the disk never came to rest");
+            assert!(Instant::now() < deadline, "the disk never became idle");
             thread::sleep(Duration::from_millis(5));
         }
     }
 
-    /// Counts of what was written to the device; `None` while something is under way.
+    /// Returns the loop device's write counters, or `None` while I/O is in flight.
     fn writes_done(&self) -> Option<String> {
         let device = self.mount.device.rsplit('/').next().unwrap();
         let stat = fs::read_to_string(format!("/sys/block/{device}/stat")).unwrap();
         let fields: Vec<&str> = stat.split_whitespace().collect();
-        // Writes and sectors written, in flight, discards, flushes: Documentation/block/stat.rst.
+        // Field 8 is the I/O in flight. The others are writes, sectors written, discards and flushes. See
+        // `Documentation/block/stat.rst` in the Linux kernel.
         (fields[8] == "0").then(|| [4, 6, 11, 15].map(|n| *fields.get(n).unwrap_or(&"")).join(" "))
     }
 }
@@ -88,12 +90,12 @@ impl Mount {
 }
 
 impl Drop for Mount {
-    /// Unmounting gives the loop device back.
+    /// Unmounts the image, which also releases the loop device.
     fn drop(&mut self) {
         let deadline = Instant::now() + Duration::from_secs(5);
         while run(Command::new("umount").arg(&self.point)).is_err() {
             if Instant::now() > deadline {
-                // Somebody still has files open: it goes when they do.
+                // Files are still open. A lazy unmount completes when they are closed.
                 let _ = run(Command::new("umount").arg("--lazy").arg(&self.point));
                 return;
             }

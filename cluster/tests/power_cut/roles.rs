@@ -1,4 +1,5 @@
-//! What the child processes do: write and say what was acknowledged, or read and say what is there.
+//! The child processes of the power failure tests. Writers print what was acknowledged, and readers print what they
+//! find on disk.
 
 use std::io::{self, Read, Write};
 use std::path::Path;
@@ -10,7 +11,7 @@ use cluster::storage::rows::{RowsOpened, SledRows};
 use cluster::storage::snapshot::{SnapshotMeta, SnapshotStore};
 use cluster::storage::{self, LogEngine, LogPosition, OnFlushed, RowStore};
 
-/// Environment: the role, the folder to work in, and `small` or `large` things to write.
+/// The environment variables that set a child's role, its data directory and its write size (`small` or `large`).
 pub(super) const ROLE: &str = "KAIWA_POWER_CUT_ROLE";
 pub(super) const FOLDER: &str = "KAIWA_POWER_CUT_FOLDER";
 pub(super) const SIZES: &str = "KAIWA_POWER_CUT_SIZES";
@@ -28,7 +29,7 @@ pub(super) fn play(role: &str, folder: &Path) {
     }
 }
 
-/// Prints a promise, or what was found. Fails when nobody listens any more.
+/// Prints an acknowledged or recovered number for the parent process. Panics if stdout is closed.
 fn say(kind: &str, number: u64) {
     let mut output = io::stdout().lock();
     writeln!(output, "{MARK} {kind} {number}")
@@ -37,7 +38,7 @@ fn say(kind: &str, number: u64) {
 }
 
 pub(super) fn parse(line: &str) -> Option<(String, u64)> {
-    // The test harness may have begun the line.
+    // The test harness may have printed a prefix on the same line.
     let (_, said) = line.split_once(MARK)?;
     let (kind, number) = said.trim().split_once(' ')?;
     Some((kind.to_owned(), number.parse().ok()?))
@@ -109,12 +110,12 @@ fn read_log(folder: &Path) {
     assert!(state.committed <= state.last);
     say("entries", first + entries.len() as u64);
     say("purged", first.saturating_sub(1));
-    // It must also be usable.
+    // The recovered log must also accept writes.
     let next = first + entries.len() as u64;
     flushed(|done| log.append(vec![(position(next), content(next, 10))], done));
 }
 
-/// The rows that an index writes: some new ones, and one of an earlier index removed.
+/// Returns the row changes for a log index: eight inserts and, after index 5, the deletion of an earlier row.
 fn rows_of(index: u64) -> Vec<Row> {
     let row = |n: u64| {
         let bytes = if is_large() && n < 2 { 50_000 } else { 1_000 };
@@ -138,7 +139,7 @@ fn rows_of(index: u64) -> Vec<Row> {
 
 fn write_rows(folder: &Path) {
     let RowsOpened::Ready(rows) = SledRows::open(&folder.join("rows")).unwrap() else {
-        panic!("not new")
+        panic!("a new row store must not need a resync")
     };
     let snapshots = SnapshotStore::open(&folder.join("snapshots"), SHARD).unwrap();
     for index in 1_u64.. {
@@ -195,7 +196,7 @@ fn read_rows(folder: &Path) {
         assert!(state == content(index, 50_000));
         say("snapshot", index);
     }
-    // It must also be usable.
+    // The recovered row store must also accept writes.
     rows.write(SHARD, durable + 1, rows_of(durable + 1)).unwrap();
     rows.barrier(SHARD, durable + 1).unwrap();
 }

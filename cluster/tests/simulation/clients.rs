@@ -1,4 +1,4 @@
-//! Clients: they propose through any node that runs, and read through another.
+//! Simulated clients, which propose commands and read through randomly chosen running nodes.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -34,7 +34,8 @@ impl World {
         }
     }
 
-    /// Proposes a command; says whether it was acknowledged. What a process answers after its death, nobody hears.
+    /// Proposes a new command and returns whether it was acknowledged. A response from a node that has crashed in the
+    /// meantime counts as an unknown outcome.
     pub(super) async fn propose(&self, life: &Life, client: u64) -> bool {
         let command = self.next_command.fetch_add(1, Ordering::Relaxed) << 8 | client;
         self.oracle.proposes(command);

@@ -1,4 +1,4 @@
-//! A node's wall clock: it may be ahead or behind, jump, and go too fast or too slow. The monotonic clock is tokio's.
+//! Simulated wall clocks that can be offset, jump and drift. Monotonic time comes from Tokio.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -7,7 +7,7 @@ use tokio::time::Instant;
 
 const DAY_MS: i64 = 1_700_000_000_000;
 
-/// Clones are the same clock.
+/// A node's simulated wall clock. Clones share the same state.
 #[derive(Clone)]
 pub(super) struct NodeClock {
     started: Instant,

@@ -1,4 +1,4 @@
-//! What a node keeps beside logs and rows: snapshots and its identity. Both are published as a whole or not at all.
+//! In-memory storage for a simulated node's snapshots and identity file. Both are written atomically.
 
 use std::collections::BTreeMap;
 use std::io::{self, Cursor, Read, Write};
@@ -14,30 +14,30 @@ use cluster::state_machine::{ShardId, SnapshotWriter};
 use cluster::storage::LogPosition;
 use cluster::storage::simulated::SimulatedDisk;
 
-/// The newest, and one more in case that one turns out to be damaged.
+/// The number of snapshots retained: the newest, and a fallback in case it is corrupt.
 const KEPT: usize = 2;
 
 #[derive(Clone)]
 struct Snapshot {
     position: LogPosition,
     content: Bytes,
-    /// Its checksum is wrong.
+    /// Whether reading the snapshot fails with a checksum error.
     damaged: bool,
 }
 
 #[derive(Default)]
 struct Files {
     identity: Option<Bytes>,
-    /// Oldest first.
+    /// Each shard's snapshots, oldest first.
     snapshots: BTreeMap<ShardId, Vec<Snapshot>>,
 }
 
-/// One node's files; they survive crashes.
+/// A simulated node's snapshots and identity file, which survive crashes.
 #[derive(Clone, Default)]
 pub(super) struct NodeFiles(Arc<Mutex<Files>>);
 
 impl NodeFiles {
-    /// The files, as one life of the node sees them: once it has crashed, it writes nothing any more.
+    /// Returns a handle to the files for one run of the node's process. Operations fail once `lives` is false.
     pub(super) fn in_life(&self, lives: Arc<AtomicBool>, disk: SimulatedDisk, oracle: Oracle) -> LifeFiles {
         LifeFiles {
             files: self.clone(),
@@ -47,7 +47,7 @@ impl NodeFiles {
         }
     }
 
-    /// Bits of the newest snapshot have rotted; says whether there is one.
+    /// Marks the shard's newest snapshot as corrupt. Returns `false` if there is no snapshot.
     pub(super) fn damage_newest_snapshot(&self, shard: ShardId) -> bool {
         let mut files = self.0.lock();
         let newest = files
@@ -57,7 +57,8 @@ impl NodeFiles {
         newest.map(|newest| newest.damaged = true).is_some()
     }
 
-    /// What opening does: damaged snapshots are set aside, until a whole one is the newest.
+    /// Discards the newest snapshots while they are corrupt, as the real store does on open. Returns the position of
+    /// the newest intact one.
     pub(super) fn set_damaged_aside(&self, shard: ShardId) -> Option<LogPosition> {
         let mut files = self.0.lock();
         let snapshots = files.snapshots.entry(shard).or_default();
@@ -92,7 +93,7 @@ impl LifeFiles {
         self.check()?;
         match self.disk.is_full() {
             false => Ok(()),
-            true => Err(io::Error::new(io::ErrorKind::StorageFull, "no room")),
+            true => Err(io::Error::new(io::ErrorKind::StorageFull, "disk full")),
         }
     }
 

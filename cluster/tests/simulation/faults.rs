@@ -1,4 +1,5 @@
-//! What goes wrong, and when: three courses at the same time, each with quiet periods.
+//! Fault injection. Machine, network and membership faults follow three concurrent schedules, with random pauses
+//! between faults.
 
 mod machines;
 mod network;
@@ -12,7 +13,7 @@ use tokio::time::Instant;
 
 use super::world::{World, pause};
 
-/// Everything that must have happened in enough runs.
+/// The names of all faults. The simulation test fails if any of them fires too rarely.
 pub(crate) const FAULTS: [&str; 27] = [
     "bridge",
     "clock drifts",
@@ -43,7 +44,7 @@ pub(crate) const FAULTS: [&str; 27] = [
     "transfer interrupted",
 ];
 
-/// Puts in faults for as long as the settings say. The change of members that is under way then may go on.
+/// Injects faults for the configured duration. Returns a task that completes any membership change still in progress.
 pub(super) async fn run(world: &World) -> JoinHandle<()> {
     let seed = world.settings.seed;
     let seeded = |course: u64| SmallRng::seed_from_u64(seed ^ (0xfa_17 + course));
@@ -56,13 +57,14 @@ pub(super) async fn run(world: &World) -> JoinHandle<()> {
     let (world, mut random) = (world.clone(), seeded(3));
     tokio::spawn(async move {
         let ended = changes.await;
-        ended.expect("the course of members ends well");
-        // The other courses may have destroyed a disk after that.
+        ended.expect("the membership fault task does not panic");
+        // A machine fault may have destroyed a disk after the membership task finished.
         world.replace_destroyed(&mut random).await;
     })
 }
 
-/// Another fault is due; or the faults have ended.
+/// Waits for a random delay and returns a number in `0..100` that selects the next fault. Returns `None` after `end` or
+/// once an invariant is violated.
 async fn next(world: &World, random: &mut SmallRng, end: Instant) -> Option<u32> {
     pause(random, 50..600).await;
     (Instant::now() < end && !world.oracle.is_violated()).then(|| random.random_range(0..100))

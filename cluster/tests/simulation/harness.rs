@@ -1,4 +1,4 @@
-//! The simulated cluster: what the tests of the simulation and of the known bugs share.
+//! The simulated cluster, shared by the simulation tests and the known-bug tests.
 //!
 //! ```text
 //!   run (a seed) ──► world: nodes on simulated disks, links and clocks ──► oracle ──► invariants, A to K

@@ -1,4 +1,5 @@
-//! After the faults: the cluster must heal by itself, serve, agree, and still have everything that it acknowledged.
+//! The final phase of a run. The cluster must recover on its own, serve requests, converge and retain every
+//! acknowledged write.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
@@ -12,23 +13,24 @@ use super::world::{SHARD, World, disk_behaviour};
 use cluster::status::ShardStatus;
 use cluster::transport::NodeId;
 
-/// After the faults, the cluster must serve and agree within this.
+/// The time within which the cluster must serve requests and converge after the faults end.
 const WITHIN: Duration = Duration::from_secs(20);
-/// A change of members that had begun must end within this.
+/// The time within which a membership change in progress must finish after the faults end.
 const CHANGES_WITHIN: Duration = Duration::from_secs(40);
 const AGAIN: Duration = Duration::from_millis(50);
 
 impl World {
-    /// Takes all faults away and demands service and agreement: I, and the rest once more.
+    /// Removes all faults, and checks that the cluster recovers (invariant I) and that every replica has the expected
+    /// data.
     pub(super) async fn heal(&self, changes: JoinHandle<()>) {
         self.take_faults_away().await;
         if tokio::time::timeout(CHANGES_WITHIN, changes).await.is_err() {
             let states = self.states();
             self.oracle
-                .violated(format!("I: a change of members does not end: {states:?}"));
+                .violated(format!("I: a membership change did not finish in time: {states:?}"));
             return;
         }
-        // Nodes that were added meanwhile among them.
+        // Repeat this for nodes that were added in the meantime.
         self.take_faults_away().await;
         self.clients_run.store(false, Ordering::Relaxed);
         let deadline = Instant::now() + WITHIN;
@@ -62,8 +64,9 @@ impl World {
                 }
                 if Instant::now() > deadline {
                     let states = self.states();
-                    self.oracle
-                        .violated(format!("I: no service through node {node}: {states:?}"));
+                    self.oracle.violated(format!(
+                        "I: no command was acknowledged through node {node}: {states:?}"
+                    ));
                     return false;
                 }
                 if let Some(life) = self.life(node)
@@ -82,7 +85,7 @@ impl World {
             if Instant::now() > deadline {
                 let (wanted, states) = (self.members.all(), self.states());
                 self.oracle.violated(format!(
-                    "I: the replicas of {wanted:?} do not agree in time: {states:?}"
+                    "I: the replicas on nodes {wanted:?} did not converge in time: {states:?}"
                 ));
                 return false;
             }

@@ -1,5 +1,7 @@
-//! What must hold, by the letters of the project's list. One file per letter, one function per invariant; each takes what
-//! was seen and says what does not hold.
+//! The invariants that the simulation checks. Each function takes observations and returns an error that describes any
+//! violation.
+//!
+//! The letter that prefixes a violation identifies the invariant, as in `chaos-tests/src/invariants`.
 
 pub(super) mod agreement;
 pub(super) mod durability;
@@ -9,10 +11,10 @@ pub(super) mod raft;
 pub(super) mod reads;
 pub(super) mod time;
 
-/// What does not hold, if anything.
+/// The result of an invariant check. An error describes the violation.
 pub(super) type CheckResult = Result<(), String>;
 
-/// Holds, or does not for this reason.
+/// Returns `Ok` if `holds` is true, and otherwise an error with the message from `reason`.
 pub(super) fn demand(holds: bool, reason: impl FnOnce() -> String) -> CheckResult {
     if holds { Ok(()) } else { Err(reason()) }
 }

@@ -1,4 +1,4 @@
-//! The state machine of the simulation: remembers every command, and tells the oracle.
+//! The simulation's state machine, which stores every command and reports it to the oracle.
 
 use std::collections::BTreeSet;
 use std::io::{self, Read};
@@ -11,13 +11,13 @@ use super::oracle::{CommandId, Oracle};
 use cluster::codec::CodecError;
 use cluster::state_machine::{Applied, Batch, Row, SnapshotWriter, StateMachine};
 
-/// So many bytes of nothing make a snapshot travel in three chunks.
+/// The number of zero bytes added to a large snapshot, so that it is transferred in three chunks.
 const PADDING: usize = 2_200_000;
 
 pub(super) struct Ledger {
     node: u64,
     oracle: Oracle,
-    /// Cleared when the node crashes: what a dead process still does in memory is nobody's business.
+    /// Whether the node's process is still running. After a crash, nothing more is reported to the oracle.
     lives: Arc<AtomicBool>,
     is_large: bool,
     commands: BTreeSet<CommandId>,
@@ -63,8 +63,9 @@ impl StateMachine for Ledger {
         if self.is_alive() {
             if batch.at_ms < self.at_ms {
                 let (node, index) = (self.node, batch.index);
-                self.oracle
-                    .violated(format!("time: node {node}: the log's time went back at {index}"));
+                self.oracle.violated(format!(
+                    "time: node {node}: log timestamps went backward at index {index}"
+                ));
             }
             self.oracle
                 .applied(self.node, batch.index, batch.term, self.digest, &ids);

@@ -1,9 +1,12 @@
-//! Links between the simulated nodes: ordered per connection, with seeded delays and losses, cut, held and broken as wanted.
+//! The simulated network. Frames are ordered per connection, with seeded delays and losses.
 //!
-//! A frame over a cut link, or one that is lost, is never heard of again: its call ends with its deadline, or when the
-//! connection is given up, because its pings are not answered either. A frame over a held link waits until the link is let go. A node whose process died refuses connections, and its peers' links end at
-//! once; one that lost power does neither. When a connection breaks, what was on it may still arrive, late, beside what the
-//! next one carries. Raft's own frames may arrive a second time, as after a retry; nothing else may, nor does over TCP.
+//! - A frame that is lost or sent over a cut link never arrives. Its call fails at its deadline or when the connection
+//!   times out.
+//! - A frame on a held link waits until the link is released.
+//! - A node whose process crashed refuses connections, and its peers' links close immediately. A node that lost power
+//!   just stops responding.
+//! - Frames on a broken connection may still arrive late, interleaved with those of the next connection.
+//! - Raft requests may be delivered twice, as after a retry. Other frames are never duplicated.
 
 mod transport;
 
@@ -24,20 +27,20 @@ use super::oracle::Oracle;
 use cluster::transport::{Caller, LinkEvent, NodeId, Purpose, Reply, SharedHandler};
 
 const EVENT_CAPACITY: usize = 1_024;
-/// Kinds up to this are openraft's calls, which it repeats by itself: append, votes, hand-over, heartbeat.
+/// The frame kinds that openraft retries on its own: append, vote, pre-vote, leadership transfer and heartbeat.
 const REPEATED_KINDS: std::ops::RangeInclusive<u16> = 1..=5;
 const USUAL_DELAY_MAX_US: u64 = 3_000;
-/// A connection that lost something is given up after this.
+/// The delay after which a connection that lost a frame times out.
 const GIVEN_UP_AFTER: Duration = Duration::from_millis(3_500);
 
-/// How a node is to be reached.
+/// How a simulated node responds to connection attempts.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Door {
-    /// Somebody listens.
+    /// The node is running and accepts connections.
     Open,
-    /// The process is gone: connections are refused.
+    /// The process has crashed, so connections are refused.
     Refuses,
-    /// The machine is gone: nothing answers.
+    /// The machine is down, so connection attempts get no response.
     Silent,
 }
 
@@ -52,22 +55,22 @@ struct Frame {
     arrives: Instant,
     kind: u16,
     body: Bytes,
-    /// `None` for frames without a reply.
+    /// The channel for the reply, or `None` for a one-way frame.
     reply: Option<oneshot::Sender<Bytes>>,
 }
 
-/// One connection.
+/// A simulated connection from one node to another for one purpose.
 #[derive(Clone)]
 struct Connection {
     number: u64,
     frames: mpsc::UnboundedSender<Frame>,
-    /// Its caller knows that it is broken.
+    /// A token that is canceled when the sender learns that the connection is broken.
     broken: CancellationToken,
-    /// Something on it was lost.
+    /// Whether the connection has lost a frame and will time out.
     is_doomed: bool,
 }
 
-/// Which connection.
+/// Identifies a connection by its sender, receiver and purpose.
 #[derive(Clone, Copy)]
 struct Way {
     from: Caller,
@@ -75,12 +78,12 @@ struct Way {
     purpose: Purpose,
 }
 
-/// How links behave now.
+/// The latency, loss rate and duplication rate of all simulated links.
 #[derive(Clone, Copy)]
 pub(super) struct Weather {
     pub(super) delay_max_us: u64,
     pub(super) loss: f64,
-    /// Of Raft's own calls, so many arrive a second time.
+    /// The probability that a Raft request is delivered twice.
     pub(super) copies: f64,
 }
 
@@ -90,7 +93,7 @@ const FAIR: Weather = Weather {
     copies: 0.0,
 };
 
-/// A piece of a snapshot that arrives: how many have, and the last one's way.
+/// The number of snapshot frames delivered so far, with the sender and receiver of the latest one.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Pieces {
     pub(super) count: u64,
@@ -101,7 +104,7 @@ pub(super) struct Pieces {
 struct State {
     random: SmallRng,
     endpoints: BTreeMap<NodeId, Endpoint>,
-    /// How many faults cut, or hold, what goes from one node to another.
+    /// The number of active faults that cut each `(from, to)` direction. `held` counts holds in the same way.
     cut: BTreeMap<(NodeId, NodeId), u32>,
     held: BTreeMap<(NodeId, NodeId), u32>,
     connections: BTreeMap<(NodeId, NodeId, Purpose), Connection>,
@@ -109,11 +112,11 @@ struct State {
     weather: Weather,
 }
 
-/// All links; clones are the same net.
+/// The simulated network between all nodes. Clones share the same state.
 #[derive(Clone)]
 pub(super) struct Net {
     state: Arc<Mutex<State>>,
-    /// Something was let go.
+    /// Wakes waiting frames when a held link is released.
     let_go: Arc<watch::Sender<()>>,
     pub(super) pieces: Arc<watch::Sender<Pieces>>,
     oracle: Oracle,
@@ -138,7 +141,7 @@ impl Net {
         }
     }
 
-    /// Lets a node in, in a new incarnation.
+    /// Attaches a node to the network with a new incarnation number, and returns its links.
     pub(super) fn join(&self, node: NodeId, handler: SharedHandler) -> SimulatedLinks {
         let mut state = self.state.lock();
         let incarnation = state.next_number();
@@ -154,7 +157,7 @@ impl Net {
         SimulatedLinks::new(self.clone(), node, incarnation)
     }
 
-    /// Tells the others that a node is back; they notice when their links reconnect.
+    /// Emits a [`LinkEvent::Up`] for `node` on every peer that can reach it.
     pub(super) fn announce(&self, node: NodeId) {
         let state = self.state.lock();
         let Some(incarnation) = state.endpoints.get(&node).map(|endpoint| endpoint.incarnation) else {
@@ -171,7 +174,8 @@ impl Net {
         }
     }
 
-    /// Takes a node out: its process died (`seen`), or its machine did.
+    /// Detaches a node from the network. If `seen` is true, its process crashed and its peers are notified. Otherwise
+    /// its machine went down silently.
     pub(super) fn leave(&self, node: NodeId, seen: bool) {
         let mut state = self.state.lock();
         if let Some(endpoint) = state.endpoints.get_mut(&node) {
@@ -188,7 +192,8 @@ impl Net {
         state.forget_connections(|from, to| from == node || to == node);
     }
 
-    /// The connections between two nodes break, and can be made again at once. `lingers`: what was on them still arrives.
+    /// Breaks the connections between two nodes, which can reconnect immediately. If `lingers` is true, the receiving
+    /// handlers are not notified of the disconnect.
     pub(super) fn reset(&self, one: NodeId, other: NodeId, lingers: bool) {
         let mut told = Vec::new();
         {
@@ -215,7 +220,7 @@ impl Net {
         }
     }
 
-    /// Nothing goes from `from` to `to` until it is mended, as often as it was cut.
+    /// Drops all frames from `from` to `to`. Each call must be undone by one call to [`Self::mend`].
     pub(super) fn cut(&self, from: NodeId, to: NodeId) {
         *self.state.lock().cut.entry((from, to)).or_default() += 1;
     }
@@ -224,7 +229,8 @@ impl Net {
         take_one(&mut self.state.lock().cut, (from, to));
     }
 
-    /// What goes from `from` to `to` waits until it is let go, as often as it was held; then it arrives at once.
+    /// Delays all frames from `from` to `to` until they are released. Each call must be undone by one call to
+    /// [`Self::let_go`].
     pub(super) fn hold(&self, from: NodeId, to: NodeId) {
         *self.state.lock().held.entry((from, to)).or_default() += 1;
     }
@@ -234,7 +240,7 @@ impl Net {
         self.let_go.send_replace(());
     }
 
-    /// From now on links behave so.
+    /// Sets the latency, loss rate and duplication rate of all links.
     pub(super) fn set_weather(&self, weather: Weather) {
         self.state.lock().weather = weather;
     }
@@ -252,12 +258,12 @@ impl Net {
     async fn while_held(&self, from: NodeId, to: NodeId) {
         let mut let_go = self.let_go.subscribe();
         while self.state.lock().held.contains_key(&(from, to)) {
-            // The sender lives as long as this net.
+            // This cannot fail, because `self` owns the sender.
             let _ = let_go.changed().await;
         }
     }
 
-    /// Whether a frame gets through now.
+    /// Returns whether a frame from `from` to `to` is delivered, given random loss and cut links.
     fn passes(&self, from: NodeId, to: NodeId) -> bool {
         let mut state = self.state.lock();
         let loss = state.weather.loss;
@@ -271,7 +277,7 @@ impl Net {
         endpoint.map(|endpoint| endpoint.handler.clone())
     }
 
-    /// The connection that frames go out on now.
+    /// Returns the current connection between two nodes for `purpose`, creating it if needed.
     fn connection(&self, from: NodeId, to: NodeId, purpose: Purpose) -> Connection {
         let mut state = self.state.lock();
         if let Some(connection) = state.connections.get(&(from, to, purpose)) {
@@ -299,7 +305,7 @@ impl Net {
         connection
     }
 
-    /// Something on a connection was lost: it ends a while later, if nothing ends it before.
+    /// Schedules a connection that lost a frame to break after [`GIVEN_UP_AFTER`], unless it is replaced first.
     fn doom(&self, way: Way) {
         let Way { from, to, purpose } = way;
         let key = (from.node, to, purpose);
@@ -328,7 +334,7 @@ impl Net {
         });
     }
 
-    /// One connection: frames arrive in the order in which they were sent.
+    /// Delivers the frames of one connection in the order in which they were sent.
     async fn carry(self, way: Way, mut frames: mpsc::UnboundedReceiver<Frame>) {
         let Way { from, to, purpose } = way;
         while let Some(frame) = frames.recv().await {
@@ -365,7 +371,7 @@ impl Net {
         }
     }
 
-    /// A copy comes later, on another connection, and nobody hears its answer.
+    /// Randomly delivers a delayed duplicate of a Raft request on a new connection, and discards the reply.
     fn copy_now_and_then(&self, from: Caller, to: NodeId, purpose: Purpose, frame: &Frame) {
         if purpose != Purpose::Raft || !REPEATED_KINDS.contains(&frame.kind) {
             return;
@@ -399,7 +405,7 @@ impl Net {
         let lives = self.handler(from).is_some();
         match answered {
             Ok(body) if lives && self.passes(from, to) => drop(back.send(body)),
-            // The other side let the call fall: the caller hears that at once.
+            // The handler dropped the call, so fail it without waiting for the deadline.
             Err(_) if lives => drop(back),
             _ => {
                 self.doom(way);
@@ -426,7 +432,7 @@ fn take_one(counts: &mut BTreeMap<(NodeId, NodeId), u32>, way: (NodeId, NodeId))
     }
 }
 
-/// Keeps a call waiting until its deadline.
+/// Holds a call's reply channel open until the caller gives up.
 async fn never(back: oneshot::Sender<Bytes>) {
     let mut back = back;
     back.closed().await;
@@ -438,7 +444,7 @@ impl State {
         self.numbers
     }
 
-    /// Whether a connection from one node to another can be made.
+    /// Returns whether two nodes can connect, which requires that neither direction is cut or held.
     fn reaches(&self, from: NodeId, to: NodeId) -> bool {
         let stopped = |way| self.cut.contains_key(&way) || self.held.contains_key(&way);
         !stopped((from, to)) && !stopped((to, from))
@@ -450,7 +456,8 @@ impl State {
             .is_some_and(|endpoint| endpoint.incarnation == incarnation && endpoint.door == Door::Open)
     }
 
-    /// Breaks connections: their calls fail, and new frames go out on new ones.
+    /// Breaks the connections selected by `which`, failing their pending calls. Returns `(from, to, connection ID)` for
+    /// each.
     fn forget_connections(&mut self, which: impl Fn(NodeId, NodeId) -> bool) -> Vec<(NodeId, NodeId, u64)> {
         let broken = self.connections.extract_if(.., |(from, to, _), _| which(*from, *to));
         broken

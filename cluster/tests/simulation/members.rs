@@ -1,4 +1,4 @@
-//! Who belongs to the cluster, and changing that while everything else goes on.
+//! Tracks the simulated cluster's membership and changes it while other faults are active.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -11,20 +11,20 @@ use rand::rngs::SmallRng;
 use super::world::{World, address, pause};
 use cluster::transport::NodeId;
 
-/// For one attempt, through one node.
+/// The timeout for one attempt to add or remove a node.
 const ATTEMPT: Duration = Duration::from_secs(4);
-/// A cluster with fewer nodes than this does not shrink.
+/// The size below which the cluster is never shrunk.
 const FEWEST: usize = 3;
 
 struct State {
     wanted: BTreeSet<u64>,
     next: u64,
-    /// Its disk is lost: it will be replaced.
+    /// The node that has lost its disk and must be replaced, if any.
     destroyed: Option<u64>,
     changing: bool,
 }
 
-/// The members that are wanted; clones are the same.
+/// The intended membership of the simulated cluster. Clones share the same state.
 #[derive(Clone)]
 pub(super) struct Members(Arc<Mutex<State>>);
 
@@ -39,14 +39,15 @@ impl Members {
         Self(Arc::new(Mutex::new(state)))
     }
 
-    /// Every member, one whose disk is lost excepted.
+    /// Returns the IDs of all members, except one that has lost its disk.
     pub(super) fn all(&self) -> BTreeSet<u64> {
         let state = self.0.lock();
         let lives = |node: &u64| Some(*node) != state.destroyed;
         state.wanted.iter().copied().filter(lives).collect()
     }
 
-    /// Whether a disk may be destroyed: not while another is to be replaced, or members change.
+    /// Returns whether a disk may be destroyed, which requires that no node replacement or membership change is
+    /// pending.
     pub(super) fn may_lose_one(&self) -> bool {
         let state = self.0.lock();
         state.destroyed.is_none() && !state.changing
@@ -75,7 +76,7 @@ impl Drop for Changing {
 }
 
 impl World {
-    /// Replaces a node whose disk is lost, as an operator would: it is removed, and a new one is added under a new id.
+    /// Replaces the node that has lost its disk, if any, by removing it and adding a node with a new ID.
     pub(super) async fn replace_destroyed(&self, random: &mut SmallRng) {
         let Some(old) = self.members.destroyed() else {
             return;
@@ -93,7 +94,7 @@ impl World {
         self.oracle.fired("node replaced");
     }
 
-    /// A cluster of the usual size gets another member; a larger one loses one.
+    /// Adds a node if the cluster is at its initial size, or removes one if it is larger.
     pub(super) async fn grow_or_shrink(&self, random: &mut SmallRng) {
         if self.members.destroyed().is_some() {
             return;
@@ -115,7 +116,7 @@ impl World {
         self.oracle.fired("node removed");
     }
 
-    /// Starts a new node and has it added, however often that must be tried.
+    /// Starts a new node and adds it to the cluster, retrying until that succeeds or an invariant is violated.
     async fn add(&self, random: &mut SmallRng) {
         let new = {
             let mut state = self.members.0.lock();
@@ -128,7 +129,7 @@ impl World {
             let through = self.any_node(random, 0.5);
             if let Some(shards) = self.shards(through) {
                 let added = tokio::time::timeout(ATTEMPT, shards.add_node(NodeId(new), address(new))).await;
-                tracing::debug!(new, through, ?added, "add");
+                tracing::debug!(new, through, ?added, "tried to add a node");
                 if matches!(added, Ok(Ok(()))) {
                     break;
                 }
@@ -143,7 +144,7 @@ impl World {
             let through = self.any_node(random, 0.5);
             if let Some(shards) = self.shards(through).filter(|_| through != old) {
                 let removed = tokio::time::timeout(ATTEMPT, shards.remove_node(NodeId(old))).await;
-                tracing::debug!(old, through, ?removed, "remove");
+                tracing::debug!(old, through, ?removed, "tried to remove a node");
                 if matches!(removed, Ok(Ok(()))) {
                     return;
                 }
@@ -152,7 +153,7 @@ impl World {
         }
     }
 
-    /// A node to put the next fault on that is not `spared`.
+    /// Returns a random member other than `spared`.
     pub(super) fn another_node(&self, random: &mut SmallRng, spared: u64) -> u64 {
         let others: Vec<u64> = self.members.all().into_iter().filter(|&node| node != spared).collect();
         others[random.random_range(0..others.len())]

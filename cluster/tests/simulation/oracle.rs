@@ -1,4 +1,4 @@
-//! What has been seen, and whether it may be: the invariants judge.
+//! The test oracle, which records the events of a simulation run and checks them against the invariants.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use super::run::Report;
 use super::watched_log::Mark;
 use cluster::storage::LogPosition;
 
-/// A client's command.
+/// The unique ID of a command proposed by a simulated client.
 pub(super) type CommandId = u64;
 
 const VIOLATIONS_KEPT: usize = 20;
@@ -30,13 +30,13 @@ struct Seen {
     digests: Digests,
     logs: Logs,
     mirrors: BTreeMap<u64, Mirror>,
-    /// Commands in each node's current state.
+    /// The commands in each node's current state.
     states: BTreeMap<u64, BTreeSet<CommandId>>,
-    /// Up to where each node has applied, in this life.
+    /// Each node's last applied index since its state was last restored.
     applied: BTreeMap<u64, u64>,
 }
 
-/// Collects what happens; clones are the same oracle.
+/// Records the events of a run and checks the invariants. Clones share the same state.
 #[derive(Clone)]
 pub(super) struct Oracle {
     seen: Arc<Mutex<Seen>>,
@@ -54,7 +54,7 @@ impl Oracle {
     fn note(&self, seen: &mut Seen, what: &[u64]) {
         let at_us = self.started.elapsed().as_micros() as u64;
         for &word in [at_us].iter().chain(what) {
-            // FNV-1a over words, which is enough to tell two runs apart.
+            // An FNV-1a-style hash over 64-bit words is enough to tell two runs apart.
             seen.report.trace = (seen.report.trace ^ word)
                 .wrapping_mul(0x0100_0000_01b3)
                 .rotate_left(23);
@@ -70,7 +70,7 @@ impl Oracle {
         }
     }
 
-    /// Takes the verdict of an invariant that needs nothing of what is kept here.
+    /// Records the result of an invariant check that was made outside the oracle.
     pub(super) fn check(&self, verdict: CheckResult) {
         self.judge(&mut self.seen.lock(), verdict);
     }
@@ -83,7 +83,7 @@ impl Oracle {
         !self.seen.lock().report.violations.is_empty()
     }
 
-    /// A fault did what it was to do.
+    /// Records that the named fault took effect.
     pub(super) fn fired(&self, fault: &'static str) {
         let seen = &mut *self.seen.lock();
         *seen.report.fired.entry(fault).or_default() += 1;
@@ -110,7 +110,7 @@ impl Oracle {
         self.note(seen, &[3, command]);
     }
 
-    /// The client was told that it was certainly not proposed.
+    /// Records that a client was told that its command was definitely not proposed.
     pub(super) fn refused(&self, command: CommandId) {
         let seen = &mut *self.seen.lock();
         seen.report.refused += 1;
@@ -118,7 +118,7 @@ impl Oracle {
         self.judge(seen, verdict);
     }
 
-    /// A replica applied a batch.
+    /// Records that a replica applied a batch of commands, and checks the Raft, origin and agreement invariants.
     pub(super) fn applied(&self, node: u64, index: u64, term: u64, digest: u64, commands: &[CommandId]) {
         let seen = &mut *self.seen.lock();
         self.note(seen, &[4, node, index, digest]);
@@ -140,7 +140,7 @@ impl Oracle {
         self.judge(seen, verdict);
     }
 
-    /// A replica's state was replaced.
+    /// Records that a replica's state was replaced by one that contains `commands`.
     pub(super) fn restored(&self, node: u64, commands: BTreeSet<CommandId>) {
         let seen = &mut *self.seen.lock();
         self.note(seen, &[5, node, commands.len() as u64]);
@@ -148,7 +148,7 @@ impl Oracle {
         seen.applied.remove(&node);
     }
 
-    /// A node was seen to lead a term.
+    /// Records that `node` leads `term`, and checks election safety and leader completeness.
     pub(super) fn leads(&self, node: u64, term: u64) {
         let seen = &mut *self.seen.lock();
         match seen.logs.election_safety(node, term) {
@@ -178,7 +178,7 @@ impl Oracle {
         seen.mirrors.insert(node, now);
     }
 
-    /// How often a node's log was cut so far.
+    /// Returns how many times a node's log has been truncated or reopened.
     pub(super) fn cuts(&self, node: u64) -> u64 {
         self.seen.lock().mirrors.get(&node).map_or(0, |log| log.cuts)
     }
@@ -222,7 +222,7 @@ impl Oracle {
         log.entries = log.entries.split_off(&first_kept);
         log.promised = log.promised.split_off(&first_kept);
         log.purged = purged;
-        // A snapshot that stands for another history takes the tail with it.
+        // Installing a snapshot that conflicts with the log also discards the entries after it.
         if last == purged {
             log.entries.clear();
             log.promised.clear();
@@ -246,13 +246,13 @@ impl Oracle {
         self.seen.lock().report.snapshots_received += 1;
     }
 
-    /// A read begins.
+    /// Captures the minimum state that a read starting now must observe.
     pub(super) fn read_begins(&self) -> Before {
         let seen = self.seen.lock();
         seen.reads.begin(&seen.acknowledged)
     }
 
-    /// It ended on `node`, at `index`.
+    /// Records a read that completed on `node` at `index`, and checks that it was linearizable.
     pub(super) fn read_ends(&self, node: u64, before: Before, index: u64) {
         let seen = &mut *self.seen.lock();
         seen.report.reads += 1;
@@ -264,7 +264,7 @@ impl Oracle {
         seen.reads.seen_up_to(index);
     }
 
-    /// At the end: what each node has, with its rows.
+    /// Checks that a node's final state contains every acknowledged command and matches its `rows`.
     pub(super) fn ends_with(&self, node: u64, rows: &BTreeSet<CommandId>) {
         let seen = &mut *self.seen.lock();
         let state = seen.states.get(&node).cloned().unwrap_or_default();

@@ -1,4 +1,4 @@
-//! One run: what is run, what it gave, and the thread and runtime that it has for itself.
+//! Runs simulations, each on its own thread and runtime, and defines their settings and results.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -10,25 +10,25 @@ use tokio::runtime::{Builder, RngSeed};
 use super::stillness::Stillness;
 use super::world::World;
 
-/// What is run.
+/// The parameters of one simulation run.
 #[derive(Clone, Debug)]
 pub(crate) struct Settings {
-    /// Everything follows from it.
+    /// The seed from which all randomness in the run is derived.
     pub seed: u64,
-    /// How long faults are put in, simulated.
+    /// How long faults are injected, in simulated time.
     pub faults_for: Duration,
-    /// How long nothing happens before the end.
+    /// The fault-free period before the final checks, in simulated time.
     pub quiet_for: Duration,
-    /// openraft's `enable_leader_restore`: anything but `Some(false)` is a bug put in on purpose.
+    /// openraft's `enable_leader_restore` setting. Any value other than `Some(false)` injects a known bug.
     pub leader_restore: Option<bool>,
-    /// This node's clock is ten seconds ahead of the others'.
+    /// The node whose wall clock runs ten seconds ahead of the others, if any.
     pub fast_clock: Option<u64>,
-    /// Before anything else happens.
+    /// A leader stall to inject before clients and other faults start, if any.
     pub stillness: Option<Stillness>,
 }
 
 impl Settings {
-    /// A run without bugs of ours.
+    /// Returns the default settings for `seed`: seven seconds of faults and no injected bugs.
     pub(crate) fn new(seed: u64) -> Self {
         Self {
             seed,
@@ -40,48 +40,50 @@ impl Settings {
         }
     }
 
-    /// With how many nodes it begins: bridges and rings want five.
+    /// Returns the initial number of nodes. Every fourth seed uses five, so that bridge and ring partitions are
+    /// meaningful.
     pub(crate) fn nodes(&self) -> u64 {
         if self.seed % 4 == 3 { 5 } else { 3 }
     }
 
-    /// Whether states are so large that a snapshot travels in several chunks.
+    /// Returns whether snapshots are padded so that they are transferred in several chunks.
     pub(crate) fn large_states(&self) -> bool {
         self.seed.is_multiple_of(3)
     }
 }
 
-/// What a run gave.
+/// The results of one simulation run, or the totals of several.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Report {
-    /// What did not hold; empty when all is well.
+    /// Descriptions of the invariant violations. Empty if the run passed.
     pub violations: Vec<String>,
-    /// A hash over everything that happened, with its time.
+    /// A hash of the run's events and their times, used to check determinism.
     pub trace: u64,
-    /// Commands acknowledged.
+    /// The number of commands acknowledged to clients.
     pub acknowledged: u64,
-    /// Commands whose outcome was unknown.
+    /// The number of commands whose outcome was unknown to the client.
     pub unknown: u64,
-    /// Commands that were certainly not proposed.
+    /// The number of commands reported as definitely not proposed.
     pub refused: u64,
-    /// Reads that were checked.
+    /// The number of reads checked for linearizability.
     pub reads: u64,
-    /// Terms with a leader.
+    /// The number of Raft terms in which a leader was observed.
     pub terms: u64,
-    /// Snapshots that came from another replica.
+    /// The number of snapshot transfers that replicas began to receive.
     pub snapshots_received: u64,
-    /// How long it was, simulated.
+    /// The duration of the run, in simulated milliseconds.
     pub simulated_ms: u64,
-    /// How often each fault fired.
+    /// The number of times that each fault took effect, by name.
     pub fired: BTreeMap<&'static str, u64>,
-    /// Who led when the run ended.
+    /// The leader at the end of the run, if any.
     pub last_leader: Option<u64>,
-    /// From the beginning of [`Settings::stillness`] until another led.
+    /// The milliseconds from the start of [`Settings::stillness`] until another node became the leader, or `None` if
+    /// none did.
     pub replaced_after_ms: Option<u64>,
 }
 
 impl Report {
-    /// Sums of several runs.
+    /// Adds the counters of `other` to this report.
     pub(crate) fn add(&mut self, other: &Self) {
         self.acknowledged += other.acknowledged;
         self.unknown += other.unknown;
@@ -96,7 +98,8 @@ impl Report {
     }
 }
 
-/// Runs one seed, on a thread of its own: some libraries keep random state per thread.
+/// Runs one simulation on a new thread, because some libraries keep their random state per thread. A panic is reported
+/// as a violation.
 pub(crate) fn run(settings: Settings) -> Report {
     let thread = std::thread::Builder::new().name(format!("seed-{}", settings.seed));
     let running = thread
@@ -115,7 +118,8 @@ pub(crate) fn run(settings: Settings) -> Report {
     }
 }
 
-/// Runs seeds, as many at a time as there are cores, until one is to be the last; in no order.
+/// Runs `seeds` in parallel, one per core, and passes each report to `take` in completion order. Starts no more runs
+/// once `take` returns `false`.
 pub(crate) fn run_all(
     seeds: std::ops::Range<u64>,
     each: impl Fn(u64) -> Settings + Sync,
@@ -150,7 +154,7 @@ fn run_here(settings: Settings) -> Report {
         .build()
         .expect("a runtime can be built");
     let report = runtime.block_on(async { World::new(settings).run().await });
-    // Tasks of crashed nodes may wait for ever; they end with the runtime.
+    // Tasks of crashed nodes may never finish, so do not wait for them.
     runtime.shutdown_background();
     report
 }

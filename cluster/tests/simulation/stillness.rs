@@ -1,4 +1,4 @@
-//! One fault alone: the leader is not heard for a while, and no link ends.
+//! An isolated fault in which the leader stalls while its connections stay open.
 
 use std::time::Duration;
 
@@ -7,21 +7,21 @@ use tokio::time::{Instant, sleep};
 use super::world::{SHARD, World};
 use cluster::transport::NodeId;
 
-/// What of the leader stands still, and for how long.
+/// Specifies which parts of the leader stall, and for how long.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Stillness {
-    /// Its raft core: no heartbeats leave.
+    /// Whether the leader's Raft core is paused, which stops its heartbeats.
     pub core: bool,
-    /// Its links to so many of the others.
+    /// The number of followers whose links to the leader are stalled.
     pub links: usize,
     pub length: Duration,
 }
 
-/// After how many milliseconds another led, if any did.
+/// Stalls the leader and returns the milliseconds until another node takes over, or `None` if none does.
 pub(super) async fn replaced_after_ms(world: &World, still: Stillness) -> Option<u64> {
     sleep(Duration::from_secs(1)).await;
-    let leader = world.leader().expect("nothing has failed");
-    let gate = world.life(leader).expect("it runs").gate;
+    let leader = world.leader().expect("a healthy cluster has a leader");
+    let gate = world.life(leader).expect("the leader is running").gate;
     let others: Vec<u64> = world.members.all().into_iter().filter(|&node| node != leader).collect();
     let ways = others.iter().take(still.links);
     let ways = ways.flat_map(|&other| [(NodeId(leader), NodeId(other)), (NodeId(other), NodeId(leader))]);

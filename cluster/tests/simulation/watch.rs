@@ -1,4 +1,5 @@
-//! Looks at a running node every few milliseconds: who leads, what only grows, how time goes, and whether it stopped.
+//! Polls a running node every few milliseconds to check the invariants on leadership, monotonic indexes, time and
+//! fail-stop behavior.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -12,7 +13,7 @@ use cluster::transport::NodeId;
 
 const INTERVAL: Duration = Duration::from_millis(5);
 
-/// A look at a leader's clock.
+/// A reading of a leader's clock, with the term and monotonic time at which it was taken.
 struct Stamp {
     term: u64,
     at: Instant,
@@ -30,7 +31,7 @@ struct Watch {
     has_stopped: bool,
 }
 
-/// Watches one life of a node until it ends.
+/// Checks a node's invariants periodically until its process crashes or its replica stops.
 pub(super) async fn watch(world: World, node: u64, life: Life) {
     let failures_before = world.with_node(node, |node| node.disk.failures());
     let mut watch = Watch {

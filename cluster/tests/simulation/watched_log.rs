@@ -1,4 +1,4 @@
-//! A log whose every change the oracle sees.
+//! A log wrapper that reports every change to the oracle.
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io;
@@ -14,20 +14,20 @@ use cluster::codec;
 use cluster::storage::simulated::{SimulatedDisk, SimulatedLog};
 use cluster::storage::{LogEngine, LogPosition, LogState, OnFlushed};
 
-/// Index, term and a hash of the rest.
+/// A log entry's index, term and payload hash.
 pub(super) type Mark = (u64, u64, u64);
 
 pub(super) struct WatchedLog {
     log: SimulatedLog,
     disk: SimulatedDisk,
-    /// Of the disk, before this log was opened.
+    /// The number of disk failures that occurred before this log was opened.
     failures_before: u64,
     node: u64,
     oracle: Oracle,
     lives: Arc<AtomicBool>,
 }
 
-/// What a flush makes durable.
+/// The data that a pending flush makes durable.
 enum Promise {
     Entries(Vec<Mark>, u64),
     Vote(Option<SavedVote>),
@@ -40,7 +40,7 @@ fn mark((position, bytes): &(LogPosition, Bytes)) -> Mark {
     (position.index, position.term, hasher.finish())
 }
 
-/// The vote as `raft/log.rs` writes it: schema, leader id, whether a quorum gave it.
+/// Decodes a vote in the encoding of `raft/log.rs`: the schema, the leader ID and whether a quorum granted the vote.
 fn read_vote(bytes: &[u8]) -> Option<SavedVote> {
     type Written = (u16, ((u64, Option<u64>), bool));
     let (_, ((term, node), committed)) = codec::decode::<Written>(bytes, 1_024).ok()?;

@@ -1,4 +1,4 @@
-//! A simulated cluster: its nodes, and how they start and end.
+//! The simulated cluster and the lifecycle of its nodes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -36,13 +36,13 @@ use cluster::version::Versions;
 
 pub(super) const SHARD: ShardId = ShardId(0);
 
-/// One life of a node's process.
+/// One run of a node's process, from startup until it crashes.
 #[derive(Clone)]
 pub(super) struct Life {
     pub(super) shards: Shards,
     pub(super) lives: Arc<AtomicBool>,
     pub(super) gate: Gate,
-    /// Its disk was full, or failed: the replica may stop.
+    /// Whether a disk fault was injected during this run, in which case the replica is allowed to stop.
     pub(super) troubled: Arc<AtomicBool>,
 }
 
@@ -53,7 +53,7 @@ pub(super) struct Node {
     pub(super) life: Option<Life>,
     starting: bool,
     crashes: u64,
-    /// Its disk is about to rot: nobody else starts it.
+    /// Whether the node's disk is being corrupted, which prevents other tasks from starting the node.
     pub(super) rots: bool,
 }
 
@@ -68,7 +68,7 @@ impl Service for NoService {
     fn deliver(&self, _from: NodeId, _kind: u16, _body: Bytes) {}
 }
 
-/// A simulated cluster; clones are the same.
+/// A simulated cluster with its network and oracle. Clones share the same state.
 #[derive(Clone)]
 pub(super) struct World {
     pub(super) settings: Settings,
@@ -103,7 +103,7 @@ impl World {
         world
     }
 
-    /// A new machine with an empty disk.
+    /// Creates a stopped node with an empty disk.
     pub(super) fn make_node(&self, node: u64) {
         let mut random = self.random.lock();
         let ahead_ms = if self.settings.fast_clock == Some(node) {
@@ -123,14 +123,15 @@ impl World {
         self.nodes.lock().insert(node, made);
     }
 
-    /// The whole run.
+    /// Initializes the cluster, injects faults under client load, checks recovery and returns the report.
     pub(super) async fn run(self) -> Report {
         for node in self.members.all() {
             self.start_or_blame(node).await;
         }
         let founder = self.shards(1).expect("node 1 was started");
         if let Err(error) = founder.init(addresses(self.members.all()), 0).await {
-            self.oracle.violated(format!("I: the cluster is not made: {error}"));
+            self.oracle
+                .violated(format!("I: cluster initialization failed: {error}"));
             return self.oracle.report();
         }
         let mut replaced_after_ms = None;
@@ -148,7 +149,7 @@ impl World {
         }
     }
 
-    /// Starts a node's process on what its disk holds; does nothing when it runs.
+    /// Starts a node's process from the contents of its disk. Does nothing if the node is already running or starting.
     pub(super) async fn start(&self, node: u64) -> Result<(), StartError> {
         let crashes = self.with_node(node, |node| {
             let may_start = node.life.is_none() && !node.rots && !node.starting;
@@ -202,10 +203,10 @@ impl World {
         started
     }
 
-    /// Starts a node that has no reason not to start.
+    /// Starts a node, and records an invariant violation if it fails to start.
     pub(super) async fn start_or_blame(&self, node: u64) {
         if let Err(error) = self.start(node).await {
-            self.oracle.violated(format!("I: node {node} does not start: {error}"));
+            self.oracle.violated(format!("I: node {node} failed to start: {error}"));
         }
     }
 
@@ -236,7 +237,8 @@ impl World {
         })
     }
 
-    /// Ends a node's process at once. `seen`: its peers notice; `torn`: a part of what was not flushed reached the disk.
+    /// Crashes a node's process. If `seen` is true, its peers notice immediately. If `torn` is true, some unflushed
+    /// writes reach the disk.
     pub(super) fn crash(&self, node: u64, seen: bool, torn: bool) {
         let life = self.with_node(node, |node| {
             match torn {
@@ -257,12 +259,12 @@ impl World {
         life.lives.store(false, Ordering::Relaxed);
         life.gate.open();
         self.net.leave(NodeId(node), seen);
-        // What is left of the process ends in the background; disk, links and oracle do not listen to it any more.
+        // Stop the remaining tasks in the background. The disk, network and oracle ignore them from now on.
         tokio::spawn(async move { life.shards.stop().await });
     }
 
     pub(super) fn with_node<T>(&self, node: u64, f: impl FnOnce(&mut Node) -> T) -> T {
-        f(self.nodes.lock().get_mut(&node).expect("one of the nodes"))
+        f(self.nodes.lock().get_mut(&node).expect("the node exists"))
     }
 
     pub(super) fn life(&self, node: u64) -> Option<Life> {
@@ -280,7 +282,7 @@ impl World {
         })
     }
 
-    /// One of the members, the leader with this probability if there is one.
+    /// Picks the current leader with probability `leader`, and otherwise a random member.
     pub(super) fn any_node(&self, random: &mut SmallRng, leader: f64) -> u64 {
         let all: Vec<u64> = self.members.all().into_iter().collect();
         let any = all[random.random_range(0..all.len())];
@@ -288,8 +290,8 @@ impl World {
     }
 }
 
-/// What opening the data folder does with rows (`environment/disk.rs`): damaged ones are set aside with the snapshots that
-/// stand on them, and then the log must still hold everything.
+/// Mirrors the row store recovery in `environment/disk.rs`. Corrupt rows are quarantined together with the snapshots
+/// that depend on them, which fails if the log has been purged.
 fn open_rows(disk: &SimulatedDisk, files: &NodeFiles) -> Result<(), StartError> {
     let lost = disk.quarantine_damaged_rows();
     let newest = files.set_damaged_aside(SHARD).map_or(0, |newest| newest.index);
@@ -300,7 +302,7 @@ fn open_rows(disk: &SimulatedDisk, files: &NodeFiles) -> Result<(), StartError> 
     files.quarantine_all(SHARD);
     let log = disk.open_log(SHARD).map_err(io::Error::from)?;
     if log.state()?.purged.is_some() {
-        let reason = "rows are missing, and the log no longer holds everything";
+        let reason = "rows are missing, and the log has been purged, so they cannot be rebuilt";
         return Err(io::Error::new(io::ErrorKind::InvalidData, reason).into());
     }
     Ok(())
@@ -344,7 +346,7 @@ fn config(node: u64) -> Config {
     }
 }
 
-/// A pause of so many milliseconds.
+/// Sleeps for a random number of milliseconds in the range `ms`.
 pub(super) async fn pause(random: &mut SmallRng, ms: std::ops::Range<u64>) {
     tokio::time::sleep(Duration::from_millis(random.random_range(ms))).await;
 }

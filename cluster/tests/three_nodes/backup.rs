@@ -1,4 +1,4 @@
-//! A cluster that loses all its disks comes back from its backups.
+//! Tests for restoring a cluster from backups and for recovering it from a single surviving node.
 
 use std::collections::BTreeMap;
 use std::io::{Cursor, ErrorKind, Read};
@@ -24,7 +24,7 @@ async fn taken(from: &Shards, shard: ShardId, after: u64) -> (u64, Vec<u8>) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn everything_acknowledged_is_in_the_backup_and_comes_back() {
+async fn restore_recovers_all_acknowledged_commands() {
     let mut cluster = Cluster::start(1, 20).await;
     let mut acked = propose_each(&cluster.shards(1), SHARD, 0..120).await;
     let (index, full) = taken(&cluster.shards(2), SHARD, 0).await;
@@ -79,14 +79,14 @@ async fn everything_acknowledged_is_in_the_backup_and_comes_back() {
     assert_eq!(
         next.reply,
         (acked.len() + 1).to_string(),
-        "the state goes on where it was"
+        "the restored state contains all earlier commands"
     );
     acked.push("afterwards".to_owned());
     cluster.assert_equal(SHARD, &[1, 2, 3], &acked).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn one_that_is_left_goes_on_alone_and_grows_again() {
+async fn sole_survivor_forms_a_new_cluster_and_adds_a_node() {
     let mut cluster = Cluster::start(1, 20).await;
     let mut acked = propose_each(&cluster.shards(1), SHARD, 0..50).await;
     cluster.assert_equal(SHARD, &[1, 2, 3], &acked).await;
@@ -103,7 +103,7 @@ async fn one_that_is_left_goes_on_alone_and_grows_again() {
     cluster.open(3).await;
     propose_surely(&cluster.shards(3), SHARD, "alone").await;
     acked.push("alone".to_owned());
-    // One of the lost ones comes back: it is of another cluster.
+    // A former member that restarts does not belong to the new cluster.
     cluster.open(1).await;
     assert_ne!(cluster.shards(1).cluster_id(), Some(made));
     assert_eq!(cluster.shards(3).cluster_id(), Some(made));

@@ -8,7 +8,7 @@ use cluster::transport::NodeId;
 use super::harness::Cluster;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_with_another_format_can_neither_be_added_nor_found_a_cluster() {
+async fn format_mismatch_fails_add_node_and_init() {
     let mut cluster = Cluster::start(1, 1_000).await;
     cluster.add_config(4);
     cluster.add_config(5);

@@ -1,4 +1,4 @@
-//! A disk without room, put under the logs of one node.
+//! Injects disk errors, such as a full disk, into one node's Raft logs.
 
 use std::io;
 use std::sync::Arc;
@@ -8,7 +8,7 @@ use bytes::Bytes;
 use cluster::environment::Environment;
 use cluster::storage::{LogEngine, LogPosition, LogState, OnFlushed};
 
-/// What the disk says to whoever wants to write.
+/// A switch that makes writes to a node's Raft logs fail with a given error kind.
 #[derive(Clone)]
 pub(super) struct Disk {
     fails: Arc<AtomicBool>,
@@ -16,7 +16,7 @@ pub(super) struct Disk {
 }
 
 impl Disk {
-    /// That takes everything until it is told otherwise; then it fails so.
+    /// Creates a healthy disk that returns errors of the given `kind` once [`Self::set_failing`] enables them.
     pub(super) fn failing_with(kind: io::ErrorKind) -> Self {
         Self {
             fails: Arc::default(),
@@ -28,7 +28,7 @@ impl Disk {
         self.fails.store(fails, Ordering::SeqCst);
     }
 
-    /// Puts the disk under every log of a node.
+    /// Wraps every log that `environment` opens, so that its writes fail when this disk does.
     pub(super) fn under(&self, environment: &mut Environment) {
         let (open, disk) = (environment.open_log.clone(), self.clone());
         environment.open_log = Arc::new(move |shard| {
@@ -50,7 +50,7 @@ impl Disk {
 struct Log {
     log: Arc<dyn LogEngine>,
     disk: Disk,
-    /// Fail-stop, as the real one.
+    /// Whether a write has failed. Like the real log, this one then rejects all further writes.
     failed: AtomicBool,
 }
 
@@ -73,7 +73,7 @@ impl LogEngine for Log {
     fn append(&self, entries: Vec<(LogPosition, Bytes)>, flushed: OnFlushed) -> io::Result<()> {
         match self.check() {
             Ok(()) => self.log.append(entries, flushed),
-            // As the real one: the write fails later, on a thread of its own.
+            // Like the real log, report the failure through the flush callback.
             Err(error) => {
                 flushed(Err(error));
                 Ok(())

@@ -1,4 +1,4 @@
-//! Nodes on loopback, with real logs, rows and links, and a state machine that is easy to check.
+//! A test cluster on the loopback interface, with real storage and transport and a simple state machine.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read};
@@ -23,7 +23,8 @@ use parking_lot::Mutex;
 
 pub(crate) const DEADLINE: Duration = Duration::from_secs(30);
 
-/// Keeps the set of commands that it was given, and a digest over their order; writes one row per command.
+/// A state machine that stores the set of applied commands and an order-dependent digest, and writes one row per
+/// command.
 #[derive(Default)]
 pub(crate) struct Ledger {
     seen: BTreeSet<Vec<u8>>,
@@ -41,14 +42,14 @@ fn decode(command: &[u8], lacks_new_commands: bool) -> Result<u16, CodecError> {
     Ok(if command == b"needs version 2" { 2 } else { 1 })
 }
 
-/// What becomes of one replica's state with the next command, as by a bad bit in memory.
+/// A fault injected into a replica's state machine when it applies its next batch, such as memory corruption.
 #[derive(Clone, Copy)]
 pub(crate) enum Spoil {
-    /// What it tells is wrong from then on.
+    /// Corrupts the digest that the state machine reports.
     Told,
-    /// Something that it has is wrong, and nothing tells of it yet.
+    /// Corrupts the state without changing the reported digest.
     Kept,
-    /// It panics.
+    /// Makes the state machine panic.
     Panics,
 }
 
@@ -57,12 +58,12 @@ impl StateMachine for Ledger {
         for command in batch.commands {
             decode(command, self.lacks_new_commands)?;
         }
-        assert!(batch.at_ms >= self.at_ms, "the log's time went back");
+        assert!(batch.at_ms >= self.at_ms, "log timestamps went backward");
         self.at_ms = batch.at_ms;
         match self.spoil.lock().take() {
             Some(Spoil::Told) => self.digest ^= 1,
             Some(Spoil::Kept) => _ = self.seen.insert(b"never said".to_vec()),
-            Some(Spoil::Panics) => panic!("put in by a test"),
+            Some(Spoil::Panics) => panic!("panic injected by a test"),
             None => {}
         }
         let mut applied = Applied::default();
@@ -121,7 +122,7 @@ impl StateMachine for Ledger {
     }
 }
 
-/// Answers every call with the caller's number and the body.
+/// A service that replies to every call with the caller's node ID, the frame kind and the body.
 pub(crate) struct Echo;
 
 #[async_trait]
@@ -140,9 +141,9 @@ pub(crate) fn free_address() -> SocketAddr {
 pub(crate) struct Node {
     pub config: Config,
     pub shards: Option<Shards>,
-    /// Taken by the first shard that applies something.
+    /// A fault to inject into the first shard, other than shard 0, that applies a batch on this node.
     pub spoil: Arc<Mutex<Option<Spoil>>>,
-    /// From its next start, the node cannot decode commands that begin with `new`.
+    /// Whether the node, from its next start, cannot decode commands that begin with `new`.
     pub lacks_new_commands: bool,
 }
 
@@ -173,17 +174,17 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    /// Three nodes with `shard_count` shards beside the directory.
+    /// Starts a three-node cluster with `shard_count` shards in addition to the metadata shard.
     pub(crate) async fn start(shard_count: u32, snapshot_entries: u64) -> Self {
         Self::start_changed(shard_count, move |config| config.snapshot_entries = snapshot_entries).await
     }
 
-    /// Three nodes whose configurations are changed before they start.
+    /// Starts a three-node cluster, applying `change` to each node's configuration first.
     pub(crate) async fn start_changed(shard_count: u32, change: impl Fn(&mut Config) + Send + Sync + 'static) -> Self {
         Self::start_with(shard_count, Box::new(change), false).await
     }
 
-    /// The same, with certificates of an authority of its own.
+    /// Starts a three-node cluster that uses mutual TLS with a newly generated CA.
     pub(crate) async fn start_with_tls(shard_count: u32) -> Self {
         Self::start_with(shard_count, Box::new(|_| {}), true).await
     }
@@ -258,7 +259,7 @@ impl Cluster {
         node.shards = Some(started.unwrap());
     }
 
-    /// Opens a node with something else under it.
+    /// Starts a node, applying `change` to its storage and network environment first.
     pub(crate) async fn open_with(&mut self, node: u64, change: impl FnOnce(&mut Environment)) {
         let node = self.nodes.get_mut(&node).unwrap();
         let mut environment = Environment::open(&node.config).unwrap();
@@ -267,7 +268,7 @@ impl Cluster {
         node.shards = Some(started.unwrap());
     }
 
-    /// Closes node 3, opens it with something else under it, and lets it lead `shard`.
+    /// Restarts node 3 with `change` applied to its environment, and makes it the leader of `shard`.
     pub(crate) async fn lead_with(&mut self, shard: ShardId, change: impl FnOnce(&mut Environment)) {
         self.close(3).await;
         self.open_with(3, change).await;
@@ -299,7 +300,7 @@ impl Cluster {
         status.shards.into_iter().find(|status| status.shard == shard).unwrap()
     }
 
-    /// Waits until all running nodes agree on a leader of `shard`, which is ready.
+    /// Waits until all running nodes agree on the leader of `shard` and that leader is ready. Returns its ID.
     pub(crate) async fn leader(&self, shard: ShardId) -> u64 {
         self.wait("a leader", || {
             let seen: BTreeSet<_> = self
@@ -322,13 +323,14 @@ impl Cluster {
             }
             if started.elapsed() > DEADLINE {
                 let all: Vec<_> = self.running().iter().map(|&node| self.shards(node).status()).collect();
-                panic!("{what}: not within {DEADLINE:?}: {all:#?}");
+                panic!("timed out waiting for {what} after {DEADLINE:?}: {all:#?}");
             }
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
     }
 
-    /// Waits until every member on `nodes` has applied the same index with the same digest and holds the rows of `acked`.
+    /// Waits until the replicas on `nodes` report the same index and digest, and asserts that each has a row for every
+    /// command in `acked`.
     pub(crate) async fn assert_equal(&self, shard: ShardId, nodes: &[u64], acked: &[String]) {
         self.wait("equal replicas", || {
             let marks: BTreeSet<_> = nodes
@@ -361,7 +363,7 @@ pub(crate) async fn propose(shards: &Shards, shard: ShardId, command: &str) -> R
         .await
 }
 
-/// Proposes `c<number>` for each of these numbers; gives the commands, all acknowledged.
+/// Proposes the command `c<number>` for each of `numbers`, and returns the commands once all are acknowledged.
 pub(crate) async fn propose_each(shards: &Shards, shard: ShardId, numbers: std::ops::Range<u64>) -> Vec<String> {
     let commands: Vec<String> = numbers.map(|number| format!("c{number}")).collect();
     for command in &commands {
@@ -370,7 +372,8 @@ pub(crate) async fn propose_each(shards: &Shards, shard: ShardId, numbers: std::
     commands
 }
 
-/// Proposes and asks again as long as the outcome is unknown: commands of the ledger are idempotent.
+/// Proposes a command, retrying on any error until [`DEADLINE`]. Retries are safe because ledger commands are
+/// idempotent.
 pub(crate) async fn propose_surely(shards: &Shards, shard: ShardId, command: &str) -> Proposed {
     let started = Instant::now();
     loop {

@@ -1,4 +1,4 @@
-//! Nodes that come back under another address.
+//! Tests for nodes that restart with a different address or an empty disk.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use super::harness::{Cluster, free_address, propose};
 
 const SHARD: ShardId = ShardId(1);
 
-/// Stops these nodes, and starts them elsewhere.
+/// Stops the given nodes and restarts them on new addresses.
 async fn move_nodes(cluster: &mut Cluster, nodes: &[u64]) {
     for &node in nodes {
         cluster.close(node).await;
@@ -25,7 +25,7 @@ async fn move_nodes(cluster: &mut Cluster, nodes: &[u64]) {
     }
 }
 
-/// Every node knows where every node is, and all have what was proposed.
+/// Proposes `command`, and waits until every node knows all current addresses and has applied it.
 async fn all_is_well(cluster: &Cluster, command: &str) {
     propose(&cluster.shards(1), SHARD, command).await.unwrap();
     let addresses = cluster.addresses();
@@ -39,13 +39,13 @@ async fn all_is_well(cluster: &Cluster, command: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn nodes_are_found_wherever_they_come_back() {
+async fn nodes_rejoin_after_changing_address() {
     let mut cluster = Cluster::start(1, 1_000).await;
     move_nodes(&mut cluster, &[3]).await;
     all_is_well(&cluster, "one has moved").await;
     move_nodes(&mut cluster, &[1, 2]).await;
     all_is_well(&cluster, "a majority has moved").await;
-    // Now nobody can find anybody, but for one that is told where to look.
+    // All nodes move at once, and only node 1 is configured with the others' new addresses.
     let others = [(2, free_address()), (3, free_address())];
     for node in 1..=3 {
         cluster.close(node).await;
@@ -63,7 +63,7 @@ async fn nodes_are_found_wherever_they_come_back() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn names_are_kept_and_looked_up_at_each_connect() {
+async fn host_names_are_resolved_and_not_replaced_by_ip_addresses() {
     let mut cluster = Cluster::start_changed(1, |config| {
         config.advertise = PeerAddress::Named("localhost".into(), config.listen.port());
     })
@@ -71,7 +71,7 @@ async fn names_are_kept_and_looked_up_at_each_connect() {
     all_is_well(&cluster, "by name").await;
     for node in 1..=3 {
         cluster.close(node).await;
-        // Who knows a number alone does not take the place of a name.
+        // An advertised IP address must not replace a stored host name.
         let config = &mut cluster.nodes.get_mut(&node).unwrap().config;
         config.advertise = config.listen.into();
         cluster.open(node).await;
@@ -85,7 +85,7 @@ async fn names_are_kept_and_looked_up_at_each_connect() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn who_has_lost_its_disk_begins_no_second_cluster() {
+async fn wiped_node_cannot_initialize_a_second_cluster() {
     let mut cluster = Cluster::start(1, 1_000).await;
     cluster.close(3).await;
     std::fs::remove_dir_all(&cluster.nodes[&3].config.data_dir).unwrap();

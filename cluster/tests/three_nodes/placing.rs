@@ -1,4 +1,4 @@
-//! Shards that not every node holds.
+//! Tests for replica placement when shards are hosted on a subset of the nodes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -11,7 +11,8 @@ use super::harness::{Cluster, DEADLINE, propose_each, propose_surely};
 
 const SHARDS: std::ops::RangeInclusive<u32> = 1..=4;
 
-/// Takes steps until each shard is held by so many nodes, and everybody who is to hold something by as many as the others; who votes where.
+/// Runs the placer until every shard has the requested number of replicas, spread evenly over the nodes that are not
+/// leaving. Returns each shard's voters.
 async fn settled(
     placer: &mut Placer,
     wanted: &PlacementPolicy,
@@ -34,19 +35,22 @@ async fn settled(
         {
             return voters;
         }
-        assert!(Instant::now() < until, "{voters:?}, and then {step:?}");
+        assert!(
+            Instant::now() < until,
+            "placement did not settle: voters {voters:?}, last step {step:?}"
+        );
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }
 
-/// Whoever holds a shard has all of it, and nobody else anything.
+/// Asserts that each shard's voters have all commands in `said`, and that no other node has rows for the shard.
 async fn all_is_where_it_belongs(cluster: &Cluster, voters: &BTreeMap<ShardId, BTreeSet<NodeId>>, said: &[String]) {
     for (shard, voters) in voters {
         let holders: Vec<u64> = voters.iter().map(|node| node.0).collect();
         cluster.assert_equal(*shard, &holders, said).await;
         for node in cluster.running().into_iter().filter(|node| !holders.contains(node)) {
             cluster
-                .wait("nothing to be left", || {
+                .wait("the old replica to be deleted", || {
                     let is_elsewhere = cluster.shards(node).status().remote_shards.contains(shard);
                     let rows = cluster.shards(node).rows().count(*shard, 1, b"").unwrap();
                     (is_elsewhere && rows == (0, 0)).then_some(())
@@ -57,7 +61,7 @@ async fn all_is_where_it_belongs(cluster: &Cluster, voters: &BTreeMap<ShardId, B
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn shards_move_to_where_they_are_wanted_and_every_node_serves_them() {
+async fn replicas_follow_the_placement_policy_and_every_node_serves_them() {
     let mut cluster = Cluster::start_changed(*SHARDS.end(), |config| {
         config.snapshot_entries = 20;
     })
@@ -65,7 +69,7 @@ async fn shards_move_to_where_they_are_wanted_and_every_node_serves_them() {
     let mut said = Vec::new();
     let mut numbers = (0..).step_by(30);
     let mut say = async |cluster: &Cluster| {
-        // By way of a node that holds the shard, or not.
+        // Propose through every node, whether or not it hosts the shard.
         let from = numbers.next().unwrap();
         for shard in SHARDS.map(ShardId) {
             for node in cluster.running() {
@@ -97,7 +101,7 @@ async fn shards_move_to_where_they_are_wanted_and_every_node_serves_them() {
     let now = say(&cluster).await;
     all_is_where_it_belongs(&cluster, &voters, &now).await;
 
-    // Who comes back holds what it held.
+    // A restarted node keeps its replicas.
     cluster.close(5).await;
     cluster.open(5).await;
     assert_eq!(settled(&mut placer, &wanted, &cluster).await, voters);
@@ -109,7 +113,7 @@ async fn shards_move_to_where_they_are_wanted_and_every_node_serves_them() {
     assert!(voters.values().all(|voters| !voters.contains(&NodeId(4))), "{voters:?}");
     all_is_where_it_belongs(&cluster, &voters, &now).await;
 
-    // What was let go is held again.
+    // Nodes can host shards again after giving them up.
     wanted = PlacementPolicy {
         replicas: usize::MAX,
         ..PlacementPolicy::default()

@@ -1,4 +1,4 @@
-//! A disk whose flushes take long, put under the logs of one node.
+//! Injects flush latency into a node's Raft logs.
 
 use std::io;
 use std::sync::{Arc, mpsc};
@@ -10,18 +10,19 @@ use cluster::environment::Environment;
 use cluster::storage::{LogEngine, LogPosition, LogState, OnFlushed};
 use parking_lot::{Condvar, Mutex};
 
-/// How long a flush takes beyond what it takes anyway. A cheap clone.
+/// An adjustable delay that is added to every log flush. Clones share the same setting.
 #[derive(Clone, Default)]
 pub(super) struct SlowDisk(Arc<(Mutex<Option<Duration>>, Condvar)>);
 
 impl SlowDisk {
-    /// From now on, also for flushes under way; `None`: as fast as it is.
+    /// Sets the delay for future flushes, or removes it with `None`. Flushes that are currently delayed complete
+    /// immediately.
     pub(super) fn set_delay(&self, delay: Option<Duration>) {
         *self.0.0.lock() = delay;
         self.0.1.notify_all();
     }
 
-    /// Puts the disk under every log of a node.
+    /// Wraps every log that `environment` opens, so that its flushes are delayed.
     pub(super) fn under(&self, environment: &mut Environment) {
         let (open, disk) = (environment.open_log.clone(), self.clone());
         environment.open_log = Arc::new(move |shard| {
@@ -33,7 +34,7 @@ impl SlowDisk {
         });
     }
 
-    /// One slow flush after another, each with all that has gathered.
+    /// Runs flush callbacks in batches, waiting for the configured delay before each batch.
     fn call_back(&self, flushed: &mpsc::Receiver<Flushed>) {
         while let Ok(first) = flushed.recv() {
             let together: Vec<Flushed> = [first].into_iter().chain(flushed.try_iter()).collect();

@@ -1,4 +1,4 @@
-//! A line between one node and all others, on which answers can be kept under way, and which can be cut without a sign.
+//! A transport wrapper that can withhold the replies to one node's calls, or silently cut the node off from its peers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -18,19 +18,19 @@ use super::harness::DEADLINE;
 
 #[derive(Default)]
 struct State {
-    /// Answers to what is called from now on stay under way.
+    /// Whether replies to new calls are withheld.
     keeps: bool,
-    /// Nothing new passes, either way.
+    /// Whether new calls are blocked in both directions.
     is_cut: bool,
-    /// From whom answers arrive all the same.
+    /// The nodes whose withheld replies are delivered anyway.
     let_through: BTreeSet<NodeId>,
-    /// Calls that came while it was cut.
+    /// The reply handles of inbound calls received during the cut. Holding them keeps the callers waiting.
     inbound: Vec<Reply>,
-    /// How many answers of each kind lie on the line, or lay there.
+    /// The number of replies withheld so far, by peer and frame kind.
     kept: BTreeMap<(NodeId, u16), usize>,
 }
 
-/// Clones are the same line.
+/// Controls the calls between one node and its peers. Clones share the same state.
 #[derive(Clone)]
 pub(super) struct Line(Arc<watch::Sender<State>>);
 
@@ -39,7 +39,7 @@ impl Line {
         Self(Arc::new(watch::channel(State::default()).0))
     }
 
-    /// Puts the line between a node and the others.
+    /// Wraps the transport of `environment`, so that the node's calls pass through this line.
     pub(super) fn under(&self, environment: &mut Environment) {
         let line = self.clone();
         let connect = std::mem::replace(&mut environment.connect, Box::new(|_| unreachable!("replaced below")));
@@ -50,23 +50,23 @@ impl Line {
         });
     }
 
-    /// Answers to what is called from now on stay under way.
+    /// Withholds the replies to all future outbound calls.
     pub(super) fn keep_answers(&self) {
         self.0.send_modify(|state| state.keeps = true);
     }
 
-    /// How many answers to this kind of call have come as far as the line.
+    /// Returns how many replies to calls of this `kind` have been withheld from the node `from`.
     pub(super) fn kept(&self, from: u64, kind: u16) -> usize {
         let state = self.0.borrow();
         state.kept.get(&(NodeId(from), kind)).copied().unwrap_or_default()
     }
 
-    /// Nothing new passes, either way.
+    /// Blocks all new calls in both directions.
     pub(super) fn cut(&self) {
         self.0.send_modify(|state| state.is_cut = true);
     }
 
-    /// The answers of one node that lie on the line arrive.
+    /// Delivers the withheld replies from the node `from`.
     pub(super) fn let_through(&self, from: u64) {
         self.0.send_modify(|state| state.let_through.extend([NodeId(from)]));
     }
@@ -76,7 +76,11 @@ impl Line {
     }
 
     async fn until(&self, passes: impl FnMut(&State) -> bool) {
-        self.0.subscribe().wait_for(passes).await.expect("the line is here");
+        self.0
+            .subscribe()
+            .wait_for(passes)
+            .await
+            .expect("the line owns the sender");
     }
 }
 
@@ -147,7 +151,7 @@ impl Transport for Outbound {
         if !keeps {
             return self.1.call(to, purpose, kind, body, deadline);
         }
-        // Whoever stands still does not notice their deadlines.
+        // Use a long timeout, because a suspended process would not notice that its deadline had passed.
         let answer = self.1.call(to, purpose, kind, body, DEADLINE);
         async move {
             let answer = answer.await;

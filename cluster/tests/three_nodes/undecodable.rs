@@ -34,7 +34,7 @@ async fn a_replica_stops_at_an_undecodable_entry_and_resumes_with_a_build_that_d
     let index = propose_surely(&cluster.shards(1), SHARD, "new").await.index;
     propose_surely(&cluster.shards(1), SHARD, "after").await;
 
-    // It meets the entry while it catches up, and then again while it replays its own log.
+    // The node reaches the entry first while catching up, and then again while replaying its own log.
     for _ in 0..2 {
         start_third(&mut cluster, true).await;
         let why = third_stops(&cluster).await;

@@ -1,4 +1,4 @@
-//! Versions are switched on when everybody reads them; whoever does not stops there. And replicas that differ are found.
+//! Tests for enabling log versions during rolling upgrades, and for detecting and resyncing diverged replicas.
 
 use std::time::Duration;
 
@@ -27,7 +27,7 @@ async fn with_newer_builds(auto_upgrade_after: Option<Duration>) -> Cluster {
     cluster
 }
 
-/// The node runs another build from now on.
+/// Restarts `node` as a build that supports the log versions in `reads`.
 async fn replace(cluster: &mut Cluster, node: u64, reads: Versions) {
     cluster.close(node).await;
     if let Some(node) = cluster.nodes.get_mut(&node) {
@@ -41,10 +41,10 @@ fn acked(commands: &[&str]) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_build_that_is_too_old_stops_at_what_it_cannot_read_and_goes_on_when_it_is_replaced() {
+async fn old_build_stops_at_an_unsupported_version_and_resumes_after_upgrade() {
     let mut cluster = with_newer_builds(None).await;
     assert_eq!(cluster.status(1, SHARD).version, 1);
-    // Until the switch there is a way back.
+    // A node can roll back until the new version is enabled.
     replace(&mut cluster, 3, Versions::up_to(1)).await;
     propose_surely(&cluster.shards(3), SHARD, "back").await;
     for to in [Some(2), None] {
@@ -59,12 +59,13 @@ async fn a_build_that_is_too_old_stops_at_what_it_cannot_read_and_goes_on_when_i
     assert_eq!(
         cluster.shards(2).enable_version(Some(1)).await.unwrap(),
         2,
-        "there is no way back"
+        "an enabled version cannot be lowered"
     );
     propose_surely(&cluster.shards(1), SHARD, "of version 2").await;
     assert_eq!(cluster.status(1, SHARD).version, 2);
 
-    // Now there is none: it stops, whether it finds that out by its log or by a snapshot; nothing of it is lost.
+    // A node that rolls back now stops its replica without losing data, whether it finds the version in its log or in a
+    // snapshot.
     let unreadable = Unreadable::Version {
         needs: 2,
         reads: Versions::up_to(1),
@@ -78,7 +79,7 @@ async fn a_build_that_is_too_old_stops_at_what_it_cannot_read_and_goes_on_when_i
             })
             .await;
         assert_eq!(cluster.status(3, SHARD).role, Role::Stopped);
-        // Its clients are served by way of the others.
+        // The node still forwards commands to the others.
         propose_surely(&cluster.shards(3), SHARD, &format!("meanwhile{round}")).await;
         for n in 0..100 * round {
             propose_surely(&cluster.shards(1), SHARD, &format!("filler{n}")).await;
@@ -104,10 +105,10 @@ async fn a_build_that_is_too_old_stops_at_what_it_cannot_read_and_goes_on_when_i
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_version_is_switched_on_by_itself_after_a_while() {
+async fn new_version_is_enabled_automatically_after_the_delay() {
     let cluster = with_newer_builds(Some(Duration::from_millis(500))).await;
     cluster
-        .wait("the switch", || {
+        .wait("version 2 to be enabled", || {
             let on = |node| {
                 [ShardId(0), SHARD]
                     .iter()
@@ -125,7 +126,7 @@ async fn a_version_is_switched_on_by_itself_after_a_while() {
     );
 }
 
-/// One replica's state is spoiled, of a follower and of the leader.
+/// Corrupts first a follower and then the leader, and checks that each replica is detected and resynced.
 async fn is_found_and_filled_anew(spoil: Spoil) {
     let cluster = Cluster::start_changed(1, |config| {
         config.consistency_check_interval = Some(Duration::from_secs(1));
@@ -143,16 +144,16 @@ async fn is_found_and_filled_anew(spoil: Spoil) {
         acked.push(format!("spoiled{round}"));
         propose_surely(&cluster.shards(1), SHARD, &acked[acked.len() - 1]).await;
         cluster
-            .wait("the odd one to be taken out", || {
+            .wait("the diverged replica to be closed", || {
                 let closed = cluster.shards(odd).closed_shards();
                 (closed.get(&SHARD) == Some(&Closed::Resync)).then_some(())
             })
             .await;
-        // The others go on, and its clients with them.
+        // The other replicas keep serving, and the affected node forwards commands to them.
         acked.push(format!("meanwhile{round}"));
         propose_surely(&cluster.shards(odd), SHARD, &acked[acked.len() - 1]).await;
         cluster
-            .wait("it to be filled", || {
+            .wait("the replica to be resynced", || {
                 cluster.shards(odd).closed_shards().is_empty().then_some(())
             })
             .await;
@@ -161,11 +162,11 @@ async fn is_found_and_filled_anew(spoil: Spoil) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_replica_that_tells_otherwise_is_found_and_filled_anew() {
+async fn replica_with_a_different_digest_is_resynced() {
     is_found_and_filled_anew(Spoil::Told).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_replica_with_a_bad_bit_is_found_at_the_next_checkpoint() {
+async fn silently_corrupted_replica_is_resynced_after_a_consistency_check() {
     is_found_and_filled_anew(Spoil::Kept).await;
 }

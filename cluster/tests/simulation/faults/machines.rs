@@ -1,4 +1,4 @@
-//! Processes and disks.
+//! Process and disk faults.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -27,7 +27,7 @@ pub(super) async fn run(world: &World, mut random: SmallRng, end: Instant) {
     }
 }
 
-/// Crashes a node, the leader more often than not, and starts it again after a while, often a very short one.
+/// Crashes one node, usually the leader, and restarts it after a random delay that is often very short.
 async fn crash_one(world: &World, random: &mut SmallRng) {
     let node = world.any_node(random, 0.7);
     world.crash(node, random.random_bool(0.5), random.random_bool(0.5));
@@ -38,7 +38,7 @@ async fn crash_one(world: &World, random: &mut SmallRng) {
     bring_back(world, node, random).await;
 }
 
-/// Starts a node; the others notice at once, or when their own timers fire.
+/// Restarts a node if it is still a member, and notifies its peers after a random delay.
 pub(super) async fn bring_back(world: &World, node: u64, random: &mut SmallRng) {
     if world.members.all().contains(&node) {
         world.start_or_blame(node).await;
@@ -54,7 +54,7 @@ fn announce_later(world: &World, node: u64, random: &mut SmallRng) {
     });
 }
 
-/// Two or all lose power, together or one soon after the other.
+/// Crashes all nodes or all but one, simultaneously or in quick succession, and then restarts them.
 async fn crash_several(world: &World, random: &mut SmallRng) {
     let spared = if random.random_bool(0.5) {
         0
@@ -73,7 +73,7 @@ async fn crash_several(world: &World, random: &mut SmallRng) {
     }
 }
 
-/// One disk becomes slow, or fast again.
+/// Sets a random fsync latency on one node's disk, which can make it slower or faster.
 fn slow_disk(world: &World, random: &mut SmallRng) {
     let node = world.any_node(random, 0.5);
     let fsync_max_us = [2_000, 20_000, 60_000][random.random_range(0..3)];
@@ -81,7 +81,7 @@ fn slow_disk(world: &World, random: &mut SmallRng) {
     world.oracle.fired("disk slow");
 }
 
-/// A disk has no room, or its flushes fail, for a while. Its replica stops, and is started again when that is over.
+/// Temporarily makes a node's disk full or its flushes fail, depending on `kind`, and then restarts the node.
 async fn trouble(world: &World, random: &mut SmallRng, kind: &'static str) {
     let node = world.any_node(random, 0.6);
     let Some(life) = world.life(node) else {
@@ -95,7 +95,7 @@ async fn trouble(world: &World, random: &mut SmallRng, kind: &'static str) {
     };
     life.troubled.store(true, Ordering::Relaxed);
     set(true);
-    // Of an idle replica nothing may come; of one that works it comes soon.
+    // A busy replica stops quickly, but an idle one may never notice the fault.
     let until = Instant::now() + Duration::from_millis(random.random_range(100..1_200));
     while Instant::now() < until && !has_stopped(&life.shards) && life.lives.load(Ordering::Relaxed) {
         tokio::time::sleep(Duration::from_millis(5)).await;
@@ -116,7 +116,8 @@ fn has_stopped(shards: &Shards) -> bool {
     shards.status().shards.iter().any(|shard| shard.role == Role::Stopped)
 }
 
-/// Bits of a node that is down rot. It refuses to start, and is lost; or it goes on without what was damaged.
+/// Crashes a node and corrupts its log, snapshot or rows. The node must either refuse to start, and is then replaced,
+/// or recover without the corrupt data.
 async fn rot(world: &World, random: &mut SmallRng) {
     if !world.members.may_lose_one() {
         return;
@@ -151,13 +152,13 @@ async fn rot(world: &World, random: &mut SmallRng) {
             announce_later(world, node, random);
         }
         Err(error) => {
-            tracing::debug!(node, %error, kind, "refuses to start");
+            tracing::debug!(node, %error, kind, "node failed to start after disk corruption");
             world.members.destroy(node);
         }
     }
 }
 
-/// An orderly change of leader.
+/// Requests a graceful leadership transfer to a random node.
 fn hand_over(world: &World, random: &mut SmallRng) {
     let (asked, to) = (world.any_node(random, 0.3), NodeId(world.any_node(random, 0.0)));
     if let Some(shards) = world.shards(asked) {

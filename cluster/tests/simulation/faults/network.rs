@@ -1,4 +1,4 @@
-//! Links, clocks, and processes that stand still.
+//! Network faults, clock faults and process pauses.
 
 use rand::Rng;
 use rand::rngs::SmallRng;
@@ -26,14 +26,14 @@ pub(super) async fn run(world: &World, mut random: SmallRng, end: Instant) {
     }
 }
 
-/// Cuts these for a while.
+/// Drops all traffic between the given `(from, to)` pairs for a random duration.
 async fn cut_for(net: &Net, ways: Vec<Way>, random: &mut SmallRng) {
     ways.iter().for_each(|&(from, to)| net.cut(from, to));
     pause(random, 50..1_500).await;
     ways.iter().for_each(|&(from, to)| net.mend(from, to));
 }
 
-/// Cuts one node off: both ways, or one way only; or cuts a single link.
+/// Partitions one node from all peers or from a single peer, in one or both directions.
 async fn cut_off(world: &World, random: &mut SmallRng) {
     let node = world.any_node(random, 0.6);
     let (out, into) = match random.random_range(0..4) {
@@ -58,7 +58,8 @@ async fn cut_off(world: &World, random: &mut SmallRng) {
     cut_for(&world.net, ways, random).await;
 }
 
-/// Of the ways between all members, those that `stays` does not want.
+/// Returns the `(from, to)` pairs of members that `stays` rejects. `stays` receives both members' positions and the
+/// member count.
 fn ways_except(world: &World, stays: impl Fn(usize, usize, usize) -> bool) -> Vec<Way> {
     let all: Vec<u64> = world.members.all().into_iter().collect();
     let places = 0..all.len();
@@ -71,7 +72,7 @@ fn ways_except(world: &World, stays: impl Fn(usize, usize, usize) -> bool) -> Ve
         .collect()
 }
 
-/// Two halves that one node alone connects.
+/// Partitions the cluster into two halves that can both still reach one middle node.
 async fn bridge(world: &World, random: &mut SmallRng) {
     world.oracle.fired("bridge");
     let ways = ways_except(world, |one, other, count| {
@@ -81,7 +82,8 @@ async fn bridge(world: &World, random: &mut SmallRng) {
     cut_for(&world.net, ways, random).await;
 }
 
-/// Every node reaches its neighbours alone. With three nodes one link is cut as well, or it would be no fault.
+/// Partitions the cluster so that each node reaches only its neighbors in a ring. A ring of three is fully connected,
+/// so one more link is cut in that case.
 async fn ring(world: &World, random: &mut SmallRng) {
     world.oracle.fired("ring");
     let ways = ways_except(world, |one, other, count| {
@@ -91,7 +93,7 @@ async fn ring(world: &World, random: &mut SmallRng) {
     cut_for(&world.net, ways, random).await;
 }
 
-/// A link stalls, and everything on it comes at once in the end.
+/// Stalls a link for a random duration and then delivers its backlog at once.
 async fn hold_link(world: &World, random: &mut SmallRng) {
     world.oracle.fired("link held");
     let one = world.any_node(random, 0.6);
@@ -109,7 +111,7 @@ async fn hold_for(net: &Net, ways: Vec<Way>, random: &mut SmallRng) {
     ways.iter().for_each(|&(from, to)| net.let_go(from, to));
 }
 
-/// Nothing runs on a node for a while, past its lease; its peers see no link end. Then it goes on as if nothing had been.
+/// Pauses a node, usually for longer than its lease, and then resumes it. Its connections stay open.
 async fn hold_node(world: &World, random: &mut SmallRng) {
     let node = world.any_node(random, 0.8);
     let Some(life) = world.life(node) else {
@@ -123,7 +125,7 @@ async fn hold_node(world: &World, random: &mut SmallRng) {
     life.gate.open();
 }
 
-/// Links that are slow, lose frames and repeat them, for a while.
+/// Temporarily makes all links delay, drop and duplicate frames.
 async fn bad_weather(world: &World, random: &mut SmallRng) {
     world.oracle.fired("frames lost");
     world.net.set_weather(Weather {
@@ -135,7 +137,7 @@ async fn bad_weather(world: &World, random: &mut SmallRng) {
     world.net.clear_up();
 }
 
-/// Connections that break while both ends live: nobody is to be deposed for it.
+/// Resets the connections between two running nodes. This should not trigger a failover.
 fn break_links(world: &World, random: &mut SmallRng) {
     world.oracle.fired("connection reset");
     let one = world.any_node(random, 0.6);
@@ -143,7 +145,7 @@ fn break_links(world: &World, random: &mut SmallRng) {
     world.net.reset(NodeId(one), NodeId(other), random.random_bool(0.5));
 }
 
-/// A wall clock jumps, for a while or for good, or goes too fast or too slow for a while.
+/// Makes a node's wall clock drift temporarily, or jump temporarily or permanently.
 async fn wrong_clock(world: &World, random: &mut SmallRng) {
     let node = world.any_node(random, 0.5);
     let clock = world.with_node(node, |node| node.clock.clone());

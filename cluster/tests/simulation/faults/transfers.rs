@@ -1,4 +1,4 @@
-//! Members that change, and snapshots that are interrupted on their way.
+//! Membership changes and interrupted snapshot transfers.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use super::super::world::{World, pause};
 use super::machines::bring_back;
 use cluster::transport::NodeId;
 
-/// For a snapshot to begin to arrive, or to go on.
+/// How long to wait for a snapshot transfer to reach the chunk at which it is interrupted.
 const TIMEOUT: Duration = Duration::from_secs(3);
 
 pub(super) async fn run(world: World, mut random: SmallRng, end: Instant) {
@@ -26,8 +26,8 @@ pub(super) async fn run(world: World, mut random: SmallRng, end: Instant) {
     }
 }
 
-/// Takes a node away until it needs a snapshot, and disturbs that at a random piece: the receiver crashes, or its link
-/// to the sender is cut for a while.
+/// Keeps a node down until it needs a snapshot, and then interrupts the transfer at a random chunk by crashing the node
+/// or cutting its link to the sender.
 async fn interrupt_transfer(world: &World, random: &mut SmallRng) {
     let node = world.any_node(random, 0.0);
     world.crash(node, true, random.random_bool(0.5));

@@ -1,11 +1,11 @@
-//! H: equal state at equal index on every replica, its rows included.
+//! Invariant H: all replicas have the same state and rows at the same log index.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::super::oracle::CommandId;
 use super::{CheckResult, demand};
 
-/// Digest at every index, and who had it first.
+/// The first `(node, digest)` pair observed at each log index.
 #[derive(Default)]
 pub(in super::super) struct Digests(BTreeMap<u64, (u64, u64)>);
 
@@ -18,7 +18,7 @@ impl Digests {
     }
 }
 
-/// Every command has its row, and there is no other.
+/// Checks that a replica has a row for every command in its state, and no other rows.
 pub(in super::super) fn rows_belong_to_the_state(
     node: u64,
     rows: &BTreeSet<CommandId>,
@@ -26,10 +26,10 @@ pub(in super::super) fn rows_belong_to_the_state(
 ) -> CheckResult {
     let missing = state.difference(rows).next();
     demand(missing.is_none(), || {
-        format!("H: node {node} has no row of {missing:?}, which its state has")
+        format!("H: node {node} has no row for command {missing:?}, which is in its state")
     })?;
     let surplus = rows.difference(state).next();
     demand(surplus.is_none(), || {
-        format!("H: node {node} has a row of {surplus:?}, which its state lacks")
+        format!("H: node {node} has a row for command {surplus:?}, which is not in its state")
     })
 }

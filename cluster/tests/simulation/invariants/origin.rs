@@ -1,4 +1,4 @@
-//! F: nothing appears that nobody sent, nothing twice, and nothing of which its client was told that it was not proposed.
+//! Invariant F: every applied command was proposed by a client, is applied only once, and was not reported as rejected.
 
 use std::collections::BTreeSet;
 
@@ -8,7 +8,7 @@ use super::{CheckResult, demand};
 #[derive(Default)]
 pub(in super::super) struct Origin {
     pub(in super::super) proposed: BTreeSet<CommandId>,
-    /// Told to the client as certainly not proposed.
+    /// The commands whose clients were told that they were definitely not proposed.
     pub(in super::super) refused: BTreeSet<CommandId>,
     applied: BTreeSet<CommandId>,
 }
@@ -25,21 +25,21 @@ impl Origin {
 
     pub(in super::super) fn was_sent(&self, node: u64, index: u64, command: CommandId) -> CheckResult {
         demand(self.proposed.contains(&command), || {
-            format!("F: node {node} applied {command} at {index}, which nobody proposed")
+            format!("F: node {node} applied command {command} at index {index}, but no client proposed it")
         })
     }
 
     pub(in super::super) fn refused_is_not_applied(&self, command: CommandId) -> CheckResult {
         demand(
             !(self.refused.contains(&command) && self.applied.contains(&command)),
-            || format!("F: {command} was applied, though its client was told that it was not proposed"),
+            || format!("F: command {command} was applied, but was reported to its client as rejected"),
         )
     }
 
-    /// `is_new`: the node had not applied it in this state.
+    /// Checks that a command is applied only once. `is_new` is whether the node's state did not already contain it.
     pub(in super::super) fn once(node: u64, index: u64, command: CommandId, is_new: bool) -> CheckResult {
         demand(is_new, || {
-            format!("F: node {node} applied {command} twice, again at {index}")
+            format!("F: node {node} applied command {command} a second time at index {index}")
         })
     }
 }

@@ -1,12 +1,12 @@
-//! G: Raft: election safety, log matching, leader completeness, committed stays committed, and that vote, commit and applied
-//! index only grow.
+//! Invariant G: Raft's safety properties. These are election safety, log matching, leader completeness, state machine
+//! safety, and monotonic votes and indexes.
 
 use std::collections::BTreeMap;
 
 use super::{CheckResult, demand};
 use cluster::storage::LogPosition;
 
-/// A vote as it is saved.
+/// A Raft vote as persisted in a node's log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in super::super) struct SavedVote {
     pub(in super::super) term: u64,
@@ -14,17 +14,18 @@ pub(in super::super) struct SavedVote {
     pub(in super::super) committed: bool,
 }
 
-/// One node's log, as its process sees it.
+/// The oracle's copy of a node's log, including entries that are not flushed yet.
 #[derive(Clone, Default)]
 pub(in super::super) struct Mirror {
-    /// Index to term and hash.
+    /// The `(term, hash)` of the entry at each index.
     pub(in super::super) entries: BTreeMap<u64, (u64, u64)>,
     pub(in super::super) purged: Option<LogPosition>,
     pub(in super::super) vote: Option<SavedVote>,
-    /// Said to be on disk: what must be there when the log is opened again.
+    /// The entries reported as flushed, which must be present when the log is reopened.
     pub(in super::super) promised: BTreeMap<u64, (u64, u64)>,
     pub(in super::super) promised_vote: Option<SavedVote>,
-    /// Grows when entries are taken away: a flush of earlier ones promises nothing then.
+    /// A counter that increases whenever the log is truncated or reopened. Flushes that began before an increase are
+    /// ignored.
     pub(in super::super) cuts: u64,
 }
 
@@ -39,18 +40,19 @@ impl Mirror {
     }
 }
 
-/// What all logs together have shown.
+/// The entries, commits and leaders observed across all nodes.
 #[derive(Default)]
 pub(in super::super) struct Logs {
-    /// Index and term to the entry's hash and the term before it.
+    /// Maps each entry's `(index, term)` to its hash and the term of the preceding entry.
     known: BTreeMap<(u64, u64), (u64, Option<u64>)>,
-    /// Index to term, of entries that somebody applied.
+    /// The term of the entry at each index that any replica has applied.
     committed: BTreeMap<u64, u64>,
     leaders: BTreeMap<u64, u64>,
 }
 
 impl Logs {
-    /// At most one node leads a term. Says whether it is new that it does.
+    /// Checks that at most one node leads `term`. Returns whether this is the first time that the term's leader was
+    /// observed.
     pub(in super::super) fn election_safety(&mut self, node: u64, term: u64) -> Result<bool, String> {
         match self.leaders.insert(term, node) {
             Some(before) if before != node => Err(format!("G: nodes {before} and {node} both led term {term}")),
@@ -58,7 +60,8 @@ impl Logs {
         }
     }
 
-    /// Entries of one index and term are the same everywhere, and so is the term before them (and with it everything before).
+    /// Checks Raft's log matching property: entries with the same index and term have the same content and the same
+    /// preceding term on all nodes.
     pub(in super::super) fn log_matching(
         &mut self,
         node: u64,
@@ -70,15 +73,15 @@ impl Logs {
         let before = log.term_before(index);
         let known = self.known.entry((index, term)).or_insert((hash, before));
         demand(known.0 == hash, || {
-            format!("G: node {node} has another entry {index} of term {term} than others had")
+            format!("G: node {node} has different content for entry {index} of term {term} than other nodes")
         })?;
         let known_before = *known.1.get_or_insert(before.unwrap_or(0));
         demand(before.is_none_or(|before| before == known_before), || {
-            format!("G: before entry {index} of term {term} node {node} has term {before:?}, others had {known_before}")
+            format!("G: entry {index} of term {term} on node {node} follows term {before:?}, not {known_before}")
         })
     }
 
-    /// A leader has every entry that was committed in its term or before.
+    /// Checks that a leader's log contains every unpurged entry that was committed in its term or earlier.
     pub(in super::super) fn leader_completeness(&self, node: u64, term: u64, log: &Mirror) -> CheckResult {
         let first = log.purged.map_or(0, |purged| purged.index + 1);
         let earlier = self
@@ -94,23 +97,24 @@ impl Logs {
         Ok(())
     }
 
-    /// What one replica applied, no other replaces.
+    /// Checks that all replicas apply an entry of the same term at `index`.
     pub(in super::super) fn committed_stays_committed(&mut self, node: u64, index: u64, term: u64) -> CheckResult {
         let first = *self.committed.entry(index).or_insert(term);
         demand(first == term, || {
-            format!("G: node {node} applied entry {index} of term {term}, another that of term {first}")
+            format!("G: node {node} applied entry {index} of term {term}, but another node applied one of term {first}")
         })
     }
 
-    /// No log cuts off an entry that is committed.
+    /// Checks that an entry truncated from a node's log was not committed.
     pub(in super::super) fn nothing_committed_is_cut(&self, node: u64, index: u64, term: u64) -> CheckResult {
         demand(self.committed.get(&index) != Some(&term), || {
-            format!("G: node {node} cut off entry {index} of term {term}, which is committed")
+            format!("G: node {node} truncated entry {index} of term {term}, which is committed")
         })
     }
 }
 
-/// A vote is never taken back. (A candidate may learn that a quorum gave its term to another.)
+/// Checks that a node never retracts its vote. Within a term, the vote may change only to the leader that a quorum
+/// elected.
 pub(in super::super) fn votes_grow(node: u64, before: Option<SavedVote>, now: Option<SavedVote>) -> CheckResult {
     let grows = match (before, now) {
         (None, _) => true,
@@ -126,21 +130,21 @@ pub(in super::super) fn votes_grow(node: u64, before: Option<SavedVote>, now: Op
     })
 }
 
-/// What was said to be flushed is there when the log is opened again.
+/// Checks that the vote and the entries reported as flushed are still present after a log is reopened.
 pub(in super::super) fn flushed_stays(node: u64, before: &Mirror, now: &Mirror) -> CheckResult {
     votes_grow(node, before.promised_vote, now.vote)?;
     let first = now.purged.map_or(0, |purged| purged.index + 1);
     for (index, promised) in before.promised.range(first..) {
         demand(now.entries.get(index) == Some(promised), || {
-            format!("A: node {node} said that entry {index} was on disk, and it is not")
+            format!("A: node {node} reported entry {index} as flushed, but lost it on restart")
         })?;
     }
     Ok(())
 }
 
-/// Within one life, a number only grows.
+/// Checks that the value named `what`, such as a term or commit index, has not decreased while the node was running.
 pub(in super::super) fn grows(what: &str, node: u64, before: u64, now: u64) -> CheckResult {
     demand(now >= before, || {
-        format!("G: node {node}'s {what} went back from {before} to {now}")
+        format!("G: node {node}'s {what} decreased from {before} to {now}")
     })
 }

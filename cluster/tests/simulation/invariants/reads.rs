@@ -1,4 +1,5 @@
-//! B: reads are linearizable: they show what was acknowledged, and what other reads showed, before they began.
+//! Invariant B: reads are linearizable. A read reflects everything that was acknowledged or returned by another read
+//! before it began.
 
 use std::collections::BTreeSet;
 
@@ -6,14 +7,14 @@ use super::super::oracle::CommandId;
 use super::durability::Acknowledged;
 use super::{CheckResult, demand};
 
-/// What a read must show, taken when it begins.
+/// The minimum state that a read must observe, captured when the read begins.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in super::super) struct Before {
     acknowledged: usize,
     index: u64,
 }
 
-/// The furthest that anybody has seen.
+/// Tracks the highest log index that any client has observed.
 #[derive(Default)]
 pub(in super::super) struct Reads {
     newest_index: u64,
@@ -31,17 +32,17 @@ impl Reads {
         self.newest_index = self.newest_index.max(index);
     }
 
-    /// No read goes back behind one that ended before it began.
+    /// Checks that a read's index is at least the highest index that any client observed before the read began.
     pub(in super::super) fn no_read_goes_back(&self, node: u64, before: Before, index: u64) -> CheckResult {
         demand(index >= before.index, || {
             format!(
-                "B: a read on node {node} stands at {index}, after {} was seen",
+                "B: a read on node {node} returned index {index} after index {} had been observed",
                 before.index
             )
         })
     }
 
-    /// No read misses what was acknowledged before it began.
+    /// Checks that a read sees every command that was acknowledged before it began.
     pub(in super::super) fn no_read_is_stale(
         node: u64,
         before: Before,
@@ -52,7 +53,7 @@ impl Reads {
         match wanted.find(|command| !state.contains(command)) {
             None => Ok(()),
             Some(missing) => Err(format!(
-                "B: a read on node {node} misses {missing}, acknowledged before it began"
+                "B: a read on node {node} missed command {missing}, which was acknowledged before the read began"
             )),
         }
     }

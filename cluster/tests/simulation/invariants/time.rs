@@ -1,15 +1,16 @@
-//! Time as the shard gives it: it never goes back, and goes neither much faster nor much slower than real time, whatever the
-//! wall clock does; so no timer is early or late by more than that.
+//! The time invariant: a shard's clock never goes backward and advances at nearly the rate of real time, regardless of
+//! the wall clock. This bounds how early or late a timer can fire.
 
 use std::time::Duration;
 
 use super::{CheckResult, demand};
 
-/// One part in so many is added or left out at most, to come closer to the wall clock; with a bit to spare.
+/// The shard's clock may gain or lose at most `elapsed / SLEW_DIVISOR` while it converges on the wall clock. Includes a
+/// small margin.
 const SLEW_DIVISOR: u64 = 18;
 const ROUNDING_MS: u64 = 3;
 
-/// Two looks at the clock of one leader, within one term.
+/// Checks that a leader's clock advanced by about `elapsed` between two readings in the same term.
 pub(in super::super) fn a_leaders_time_is_steady(
     node: u64,
     before_ms: u64,
@@ -17,13 +18,13 @@ pub(in super::super) fn a_leaders_time_is_steady(
     elapsed: Duration,
 ) -> CheckResult {
     demand(now_ms >= before_ms, || {
-        format!("time: node {node}'s stamps went back from {before_ms} to {now_ms}")
+        format!("time: node {node}'s clock went backward from {before_ms} to {now_ms}")
     })?;
     let elapsed_ms = elapsed.as_millis() as u64;
     let most = elapsed_ms / SLEW_DIVISOR + ROUNDING_MS;
     demand((now_ms - before_ms).abs_diff(elapsed_ms) <= most, || {
         format!(
-            "time: in {elapsed_ms} ms node {node}'s stamps went on by {} ms",
+            "time: in {elapsed_ms} ms node {node}'s clock advanced by {} ms",
             now_ms - before_ms
         )
     })

@@ -1,4 +1,4 @@
-//! The simulated net as a node sees it.
+//! A node's [`Transport`] over the simulated network.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,7 +23,8 @@ struct SimulatedTransport {
 }
 
 impl SimulatedTransport {
-    /// Queues a frame, unless its sender is dead or nobody listens. Tells when its connection breaks.
+    /// Queues a frame and returns a token that is canceled when its connection breaks. Fails if the sender has crashed
+    /// or the peer refuses the connection.
     fn queue(
         &self,
         to: NodeId,
@@ -76,7 +77,7 @@ impl Transport for SimulatedTransport {
             let unknown = |why: &str| CallError::OutcomeUnknown(to, why.into());
             tokio::select! {
                 biased;
-                answered = answered => answered.map_err(|_| unknown("let fall")),
+                answered = answered => answered.map_err(|_| unknown("the handler dropped the request")),
                 () = broken.cancelled() => Err(unknown("link broke")),
                 () = tokio::time::sleep(deadline) => Err(unknown("deadline")),
             }

@@ -470,7 +470,10 @@ impl Suites<'_> {
         let lychee = Step::new("lychee --offline --include-fragments --no-progress");
         let links = [
             build_site(site.clone()),
-            lychee.clone().args(["--extensions", "md", "."]),
+            // lychee applies `.gitignore` only in a Git checkout.
+            lychee
+                .clone()
+                .args(["--extensions", "md", "--exclude-path", r"^\./target/", "."]),
             lychee
                 .args(["--no-ignore", "--index-files", "index.html", "--root-dir"])
                 .path(site.clone())

@@ -75,7 +75,7 @@ async fn everything_described_is_told(world: &World) -> Result<()> {
     }
     let rows = METRICS.lines().filter(|line| line.starts_with("| `kaiwa_"));
     let names: Vec<&str> = rows
-        .filter(|row| !row.contains("| from the start |"))
+        .filter(|row| !row.contains("| at startup |"))
         .filter_map(|row| row.split('`').nth(1))
         .collect();
     anyhow::ensure!(names.len() > 50, "docs/reference/metrics.md is read wrongly");

@@ -1,4 +1,4 @@
-//! The client's task: connects, greets, reads, writes, and begins anew.
+//! The client's background task, which connects, performs the handshake, exchanges frames and reconnects.
 
 use std::collections::{BTreeMap, HashMap, HashSet, VecDeque};
 use std::time::Duration;
@@ -21,9 +21,9 @@ use protocol::limits::FRAME_MAX_BYTES;
 
 type Socket = WebSocketStream<TcpStream>;
 
-/// First pause after a whole round of nodes that could not be reached.
+/// The initial upper bound of the reconnect delay. It doubles each time that all nodes have failed once.
 const BACKOFF_INITIAL: Duration = Duration::from_millis(20);
-/// Cursors that a client takes along; past it, those of conversations that it lost are forgotten.
+/// The number of cursors above which the client drops those of conversations that are no longer assigned to it.
 const CURSORS_MAX: usize = 512;
 
 struct Connection {
@@ -36,20 +36,20 @@ struct Connection {
     outbox: Outbox,
     cursors: BTreeMap<ConversationId, Seq>,
     agent_seq: Option<u64>,
-    /// Of the desk that comes next.
+    /// Conversations from `snapshot_part` frames, which belong to the next `snapshot`.
     desk_parts: Vec<Conversation>,
-    /// Whose token it is, as the node says.
+    /// The token's subject, as reported in the `welcome` frame.
     subject: String,
-    /// Followed by the application's wish.
+    /// Conversations that the application explicitly asked to follow.
     followed: HashSet<ConversationId>,
     lost: VecDeque<ConversationId>,
-    /// Of what is assigned to this agent: filled into what they say without one.
+    /// The epochs of this agent's assignments, used for commands that do not specify one.
     epochs: HashMap<ConversationId, Epoch>,
-    /// The node drains: when to leave it, and for where. Until then it serves as ever.
+    /// When to disconnect from a draining node, and the URL to connect to next. The node serves normally until then.
     leave: Option<(Instant, Option<String>)>,
 }
 
-/// How a connection, or a try, ended.
+/// The reason why a connection or a connection attempt ended.
 enum Disconnect {
     Broken(String),
     Drained(Option<String>),
@@ -89,7 +89,7 @@ pub(super) async fn run(
     connection.run().await;
 }
 
-/// `http://a:1`, `ws://a:1/` and `ws://a:1/v1/ws` are all `ws://a:1/v1/ws`.
+/// Normalizes a node's URL to its WebSocket endpoint. For example, `http://a:1` becomes `ws://a:1/v1/ws`.
 fn endpoint(url: &str) -> String {
     let rest = url
         .strip_prefix("http://")
@@ -104,7 +104,7 @@ impl Connection {
         let mut failures: u32 = 0;
         loop {
             let Some(url) = self.urls.get(self.at % self.urls.len().max(1)).cloned() else {
-                let why = ("no_nodes".to_owned(), "there is no URL to connect to".to_owned());
+                let why = ("no_nodes".to_owned(), "no node URLs were provided".to_owned());
                 self.emit(ClientEvent::Refused {
                     code: why.0,
                     detail: why.1,
@@ -149,7 +149,7 @@ impl Connection {
                     }
                     self.emit(ClientEvent::Disconnected {
                         url,
-                        why: "the node drains".to_owned(),
+                        why: "the node is draining".to_owned(),
                     })
                     .await;
                 }
@@ -160,7 +160,8 @@ impl Connection {
         }
     }
 
-    /// None after the first failure of each node, then longer and longer, always jittered. `true`: closed meanwhile.
+    /// Waits before the next connection attempt, using exponential backoff with full jitter. Returns `true` if the
+    /// client was closed in the meantime.
     async fn pause(&mut self, failures: u32) -> bool {
         let rounds = failures / self.urls.len().max(1) as u32;
         let longest = if failures == 0 {
@@ -196,7 +197,7 @@ impl Connection {
         };
         match timeout(self.options.connect_deadline, greeting(url, &hello)).await {
             Ok(result) => result,
-            Err(_) => Err(Disconnect::Broken("no welcome in time".to_owned())),
+            Err(_) => Err(Disconnect::Broken("timed out waiting for the welcome frame".to_owned())),
         }
     }
 
@@ -224,7 +225,7 @@ impl Connection {
             while let Some(frame) = self.outbox.next(Instant::now()) {
                 let (id, text) = (frame.id, frame.to_text());
                 if text.len() > FRAME_MAX_BYTES {
-                    // The node would close the connection, each time anew.
+                    // Sending it would make the node close the connection on every retry.
                     self.outbox.refused(&too_large(id, text.len()), Instant::now());
                 } else if let Err(end) = write_text(&mut socket, text).await {
                     return end;
@@ -239,7 +240,7 @@ impl Connection {
                     match message {
                         Some(Ok(message)) => self.received(&mut socket, message).await,
                         Some(Err(error)) => Err(Disconnect::Broken(error.to_string())),
-                        None => Err(Disconnect::Broken("the connection ended".to_owned())),
+                        None => Err(Disconnect::Broken("the connection was closed unexpectedly".to_owned())),
                     }
                 }
                 order = self.orders.recv() => self.ordered(&mut socket, order).await,
@@ -252,7 +253,7 @@ impl Connection {
                 () = sleep_until(ping_at) => {
                     ping_at += self.options.silence_max / 3;
                     if heard.elapsed() >= self.options.silence_max {
-                        Err(Disconnect::Broken("silence".to_owned()))
+                        Err(Disconnect::Broken("timed out waiting for data from the node".to_owned()))
                     } else {
                         write(&mut socket, ClientEnvelope { id: 0, frame: ClientFrame::Ping {} }).await
                     }
@@ -274,7 +275,7 @@ impl Connection {
                 self.remember(&frame);
                 write(socket, ClientEnvelope { id: 0, frame }).await
             }
-            Some(Instruction::Break) => Err(Disconnect::Broken("broken on purpose".to_owned())),
+            Some(Instruction::Break) => Err(Disconnect::Broken("the application dropped the connection".to_owned())),
             None | Some(Instruction::Close) => {
                 let _ = timeout(Duration::from_secs(1), socket.close(None)).await;
                 Err(Disconnect::Closed)
@@ -282,7 +283,7 @@ impl Connection {
         }
     }
 
-    /// An agent's act keeps its epoch through every repeat, whatever has happened to the assignment meanwhile.
+    /// Queues a command and pins its epoch, so that retries use the same epoch even if the assignment changes.
     fn push(&mut self, mut frame: ClientFrame, reply: Reply) {
         if let Some((conversation, epoch)) = frame.owners_epoch_mut() {
             *epoch = epoch.or_else(|| self.epochs.get(&conversation).copied());
@@ -296,7 +297,7 @@ impl Connection {
                 let held = conversations
                     .iter()
                     .filter(|view| matches!(view.phase, Phase::Assigned | Phase::Paused))
-                    // In some of the desk's conversations they only take part.
+                    // The snapshot also lists conversations in which the agent is only a participant.
                     .filter(|view| view.agent.is_some_and(|owner| owner.to_string() == self.subject));
                 self.epochs = held.filter_map(|view| Some((view.conversation, view.epoch?))).collect();
             }
@@ -338,15 +339,15 @@ impl Connection {
                 if code == close::POLICY && reason == "token_expired" {
                     return Err(Disconnect::Refused {
                         code: reason,
-                        detail: "the token has ended".to_owned(),
+                        detail: "the token has expired".to_owned(),
                     });
                 }
                 return Err(Disconnect::Broken(format!("closed by the node: {code} {reason}")));
             }
             _ => return Ok(()),
         };
-        let frame =
-            ServerFrame::parse(&text).map_err(|error| Disconnect::Broken(format!("unreadable frame: {error}")))?;
+        let frame = ServerFrame::parse(&text)
+            .map_err(|error| Disconnect::Broken(format!("failed to parse a frame from the node: {error}")))?;
         match frame {
             ServerFrame::Ack(ack) => {
                 self.outbox.acknowledged(ack);
@@ -358,7 +359,8 @@ impl Connection {
                 }
                 Ok(())
             }
-            // Nobody asks this client: it answers the WebSocket's pings itself, so that they are signs of its own life.
+            // This client does not opt in to `ping` frames. Its replies to WebSocket pings already prove that it is
+            // alive.
             ServerFrame::Ping {} | ServerFrame::Pong { .. } | ServerFrame::Welcome(_) => Ok(()),
             ServerFrame::Drain { url, after_ms } => {
                 self.leave = Some((Instant::now() + Duration::from_millis(after_ms), url.clone()));
@@ -394,7 +396,7 @@ impl Connection {
         }
     }
 
-    /// Keeps the cursors; leaves out what is there already.
+    /// Emits a frame to the application, advancing the cursors and dropping duplicates.
     async fn deliver(&mut self, socket: &mut Socket, frame: ServerFrame) -> Result<(), Disconnect> {
         if let ServerFrame::Entry(entry) = &frame {
             let conversation = entry.conversation;
@@ -438,7 +440,7 @@ impl Connection {
     }
 
     async fn emit(&mut self, event: ClientEvent) {
-        let _ = self.events.send(event).await; // nobody listens: thrown away
+        let _ = self.events.send(event).await; // Events are discarded if the receiver was dropped.
     }
 }
 
@@ -463,10 +465,12 @@ async fn greeting(url: &str, hello: &ClientEnvelope) -> Result<(Socket, Welcome)
     loop {
         let text = match socket.next().await {
             Some(Ok(Message::Text(text))) => text,
-            Some(Ok(Message::Close(frame))) => return Err(broken(format!("closed in the greeting: {frame:?}"))),
+            Some(Ok(Message::Close(frame))) => {
+                return Err(broken(format!("closed by the node during the handshake: {frame:?}")));
+            }
             Some(Ok(_)) => continue,
             Some(Err(error)) => return Err(broken(error.to_string())),
-            None => return Err(broken("the connection ended in the greeting".to_owned())),
+            None => return Err(broken("the connection was closed during the handshake".to_owned())),
         };
         match ServerFrame::parse(&text) {
             Ok(ServerFrame::Welcome(welcome)) => return Ok((socket, welcome)),
@@ -480,7 +484,7 @@ async fn greeting(url: &str, hello: &ClientEnvelope) -> Result<(Socket, Welcome)
             }
             Ok(ServerFrame::Error(ErrorFrame { detail, .. })) => return Err(broken(detail)),
             Ok(_) => {}
-            Err(error) => return Err(broken(format!("unreadable frame: {error}"))),
+            Err(error) => return Err(broken(format!("failed to parse a frame from the node: {error}"))),
         }
     }
 }
@@ -489,7 +493,7 @@ fn too_large(id: u64, bytes: usize) -> ErrorFrame {
     ErrorFrame {
         id: Some(id),
         code: "too_large".to_owned(),
-        detail: format!("the frame has {bytes} bytes; the most is {FRAME_MAX_BYTES}"),
+        detail: format!("the frame is {bytes} bytes long, but the limit is {FRAME_MAX_BYTES} bytes"),
         retry_after_ms: None,
     }
 }
@@ -502,7 +506,7 @@ async fn write_text(socket: &mut Socket, text: String) -> Result<(), Disconnect>
     match timeout(Duration::from_secs(10), socket.send(Message::text(text))).await {
         Ok(Ok(())) => Ok(()),
         Ok(Err(error)) => Err(Disconnect::Broken(error.to_string())),
-        Err(_) => Err(Disconnect::Broken("the node takes nothing".to_owned())),
+        Err(_) => Err(Disconnect::Broken("timed out writing to the node".to_owned())),
     }
 }
 

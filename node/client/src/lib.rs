@@ -1,8 +1,31 @@
-//! The Rust client of the WebSocket protocol: one task per client, hundreds of clients per process.
+//! A Rust client for kaiwa's WebSocket protocol, for customers, agents and supervisors.
 //!
-//! It reconnects to the next node when a connection ends, resumes by cursor, and repeats what was not acknowledged with
-//! the same number, so that each command is done exactly once however often the connection breaks. Commands about one
-//! conversation keep their order: the next is sent when the one before is settled. Plain `ws://` only.
+//! Each [`Client`] runs as one Tokio task, so a process can host hundreds of them. When a connection ends, the client
+//! connects to the next node, resumes from its cursors and resends unacknowledged commands with their original numbers.
+//! Each command therefore takes effect exactly once. Commands for the same conversation are sent one at a time, in
+//! order.
+//!
+//! # Example
+//!
+//! ```no_run
+//! use std::collections::BTreeMap;
+//!
+//! use client::{Client, ClientError};
+//!
+//! # async fn chat(customer_token: String) -> Result<(), ClientError> {
+//! let (client, _) = Client::connect(vec!["ws://127.0.0.1:8000".to_owned()], customer_token, 1);
+//! let ack = client.start(BTreeMap::new(), Some("Hello")).await?;
+//! if let Some(conversation) = ack.conversation {
+//!     client.message(conversation, "Where is my order?").await?;
+//! }
+//! client.close();
+//! # Ok(())
+//! # }
+//! ```
+//!
+//! # Out of scope
+//!
+//! The client does not support TLS (`wss://`) or the REST API, and it does not issue or refresh tokens.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -23,34 +46,37 @@ use protocol::frames::{
 mod connection;
 mod outbox;
 
-/// Commands of one client that wait for their acknowledgement; past it [`ClientError::TooMany`].
+/// The maximum number of unacknowledged commands per client. Further commands fail with [`ClientError::TooMany`].
 pub const COMMANDS_WAITING_MAX: usize = 1_024;
-/// Events that wait to be taken; past it the client stops reading from its socket.
+/// The capacity of a client's event channel. While it is full, the client stops reading from its socket.
 pub const EVENTS_WAITING_MAX: usize = 1_024;
 
-/// How to connect.
+/// Connection options for a [`Client`].
 #[derive(Clone, Debug)]
 pub struct ClientOptions {
-    /// Nodes: `ws://host:port` or `http://host:port`; those of the welcome are added.
+    /// The URLs of the initial nodes, as `ws://host:port` or `http://host:port`. The client discovers the other nodes
+    /// when it connects.
     pub urls: Vec<String>,
-    /// JWT.
+    /// The JWT that authenticates the customer, agent or supervisor.
     pub token: String,
-    /// Names this client for ever, together with the token's principal. Below 2^53; never used by two clients at once.
+    /// The ID of this client instance, which is part of each command's idempotency key. It must be below 2^53, and two
+    /// clients with the same identity must not use it at the same time.
     pub instance: u64,
-    /// First number that is used; above all that this instance has used before.
+    /// The number of the first command. It must be greater than all numbers that this `instance` has used before.
     pub first_number: u64,
-    /// Where to go on reading.
+    /// The cursors from which to resume, so that the node does not resend data that the application already has.
     pub resume: Resume,
-    /// A try to connect takes at most so long, greeting included.
+    /// The timeout for one connection attempt, including the handshake.
     pub connect_deadline: Duration,
-    /// Longest pause between two tries.
+    /// The maximum backoff between connection attempts.
     pub pause_max: Duration,
-    /// A connection on which nothing arrives for so long (pings go out in between) is given up.
+    /// How long the client waits without receiving anything before it reconnects. It sends a ping after each third of
+    /// this time.
     pub silence_max: Duration,
 }
 
 impl ClientOptions {
-    /// With defaults for the rest.
+    /// Creates options with the default timeouts: 2 s to connect, at most 2 s of backoff, and 10 s without data.
     pub fn new(urls: Vec<String>, token: impl Into<String>, instance: u64) -> Self {
         Self {
             urls,
@@ -65,66 +91,70 @@ impl ClientOptions {
     }
 }
 
-/// What a client learns.
+/// An event that a [`Client`] reports to the application.
 #[derive(Clone, Debug, PartialEq)]
 pub enum ClientEvent {
-    /// Connected, and greeted.
+    /// The client connected to a node and completed the handshake.
     Connected {
-        /// To which of the nodes.
+        /// The WebSocket URL of the node.
         url: String,
-        /// What it said.
+        /// The node's handshake response.
         welcome: Welcome,
     },
-    /// The connection is gone, or could not be made; the next try follows.
+    /// The connection was lost or could not be established. The client retries automatically.
     Disconnected {
-        /// To which of the nodes.
+        /// The WebSocket URL of the node.
         url: String,
-        /// In a sentence.
+        /// A human-readable description of the cause.
         why: String,
     },
-    /// Anything but `welcome`, `ack` and `pong`. Entries and items of the agent's stream come in order, without duplicates.
+    /// A frame from the node. Transcript entries and agent notifications arrive in order, without duplicates. The
+    /// client handles `welcome`, `ping`, `pong` and responses to commands itself and does not report them here.
     Frame(ServerFrame),
-    /// An entry did not follow on the one before it. A fault of the node's: the client drops it and reads from its cursor again.
+    /// The node skipped a transcript entry, which indicates a server bug. The client drops the entry that arrived and
+    /// requests the transcript again from its cursor.
     Gap {
-        /// Where.
+        /// The conversation whose transcript has the gap.
         conversation: ConversationId,
-        /// Last entry that the client has.
+        /// The sequence number of the last entry that the client received.
         have: Seq,
-        /// What the entry says comes before it.
+        /// The sequence number that the dropped entry named as its predecessor.
         prev: Seq,
     },
-    /// The token is not accepted, or has ended: there is no further try.
+    /// The client stopped permanently, for example because its token was rejected or has expired.
     Refused {
-        /// Stable.
+        /// A stable, machine-readable error code, such as `token_expired`.
         code: String,
-        /// In a sentence.
+        /// A human-readable description of the error.
         detail: String,
     },
 }
 
-/// Why a command gave no acknowledgement.
+/// The reason why a command was not acknowledged.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ClientError {
-    /// It was refused; nothing changed.
+    /// The command was rejected and had no effect.
     #[error("{code}: {detail}")]
     Refused {
-        /// Stable.
+        /// A stable, machine-readable error code, such as `stale_epoch`.
         code: String,
-        /// In a sentence.
+        /// A human-readable description of the error.
         detail: String,
     },
-    /// The client was closed, or its token refused: whether it was done is not known.
-    #[error("the client has ended")]
+    /// The client was closed or its token was rejected. The command may or may not have taken effect.
+    #[error("the client stopped before the command was acknowledged")]
     Ended,
-    /// Too many commands wait; it was not sent.
-    #[error("more than {COMMANDS_WAITING_MAX} commands wait")]
+    /// The command was not sent because too many earlier commands are still unacknowledged.
+    #[error("too many unacknowledged commands (the limit is {COMMANDS_WAITING_MAX})")]
     TooMany,
 }
 
-/// The events of one client. Dropping it is allowed; the events are then thrown away.
+/// The receiver for a client's events. If it is dropped, the client keeps running and discards its events.
 pub type ClientEvents = mpsc::Receiver<ClientEvent>;
 
-/// A client. A cheap clone; when the last one is dropped, the connection ends.
+/// A handle to a WebSocket client that reconnects automatically.
+///
+/// Clones share one connection, which closes when the last clone is dropped.
 ///
 /// ```no_run
 /// use std::collections::BTreeMap;
@@ -146,12 +176,12 @@ pub type ClientEvents = mpsc::Receiver<ClientEvent>;
 /// ```
 #[derive(Clone, Debug)]
 pub struct Client {
-    orders: mpsc::UnboundedSender<Instruction>, // bounded by `waiting`
+    orders: mpsc::UnboundedSender<Instruction>, // Commands are bounded by `waiting`.
     waiting: Arc<AtomicUsize>,
     connected: watch::Receiver<Option<String>>,
 }
 
-/// What the task is told.
+/// A message from a [`Client`] handle to its background task.
 #[derive(Debug)]
 enum Instruction {
     Command(ClientFrame, Reply),
@@ -160,7 +190,7 @@ enum Instruction {
     Close,
 }
 
-/// Where a command's acknowledgement goes. Counts as waiting until it is dropped.
+/// The sender for a command's result. The command counts as unacknowledged until this value is dropped.
 #[derive(Debug)]
 struct Reply {
     to: Option<oneshot::Sender<Result<Ack, ClientError>>>,
@@ -181,7 +211,7 @@ impl Drop for Reply {
     }
 }
 
-/// The acknowledgement to come. Dropping it does not take the command back.
+/// A future that resolves when a command is acknowledged or fails. Dropping it does not cancel the command.
 #[derive(Debug)]
 pub struct PendingAck(oneshot::Receiver<Result<Ack, ClientError>>);
 
@@ -196,12 +226,14 @@ impl Future for PendingAck {
 }
 
 impl Client {
-    /// Starts a client on this runtime and returns at once; [`ClientEvent::Connected`] tells when it is there.
+    /// Spawns a client with default options on the current Tokio runtime and returns immediately.
+    ///
+    /// [`ClientEvent::Connected`] reports when the connection is established. See [`ClientOptions`] for the parameters.
     pub fn connect(urls: Vec<String>, token: impl Into<String>, instance: u64) -> (Self, ClientEvents) {
         Self::connect_with(ClientOptions::new(urls, token, instance))
     }
 
-    /// The same, with every option.
+    /// Spawns a client with the given options on the current Tokio runtime and returns immediately.
     pub fn connect_with(options: ClientOptions) -> (Self, ClientEvents) {
         let (orders, taken) = mpsc::unbounded_channel();
         let (events, receiver) = mpsc::channel(EVENTS_WAITING_MAX);
@@ -217,7 +249,7 @@ impl Client {
         )
     }
 
-    /// Sends a command; its `number` is set by the client.
+    /// Sends a command and retries it until it is acknowledged or rejected. The client overwrites the frame's `number`.
     pub fn command(&self, frame: ClientFrame) -> PendingAck {
         let (to, receiver) = oneshot::channel();
         let full = self.waiting.fetch_add(1, Ordering::Relaxed) >= COMMANDS_WAITING_MAX;
@@ -235,13 +267,15 @@ impl Client {
         PendingAck(receiver)
     }
 
-    /// Says something that is not a command (`typing`, `read`, `follow`, `unfollow`, `targets`). Lost when there is no
-    /// connection, except that `follow` and `unfollow` are remembered.
+    /// Sends a frame that is not a command, such as `typing`, `read`, `follow`, `unfollow` or `targets`.
+    ///
+    /// The frame is dropped if the client is disconnected. However, `follow` and `unfollow` still apply after a
+    /// reconnect.
     pub fn say(&self, frame: ClientFrame) {
         let _ = self.orders.send(Instruction::Say(frame));
     }
 
-    /// A customer comes; the acknowledgement names the conversation, which is followed from then on.
+    /// Starts a web chat as a customer and follows it. The acknowledgment contains the conversation's ID.
     pub fn start(&self, attributes: BTreeMap<String, Attribute>, message: Option<&str>) -> PendingAck {
         let message = message.map(Text::plain);
         self.command(ClientFrame::Start {
@@ -254,7 +288,10 @@ impl Client {
         })
     }
 
-    /// A customer wants to talk later: at a time, or when an agent is back; `callback`: where they can be called.
+    /// Starts a web chat as a customer, to be handled later.
+    ///
+    /// `schedule` delays queuing until a given time or until an agent is available. `callback` is the address, such as
+    /// a phone number, at which to call the customer back.
     pub fn start_later(
         &self,
         message: Option<&str>,
@@ -271,7 +308,7 @@ impl Client {
         })
     }
 
-    /// A customer's message, or an agent's (under the epoch that the gateway knows).
+    /// Sends a plain-text message to a conversation. For an agent, the epoch of the current assignment is used.
     pub fn message(&self, conversation: ConversationId, text: impl Into<String>) -> PendingAck {
         self.command(ClientFrame::Message {
             number: 0,
@@ -281,7 +318,7 @@ impl Client {
         })
     }
 
-    /// An agent's message under an epoch.
+    /// Sends a plain-text message as the assignee. It is rejected if `epoch` is not that of the current assignment.
     pub fn message_under(&self, conversation: ConversationId, epoch: Epoch, text: impl Into<String>) -> PendingAck {
         self.command(ClientFrame::Message {
             number: 0,
@@ -291,7 +328,7 @@ impl Client {
         })
     }
 
-    /// A note.
+    /// Adds an internal note to a conversation. The customer cannot see it.
     pub fn note(&self, conversation: ConversationId, text: impl Into<String>) -> PendingAck {
         self.command(ClientFrame::Note {
             number: 0,
@@ -301,22 +338,22 @@ impl Client {
         })
     }
 
-    /// Read up to `seq`.
+    /// Marks a conversation's entries as read, up to and including `seq`.
     pub fn read(&self, conversation: ConversationId, seq: Seq) {
         self.say(ClientFrame::Read { conversation, seq });
     }
 
-    /// Types, or stopped.
+    /// Turns this user's typing indicator in a conversation on or off.
     pub fn typing(&self, conversation: ConversationId, typing: bool) {
         self.say(ClientFrame::Typing { conversation, typing });
     }
 
-    /// Ends a conversation.
+    /// Closes a conversation without recording a disposition.
     pub fn close_conversation(&self, conversation: ConversationId) -> PendingAck {
         self.close_as(conversation, None, None)
     }
 
-    /// Ends a conversation: what came of it, and whether the customer was helped.
+    /// Closes a conversation, optionally recording a disposition code and whether the customer's issue was resolved.
     pub fn close_as(
         &self,
         conversation: ConversationId,
@@ -332,7 +369,7 @@ impl Client {
         })
     }
 
-    /// An agent is there.
+    /// Signs the agent in with the presence `available`.
     pub fn sign_in(&self) -> PendingAck {
         self.command(ClientFrame::SignIn {
             number: 0,
@@ -340,12 +377,12 @@ impl Client {
         })
     }
 
-    /// An agent goes.
+    /// Signs the agent out, so that they receive no further offers.
     pub fn sign_out(&self) -> PendingAck {
         self.command(ClientFrame::SignOut { number: 0 })
     }
 
-    /// Takes an offer.
+    /// Accepts the offer of a conversation, which assigns it to this agent. `epoch` comes from the `offered` frame.
     pub fn accept(&self, conversation: ConversationId, epoch: Epoch) -> PendingAck {
         self.command(ClientFrame::Accept {
             number: 0,
@@ -354,7 +391,8 @@ impl Client {
         })
     }
 
-    /// Leaves an offer to others.
+    /// Declines the offer of a conversation, so that it can go to another agent. `epoch` comes from the `offered`
+    /// frame.
     pub fn decline(&self, conversation: ConversationId, epoch: Epoch, reason: impl Into<String>) -> PendingAck {
         self.command(ClientFrame::Decline {
             number: 0,
@@ -364,7 +402,7 @@ impl Client {
         })
     }
 
-    /// Ends a wrap-up.
+    /// Ends the agent's wrap-up (after-conversation work) without setting a disposition.
     pub fn finish_wrap_up(&self, conversation: ConversationId, epoch: Epoch) -> PendingAck {
         self.command(ClientFrame::FinishWrapUp {
             number: 0,
@@ -374,7 +412,7 @@ impl Client {
         })
     }
 
-    /// Passes a conversation on to a queue.
+    /// Transfers a conversation from this agent to a queue.
     pub fn transfer_to_queue(&self, conversation: ConversationId, queue: QueueId) -> PendingAck {
         let to = Target::Queue { queue };
         self.command(ClientFrame::Transfer {
@@ -385,7 +423,8 @@ impl Client {
         })
     }
 
-    /// Passes a conversation on to an agent, who has `wait_ms` for it before anybody else.
+    /// Transfers a conversation to another agent. It is reserved for that agent for `wait_ms` milliseconds and then
+    /// returns to its queue.
     pub fn transfer_to_agent(&self, conversation: ConversationId, agent: AgentId, wait_ms: u64) -> PendingAck {
         let to = Target::Agent { agent, wait_ms };
         self.command(ClientFrame::Transfer {
@@ -396,7 +435,7 @@ impl Client {
         })
     }
 
-    /// Asks another agent in: [`Role::Consult`] or [`Role::Conference`].
+    /// Invites another agent to a conversation, with the role [`Role::Consult`] or [`Role::Conference`].
     pub fn invite(&self, conversation: ConversationId, agent: AgentId, role: Role) -> PendingAck {
         self.command(ClientFrame::Invite {
             number: 0,
@@ -407,7 +446,7 @@ impl Client {
         })
     }
 
-    /// Answers an invitation.
+    /// Accepts or declines an invitation to join a conversation.
     pub fn answer_invitation(&self, conversation: ConversationId, accept: bool) -> PendingAck {
         self.command(ClientFrame::AnswerInvitation {
             number: 0,
@@ -416,7 +455,8 @@ impl Client {
         })
     }
 
-    /// A supervisor comes in, or changes role: [`Role::Monitor`], [`Role::Whisper`] or [`Role::Barge`].
+    /// Joins a conversation as a supervisor, or changes the supervisor's role in it. `role` is [`Role::Monitor`],
+    /// [`Role::Whisper`] or [`Role::Barge`].
     pub fn join_as(&self, conversation: ConversationId, role: Role) -> PendingAck {
         self.command(ClientFrame::Join {
             number: 0,
@@ -425,7 +465,7 @@ impl Client {
         })
     }
 
-    /// A participant goes.
+    /// Leaves a conversation that this agent or supervisor joined as a participant.
     pub fn leave(&self, conversation: ConversationId) -> PendingAck {
         self.command(ClientFrame::Leave {
             number: 0,
@@ -433,7 +473,7 @@ impl Client {
         })
     }
 
-    /// The owner lets a participant go, or takes an invitation back.
+    /// Removes a participant from a conversation that is assigned to this agent, or cancels their invitation.
     pub fn remove_participant(&self, conversation: ConversationId, agent: AgentId) -> PendingAck {
         self.command(ClientFrame::Remove {
             number: 0,
@@ -443,7 +483,7 @@ impl Client {
         })
     }
 
-    /// Warm transfer: a participant becomes the owner.
+    /// Completes a warm transfer by making the participant `to` the conversation's assignee.
     pub fn complete_transfer(&self, conversation: ConversationId, to: AgentId) -> PendingAck {
         self.command(ClientFrame::CompleteTransfer {
             number: 0,
@@ -453,7 +493,7 @@ impl Client {
         })
     }
 
-    /// To the agents in the conversation.
+    /// Sends a message that only the staff in the conversation can see.
     pub fn whisper(&self, conversation: ConversationId, text: impl Into<String>) -> PendingAck {
         self.command(ClientFrame::Whisper {
             number: 0,
@@ -462,7 +502,7 @@ impl Client {
         })
     }
 
-    /// Puts a conversation off.
+    /// Snoozes a conversation until a given time or until an agent is available again.
     pub fn schedule(&self, conversation: ConversationId, schedule: ScheduledFor) -> PendingAck {
         self.command(ClientFrame::Snooze {
             number: 0,
@@ -472,7 +512,7 @@ impl Client {
         })
     }
 
-    /// What was put off waits now.
+    /// Ends a snooze early and returns the conversation to its queue.
     pub fn cancel_schedule(&self, conversation: ConversationId) -> PendingAck {
         self.command(ClientFrame::Unsnooze {
             number: 0,
@@ -480,7 +520,8 @@ impl Client {
         })
     }
 
-    /// A waiting customer wants to be called back.
+    /// Requests a callback at `contact`, such as a phone number. The waiting customer keeps their position in the
+    /// queue.
     pub fn request_callback(&self, conversation: ConversationId, contact: impl Into<String>) -> PendingAck {
         self.command(ClientFrame::Callback {
             number: 0,
@@ -489,7 +530,7 @@ impl Client {
         })
     }
 
-    /// The customer's rating, 1–5.
+    /// Submits the customer's satisfaction rating, from 1 to 5, with an optional comment.
     pub fn rate(&self, conversation: ConversationId, rating: u8, comment: Option<String>) -> PendingAck {
         self.command(ClientFrame::Rate {
             number: 0,
@@ -499,27 +540,27 @@ impl Client {
         })
     }
 
-    /// The node that it is connected to, as it changes.
+    /// Returns a watch channel that holds the URL of the connected node, or `None` while disconnected.
     pub fn connected(&self) -> watch::Receiver<Option<String>> {
         self.connected.clone()
     }
 
-    /// Waits until there is a connection. `false`: there will be none.
+    /// Waits until the client is connected. Returns `false` if the client has stopped permanently.
     pub async fn ready(&self) -> bool {
         self.connected.clone().wait_for(Option::is_some).await.is_ok()
     }
 
-    /// Commands without acknowledgement.
+    /// Returns the number of commands that have not yet been acknowledged or rejected.
     pub fn waiting(&self) -> usize {
         self.waiting.load(Ordering::Relaxed)
     }
 
-    /// Drops the connection without a goodbye, as a broken network does; the client reconnects.
+    /// Drops the connection without a closing handshake, to simulate a network failure. The client then reconnects.
     pub fn break_connection(&self) {
         let _ = self.orders.send(Instruction::Break);
     }
 
-    /// Ends the client with a goodbye. Commands without acknowledgement end with [`ClientError::Ended`].
+    /// Closes the connection gracefully and stops the client. Unacknowledged commands fail with [`ClientError::Ended`].
     pub fn close(&self) {
         let _ = self.orders.send(Instruction::Close);
     }

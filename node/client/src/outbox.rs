@@ -1,8 +1,8 @@
-//! Commands on their way: which may go out now, which to repeat, which wait.
+//! The queue of outgoing commands, which decides when each is sent or retried.
 //!
-//! A command gets its number when it first goes out. Two rules bound what is out: at most one per lane (conversation), so
-//! that order survives every retry, and numbers within [`SPAN_MAX`], so that no retry falls out of the window in which the
-//! cluster remembers first answers.
+//! A command is numbered when it is first sent. At most one command per conversation is in flight, so retries cannot
+//! reorder them. The numbers in flight span at most [`SPAN_MAX`], so every retry stays within the cluster's idempotency
+//! window.
 
 use std::collections::{BTreeMap, HashSet, VecDeque};
 use std::time::Duration;
@@ -13,11 +13,11 @@ use tokio::time::Instant;
 use super::{ClientError, Reply};
 use protocol::frames::{Ack, ClientEnvelope, ClientFrame, ErrorFrame};
 
-/// Between the oldest number without an answer and the next.
+/// The maximum distance between the oldest unanswered command number and the next number.
 pub(super) const SPAN_MAX: u64 = 48;
 const _: () = assert!((SPAN_MAX as usize) < routing::limits::IDEMPOTENCY_WINDOW);
 
-/// `None`: what is about no conversation.
+/// The conversation within which commands are ordered. Commands without a conversation share the lane `None`.
 type Lane = Option<ConversationId>;
 
 #[derive(Debug)]
@@ -32,7 +32,7 @@ pub(super) struct Outbox {
 struct PendingCommand {
     frame: ClientFrame,
     reply: Reply,
-    /// `None`: it is with the node.
+    /// When to resend the command, or `None` while it awaits the node's response.
     repeat_at: Option<Instant>,
 }
 
@@ -50,14 +50,14 @@ impl Outbox {
         self.waiting.push_back((frame, reply));
     }
 
-    /// A new connection: nothing is with a node any more.
+    /// Schedules all in-flight commands to be resent on the new connection.
     pub(super) fn reconnected(&mut self, now: Instant) {
         for out in self.out.values_mut() {
             out.repeat_at = Some(now);
         }
     }
 
-    /// The next frame to send, if any may go now. Repeats go before what is new, in the order of their numbers.
+    /// Returns the next frame that may be sent now. Retries come before new commands, in numerical order.
     pub(super) fn next(&mut self, now: Instant) -> Option<ClientEnvelope> {
         let due = self
             .out
@@ -97,12 +97,12 @@ impl Outbox {
         Some(ClientEnvelope { id: number, frame })
     }
 
-    /// When the next repeat is due.
+    /// Returns the time of the earliest scheduled retry.
     pub(super) fn repeat_at(&self) -> Option<Instant> {
         self.out.values().filter_map(|out| out.repeat_at).min()
     }
 
-    /// An acknowledgement. Gives the frame that it is for.
+    /// Completes the acknowledged command and returns its frame, or `None` if it is not in flight.
     pub(super) fn acknowledged(&mut self, ack: Ack) -> Option<ClientFrame> {
         let out = self.out.remove(&ack.id)?;
         self.busy.remove(&out.frame.conversation());
@@ -110,7 +110,8 @@ impl Outbox {
         Some(out.frame)
     }
 
-    /// A refusal. `true`: it was for a command of ours.
+    /// Fails the command that `error` refers to, or schedules a retry if the error allows one. Returns `false` if no
+    /// such command is in flight.
     pub(super) fn refused(&mut self, error: &ErrorFrame, now: Instant) -> bool {
         let Some(id) = error.id else { return false };
         if let Some(after_ms) = error.retry_after_ms {
@@ -159,7 +160,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn one_at_a_time_per_conversation_and_others_pass() {
+    async fn each_conversation_has_one_command_in_flight() {
         let now = Instant::now();
         let mut outbox = Outbox::new(1);
         let first = push(&mut outbox, 1);
@@ -171,7 +172,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn what_has_no_answer_is_repeated_with_its_number() {
+    async fn unanswered_command_is_resent_with_the_same_number() {
         let now = Instant::now();
         let mut outbox = Outbox::new(7);
         let _pending: Vec<_> = (0..3).map(|n| push(&mut outbox, n)).collect();
@@ -192,19 +193,19 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn numbers_stay_within_the_window_of_the_oldest() {
+    async fn numbers_in_flight_stay_within_the_idempotency_window() {
         let now = Instant::now();
         let mut outbox = Outbox::new(1);
         let _pending: Vec<_> = (0..200).map(|n| push(&mut outbox, n)).collect();
         assert_eq!(sent(&mut outbox, now).len() as u64, SPAN_MAX);
         (2..=SPAN_MAX).for_each(|n| drop(outbox.acknowledged(ack(n))));
-        assert_eq!(sent(&mut outbox, now), [], "number 1 has no answer yet");
+        assert_eq!(sent(&mut outbox, now), [], "command 1 is still unacknowledged");
         outbox.acknowledged(ack(1));
         assert_eq!(sent(&mut outbox, now).len() as u64, SPAN_MAX);
     }
 
     #[tokio::test]
-    async fn a_refusal_settles_and_frees_the_lane() {
+    async fn rejection_fails_the_command_and_unblocks_the_next() {
         let now = Instant::now();
         let mut outbox = Outbox::new(1);
         let (refused, _next) = (push(&mut outbox, 1), push(&mut outbox, 1));

@@ -601,7 +601,7 @@ fn names_of(forms: &[&Value]) -> String {
         return format!("expected one of {}", names.join(", "));
     }
     let kinds = forms.iter().filter_map(|form| match form["type"].as_str()? {
-        "a string" => Some("a text"),
+        "string" => Some("a string"),
         "integer" => Some("an integer"),
         "number" => Some("a number"),
         "boolean" => Some("a boolean"),

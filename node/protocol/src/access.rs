@@ -1,21 +1,22 @@
-//! Who may do what to which conversation: pure functions over an [`Identity`] and a [`ConversationView`], used by REST
-//! and gateway alike.
+//! Authorization rules for conversations, shared by the REST API and the WebSocket gateway.
 //!
-//! Two questions, asked in this order:
-//! 1. [`permit`]: may this role do such a thing at all? (→ `forbidden`)
-//! 2. [`permit_on`]: may they do it to *this* conversation? A customer has only their own, an agent those offered or
-//!    given to them and, to read and to pull, those that wait in their queues, a supervisor all of the tenant. What they
-//!    may not see does not exist for them (→ `unknown_conversation`), so that nobody can probe for ids.
+//! The rules are pure functions of an [`Identity`] and a [`ConversationView`]. There are two checks:
 //!
-//! An agent's act that carries agent and epoch ([`Identity::is_fenced`]) needs no second question: the state checks both,
-//! and only the state can answer the *repeat* of an act that ended the agent's ownership (close, transfer, decline). The
-//! same holds for what participants do under their own name: answer an invitation, whisper, leave, have what was put off begin.
-//! What the state then says of a conversation that they may not see goes through `refusal` of the server.
-//! Customers are not fenced: the second question is their only fence and must always be asked.
+//! 1. [`permit`] checks whether the caller's role allows the action at all. A failure is reported as `forbidden`.
+//! 2. [`permit_on`] also checks the specific conversation.
 //!
-//! The tenant is not a parameter: it is the identity's, and every query and command is made in it.
+//! Customers can access only their own conversations. Agents can access those that they are involved in, and can read
+//! or self-assign those waiting in their queues. Supervisors can access all of the tenant's conversations. An
+//! inaccessible conversation is reported as `unknown_conversation`, so that callers cannot probe for IDs.
 //!
-//! What of a conversation is shown to whom is a third question, and answered by [`Viewer`].
+//! A command that carries an agent and an epoch is *fenced* ([`Identity::is_fenced`]) and skips the second check. The
+//! state machine verifies both values, and only it can answer the retry of a command that ended the assignment, such as
+//! a close, transfer or decline. The same applies when a participant answers an invitation, whispers, leaves or ends a
+//! snooze. The service layer filters the resulting rejections so that they do not reveal inaccessible conversations.
+//! Customers are never fenced, so their commands always need the second check.
+//!
+//! Every query and command runs in the identity's tenant. [`Viewer`] decides which parts of an accessible conversation
+//! are shown.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -31,86 +32,115 @@ mod visibility;
 pub use self::rights::RightsVersion;
 pub use self::visibility::{MessageAuthor, Viewer, changes_assignee};
 
-/// Who calls, after their token has been checked.
+/// An authenticated caller: a customer, agent, supervisor or administrator of one tenant.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Identity {
-    /// From the token (for an administrator: from the path).
+    /// The tenant from the caller's token or, for an administrator, from the request path.
     pub tenant: TenantId,
-    /// Who.
+    /// The caller's role and ID.
     pub who: IdentityKind,
-    /// What their token says of them beside that ([`crate::attribute::origin`]).
+    /// Trusted attributes from the caller's signed token. See [`crate::attribute::origin`].
     pub signed: Arc<BTreeMap<String, Value>>,
 }
 
-/// Who calls.
+/// The role and ID of an authenticated caller.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum IdentityKind {
-    /// A customer.
+    /// A customer, identified by the subject of their token.
     Customer(CustomerId),
-    /// An agent.
+    /// An agent without supervisor permissions.
     Agent {
-        /// Which.
+        /// The agent's ID.
         agent: AgentId,
-        /// As set when the token was checked: queues, permissions.
+        /// The agent's settings, including queues and permissions, at the time of authentication.
         settings: Arc<AgentSettings>,
     },
-    /// An agent whose token says supervisor and whose settings allow it.
+    /// An agent who has the supervisor role in both their token and their settings.
     Supervisor {
-        /// Which.
+        /// The supervisor's agent ID.
         agent: AgentId,
-        /// As set when the token was checked.
+        /// The supervisor's agent settings at the time of authentication.
         settings: Arc<AgentSettings>,
     },
-    /// An administrator, by the name of the API key.
+    /// An administrator, identified by the name of their API key.
     Admin(String),
 }
 
-/// What somebody wants to do with a conversation.
+/// An operation on a conversation that requires authorization.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-#[allow(missing_docs)] // the words of `routing::command::Command`
 pub enum Action {
-    /// See it, its transcript, follow it.
+    /// Read or follow the conversation and its transcript.
     Read,
+    /// Send a message that the customer can see.
     PostMessage,
+    /// Add an internal note.
     PostNote,
+    /// Advance the caller's read cursor.
     MarkRead,
+    /// Send a typing indicator.
     Typing,
+    /// Set or remove the conversation's attributes.
     SetAttributes,
-    /// Put tags on it, and take them off.
+    /// Add or remove the conversation's tags.
     Tag,
-    /// Have somebody take part by a channel who is neither the customer nor staff, or not any more.
+    /// Add or remove an external participant, such as a courier.
     BringIn,
+    /// Close the conversation.
     Close,
+    /// Reopen a closed conversation.
     Reopen,
+    /// Pause an assigned conversation.
     Pause,
+    /// Resume a paused conversation.
     Resume,
+    /// Transfer the conversation to a queue or another agent.
     Transfer,
+    /// Override routing by changing the conversation's priority, queue or skills, or by moving it to the front.
     Override,
+    /// Self-assign a waiting conversation.
     Pull,
+    /// Manually assign the conversation to an agent.
     AssignByHand,
+    /// Read the explanation of how the conversation was routed.
     Why,
+    /// Accept an offer of the conversation.
     AcceptOffer,
+    /// Decline an offer of the conversation.
     DeclineOffer,
+    /// End the wrap-up period that follows the conversation.
     FinishWrapUp,
+    /// Extend the wrap-up period that follows the conversation.
     ExtendWrapUp,
+    /// Invite another agent to consult or to join a conference.
     Invite,
+    /// Accept or decline an invitation to the conversation.
     AnswerInvitation,
+    /// Join the conversation as a supervisor, to monitor, whisper or barge in.
     JoinAs,
+    /// Leave the conversation as a participant.
     Leave,
+    /// Remove a participant or cancel their invitation.
     RemoveParticipant,
+    /// Complete a warm transfer by making a participant the assignee.
     CompleteTransfer,
+    /// Send a message that only the staff in the conversation can see.
     Whisper,
+    /// Snooze the conversation.
     Schedule,
+    /// End the conversation's snooze early.
     CancelSchedule,
+    /// Request a callback for a waiting customer.
     RequestCallback,
+    /// Request a handoff from a bot to a human agent.
     WantPerson,
+    /// Submit the customer's satisfaction rating.
     Rate,
     /// Set or remove the customer's Web Push subscription.
     SetPushSubscription,
 }
 
 impl Action {
-    /// Every action.
+    /// All actions, in declaration order.
     pub const ALL: [Self; 34] = [
         Self::Read,
         Self::PostMessage,
@@ -149,22 +179,22 @@ impl Action {
     ];
 }
 
-/// Why not.
+/// The reason why an action on a conversation was not authorized.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Denied {
-    /// To be answered exactly like a conversation that does not exist.
+    /// The caller may not see the conversation. The response must be the same as for one that does not exist.
     #[error("there is no such conversation")]
     Hidden,
-    /// Not with this role.
+    /// The caller lacks permission for the action. Contains a human-readable reason.
     #[error("not permitted: {0}")]
     Forbidden(&'static str),
-    /// An agent acts on an assignment: which one?
-    #[error("an agent names the epoch of the offer or assignment")]
+    /// An agent did not specify the epoch that identifies their offer or assignment.
+    #[error("agents must specify the `epoch` of the offer or assignment")]
     EpochMissing,
 }
 
 impl Identity {
-    /// Who stands behind commands.
+    /// Returns the principal to which the caller's commands are attributed. A supervisor counts as an agent.
     pub fn principal(&self) -> Principal {
         match &self.who {
             IdentityKind::Customer(customer) => Principal::Customer(customer.clone()),
@@ -173,7 +203,7 @@ impl Identity {
         }
     }
 
-    /// The idempotency key of a client's command.
+    /// Returns the idempotency key for command `number` of the caller's client `instance`.
     pub fn key(&self, instance: u64, number: u64) -> IdempotencyKey {
         IdempotencyKey {
             principal: self.principal(),
@@ -182,7 +212,7 @@ impl Identity {
         }
     }
 
-    /// Whose read cursor and typing are theirs (administrators have none).
+    /// Returns the owner of the caller's read cursor and typing indicator, or `None` for an administrator.
     pub fn reader(&self) -> Option<Reader> {
         match &self.who {
             IdentityKind::Customer(_) => Some(Reader::Customer),
@@ -191,7 +221,7 @@ impl Identity {
         }
     }
 
-    /// The agent (a supervisor is one).
+    /// Returns the caller's agent ID if they are an agent or a supervisor.
     pub fn agent(&self) -> Option<AgentId> {
         match &self.who {
             IdentityKind::Agent { agent, .. } | IdentityKind::Supervisor { agent, .. } => Some(*agent),
@@ -199,7 +229,7 @@ impl Identity {
         }
     }
 
-    /// The customer.
+    /// Returns the caller's customer ID if they are a customer.
     pub fn customer(&self) -> Option<&CustomerId> {
         match &self.who {
             IdentityKind::Customer(customer) => Some(customer),
@@ -207,12 +237,13 @@ impl Identity {
         }
     }
 
-    /// Sees all of the tenant: supervisor or administrator.
+    /// Returns whether the caller is a supervisor or an administrator, and can therefore see the whole tenant.
     pub fn oversees(&self) -> bool {
         matches!(self.who, IdentityKind::Supervisor { .. } | IdentityKind::Admin(_))
     }
 
-    /// Whether `author(epoch)` gives an act that the state itself fences by agent and epoch.
+    /// Returns whether the state machine itself authorizes the caller's command, by checking its agent and assignment
+    /// epoch.
     pub fn is_fenced(&self, epoch: Option<Epoch>) -> bool {
         match &self.who {
             IdentityKind::Agent { .. } => true,
@@ -221,8 +252,13 @@ impl Identity {
         }
     }
 
-    /// As whom they act: an agent under the epoch that they name, a supervisor under one (as the owner) or without
-    /// (from above), a customer and an administrator without.
+    /// Returns the author to record for the caller's command.
+    ///
+    /// An agent or supervisor who gives an `epoch` acts as the assignee. A supervisor without one acts with supervisor
+    /// authority, as an administrator always does. The epoch is ignored for customers.
+    ///
+    /// # Errors
+    /// Returns [`Denied::EpochMissing`] if the caller is an agent and `epoch` is `None`.
     pub fn author(&self, epoch: Option<Epoch>) -> Result<Author, Denied> {
         match (&self.who, epoch) {
             (IdentityKind::Customer(_), _) => Ok(Author::Customer),
@@ -236,9 +272,16 @@ impl Identity {
         }
     }
 
-    /// As whom they write to the customer: an agent or supervisor who names no epoch and takes part beside the owner does so
-    /// as that; everybody else as ever. `view`: as they may see it, `None` when they may not (any more): then a plain agent can
-    /// only have been a participant, and the state knows whether this repeats what they said as one.
+    /// Returns the author to record for a message to the customer.
+    ///
+    /// An agent or supervisor who is a participant and gives no `epoch` writes as a participant. Otherwise this is the
+    /// same as [`Self::author`].
+    ///
+    /// `view` is `None` if the caller cannot see the conversation. An agent is then treated as a former participant,
+    /// and the state machine decides whether the message is a retry.
+    ///
+    /// # Errors
+    /// Returns [`Denied::EpochMissing`] if an agent who is not a participant gives no `epoch`.
     pub fn speaker(&self, epoch: Option<Epoch>, view: Option<&ConversationView>) -> Result<Author, Denied> {
         let takes_part = |agent: AgentId| match view {
             Some(view) => view.agent != Some(agent) && role_in(agent, view).is_some(),
@@ -250,8 +293,10 @@ impl Identity {
         }
     }
 
-    /// Whether they have to do with it themselves: it is theirs, offered to them or put off for them, or they take part or are asked to.
-    /// When staff reads another's, the audit log has it.
+    /// Returns whether the caller is directly involved in the conversation.
+    ///
+    /// This covers its customer and any agent who is assigned, offered, participating, invited, mentioned or awaited by
+    /// a snooze. Reads by other staff are recorded in the audit log.
     pub fn is_party_to(&self, view: &ConversationView) -> bool {
         match &self.who {
             IdentityKind::Customer(customer) => *customer == view.customer,
@@ -267,7 +312,7 @@ impl Identity {
         }
     }
 
-    /// Whether they may know that the conversation exists.
+    /// Returns whether the caller may see the conversation, or even know that it exists.
     pub fn may_see(&self, view: &ConversationView) -> bool {
         match &self.who {
             IdentityKind::Customer(_) => self.is_party_to(view),
@@ -281,12 +326,15 @@ impl Identity {
     }
 }
 
-/// Offered, assigned, paused with, or wrapped up by.
+/// Returns whether the conversation is offered or assigned to `agent`, including while paused or in wrap-up.
 fn owns(agent: AgentId, view: &ConversationView) -> bool {
     view.agent == Some(agent)
 }
 
-/// Who gets what `from` signals: a call between browsers is the customer's and the owner's alone.
+/// Returns the recipient of a WebRTC signaling message sent by `from`.
+///
+/// Browser calls run only between the customer and the current assignee. Returns `None` for any other sender, or if
+/// there is no assignee.
 pub fn other_end(from: Reader, view: &ConversationView) -> Option<Reader> {
     let owner = view
         .agent
@@ -298,12 +346,14 @@ pub fn other_end(from: Reader, view: &ConversationView) -> Option<Reader> {
     }
 }
 
-/// A colleague has asked them to look.
+/// Returns whether a note in the conversation mentions `agent`.
 fn is_mentioned(agent: AgentId, view: &ConversationView) -> bool {
     view.features.mentioned.contains(&agent)
 }
 
-/// Who had a conversation at the end of these entries (`Some(None)`: nobody any more); `None`: they do not tell.
+/// Returns the conversation's assignee as of the last of `entries`.
+///
+/// Returns `Some(None)` if the last assignee left, and `None` if the entries contain no change of assignee.
 pub fn last_assignee(entries: &[Entry]) -> Option<Option<AgentId>> {
     entries.iter().rev().find_map(|entry| match entry.kind {
         EntryKind::Joined { agent } | EntryKind::TookOver { agent } => Some(Some(agent)),
@@ -316,13 +366,14 @@ fn waits_for(agent: AgentId, schedule: &Schedule) -> bool {
     matches!(schedule.until, ScheduleUntil::AgentReturns { agent: whom, .. } if whom == agent)
 }
 
-/// As what they take part beside customer and owner.
+/// Returns the agent's participant role in the conversation, or `None` if they are not a participant. The assignee does
+/// not count as one.
 pub fn role_in(agent: AgentId, view: &ConversationView) -> Option<Role> {
     let found = view.participants.iter().find(|(participant, _)| *participant == agent);
     found.map(|(_, role)| *role)
 }
 
-/// What a participant's role lets them do beside reading.
+/// Returns whether a participant with `role` may perform `action`.
 fn role_permits(role: Role, action: Action) -> bool {
     match action {
         Action::Read | Action::Why | Action::MarkRead | Action::Leave | Action::AnswerInvitation => true,
@@ -332,7 +383,10 @@ fn role_permits(role: Role, action: Action) -> bool {
     }
 }
 
-/// May this role do such a thing at all?
+/// Checks whether the caller's role allows `action`, regardless of the conversation.
+///
+/// # Errors
+/// Returns [`Denied::Forbidden`] if the role, or the agent's settings, do not allow the action.
 pub fn permit(identity: &Identity, action: Action) -> Result<(), Denied> {
     use Action::*;
     match (&identity.who, action) {
@@ -344,31 +398,41 @@ pub fn permit(identity: &Identity, action: Action) -> Result<(), Denied> {
             IdentityKind::Customer(_),
             Schedule | CancelSchedule | RequestCallback | WantPerson | Rate | SetPushSubscription,
         ) => Ok(()),
-        (IdentityKind::Customer(_), _) => Err(Denied::Forbidden("customers cannot do this")),
-        (_, WantPerson | SetPushSubscription) => Err(Denied::Forbidden("this is for customers to say")),
-        (_, Rate) => Err(Denied::Forbidden("customers rate their own conversations")),
+        (IdentityKind::Customer(_), _) => Err(Denied::Forbidden("customers cannot perform this action")),
+        (_, WantPerson | SetPushSubscription) => Err(Denied::Forbidden("only customers can perform this action")),
+        (_, Rate) => Err(Denied::Forbidden("only the customer can rate a conversation")),
         (IdentityKind::Agent { .. }, Override | AssignByHand | JoinAs | RequestCallback) => {
-            Err(Denied::Forbidden("this needs a supervisor"))
+            Err(Denied::Forbidden("this action requires the supervisor role"))
         }
         (IdentityKind::Agent { settings, .. }, Pull) if !settings.can_self_assign => Err(Denied::Forbidden(
-            "this agent may not take conversations out of a queue",
+            "this agent is not allowed to self-assign conversations",
         )),
         (IdentityKind::Agent { .. } | IdentityKind::Supervisor { .. }, _) => Ok(()),
         (IdentityKind::Admin(_), Override | AssignByHand | Why | Close) => Ok(()),
-        (IdentityKind::Admin(_), _) => Err(Denied::Forbidden("an API key takes no part in conversations")),
+        (IdentityKind::Admin(_), _) => Err(Denied::Forbidden("an API key cannot participate in conversations")),
     }
 }
 
-/// May they put a conversation off so? A place in the queue is not the customer's to reserve: who wants to keep theirs asks
-/// to be called back.
+/// Checks whether the caller may set `keep_age` when snoozing, which preserves the conversation's queue position.
+///
+/// Only staff may set it. Customers keep their position by requesting a callback instead.
+///
+/// # Errors
+/// Returns [`Denied::Forbidden`] if `keep_age` is set and the caller is a customer.
 pub fn permit_keep_age(identity: &Identity, keep_age: bool) -> Result<(), Denied> {
     match identity.customer() {
-        Some(_) if keep_age => Err(Denied::Forbidden("keep_age is for staff to say")),
+        Some(_) if keep_age => Err(Denied::Forbidden("only staff can set `keep_age`")),
         _ => Ok(()),
     }
 }
 
-/// May they do it to this conversation? Includes [`permit`]. Says nothing of phase and epoch: the state does.
+/// Checks whether the caller may perform `action` on this conversation, including the role check of [`permit`].
+///
+/// The conversation's phase and epoch are checked later, by the state machine.
+///
+/// # Errors
+/// Returns [`Denied::Hidden`] if the caller may not see the conversation, and [`Denied::Forbidden`] if they may see it
+/// but not perform the action.
 pub fn permit_on(identity: &Identity, action: Action, view: &ConversationView) -> Result<(), Denied> {
     if !identity.may_see(view) {
         return Err(Denied::Hidden);
@@ -384,19 +448,21 @@ pub fn permit_on(identity: &Identity, action: Action, view: &ConversationView) -
         {
             Ok(())
         }
-        // Who was asked answers.
+        // A mentioned agent may reply with a note.
         IdentityKind::Agent { agent, .. } if action == Action::PostNote && is_mentioned(*agent, view) => Ok(()),
         IdentityKind::Agent { agent, .. } => match role_in(*agent, view) {
             Some(role) if role_permits(role, action) => Ok(()),
-            Some(_) => Err(Denied::Forbidden("their role in the conversation does not allow it")),
-            None => Err(Denied::Forbidden("the conversation is not this agent's")),
+            Some(_) => Err(Denied::Forbidden(
+                "your role in the conversation does not allow this action",
+            )),
+            None => Err(Denied::Forbidden("the conversation is not assigned to you")),
         },
-        // Who listens unseen is not to be seen typing.
+        // A typing indicator would reveal a supervisor who is hidden from the customer.
         IdentityKind::Supervisor { agent, .. } if action == Action::Typing && !owns(*agent, view) => {
             match role_in(*agent, view) {
-                Some(role) if !role.speaks() => {
-                    Err(Denied::Forbidden("their role in the conversation does not allow it"))
-                }
+                Some(role) if !role.speaks() => Err(Denied::Forbidden(
+                    "your role in the conversation does not allow this action",
+                )),
                 _ => Ok(()),
             }
         }
@@ -409,7 +475,7 @@ mod tests;
 
 pub(crate) const STAFF: &str = routing::command::STAFF_ATTRIBUTES;
 
-/// Whether customers see it.
+/// Returns whether customers may see the attribute `name`. Attributes with the prefix `staff.` are hidden from them.
 pub fn for_customers(name: &str) -> bool {
     !name.starts_with(STAFF)
 }

@@ -1,7 +1,8 @@
-//! Attributes as JSON has them: what pages send with a conversation, and what agents have.
+//! The JSON representation of conversation and agent attributes.
 //!
-//! Pages send what they have. `null` is not there; no number is refused: one that is whole, or a decimal of at most 18 places, can be
-//! compared, and one beyond that is kept as a text.
+//! Parsing is lenient, because web pages send whatever data they have. `null` means that an attribute is absent.
+//! Integers, and decimals with up to 18 fractional digits, are stored as comparable numbers. A number that is too large
+//! is stored as a string instead of being rejected.
 
 pub mod origin;
 
@@ -14,25 +15,25 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use utoipa::openapi::{ObjectBuilder, OneOfBuilder, RefOr, Schema, Type};
 use utoipa::{PartialSchema, ToSchema};
 
-/// A value of an attribute: a text, a number, or a truth value.
+/// The value of a conversation or agent attribute: a string, a number or a boolean.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(untagged)]
 pub enum Attribute {
-    /// A text.
+    /// A string value.
     Text(String),
-    /// A whole number.
+    /// An integer value.
     Number(i64),
-    /// A number that is not whole.
+    /// A number with a fractional part.
     Decimal(Fraction),
-    /// A truth value.
+    /// A boolean value.
     Bool(bool),
 }
 
-/// A decimal, which JSON has as a float.
+/// A decimal number that is serialized as a JSON floating-point number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct Fraction(#[serde(serialize_with = "as_float")] pub Decimal);
 
-/// Attributes, by key.
+/// A map from attribute names to their values.
 pub type Attributes = BTreeMap<String, Attribute>;
 
 fn one_of(about: &str, kinds: &[Type]) -> RefOr<Schema> {
@@ -43,19 +44,20 @@ fn one_of(about: &str, kinds: &[Type]) -> RefOr<Schema> {
 
 impl PartialSchema for Attribute {
     fn schema() -> RefOr<Schema> {
-        let about = "A value of an attribute: a text of at most 1 KiB, a number, or a truth value.";
+        let about = "An attribute value: a string of at most 1 KiB, a number or a boolean.";
         one_of(about, &[Type::String, Type::Number, Type::Boolean])
     }
 }
 
 impl ToSchema for Attribute {}
 
-/// For the schema of attributes that may be `null`: `#[schema(value_type = BTreeMap<String, AttributeOrNull>)]`.
+/// The OpenAPI schema of a nullable attribute value. Use it as
+/// `#[schema(value_type = BTreeMap<String, AttributeOrNull>)]`.
 pub struct AttributeOrNull;
 
 impl PartialSchema for AttributeOrNull {
     fn schema() -> RefOr<Schema> {
-        let about = "A value of an attribute; `null`: there is none.";
+        let about = "An attribute value, or `null` for no value.";
         one_of(about, &[Type::String, Type::Number, Type::Boolean, Type::Null])
     }
 }
@@ -63,7 +65,7 @@ impl PartialSchema for AttributeOrNull {
 impl ToSchema for AttributeOrNull {}
 
 impl Attribute {
-    /// The number that the text says, or the text.
+    /// Parses `text` as a number, falling back to a string if it is out of range.
     fn number(text: String) -> Self {
         Value::number(&text).map_or(Self::Text(text), Self::from)
     }
@@ -97,7 +99,8 @@ impl From<&Value> for Attribute {
     }
 }
 
-/// The float nearest to it: what JSON and rules have. Those that came from JSON come out as they went in.
+/// Converts a decimal to the nearest `f64`, for JSON output and rule evaluation. Values that were parsed from JSON
+/// round-trip unchanged.
 pub fn float(decimal: Decimal) -> f64 {
     decimal.to_string().parse().unwrap_or_default()
 }
@@ -106,14 +109,14 @@ fn as_float<S: Serializer>(decimal: &Decimal, to: S) -> Result<S::Ok, S::Error> 
     to.serialize_f64(float(*decimal))
 }
 
-// By hand, because an untagged enum's derived errors do not say what is wrong.
+// Implemented manually, because the derived error for an untagged enum does not say what was expected.
 impl<'de> Deserialize<'de> for Attribute {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
         struct Scalar;
         impl de::Visitor<'_> for Scalar {
             type Value = Attribute;
             fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str("a text, a number, true or false")
+                f.write_str("a string, a number or a boolean")
             }
             fn visit_str<E: de::Error>(self, text: &str) -> Result<Attribute, E> {
                 Ok(Attribute::Text(text.to_owned()))
@@ -135,10 +138,10 @@ impl<'de> Deserialize<'de> for Attribute {
     }
 }
 
-/// Somewhat less than 64 bits hold, because a float of JSON may be read as the next one.
+/// The largest magnitude of a [`Limit`]. It is slightly below `i64::MAX`, because parsing a JSON float may round it up.
 const LIMIT_MAX: i64 = 9_000_000_000_000_000_000;
 
-/// What an attribute is compared with.
+/// A numeric threshold against which an attribute is compared. Its magnitude is at most 9 × 10^18.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limit(pub Number);
 
@@ -163,14 +166,18 @@ impl<'de> Deserialize<'de> for Limit {
             Attribute::Number(number) if (-LIMIT_MAX..=LIMIT_MAX).contains(&number) => Ok(Self(Number::Whole(number))),
             Attribute::Decimal(Fraction(decimal)) => Ok(Self(Number::Fraction(decimal))),
             _ => Err(de::Error::custom(format_args!(
-                "a number from {} to {LIMIT_MAX} is wanted",
+                "expected a number from {} to {LIMIT_MAX}",
                 -LIMIT_MAX
             ))),
         }
     }
 }
 
-/// For attributes that are given as a whole: `null` is not there. `#[serde(deserialize_with = "without_nulls")]`.
+/// Deserializes a map of attributes, omitting those that are `null`. Use it as
+/// `#[serde(deserialize_with = "without_nulls")]`.
+///
+/// # Errors
+/// Fails if the input is not a map, or if a value is not a string, number, boolean or `null`.
 pub fn without_nulls<'de, D: Deserializer<'de>>(from: D) -> Result<Attributes, D::Error> {
     let given = BTreeMap::<String, Option<Attribute>>::deserialize(from)?;
     Ok(given
@@ -179,12 +186,12 @@ pub fn without_nulls<'de, D: Deserializer<'de>>(from: D) -> Result<Attributes, D
         .collect())
 }
 
-/// To routing's.
+/// Converts attributes from their JSON representation to the `routing` crate's values.
 pub fn attributes_in(attributes: Attributes) -> BTreeMap<String, Value> {
     attributes.into_iter().map(|(key, value)| (key, value.into())).collect()
 }
 
-/// From routing's.
+/// Converts attributes from the `routing` crate's values to their JSON representation.
 pub fn attributes_out(attributes: &BTreeMap<String, Value>) -> Attributes {
     attributes
         .iter()
@@ -197,7 +204,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_page_sends_is_taken() {
+    fn any_json_scalar_is_accepted() {
         let read = |text: &str| without_nulls(&mut serde_json::Deserializer::from_str(text)).unwrap();
         let given = r#"{"cart_total":249.9,"items":3,"rate":0.30000000000000004,"vip":true,"name":"Mia","none":null,"whole":5.0}"#;
         let read_back = serde_json::to_string(&read(given)).unwrap();
@@ -210,6 +217,6 @@ mod tests {
         assert_eq!(beyond["small"], Attribute::Number(0));
         assert_eq!(beyond["large"], Attribute::Text("1000000000000000000000".to_owned()));
         let wrong = serde_json::from_str::<Attribute>("[1]").unwrap_err().to_string();
-        assert!(wrong.contains("a text, a number, true or false"), "{wrong}");
+        assert!(wrong.contains("a string, a number or a boolean"), "{wrong}");
     }
 }

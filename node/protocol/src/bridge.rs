@@ -1,162 +1,165 @@
-//! What a bridge and the nodes say to each other. Each says all that it knows of a call, so that anything may be lost or repeated.
+//! Messages between the voice bridge, which handles SIP and audio, and the nodes.
+//!
+//! Each side always sends its complete view of a call, so messages may safely be lost or repeated.
 
 use routing::ids::{AgentId, ConversationId};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-/// How the line to one person stands.
+/// The state of a call leg, which is the connection between the voice bridge and one person.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum LegState {
-    /// There is none: the caller waits to be called back.
+    /// There is no leg, because the caller is waiting for a callback.
     #[default]
     Absent,
-    /// Not picked up yet.
+    /// The leg is ringing and has not been answered yet.
     Ringing,
-    /// Connected.
+    /// The leg is connected.
     Up,
-    /// They have ended it.
+    /// The person hung up.
     HungUp,
-    /// It was refused or not picked up, or it broke.
+    /// The leg was rejected, was not answered, or lost its connection.
     Failed,
 }
 
-/// A call as the bridge has it.
+/// The current state of a phone call, as reported by the voice bridge.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct CallReport {
-    /// Random: a repeated first report makes no second conversation.
+    /// A random call ID. It prevents a retry of the first report from creating a second conversation.
     #[schema(max_length = 32)]
     pub call: String,
-    /// Once a plan has named it.
+    /// The call's conversation, or `null` until a call plan has provided it.
     pub conversation: Option<ConversationId>,
-    /// The caller's number, as the carrier gives it.
+    /// The caller's phone number, as provided by the carrier.
     #[schema(max_length = 64)]
     pub from: String,
-    /// The number that they dialed.
+    /// The phone number that the caller dialed.
     #[schema(max_length = 64)]
     pub to: String,
-    /// The line to them.
+    /// The state of the caller's leg.
     pub caller: LegState,
-    /// They have pressed the key for it.
+    /// Whether the caller pressed the key that requests a callback.
     pub wants_callback: bool,
-    /// A callback did not get through the network, and is worth another try.
+    /// Whether a callback failed in the phone network and should be retried later.
     pub try_later: bool,
-    /// The lines to agents.
+    /// The call legs that connect agents.
     #[schema(max_items = 32)]
     pub legs: Vec<LegReport>,
-    /// As the last plan had it.
+    /// The value of `answered` in the most recent call plan.
     pub answered: Option<u64>,
 }
 
-/// The line to an agent.
+/// The state of one agent's call leg, as reported by the voice bridge.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct LegReport {
-    /// Whose.
+    /// The agent whom the leg connects.
     pub agent: AgentId,
-    /// Of the seat that it belongs to.
+    /// The `turn` of the call plan's seat for which this leg was created.
     pub turn: u64,
-    /// How it stands.
+    /// The current state of the leg.
     pub state: LegState,
-    /// The SIP status with which the phone refused.
+    /// The SIP status code with which the agent's phone rejected the call, if it did.
     #[serde(default)]
     pub status: Option<u16>,
-    /// The phone asks to transfer the caller to the agent or queue of this name.
+    /// The name of the agent or queue to which the phone asked to transfer the caller (SIP REFER).
     #[serde(default)]
     #[schema(max_length = 64)]
     pub refer_to: Option<String>,
 }
 
-/// As what somebody of the staff is in a call.
+/// A staff member's role in a phone call, which determines who hears whom.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum SeatRole {
-    /// It is offered to them: they hear nothing yet.
+    /// The call is offered to the agent, who cannot hear it yet.
     Offered,
-    /// They are asked in: they hear nothing yet.
+    /// The agent is invited to the call and cannot hear it yet.
     Invited,
-    /// It is theirs.
+    /// The call is assigned to the agent.
     Owner,
-    /// They speak with the agents while the caller hears music.
+    /// The agent speaks with the other agents while the caller hears hold music.
     Consult,
-    /// They speak with everybody.
+    /// The agent or supervisor speaks with everyone on the call.
     Conference,
-    /// They hear everybody, and agents hear them.
+    /// The supervisor hears everyone and is heard only by agents.
     Whisper,
-    /// They hear everybody, and nobody hears them.
+    /// The supervisor hears everyone and cannot be heard.
     Monitor,
 }
 
-/// Somebody of the staff who should have a line to a call.
+/// An agent or supervisor whom the voice bridge should connect to a call.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct CallSeat {
-    /// Who.
+    /// The ID of the agent or supervisor.
     pub agent: AgentId,
-    /// Differs with each offer and invitation: a refusal ends only the one that it was meant for.
+    /// A number that differs for each offer and invitation, so that a rejected leg ends only the one that it was
+    /// created for.
     pub turn: u64,
-    /// As what.
+    /// The agent's role in the call.
     pub role: SeatRole,
-    /// The name under which their phone is registered, or its number; none: the desk is their phone.
+    /// The registered name or the number of the agent's phone, or `null` if the agent takes calls in the browser.
     pub phone: Option<String>,
 }
 
-/// What is to become of the caller.
+/// The treatment that the voice bridge should give the caller.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum CallStage {
-    /// Music and announcements.
+    /// The caller waits and hears music and announcements.
     #[default]
     Wait,
-    /// With the agents.
+    /// The caller is connected to the agents.
     Talk,
-    /// Music.
+    /// The caller is on hold and hears music.
     Hold,
-    /// They are told that they will be called back, and their line is ended.
+    /// The caller hears that they will be called back, and is then disconnected.
     Release,
-    /// All lines are ended.
+    /// The call is over, and all legs are disconnected.
     Over,
 }
 
-/// A call as it should be.
+/// The desired state of a phone call, which a node returns to the voice bridge.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct CallPlan {
-    /// None: no queue takes it.
+    /// The call's conversation, or `null` if no queue accepts the call.
     pub conversation: Option<ConversationId>,
-    /// To wait for changes with.
+    /// An opaque marker of the call's current state. Pass it when waiting for the next change.
     pub mark: String,
-    /// Of the caller.
+    /// The treatment that the caller should receive.
     pub stage: CallStage,
-    /// Lines to anybody else are ended.
+    /// The staff who should be connected. The bridge disconnects all other agent legs.
     pub seats: Vec<CallSeat>,
-    /// Where the caller can be called back, if they may be.
+    /// The number at which the caller can be called back, or `null` if no callback is available.
     pub callback: Option<String>,
-    /// Their place in the queue, from 1.
+    /// The caller's position in the queue, starting at 1, or `null` if the caller is not waiting on the line.
     pub position: Option<u64>,
-    /// How long half of those in their place go on waiting at most.
+    /// The estimated median remaining wait in milliseconds, or `null` if there is no estimate.
     pub wait_ms: Option<u64>,
-    /// Between two announcements.
+    /// The interval between queue announcements, in milliseconds.
     pub announce_every_ms: u64,
-    /// What the caller says and hears is recorded.
+    /// Whether to record the audio that the caller sends and hears.
     pub record: bool,
-    /// The last assignment of which the log knows that its agent has spoken with the caller.
+    /// The epoch of the latest assignment whose agent is recorded as having spoken with the caller.
     pub answered: Option<u64>,
 }
 
-/// Calls that are open.
+/// The phone calls that are still open.
 #[derive(Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct OpenCalls {
-    /// Each as a bridge would report it that has no line to anybody.
+    /// One report per open call, as a bridge without any connected legs would send it.
     pub calls: Vec<CallReport>,
 }
 
-/// A desk that wants its line, as a node tells the bridge.
+/// A WebRTC offer from an agent's browser to join a phone call, which a node forwards to the voice bridge.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct DeskOffer {
-    /// To which call.
+    /// The conversation of the call to join.
     pub conversation: ConversationId,
-    /// Whose.
+    /// The agent who is joining the call.
     pub agent: AgentId,
-    /// The browser's offer.
+    /// The browser's SDP offer.
     pub sdp: String,
 }

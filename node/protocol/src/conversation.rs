@@ -1,4 +1,4 @@
-//! A conversation and its entries as people of each role are shown them: the same JSON over REST and WebSocket.
+//! The JSON representation of conversations and transcripts, shared by the REST API and the WebSocket protocol.
 
 use std::sync::Arc;
 
@@ -12,36 +12,38 @@ use utoipa::ToSchema;
 use crate::access::{MessageAuthor, Viewer};
 use crate::attribute::{Attribute, Attributes, attributes_out};
 
-/// Who wrote, read or typed.
+/// The author of a message, or the owner of a read cursor or typing indicator.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, ToSchema)]
 #[serde(tag = "role", rename_all = "snake_case")]
 pub enum Party {
     /// The conversation's customer.
     Customer,
-    /// Its owner, or an agent who takes part beside them.
+    /// The assignee, or another agent who participates in the conversation.
     Agent {
-        /// Which.
+        /// The agent's ID.
         agent: AgentId,
     },
-    /// A supervisor or an administrator, from above. Customers are not told which.
+    /// A supervisor or administrator who acts without joining the conversation. Their identity is hidden from
+    /// customers.
     Supervisor {
-        /// The supervisor.
+        /// The supervisor's agent ID. Absent for administrators, and hidden from customers.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         agent: Option<AgentId>,
-        /// The administrator, by the name of their API key.
+        /// The name of the administrator's API key. Absent for supervisors, and hidden from customers.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         api_key: Option<String>,
     },
-    /// The system itself.
+    /// The platform, for automatic messages.
     System,
     /// An external participant, such as a courier or a seller.
     External {
-        /// What they are called here.
+        /// The external participant's display name in this conversation.
         name: String,
     },
-    /// Of read cursors, for staff: the provider of the customer's channel has taken what was said up to here.
+    /// The provider of the customer's channel. Its read cursor marks the last message that it accepted. Visible only to
+    /// staff.
     Provider,
-    /// The same: the customer's device has it.
+    /// The customer's device. Its read cursor marks the last message that was delivered to it. Visible only to staff.
     Device,
 }
 
@@ -75,163 +77,166 @@ impl From<Reader> for Party {
     }
 }
 
-/// A durable entry of a conversation.
+/// A stored entry in a conversation's transcript, such as a message, a note or a change of assignee.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct TranscriptEntry {
-    /// Which conversation.
+    /// The conversation to which the entry belongs.
     pub conversation: ConversationId,
-    /// Its place, from 1; all kinds share it.
+    /// The entry's sequence number in the conversation, starting at 1. All kinds of entries share one sequence.
     pub seq: Seq,
-    /// The last before it that this reader may see (0: none): another one means a gap.
+    /// The sequence number of the previous entry that is visible to the reader, or 0 if there is none. Clients use it
+    /// to detect gaps.
     pub prev: Seq,
-    /// When.
+    /// When the entry was recorded, in milliseconds since the Unix epoch.
     pub at_ms: Millis,
-    /// What.
+    /// The entry's kind and data.
     pub content: EntryContent,
 }
 
-/// What an entry records, by `kind`.
+/// The content of a transcript entry, tagged by `kind`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(tag = "kind", rename_all = "snake_case")]
 pub enum EntryContent {
-    /// A message.
+    /// A message that the customer can see.
     Message {
-        /// Whose.
+        /// The sender of the message.
         author: Party,
-        /// What it says.
+        /// The text of the message.
         body: Text,
     },
-    /// A note; never shown to customers.
+    /// An internal note. Visible only to staff.
     Note {
-        /// Whose.
+        /// The agent who wrote the note.
         agent: AgentId,
-        /// What it says.
+        /// The text of the note.
         body: Text,
     },
-    /// An agent has it from now on.
+    /// The conversation was assigned to an agent.
     Joined {
-        /// Who.
+        /// The new assignee.
         agent: AgentId,
-        /// How they are called, as long as they are known.
+        /// The agent's display name. Absent if the agent no longer exists.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         name: Option<String>,
     },
-    /// An agent has it no more.
+    /// The conversation was unassigned from an agent.
     Left {
-        /// Who.
+        /// The previous assignee.
         agent: AgentId,
-        /// Why; customers are not told.
+        /// The reason why the assignment ended. Visible only to staff.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         reason: Option<UnassignReason>,
     },
-    /// Moved to a queue; never shown to customers.
+    /// The conversation was moved to another queue. Visible only to staff.
     Moved {
-        /// Where.
+        /// The destination queue.
         queue: QueueId,
     },
-    /// Paused.
+    /// The conversation was paused.
     Paused,
-    /// Resumed.
+    /// The conversation was resumed after a pause.
     Resumed,
-    /// Closed.
+    /// The conversation was closed.
     Closed {
-        /// How.
+        /// The outcome with which the conversation ended.
         outcome: CloseOutcome,
     },
-    /// Reopened.
+    /// The conversation was reopened after it had been closed.
     Reopened,
-    /// To the agents in the conversation; never shown to customers.
+    /// A private message to the staff in the conversation. Never shown to customers.
     Whisper {
-        /// Whose.
+        /// The agent or supervisor who sent the whisper.
         agent: AgentId,
-        /// What it says.
+        /// The text of the whisper.
         body: Text,
     },
-    /// Somebody came in beside the owner, or changed role; customers see those who may write to them.
+    /// A participant joined the conversation or changed role. Customers see this only for participants who can write to
+    /// them.
     ParticipantJoined {
-        /// Who.
+        /// The agent or supervisor who joined.
         agent: AgentId,
-        /// How they are called, as long as they are known.
+        /// The participant's display name. Absent if the agent no longer exists.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         name: Option<String>,
-        /// As what.
+        /// The participant's new role.
         as_role: Role,
     },
-    /// They went.
+    /// A participant other than the assignee left the conversation.
     ParticipantLeft {
-        /// Who.
+        /// The agent or supervisor who left.
         agent: AgentId,
-        /// What they were.
+        /// The role that the participant had.
         as_role: Role,
     },
-    /// Put off until `at_ms`, or until `agent` is available again and at the latest until `at_ms`.
+    /// The conversation was snoozed until `at_ms`, or until `agent` becomes available if that is earlier.
     Scheduled {
-        /// When, or when at the latest.
+        /// The latest time at which the snooze ends, in milliseconds since the Unix epoch.
         at_ms: Millis,
-        /// Who is waited for.
+        /// The agent whose return ends the snooze early, if any.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         agent: Option<AgentId>,
-        /// Whether it then takes the place of its original age.
+        /// Whether the conversation keeps its original arrival time, and thus its queue position, when the snooze ends.
         #[serde(default)]
         keep_age: bool,
     },
     /// The customer asked to be called back.
     CallbackRequested {
-        /// Where.
+        /// The address at which to call the customer, such as a phone number.
         contact: String,
     },
-    /// The customer's rating; never shown to customers.
+    /// The customer rated the conversation. Visible only to staff.
     Rated {
-        /// 1–5.
+        /// The satisfaction rating, from 1 to 5.
         rating: u8,
-        /// In their words.
+        /// The customer's free-text comment, if any.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         comment: Option<String>,
     },
-    /// A file. `GET /v1/files/{file}/link` gives an address from which a browser can have it.
+    /// A file attachment. `GET /v1/files/{file}/link` returns a URL from which a browser can download it.
     File {
-        /// Who sent it.
+        /// The sender of the file.
         author: Party,
-        /// Which.
+        /// The file's ID.
         file: FileId,
-        /// As they call it.
+        /// The file name that the sender provided.
         name: String,
-        /// What its bytes are.
+        /// The file's media type, such as `image/png`.
         media_type: String,
-        /// How many.
+        /// The file's size in bytes.
         bytes: u64,
     },
-    /// It is known now who the customer is; for staff only.
+    /// The customer was identified and now has a different ID. Visible only to staff.
     Identified {
-        /// Their id until then.
+        /// The customer's previous ID.
         was: String,
     },
-    /// A message did not reach the customer; for staff only.
+    /// A message could not be delivered to the customer. Visible only to staff.
     Undelivered {
-        /// Its place.
+        /// The sequence number of the undelivered message.
         of: Seq,
-        /// What their provider says.
+        /// The reason for the failure, as reported by the channel's provider.
         why: String,
     },
     /// An external participant was added or removed.
     ExternalParticipant {
-        /// What they are called here.
+        /// The external participant's display name in this conversation.
         name: String,
-        /// Whether they take part now.
+        /// Whether the participant was added (`true`) or removed (`false`).
         joined: bool,
     },
-    /// A participant whom the customer already sees (`conference` or `barge`) became the owner. Only staff receive this entry.
+    /// A participant whom the customer already sees (`conference` or `barge`) became the assignee. Visible only to
+    /// staff.
     TookOver {
-        /// The new owner.
+        /// The new assignee.
         agent: AgentId,
     },
-    /// Of a later version.
+    /// A kind of entry that was added in a later version. Clients should ignore it.
     #[serde(other)]
     Unknown,
 }
 
 impl TranscriptEntry {
-    /// As these eyes see it; `None`: not at all.
+    /// Converts a stored entry to its wire form for the given viewer. Returns `None` if the viewer may not see it.
     pub fn of(entry: &Entry, eyes: Viewer) -> Option<Self> {
         if !eyes.see(entry) {
             return None;
@@ -315,7 +320,7 @@ impl TranscriptEntry {
         })
     }
 
-    /// With the name of who comes in.
+    /// Fills in the agent's display name, using `name_of`, if the entry records that an agent or participant joined.
     pub fn named(mut self, name_of: impl Fn(AgentId) -> Option<String>) -> Self {
         if let EntryContent::Joined { agent, name } | EntryContent::ParticipantJoined { agent, name, .. } =
             &mut self.content
@@ -335,92 +340,96 @@ impl From<&Body> for Text {
     }
 }
 
-/// A conversation. What is absent is not known, or not for this reader.
+/// A conversation between a customer and the contact center. Fields that do not apply, or that the reader may not see,
+/// are omitted.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Conversation {
-    /// Which.
+    /// The conversation's ID.
     pub conversation: ConversationId,
-    /// Its channel.
+    /// The channel on which the conversation takes place.
     #[schema(value_type = String, example = "web_chat")]
     pub channel: Channel,
-    /// Whose.
+    /// The customer's ID.
     pub customer: String,
-    /// Where in its life.
+    /// The current phase of the conversation's lifecycle.
     pub phase: Phase,
-    /// Who owns it; for staff also to whom it is offered.
+    /// The assignee. While the conversation is offered, staff see the agent who received the offer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub agent: Option<AgentId>,
-    /// How that agent is called.
+    /// The display name of `agent`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub agent_name: Option<String>,
-    /// That agent is a program: the customer may ask for a person.
+    /// Whether `agent` is a bot, in which case the customer can request a human agent.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub with_bot: bool,
-    /// Last entry that this reader may see.
+    /// The sequence number of the latest transcript entry that is visible to the reader.
     pub last_seq: Seq,
-    /// Began.
+    /// When the conversation started, in milliseconds since the Unix epoch.
     pub started_at_ms: Millis,
-    /// The customer is here.
+    /// Whether the customer is currently connected.
     pub customer_present: bool,
-    /// What rules look at, and agents see.
+    /// Custom key-value data that routing rules evaluate and agents see.
     #[serde(default)]
     #[schema(value_type = std::collections::BTreeMap<String, Attribute>)]
     pub attributes: Attributes,
-    /// Its tags; for staff only.
+    /// The conversation's tags. Visible only to staff.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub tags: Vec<String>,
-    /// Third parties who take part through channels; for staff only.
+    /// Third parties, such as couriers, who participate through a channel. Visible only to staff.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub external_participants: Vec<ExternalParticipant>,
-    /// Agents whom notes have asked to look; for staff only.
+    /// The agents who were mentioned in notes. Visible only to staff.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub mentioned: Vec<AgentId>,
-    /// Read cursors: for customers, theirs and those of who speaks to them.
+    /// How far each party has read. Customers see only their own cursor and those of agents who can write to them.
     pub read: Vec<ReadCursor>,
-    /// Who takes part beside customer and owner; customers are told of those who speak to them.
+    /// The agents and supervisors who joined in addition to the assignee. Customers see only those who can write to
+    /// them.
     #[serde(default)]
     pub participants: Vec<Participant>,
-    /// Put off until then.
+    /// When the snooze ends. Present only while the conversation is snoozed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub schedule: Option<ScheduledFor>,
-    /// Where the customer wants to be called back.
+    /// The address at which the customer asked to be called back, such as a phone number.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub callback: Option<String>,
-    /// The customer's rating, 1–5.
+    /// The customer's satisfaction rating, from 1 to 5.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rating: Option<u8>,
-    /// Where it stands, as long as it waits. Only where one conversation is asked for; a connection is told in frames of their own.
+    /// The queue position and estimated wait. Present only when a single waiting conversation is fetched. WebSocket
+    /// clients receive `waiting` frames instead.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub waiting: Option<Waiting>,
-    /// Which queue; absent: never admitted to one. From here on for staff only.
+    /// The conversation's queue. Absent if it was never admitted to one. Visible only to staff.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub queue: Option<QueueId>,
-    /// 0–9, 9 first.
+    /// The routing priority, from 0 (lowest) to 9 (highest). Visible only to staff.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub priority: Option<u8>,
-    /// Of the offer or assignment.
+    /// The number that identifies the current offer or assignment. Agents include it in their commands. Visible only to
+    /// staff.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(value_type = Option<u64>)]
     pub epoch: Option<Epoch>,
-    /// When the offer or the wrap-up ends.
+    /// When the offer or the wrap-up period expires, in milliseconds since the Unix epoch. Visible only to staff.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deadline_ms: Option<Millis>,
-    /// Original age: when it first began to wait.
+    /// When the conversation first started waiting, in milliseconds since the Unix epoch. Visible only to staff.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub since_ms: Option<Millis>,
-    /// What came of it.
+    /// The disposition code that records the conversation's result. Visible only to staff.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub disposition: Option<String>,
-    /// To whom else it is offered.
+    /// The other agents to whom the conversation is offered at the same time. Visible only to staff.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub also_offered: Vec<AgentId>,
-    /// Who is asked in.
+    /// The pending invitations to join the conversation. Visible only to staff.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub invited: Vec<Invited>,
-    /// The rule that classified it.
+    /// The name of the routing rule that classified the conversation. Visible only to staff.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rule: Option<String>,
-    /// How many steps of relaxation were taken in this queue.
+    /// The number of steps by which the routing requirements were relaxed in the current queue. Visible only to staff.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub relaxed: Option<u8>,
 }
@@ -428,72 +437,72 @@ pub struct Conversation {
 /// A third party, such as a courier, who takes part in a conversation through a channel.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ExternalParticipant {
-    /// What they are called here.
+    /// The external participant's display name in this conversation.
     pub name: String,
-    /// The account that tells them what is said: a resource of the kind `channel`.
+    /// The name of the channel account (a `channel` resource) through which the participant is reached.
     pub account: String,
-    /// Theirs there.
+    /// The participant's address on that channel, such as an email address or a phone number.
     pub address: String,
 }
 
-/// Somebody beside customer and owner.
+/// An agent or supervisor who joined a conversation in addition to the assignee.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Participant {
-    /// Who.
+    /// The participant's agent ID.
     pub agent: AgentId,
-    /// As what.
+    /// The participant's role in the conversation.
     pub role: Role,
 }
 
-/// Somebody who is asked in.
+/// A pending invitation for an agent to join a conversation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Invited {
-    /// Who.
+    /// The invited agent.
     pub agent: AgentId,
-    /// As what.
+    /// The role that the agent will have after accepting.
     pub role: Role,
-    /// Until when they may answer.
+    /// When the invitation expires, in milliseconds since the Unix epoch.
     pub deadline_ms: Millis,
 }
 
-/// Until `at_ms`, or until `agent` is available again and at the latest until `at_ms`.
+/// The end of a snooze: at `at_ms`, or when `agent` becomes available if that is earlier.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ScheduledFor {
-    /// When it begins to wait, or when at the latest; milliseconds since the Unix epoch.
+    /// The latest time at which the conversation enters its queue, in milliseconds since the Unix epoch.
     pub at_ms: Millis,
-    /// Who is waited for, and has it first.
+    /// The agent whose return ends the snooze early. This agent is offered the conversation first.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub agent: Option<AgentId>,
-    /// Whether it then takes the place of its original age. For staff to say.
+    /// Whether the conversation keeps its original arrival time, and thus its queue position. Only staff can set this.
     #[serde(default)]
     pub keep_age: bool,
 }
 
-/// Where a waiting conversation stands.
+/// The queue position and estimated remaining wait of a conversation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Waiting {
-    /// Its place in the order of its queue, from 1.
+    /// The conversation's position in its queue, starting at 1.
     pub position: u64,
-    /// Half of those in its place wait no longer than this from now on; absent: not known.
+    /// The estimated median remaining wait, in milliseconds. Absent if there is no estimate.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub p50_ms: Option<u64>,
-    /// Nine of ten wait no longer.
+    /// The estimated 90th percentile of the remaining wait, in milliseconds. Absent if there is no estimate.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub p90_ms: Option<u64>,
 }
 
-/// How far somebody has read.
+/// The position up to which one party has read a conversation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ReadCursor {
-    /// Who.
+    /// The party to whom the cursor belongs.
     pub reader: Party,
-    /// Up to where.
+    /// The sequence number of the last entry that the party has read.
     pub seq: Seq,
 }
 
 impl Conversation {
-    /// As these eyes see it.
+    /// Converts a conversation to its wire form, omitting the data that the viewer may not see.
     pub fn of(view: &ConversationView, eyes: Viewer) -> Self {
         let (view, staff) = (&*eyes.conversation(view), eyes == Viewer::Staff);
         Self {
@@ -550,7 +559,7 @@ impl Conversation {
         }
     }
 
-    /// With the name of its agent, and what they are.
+    /// Fills in `agent_name` and `with_bot` from the settings that `settings_of` returns for the conversation's agent.
     pub fn with_agent(mut self, settings_of: impl Fn(AgentId) -> Option<Arc<AgentSettings>>) -> Self {
         if let Some(settings) = self.agent.and_then(settings_of) {
             self.agent_name = Some(settings.name.clone());
@@ -563,38 +572,38 @@ impl Conversation {
 /// A page of a transcript.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct EntryPage {
-    /// In order of `seq`.
+    /// The entries, in ascending order of `seq`.
     pub entries: Vec<TranscriptEntry>,
-    /// Give this as `after` to get more; absent: there are no more now.
+    /// The value to pass as `after` to fetch the next page. Absent if there are currently no more entries.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_after: Option<Seq>,
 }
 
-/// A page of conversations, in the order of their ids.
+/// A page of conversations, ordered by ID.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ConversationPage {
-    /// These.
+    /// The conversations on this page.
     pub conversations: Vec<Conversation>,
-    /// Give this as `cursor` to get more; absent: there are no more.
+    /// The value to pass as `cursor` to fetch the next page. Absent on the last page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_cursor: Option<String>,
 }
 
-/// What a message or a note says.
+/// The body of a message, note or whisper.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Text {
-    /// At most 32 KiB.
+    /// The content, up to 32 KiB.
     #[schema(example = "Where is my parcel?", max_length = 32768)]
     pub text: String,
-    /// `text/plain` unless said otherwise; at most 64 bytes.
+    /// The media type of `text`, up to 64 bytes. Defaults to `text/plain`.
     #[serde(default = "text_plain")]
     #[schema(example = "text/plain", min_length = 1, max_length = 64)]
     pub media_type: String,
 }
 
 impl Text {
-    /// Plain text.
+    /// Creates a body with the media type `text/plain`.
     pub fn plain(text: impl Into<String>) -> Self {
         Self {
             text: text.into(),

@@ -1,7 +1,7 @@
-//! The WebSocket protocol: JSON text frames, `{v, type, id, …}`, snake_case. For people: `docs/reference/websocket-protocol.md`.
+//! The frames of the WebSocket protocol, which `docs/reference/websocket-protocol.md` specifies.
 //!
-//! Frames from clients are read strictly: an unknown field or type is refused with an `error` frame. Frames to clients may
-//! grow: a client ignores what it does not know.
+//! Each frame is a JSON object with a version `v` and a `type`. Nodes parse strictly and answer an unknown field or
+//! type with an `error` frame. Clients must ignore unknown fields and types, so that the protocol can be extended.
 
 mod convert;
 mod from_client;
@@ -17,30 +17,32 @@ pub use from_client::{
 };
 pub use from_server::{Ack, AgentTarget, ErrorFrame, QueueTarget, ServerFrame, Targets, Welcome};
 
-/// The only version so far.
+/// The protocol version, which every frame carries in its `v` field.
 pub const VERSION: u16 = 1;
-/// What a client asks for in `Sec-WebSocket-Protocol`.
+/// The subprotocol that clients request in the `Sec-WebSocket-Protocol` header.
 pub const SUBPROTOCOL: &str = "kaiwa.v1";
-/// What its token follows there (`token.<jwt>`), where it cannot set other headers.
+/// The prefix for passing a token in `Sec-WebSocket-Protocol`, as `token.<jwt>`, for clients that cannot set other
+/// headers.
 pub const TOKEN_PROTOCOL_PREFIX: &str = "token.";
 
-/// Close codes of this protocol (RFC 6455 has the numbers).
+/// The WebSocket close codes that nodes send (RFC 6455, section 7.4).
 pub mod close {
-    /// The node drains or stops: reconnect elsewhere.
+    /// The node is draining or stopping. The client should reconnect to another node.
     pub const GOING_AWAY: u16 = 1001;
-    /// A frame that violates RFC 6455.
+    /// The client sent a frame that violates RFC 6455.
     pub const PROTOCOL_ERROR: u16 = 1002;
-    /// Not a text frame.
+    /// The client sent a binary frame. Only text frames are supported.
     pub const UNSUPPORTED: u16 = 1003;
-    /// A text frame that is not valid UTF-8.
+    /// The client sent a text frame that is not valid UTF-8.
     pub const INVALID_DATA: u16 = 1007;
-    /// No valid token, no hello in time, the token has ended, or silence for too long.
+    /// The token is invalid or expired, access was revoked, or the handshake or idle timeout elapsed.
     pub const POLICY: u16 = 1008;
-    /// A frame of more than twice [`crate::limits::FRAME_MAX_BYTES`].
+    /// The client sent a frame larger than twice [`crate::limits::FRAME_MAX_BYTES`].
     pub const TOO_LARGE: u16 = 1009;
-    /// A fault of ours; try again.
+    /// The node had an internal error. The client should reconnect.
     pub const INTERNAL: u16 = 1011;
-    /// Too slow, or too many frames: come back and resume by cursor.
+    /// A temporary condition, such as a slow consumer or a rate limit. The client should reconnect and resume from its
+    /// cursors.
     pub const TRY_AGAIN: u16 = 1013;
 }
 

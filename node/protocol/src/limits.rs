@@ -1,14 +1,16 @@
-//! What fits into a frame, and onto a page. Those of the replicated state are in [`routing::limits`].
+//! Size limits for frames and result pages. The limits of the replicated state are in [`routing::limits`].
 
 use routing::limits::{
     ADDRESS_MAX_BYTES, ALL_ATTRIBUTES_MAX_BYTES, BODY_MAX_BYTES, CUSTOMER_MAX_BYTES, EXTERNAL_PARTICIPANTS_MAX,
     NAME_MAX_BYTES, REMARK_MAX_BYTES, TAGS_MAX,
 };
 
-/// A byte of text takes at most so many in JSON: `\u0000`. The limits of texts are those of `routing`, in bytes of what people see;
-/// whatever is within them fits into a frame, however it is written.
+/// The maximum factor by which JSON escaping expands a string: one byte can become `\u0000`.
+///
+/// Text limits apply before escaping, so frames are sized for this worst case.
 pub const JSON_TIMES_MAX: usize = 6;
-/// The longest texts of one frame: a customer's first message with all attributes, or a conversation as agents see it.
+/// The maximum unescaped text in one frame: a customer's first message with all attributes, or an agent's view of a
+/// conversation.
 const FRAME_TEXT_MAX_BYTES: usize = BODY_MAX_BYTES
     + ALL_ATTRIBUTES_MAX_BYTES
     + TAGS_MAX * NAME_MAX_BYTES
@@ -16,21 +18,21 @@ const FRAME_TEXT_MAX_BYTES: usize = BODY_MAX_BYTES
     + CUSTOMER_MAX_BYTES
     + REMARK_MAX_BYTES
     + 4 * NAME_MAX_BYTES;
-/// What else a frame holds: names of fields, ids, numbers, a token, cursors, who takes part.
+/// The bytes reserved in a frame for everything except user text, such as field names, IDs, the token and cursors.
 pub const FRAME_REST_MAX_BYTES: usize = 128 << 10;
-/// One WebSocket frame, in bytes, from and to clients.
+/// The maximum size of a WebSocket frame in either direction, in bytes.
 pub const FRAME_MAX_BYTES: usize = 1 << 20;
-/// What one browser tells another to set up a call, in bytes.
+/// The maximum size of a WebRTC signaling message, in bytes.
 pub const SIGNAL_MAX_BYTES: usize = 16 << 10;
-/// The largest whole number that every reader of JSON has exactly.
+/// The upper end of the integer range that every JSON parser, including JavaScript's, represents exactly.
 pub const JSON_WHOLE_MAX: u64 = 1 << 53;
-/// Rows of one page of a listing.
+/// The maximum number of items on one page of a listing.
 pub const PAGE_MAX: usize = 500;
-/// Conversations of one page of what a search finds.
+/// The maximum number of conversations on one page of search results.
 pub const SEARCH_PAGE_MAX: usize = 50;
-/// Excerpts that it shows of one conversation.
+/// The maximum number of excerpts that a search returns per conversation.
 pub const SEARCH_EXCERPTS_MAX: usize = 3;
-/// The words that are looked for, in bytes.
+/// The maximum length of a search query, in bytes.
 pub const SEARCH_TEXT_MAX_BYTES: usize = 200;
 
 const _: () = assert!(FRAME_TEXT_MAX_BYTES * JSON_TIMES_MAX + FRAME_REST_MAX_BYTES <= FRAME_MAX_BYTES);

@@ -1,145 +1,147 @@
-//! What a node says of its cluster: `GET /v1/admin/cluster/status`.
+//! Response bodies of the admin API for cluster status (`GET /v1/admin/cluster/status`) and configuration reloads.
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-/// The cluster, as one node sees it.
+/// The status of the cluster, as seen by the responding node.
 #[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
 pub struct StatusBody {
-    /// The node that answers.
+    /// The ID of the responding node.
     pub node: u64,
-    /// The cluster's number; absent before it is made or joined.
+    /// The cluster's ID, or `null` until the node has initialized or joined a cluster.
     pub cluster: Option<String>,
-    /// Nodes and their cluster addresses.
+    /// The address that each node uses for traffic within the cluster, by node ID.
     pub nodes: BTreeMap<String, String>,
-    /// Public addresses of nodes.
+    /// The public API URL of each node, by node ID.
     pub public_urls: BTreeMap<String, String>,
-    /// Nodes that drain.
+    /// The IDs of the nodes that are draining.
     pub draining: Vec<u64>,
-    /// Versions that the build of each node reads; those that do not answer are not in it.
+    /// The log versions that each node's build supports, by node ID. Unreachable nodes are omitted.
     #[serde(default)]
     pub versions: BTreeMap<String, VersionsBody>,
-    /// A newer version that every node reads; absent when there is none.
+    /// The pending upgrade to a newer log version that all nodes support, or `null` if there is none.
     #[serde(default)]
     pub upgrade: Option<UpgradeBody>,
-    /// Rules of time zones on the node that answers.
+    /// The time zone database in use on the responding node.
     #[serde(default)]
     pub time_zones: Option<TimeZonesBody>,
-    /// Replicas on the node that answers.
+    /// The shard replicas on the responding node.
     pub shards: Vec<ShardBody>,
-    /// Shards that other nodes hold, and this one does not.
+    /// The shards that have no replica on the responding node.
     #[serde(default)]
     pub remote_shards: Vec<u32>,
-    /// So many nodes are to hold each shard; absent: as they were added.
+    /// The target number of replicas per shard, or `null` if no target is set and replicas stay where they were added.
     #[serde(default)]
     pub replicas: Option<u16>,
-    /// Zones of nodes that have one.
+    /// The zone (failure domain) of each node that has one, by node ID.
     #[serde(default)]
     pub zones: BTreeMap<String, String>,
 }
 
-/// Rules of time zones: the newest of the binary's and the host's.
+/// The time zone database that a node uses: either the built-in one or the host's, whichever is newer.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct TimeZonesBody {
-    /// Release of the IANA data base.
+    /// The release of the IANA time zone database.
     #[schema(example = "2026f")]
     pub release: String,
-    /// `binary`, or the host's folder.
+    /// `binary` for the built-in database, or the directory of the host's database.
     pub source: String,
 }
 
-/// Versions of the log.
+/// The range of log versions that a node's build supports.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct VersionsBody {
-    /// The oldest.
+    /// The oldest supported log version.
     pub oldest: u16,
-    /// The newest.
+    /// The newest supported log version.
     pub newest: u16,
 }
 
-/// What can be switched on.
+/// An upgrade that all nodes support but that has not been finalized yet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct UpgradeBody {
-    /// The version.
+    /// The log version that the upgrade enables.
     pub to: u16,
-    /// In so many seconds the cluster does it by itself; absent when only an operator does.
+    /// The seconds until the upgrade is finalized automatically, or `null` if an operator must finalize it.
     pub due_s: Option<u64>,
 }
 
 impl StatusBody {
-    /// Who leads a shard, as far as the node that answers knows.
+    /// Returns the ID of a shard's leader, or `None` if the responding node has no replica of the shard or knows no
+    /// leader.
     pub fn leader(&self, shard: u32) -> Option<u64> {
         self.replica(shard)?.leader
     }
 
-    /// Its replica of a shard.
+    /// Returns the status of the responding node's replica of a shard, if it has one.
     pub fn replica(&self, shard: u32) -> Option<&ShardBody> {
         self.shards.iter().find(|replica| replica.shard == shard)
     }
 }
 
-/// A replica.
+/// The Raft status of one shard replica.
 #[derive(Debug, Clone, Serialize, Deserialize, ToSchema)]
 pub struct ShardBody {
-    /// The shard; 0 is the directory.
+    /// The shard number. Shard 0 holds the cluster metadata.
     pub shard: u32,
-    /// `leader`, `follower`, `candidate`, `learner` or `stopped`.
+    /// The replica's Raft role: `leader`, `follower`, `candidate`, `learner` or `stopped`.
     pub role: String,
-    /// Current term.
+    /// The replica's current Raft term.
     pub term: u64,
-    /// The leader, if there is one whom a majority of the members confirms.
+    /// The node ID of the shard's leader, or `null` if no leader is confirmed by a quorum.
     pub leader: Option<u64>,
-    /// Members with a vote.
+    /// The node IDs of the shard's voting members.
     pub voters: Vec<u64>,
-    /// Members without one.
+    /// The node IDs of the shard's non-voting members.
     pub learners: Vec<u64>,
-    /// Last index in the log.
+    /// The index of the last entry in the replica's log.
     pub last_index: u64,
-    /// Last index known to be committed.
+    /// The highest log index known to be committed.
     pub commit_index: u64,
-    /// Last index applied.
+    /// The highest log index applied to the state machine.
     pub applied_index: u64,
-    /// Index of the newest snapshot.
+    /// The log index of the latest snapshot.
     pub snapshot_index: u64,
-    /// Last index purged from the log.
+    /// The highest index purged from the log.
     pub purged_index: u64,
-    /// Index of `digest`.
+    /// The log index at which `digest` was computed.
     pub digest_index: u64,
-    /// Digest of the state at `digest_index`, hexadecimal.
+    /// A hexadecimal digest of the replica's state at `digest_index`, for comparing replicas.
     pub digest: String,
-    /// The version in force: what a build must read to take part.
+    /// The log version that is enabled in the shard. A build must support it to participate.
     #[serde(default)]
     pub version: u16,
-    /// Why the replica is closed; absent when it is not.
+    /// The reason why the replica is closed, or `null` if it is running.
     #[serde(default)]
     pub closed: Option<String>,
-    /// Commands that wait to be proposed.
+    /// The number of commands waiting to be proposed.
     pub pending: u64,
-    /// On the leader: entries that each other member lacks.
+    /// The number of log entries by which each other member lags, by node ID. Reported only by the leader.
     pub lag: BTreeMap<String, u64>,
 }
 
-/// What the configuration of a node says now, and did not when it was read before.
+/// The result of reloading a node's configuration.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ReloadBody {
-    /// By the order of the file. Certificates are read again with every reload, whether their settings have changed or not.
+    /// The settings that changed, in the order of the default configuration file. Every reload also reloads the
+    /// certificates, even if their settings are unchanged.
     pub changes: Vec<ChangeBody>,
 }
 
-/// A setting that is another one now.
+/// A node setting whose value changed in a configuration reload.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct ChangeBody {
-    /// `section.key`.
+    /// The setting's name, as `section.key`.
     #[schema(example = "limits.connections")]
     pub setting: String,
-    /// As the node has it, in TOML; empty: not given. Of keys, the names.
+    /// The previous value in TOML syntax, or an empty string if it was not set. Admin keys are shown only by name.
     #[schema(example = "100000")]
     pub from: String,
-    /// As it is written.
+    /// The new value in TOML syntax, or an empty string if it is not set.
     #[schema(example = "50000")]
     pub to: String,
-    /// Whether it holds from the next start on only.
+    /// Whether the change takes effect only after the node restarts.
     pub requires_restart: bool,
 }

@@ -1,4 +1,4 @@
-//! Tokens: whose they are, what signs them, and how they are made. `auth` of the server verifies them.
+//! Roles, keys and signing for the JWTs that authenticate customers and staff. The `engine` crate verifies the tokens.
 
 use std::fmt;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -10,27 +10,27 @@ use utoipa::ToSchema;
 
 use crate::attribute::Attributes;
 
-/// Longest `kid`, in bytes.
+/// The maximum length of a key ID (`kid`), in bytes.
 pub const KID_MAX_BYTES: usize = 64;
-/// Shortest shared secret, in bytes: as long as the digest.
+/// The minimum length of a shared secret, in bytes. It equals the size of a SHA-256 digest.
 pub const SECRET_MIN_BYTES: usize = 32;
-/// Longest key material, in bytes.
+/// The maximum length of a secret or a PEM-encoded key, in bytes.
 pub const MATERIAL_MAX_BYTES: usize = 4 << 10;
 
-/// What a token's bearer is.
+/// The role that a token grants to its bearer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Role {
-    /// A customer.
+    /// A customer, who can access only their own conversations.
     Customer,
-    /// An agent.
+    /// An agent, who handles conversations.
     Agent,
-    /// An agent who oversees others.
+    /// An agent who can also see and manage all of the tenant's conversations.
     Supervisor,
 }
 
 impl Role {
-    /// The word in tokens, labels and logs.
+    /// Returns the role's lowercase name, as used in tokens, metric labels and logs.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Customer => "customer",
@@ -47,18 +47,18 @@ impl std::str::FromStr for Role {
             "customer" => Ok(Self::Customer),
             "agent" => Ok(Self::Agent),
             "supervisor" => Ok(Self::Supervisor),
-            _ => Err(format!("`{text}` is not a role: customer, agent or supervisor")),
+            _ => Err(format!("unknown role `{text}`: expected customer, agent or supervisor")),
         }
     }
 }
 
-/// How a token is signed.
+/// The algorithm with which a token is signed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub enum KeyAlgorithm {
-    /// HMAC with SHA-256; the key is a shared secret.
+    /// HMAC with SHA-256. The key is a shared secret.
     #[serde(rename = "HS256")]
     Hs256,
-    /// Ed25519; the key is a public key, PEM.
+    /// Ed25519. The key is a PEM-encoded public key.
     #[serde(rename = "EdDSA")]
     EdDsa,
 }
@@ -66,11 +66,11 @@ pub enum KeyAlgorithm {
 /// A key that verifies a tenant's tokens.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TenantKey {
-    /// Key id, unique in the cluster.
+    /// The key ID that tokens carry in their `kid` header. It is unique in the cluster.
     pub kid: String,
-    /// Its only algorithm.
+    /// The only signature algorithm that is accepted with this key.
     pub algorithm: KeyAlgorithm,
-    /// The secret (HS256: at least 32 bytes) or the public key (EdDSA: PEM).
+    /// The shared secret of at least 32 bytes for HS256, or the PEM-encoded public key for EdDSA.
     pub material: String,
 }
 
@@ -80,11 +80,15 @@ impl std::fmt::Debug for TenantKey {
     }
 }
 
-/// What verifies tokens that the key has signed.
+/// Converts a tenant's key to the form needed to verify token signatures.
+///
+/// # Errors
+/// Fails if an HS256 secret is too short or looks like a PEM file, or if an EdDSA key is not a PEM-encoded Ed25519
+/// public key.
 pub fn verifying_key(key: &TenantKey) -> Result<DecodingKey, KeyError> {
     match key.algorithm {
         KeyAlgorithm::Hs256 if key.material.len() < SECRET_MIN_BYTES => Err(KeyError::SecretTooShort),
-        // A shared secret that is a public key was meant for the other algorithm: anybody could sign with it.
+        // A PEM file was meant for EdDSA. Using a public key as an HMAC secret would let anyone forge tokens.
         KeyAlgorithm::Hs256 if key.material.contains("-----BEGIN") => Err(KeyError::SecretIsPem),
         KeyAlgorithm::Hs256 => Ok(DecodingKey::from_secret(key.material.as_bytes())),
         KeyAlgorithm::EdDsa => {
@@ -93,30 +97,33 @@ pub fn verifying_key(key: &TenantKey) -> Result<DecodingKey, KeyError> {
     }
 }
 
-/// Why a key is not taken.
+/// An error from validating a token key or signing a token.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum KeyError {
-    /// `kid` is empty or too long.
-    #[error("a `kid` has 1 to {KID_MAX_BYTES} bytes, of letters, digits, `-`, `_` and `.`")]
+    /// The key ID is empty, is too long or contains an invalid character.
+    #[error("the key ID (`kid`) must consist of 1 to {KID_MAX_BYTES} ASCII letters, digits, `-`, `_` or `.`")]
     KidInvalid,
-    /// Too long.
-    #[error("key material has at most {MATERIAL_MAX_BYTES} bytes")]
+    /// The secret or key is longer than [`MATERIAL_MAX_BYTES`].
+    #[error("the key material must be at most {MATERIAL_MAX_BYTES} bytes long")]
     MaterialTooLong,
-    /// HS256.
-    #[error("a secret for HS256 has at least {SECRET_MIN_BYTES} bytes")]
+    /// The HS256 secret is shorter than [`SECRET_MIN_BYTES`].
+    #[error("an HS256 secret must be at least {SECRET_MIN_BYTES} bytes long")]
     SecretTooShort,
-    /// HS256 with a PEM file.
-    #[error("this is a PEM file, not a secret for HS256; is `EdDSA` meant?")]
+    /// A PEM file was given as an HS256 secret.
+    #[error("the key is a PEM file, not an HS256 secret; did you mean the algorithm `EdDSA`?")]
     SecretIsPem,
-    /// EdDSA.
-    #[error("a key for EdDSA is an Ed25519 {0} key in PEM")]
+    /// The EdDSA key is not a PEM-encoded Ed25519 key. Contains the expected kind of key, `public` or `private`.
+    #[error("an EdDSA key must be a PEM-encoded Ed25519 {0} key")]
     NotAnEd25519Pem(&'static str),
-    /// Signing failed.
+    /// The token could not be signed. Contains the JWT library's error message.
     #[error("the token could not be signed: {0}")]
     Signing(String),
 }
 
-/// Checks a tenant's key before it is saved.
+/// Validates a tenant's token verification key before it is stored.
+///
+/// # Errors
+/// Fails if the key ID is invalid, or if the key material is too long or unsuitable for the algorithm.
 pub fn check_key(key: &TenantKey) -> Result<(), KeyError> {
     let fits = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
     if key.kid.is_empty() || key.kid.len() > KID_MAX_BYTES || !key.kid.chars().all(fits) {
@@ -128,12 +135,12 @@ pub fn check_key(key: &TenantKey) -> Result<(), KeyError> {
     verifying_key(key).map(|_| ())
 }
 
-/// What signs a token. Its `Debug` does not show it.
+/// A secret or private key for signing tokens. Its `Debug` output is redacted.
 #[derive(Clone)]
 pub enum SigningKey {
-    /// The shared secret.
+    /// A shared secret for HMAC with SHA-256.
     Hs256(String),
-    /// The private key, PEM (PKCS#8).
+    /// An Ed25519 private key in PEM-encoded PKCS#8 format.
     EdDsa(String),
 }
 
@@ -146,30 +153,35 @@ impl fmt::Debug for SigningKey {
     }
 }
 
-/// What a new token says.
+/// The claims of a token that is about to be issued.
 #[derive(Clone, Debug)]
 pub struct Grant {
-    /// Whose.
+    /// The tenant in which the token is valid.
     pub tenant: TenantId,
-    /// As what.
+    /// The role that the token grants to its bearer.
     pub role: Role,
-    /// Who.
+    /// The `sub` claim, which identifies the customer or agent.
     pub subject: String,
-    /// For whom.
+    /// The `aud` claim, which must match the nodes' `auth.audience` setting.
     pub audience: String,
-    /// What else is true of them.
+    /// Trusted attributes of the bearer, which are added to the conversations that they start.
     pub attributes: Attributes,
-    /// By whom.
+    /// The optional `iss` claim, which identifies the token's issuer.
     pub issuer: Option<String>,
-    /// Pages of this origin may use it, beside those that the configuration allows.
+    /// A web origin from which the token may be used, in addition to those that the node's configuration allows.
     pub origin: Option<String>,
-    /// From when, Unix seconds.
+    /// When the token becomes valid (`nbf`), in seconds since the Unix epoch.
     pub not_before_s: u64,
-    /// Until when, Unix seconds.
+    /// When the token expires (`exp`), in seconds since the Unix epoch.
     pub expires_at_s: u64,
 }
 
-/// Signs a token: for tests, the demo and `kaiwa token issue`. Tenants sign their own.
+/// Creates a JWT with the claims in `grant`, signed with `key` and labeled with the key ID `kid`.
+///
+/// Tests, the demo and `kaiwa token issue` use this function. In production, tenants normally sign their own tokens.
+///
+/// # Errors
+/// Fails if an EdDSA key is not a PEM-encoded Ed25519 private key, or if signing fails.
 pub fn issue_token(kid: &str, key: &SigningKey, grant: &Grant) -> Result<String, KeyError> {
     let (algorithm, signing) = match key {
         SigningKey::Hs256(secret) => (Algorithm::HS256, EncodingKey::from_secret(secret.as_bytes())),
@@ -200,7 +212,7 @@ pub fn issue_token(kid: &str, key: &SigningKey, grant: &Grant) -> Result<String,
     jsonwebtoken::encode(&header, &claims, &signing).map_err(|error| KeyError::Signing(error.to_string()))
 }
 
-/// Seconds since the Unix epoch.
+/// Returns the system time in seconds since the Unix epoch, or 0 if the clock is set before 1970.
 pub fn unix_now_s() -> u64 {
     SystemTime::now()
         .duration_since(UNIX_EPOCH)

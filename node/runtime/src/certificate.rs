@@ -1,59 +1,61 @@
-//! When certificates end: nobody misses them until nobody comes in any more.
+//! Warnings and metrics for TLS certificates that are about to expire.
 
 use protocol::token::unix_now_s;
 
 use crate::metrics;
 
-/// It is spoken of from so many days on.
+/// The number of days before expiry at which warnings begin.
 const EXPIRY_WARNING_DAYS: i64 = 30;
 const DAY_S: i64 = 86_400;
 
-/// One of a node's certificates.
+/// A description of one of the node's TLS certificates, for use in expiry warnings.
 #[derive(Clone, Copy, Debug)]
 pub struct Certificate {
-    /// Label of metrics.
+    /// The value of the `cert` label in metrics.
     label: &'static str,
-    /// In words.
+    /// The certificate's name in warnings.
     name: &'static str,
-    /// What is so when it has ended.
+    /// The consequence of expiry.
     ended: &'static str,
-    /// How it is renewed.
+    /// The instructions for renewal.
     renewal: &'static str,
 }
 
-/// With which nodes know each other.
+/// The certificate with which a node authenticates to other nodes (`tls.cert_file`).
 pub const BETWEEN_NODES: Certificate = Certificate {
     label: "node",
     name: "the node's certificate",
-    ended: "no other node takes a new link of this one",
-    renewal: "`kaiwa cluster certs` makes a new one, and SIGHUP has it taken",
+    ended: "other nodes reject new connections from this node",
+    renewal: "create a new one with `kaiwa cluster certs` and send SIGHUP to reload it",
 };
 
-/// That of `node.api_tls_cert_file`.
+/// The HTTPS certificate that a node presents to clients (`node.api_tls_cert_file`).
 pub const FOR_CLIENTS: Certificate = Certificate {
     label: "api",
-    name: "the certificate for clients",
+    name: "the API's HTTPS certificate",
     ended: "browsers refuse to connect",
-    renewal: "put the new one in its place, and SIGHUP has it taken",
+    renewal: "replace the file and send SIGHUP to reload it",
 };
 
 impl Certificate {
-    /// In how many days it ends, if that is soon, and that in words with what to do; below 0: it has ended. Both moments in seconds
-    /// since 1970.
+    /// Returns the number of days until expiry and a warning with renewal instructions, or `None` if at least 30 days
+    /// remain.
+    ///
+    /// The number is negative if the certificate has expired. Both arguments are in seconds since the Unix epoch.
     pub fn expiry_warning(&self, ends_unix_s: i64, now_unix_s: u64) -> Option<(i64, String)> {
         let days = (ends_unix_s - now_unix_s as i64).div_euclid(DAY_S);
         let when = match days {
             EXPIRY_WARNING_DAYS.. => return None,
-            ..0 => format!("has ended: {}", self.ended),
-            0 => "ends today".to_owned(),
-            1 => "ends tomorrow".to_owned(),
-            days => format!("ends in {days} days"),
+            ..0 => format!("has expired, so {}", self.ended),
+            0 => "expires today".to_owned(),
+            1 => "expires tomorrow".to_owned(),
+            days => format!("expires in {days} days"),
         };
         Some((days, format!("{} {when}; {}", self.name, self.renewal)))
     }
 }
 
-/// A certificate whose end is told in time, by a metric and in the log.
+/// A monitor that exports a certificate's expiry time as a metric and logs warnings as it approaches.
 pub struct CertificateMonitor {
     certificate: Certificate,
     said: Option<i64>,
@@ -68,12 +70,13 @@ impl CertificateMonitor {
         }
     }
 
-    /// It ends then, seconds since 1970.
+    /// Updates the expiry metric and logs a daily warning if fewer than 30 days remain. `ends_unix_s` is in seconds
+    /// since the Unix epoch.
     pub fn report_expiry(&mut self, ends_unix_s: i64) {
         metrics::tls_cert_not_after(self.certificate.label, ends_unix_s);
         let soon = self.certificate.expiry_warning(ends_unix_s, unix_now_s());
         let days = soon.as_ref().map(|(days, _)| *days);
-        // Once a day, and again when it is another.
+        // Warn only when the number of days changes: once a day, or after the certificate was replaced.
         if self.said != days
             && let Some((_, words)) = soon
         {
@@ -88,14 +91,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_month_before_the_end_it_is_said() {
+    fn warnings_begin_thirty_days_before_expiry() {
         let now = 1_800_000_000;
         let in_days = |days: i64| BETWEEN_NODES.expiry_warning(now as i64 + days * DAY_S + 5, now);
         assert_eq!(
             [30, 29, 0, -1].map(|days| in_days(days).map(|(days, _)| days)),
             [None, Some(29), Some(0), Some(-1)]
         );
-        assert!(in_days(-1).is_some_and(|(_, words)| words.contains("has ended")));
+        assert!(in_days(-1).is_some_and(|(_, words)| words.contains("has expired")));
         assert!(in_days(5).is_some_and(|(_, words)| words.contains("in 5 days")));
     }
 }

@@ -1,7 +1,7 @@
-//! The time of day, for the edges of the node. `routing` has no clock: its moments come with the log.
+//! The wall clock for code outside the state machine, which takes its time only from the log.
 //!
-//! A node of a cluster goes on from the time that the nodes agreed on last, so that tokens end, and ids are dated, at the same
-//! time on every node, and a clock that jumps sends nobody away before the next look at it.
+//! A cluster member extrapolates from the time that the nodes last agreed on. Token expiry and ID timestamps are
+//! therefore consistent across nodes, and a jump of the system clock does not disconnect clients.
 
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -11,23 +11,27 @@ use time::OffsetDateTime;
 use time::format_description::well_known::Rfc3339;
 use uuid::{NoContext, Timestamp, Uuid};
 
-/// What the nodes agreed on, and when.
+/// The cluster time in Unix milliseconds, and the instant at which it was measured.
 type ClockAnchor = Option<(Millis, Instant)>;
 
 static ANCHOR: RwLock<ClockAnchor> = RwLock::new(None);
 
-/// Goes on from this time; see [`cluster::shards::Shards::cluster_time`].
+/// Sets the cluster time from which [`now_ms`] extrapolates. `None` selects the system clock.
+///
+/// The value comes from [`cluster::shards::Shards::cluster_time`].
 pub fn agreed(time: ClockAnchor) {
     *ANCHOR.write() = time;
 }
 
-/// Unix milliseconds; 0 on a host whose clock stands before 1970.
+/// Returns the current time in milliseconds since the Unix epoch.
+///
+/// Uses the cluster time if it is known. Otherwise uses the system clock, and returns 0 if that is set before 1970.
 pub fn now_ms() -> Millis {
     let plain = || SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, millis);
     extrapolate(*ANCHOR.read(), Instant::now()).unwrap_or_else(plain)
 }
 
-/// By RFC 3339, in UTC. What is no date stays a number.
+/// Formats Unix milliseconds as an RFC 3339 timestamp in UTC. An out-of-range value is formatted as a plain number.
 pub fn written(at_ms: Millis) -> String {
     let at = OffsetDateTime::from_unix_timestamp_nanos(i128::from(at_ms) * 1_000_000).ok();
     let text = at.and_then(|at| at.format(&Rfc3339).ok());
@@ -42,7 +46,7 @@ fn millis(duration: Duration) -> Millis {
     Millis::try_from(duration.as_millis()).unwrap_or(Millis::MAX)
 }
 
-/// A number for something new, dated by this clock (UUIDv7).
+/// Generates a unique ID, as a UUIDv7 with the timestamp of [`now_ms`].
 pub fn new_id() -> u128 {
     dated(now_ms())
 }
@@ -57,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_goes_on_from_what_was_agreed() {
+    fn time_is_extrapolated_from_the_anchor() {
         let at = Instant::now();
         assert_eq!(extrapolate(None, at), None);
         assert_eq!(
@@ -68,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn ids_carry_their_date() {
+    fn ids_contain_their_timestamp() {
         let id = dated(1_795_233_600_123);
         assert_eq!(id >> 80, 1_795_233_600_123);
         assert_eq!((id >> 76) & 0xf, 7);

@@ -1,9 +1,8 @@
-//! Configuration of a node: one TOML file, with environment variables over it.
+//! Node configuration, read from one TOML file and overridden by environment variables.
 //!
-//! Each setting is declared once, with its doc, kind and default, in [`settings`]; the file that `kaiwa config default`
-//! prints, the reference in `docs/reference/configuration.md` and the reading itself all come from that table. `[cluster]` is what
-//! all nodes of a cluster must share; the rest is the node's own. A mistake never hides another: all are reported at
-//! once, each with what was given, where, and what would be right.
+//! Each setting is declared once in [`settings`], with its type, default and description. That table drives the parser,
+//! the output of `kaiwa config default` and `docs/reference/configuration.md`. Validation reports all errors at once,
+//! each with its location and a suggested fix.
 
 pub mod kinds;
 pub mod reference;
@@ -26,88 +25,92 @@ use tracing_subscriber::EnvFilter;
 
 use self::settings::{SECTIONS, SETTINGS, Setting};
 
-/// What all nodes of a cluster share.
+/// The `[cluster]` settings, which must be the same on all nodes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClusterSettings {
-    /// Times of the Raft protocol.
+    /// The Raft heartbeat interval and election timeouts.
     pub raft: RaftTimeouts,
-    /// A snapshot after so many entries.
+    /// The number of log entries between snapshots of a shard.
     pub snapshot_entries: u64,
-    /// Entries kept behind a snapshot.
+    /// The number of log entries retained before the second newest snapshot, for lagging followers.
     pub retained_log_entries: u64,
-    /// Shards beside the directory, used once, when the cluster is made and nobody says how many it is to have.
+    /// The default number of tenant shards, excluding the metadata shard. It is used only when the cluster is
+    /// initialized.
     pub shard_count: u32,
-    /// A version that all nodes read is switched on after so long, seconds; 0: by an operator.
+    /// The seconds after which an upgrade that all nodes support is finalized automatically. 0 leaves this to an
+    /// operator.
     pub auto_upgrade_after_s: u64,
-    /// Between two comparisons of whole states, seconds; 0: none.
+    /// The seconds between comparisons of the full state of a shard's replicas. 0 disables them.
     pub consistency_check_interval_s: u64,
-    /// See [`cluster::config::Config::erasure_deadline`]; 0: some day.
+    /// The seconds within which erased data is removed from logs and snapshots. 0 means no deadline. See
+    /// [`cluster::config::Config::erasure_deadline`].
     pub erasure_deadline_s: u64,
-    /// What a node held that is silent for so long is held by others, seconds.
+    /// The seconds for which a node must be unreachable before its replicas are recreated on other nodes.
     pub replace_after_s: u64,
 }
 
-/// The certificate that clients are shown, and its key (PEM).
+/// The PEM files with which a node serves HTTPS to clients.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HttpsFiles {
-    /// The certificate itself comes first, then those that vouch for it.
+    /// The path of the certificate chain, which starts with the server's own certificate.
     pub certificate: PathBuf,
-    /// Its key.
+    /// The path of the certificate's private key.
     pub key: PathBuf,
 }
 
-/// What is one node's own.
+/// The `[node]` settings, which are specific to one node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeSettings {
-    /// The node's number.
+    /// The node's ID, which is unique in the cluster and never reused.
     pub id: NodeId,
-    /// Folder for logs, snapshots and rows.
+    /// The directory for Raft logs, snapshots and the key-value store.
     pub data_dir: PathBuf,
-    /// Where the links of other nodes are accepted.
+    /// The address on which the node accepts connections from other nodes.
     pub cluster_listen: SocketAddr,
-    /// What other nodes connect to.
+    /// The address that other nodes use to connect to this node.
     pub cluster_advertise: PeerAddress,
-    /// What fails together with this node, by name; empty: nothing in particular.
+    /// The node's failure domain, such as a data center or rack. Empty if not set.
     pub zone: String,
-    /// Where to look for other nodes, beside what the cluster knows.
+    /// Addresses of other nodes to try in addition to those stored in the cluster, by node ID.
     pub cluster_peers: BTreeMap<NodeId, PeerAddress>,
-    /// Where clients are accepted: REST, WebSocket, pages.
+    /// The address on which the node serves the REST API, WebSockets and web pages.
     pub api_listen: SocketAddr,
-    /// Where a mail server brings mail, by LMTP.
+    /// The address on which the node accepts email over LMTP, or `None` to disable LMTP.
     pub lmtp_listen: Option<SocketAddr>,
-    /// Public URL of the API, without a slash at the end; told to clients and to other nodes.
+    /// The public URL of the node's API, without a trailing slash. It is announced to clients and other nodes.
     pub api_advertise: String,
-    /// `None`: clients are spoken to without TLS, or a proxy in front has it.
+    /// The certificate and key for HTTPS, or `None` to serve plain HTTP, for example behind a proxy that terminates
+    /// TLS.
     pub api_https: Option<HttpsFiles>,
-    /// Proxies in front, whose word is believed on where clients come from.
+    /// The networks of the reverse proxies whose `X-Forwarded-For` header is trusted.
     pub trusted_proxies: Vec<IpNet>,
-    /// Where administration is accepted: admin REST, metrics, health.
+    /// The address on which the node serves the admin API, metrics and health checks.
     pub admin_listen: SocketAddr,
-    /// Longest time of a drain, seconds.
+    /// The maximum time that a stopping node spends draining, in seconds.
     pub drain_timeout_s: u64,
 }
 
-/// Who may call the API, and how it is told.
+/// The `[auth]` settings, which control how API callers are authenticated.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AuthSettings {
-    /// Keys of the admin API.
+    /// The API keys that grant access to the admin API.
     pub admin_keys: Vec<AdminKey>,
-    /// The `aud` that tokens must name.
+    /// The `aud` claim that every token must have.
     pub audience: String,
-    /// The `iss` that tokens may name; empty: any, or none.
+    /// The accepted values of a token's `iss` claim. If empty, the claim is not checked.
     pub issuers: Vec<String>,
-    /// Leeway on `exp` and `nbf`, seconds.
+    /// The clock skew tolerated when checking a token's `exp` and `nbf` claims, in seconds.
     pub leeway_s: u64,
-    /// Origins of pages that may open a WebSocket, beside the node's own; `*` for any.
+    /// The web origins that may call the API and open WebSockets, in addition to the nodes' own. `*` allows any origin.
     pub allowed_origins: Vec<String>,
 }
 
-/// A key of the admin API. Its `Debug` does not show the key.
+/// A named key for the admin API. Its `Debug` output redacts the secret.
 #[derive(Clone, PartialEq, Eq)]
 pub struct AdminKey {
-    /// Who uses it; the name in audit and in commands.
+    /// The name that identifies the key's user in commands and in the audit log.
     pub name: String,
-    /// The secret.
+    /// The secret that the administrator presents to authenticate.
     pub key: String,
 }
 
@@ -120,34 +123,34 @@ impl fmt::Debug for AdminKey {
     }
 }
 
-/// Limits of the edge.
+/// The `[limits]` settings, which bound client connections, request rates and buffers on one node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LimitSettings {
-    /// Client connections in all.
+    /// The maximum number of client connections, both HTTP and WebSocket.
     pub connections: u64,
-    /// Client connections from one address; 0: no limit of their own.
+    /// The maximum number of client connections from one IP address. 0 disables this limit.
     pub connections_per_address: u64,
-    /// Connections to the admin listener.
+    /// The maximum number of connections to the admin listener.
     pub admin_connections: u64,
-    /// WebSocket connections of one principal.
+    /// The maximum number of WebSocket connections per customer or agent.
     pub connections_per_principal: u64,
-    /// Requests and commands of one principal, per second.
+    /// The sustained number of requests and commands allowed per second for each customer or agent.
     pub rate_per_principal: u64,
-    /// How many of them may come at once.
+    /// The number of requests and commands that one customer or agent may send in a burst.
     pub burst_per_principal: u64,
-    /// Deadline of a handshake, milliseconds.
+    /// The timeout for receiving a request's headers or a WebSocket's `hello`, in milliseconds.
     pub handshake_timeout_ms: u64,
-    /// A connection that says nothing for so long is closed, milliseconds.
+    /// The time after which an idle connection is closed, in milliseconds.
     pub idle_timeout_ms: u64,
-    /// Deadline of one write to a socket, milliseconds.
+    /// The timeout for one write to a client's socket, in milliseconds.
     pub write_timeout_ms: u64,
-    /// Bytes that may wait for one socket.
+    /// The maximum number of outgoing bytes buffered for one WebSocket.
     pub max_buffered_socket_bytes: u64,
-    /// Bytes of HTTP answers that may wait for their readers, in all.
+    /// The maximum number of HTTP response bytes buffered for all clients together.
     pub max_buffered_response_bytes: u64,
 }
 
-/// A text that is not shown, by its `Debug` neither.
+/// A secret string whose `Debug` output is redacted.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Secret(pub String);
 
@@ -157,90 +160,90 @@ impl fmt::Debug for Secret {
     }
 }
 
-/// What becomes of files that people send.
+/// The `[files]` settings, which control the storage and virus scanning of attachments.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FileSettings {
-    /// `bucket` or `bucket/prefix` of an S3 compatible store; `None`: they are kept in the cluster.
+    /// The S3 location for attachments, as `bucket` or `bucket/prefix`. If `None`, they are stored in the cluster.
     pub bucket: Option<String>,
-    /// Where the store is, unless it is Amazon's.
+    /// The endpoint of the S3-compatible object store, or `None` for Amazon S3.
     pub endpoint_url: Option<String>,
-    /// The store's region.
+    /// The object store's region, such as `us-east-1`.
     pub region: String,
-    /// Who we are there.
+    /// The access key ID for the object store. Required if `bucket` is set.
     pub access_key: Option<String>,
-    /// What proves it.
+    /// The secret access key for the object store. Required if `bucket` is set.
     pub secret_key: Option<Secret>,
-    /// A host and a port, or the path of a socket; `None`: nothing is scanned.
+    /// The address of the clamd virus scanner, as `host:port` or a Unix socket path. `None` disables scanning.
     pub clamd: Option<String>,
-    /// Files are taken while it does not answer.
+    /// Whether files are accepted without a scan while clamd is unavailable.
     pub clamd_fail_open: bool,
 }
 
-/// How the log of the process is written.
+/// The `[log]` settings, which control the process's log output.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogSettings {
-    /// Levels per module, in the syntax of tracing's `EnvFilter`.
+    /// The log levels per module, in the syntax of `tracing_subscriber`'s `EnvFilter`.
     pub filter: String,
-    /// How.
+    /// The output format: plain text or JSON.
     pub format: LogFormat,
 }
 
-/// Where traces go.
+/// The `[tracing]` settings, which control the export of OpenTelemetry traces.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TracingSettings {
-    /// The collector; `None`: nothing is recorded.
+    /// The base URL of the OTLP/HTTP collector, or `None` to disable tracing.
     pub otlp_url: Option<String>,
-    /// Of so many messages one is recorded.
+    /// The sampling interval: one in this many messages is traced.
     pub sample_one_in: u64,
 }
 
-/// Format of log lines.
+/// The output format of log lines.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LogFormat {
-    /// For people.
+    /// Human-readable plain text.
     Text,
     /// One JSON object per line.
     Json,
 }
 
-/// The whole configuration of a node.
+/// The complete, validated configuration of a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NodeConfig {
-    /// `[cluster]`: all nodes share it.
+    /// The settings that must be the same on all nodes.
     pub cluster: ClusterSettings,
-    /// `[node]`.
+    /// The node's ID, data directory and addresses.
     pub node: NodeSettings,
-    /// `[tls]`; `None` only where `insecure_plaintext = true` was written.
+    /// The files for mutual TLS between nodes, or `None` if `insecure_plaintext = true` is set.
     pub tls: Option<TlsFiles>,
-    /// `[auth]`.
+    /// The settings for authenticating tokens and admin keys.
     pub auth: AuthSettings,
-    /// `[limits]`.
+    /// The limits on client connections, request rates and buffers.
     pub limits: LimitSettings,
-    /// `[files]`.
+    /// The settings for storing and scanning attachments.
     pub files: FileSettings,
-    /// `[log]`.
+    /// The log filter and output format.
     pub log: LogSettings,
-    /// `[tracing]`.
+    /// The settings for exporting OpenTelemetry traces.
     pub tracing: TracingSettings,
-    /// Every setting as it was given, as TOML; secrets are left out.
+    /// The configured or default value of each setting in TOML syntax, by `section.key`. Secrets are redacted.
     pub given: BTreeMap<String, String>,
 }
 
-/// Everything that is wrong with a configuration.
+/// All errors found in a node's configuration.
 #[derive(Clone, Debug)]
 pub struct ConfigErrors {
-    /// The file, or what stands for it.
+    /// The name of the configuration's source, usually its file path.
     pub source: String,
-    /// Every mistake.
+    /// The errors, sorted by location.
     pub mistakes: Vec<InputError>,
 }
 
 impl fmt::Display for ConfigErrors {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let noun = if self.mistakes.len() == 1 {
-            "mistake"
+            "configuration error"
         } else {
-            "mistakes"
+            "configuration errors"
         };
         write!(f, "{}: {} {noun}", self.source, self.mistakes.len())?;
         self.mistakes.iter().try_for_each(|mistake| write!(f, "\n  {mistake}"))
@@ -250,14 +253,22 @@ impl fmt::Display for ConfigErrors {
 impl std::error::Error for ConfigErrors {}
 
 impl NodeConfig {
-    /// Reads `path`, with the environment of this process over it.
+    /// Loads the configuration file at `path` and applies overrides from the process's environment variables.
+    ///
+    /// # Errors
+    /// Fails if the file cannot be read or the configuration is invalid. The error lists every problem found.
     pub fn load(path: &Path) -> Result<Self, ConfigErrors> {
         let source = path.display().to_string();
         match std::fs::read_to_string(path) {
             Ok(text) => Self::parse(&source, &text, std::env::vars()),
             Err(error) => {
                 let mut mistakes = InputErrors::default();
-                mistakes.add(InputLocation::File, "", format!("cannot be read: {error}"), "");
+                mistakes.add(
+                    InputLocation::File,
+                    "",
+                    format!("failed to read the configuration: {error}"),
+                    "",
+                );
                 Err(ConfigErrors {
                     source,
                     mistakes: mistakes.into_sorted(),
@@ -266,7 +277,12 @@ impl NodeConfig {
         }
     }
 
-    /// Reads `text`, with `environment` over it. `source` names the text in errors.
+    /// Parses the TOML in `text` and applies overrides from the variables in `environment`. `source` names the input in
+    /// error messages.
+    ///
+    /// # Errors
+    /// Fails if the TOML is malformed, or if any setting is unknown, missing, invalid or in conflict with another. The
+    /// error lists every problem found.
     pub fn parse(
         source: &str,
         text: &str,
@@ -288,7 +304,7 @@ impl NodeConfig {
         }
     }
 
-    /// What the cluster layer needs of it.
+    /// Returns the configuration for the `cluster` crate, which handles replication and storage.
     pub fn to_cluster_config(&self) -> cluster::config::Config {
         let unless_0 = |seconds| (seconds > 0).then(|| Duration::from_secs(seconds));
         cluster::config::Config {
@@ -310,33 +326,33 @@ impl NodeConfig {
     }
 }
 
-/// A configuration while it is read: defaults first, then the file, then the environment.
+/// A configuration that is being assembled from the defaults, then the file, then the environment.
 pub struct Draft<'a> {
-    /// Being filled.
+    /// The settings that have been read so far.
     pub config: NodeConfig,
-    /// `[tls]` as written.
+    /// The `[tls]` section, before validation.
     pub tls: TlsDraft,
-    /// `cluster_advertise` as written.
+    /// The value of `node.cluster_advertise`, if it was set explicitly.
     pub cluster_advertise: Option<PeerAddress>,
-    /// `api_advertise` as written.
+    /// The value of `node.api_advertise`, if it was set explicitly.
     pub api_advertise: Option<String>,
-    /// `api_tls_cert_file` and `api_tls_key_file` as written.
+    /// The values of `node.api_tls_cert_file` and `node.api_tls_key_file`, in that order, if they were set.
     pub api_https: (Option<PathBuf>, Option<PathBuf>),
-    /// Variables, for `key_env`.
+    /// The environment variables as `(name, value)` pairs, for overrides and for resolving `key_env`.
     pub environment: &'a [(String, String)],
     given: Vec<(&'static Setting, InputLocation)>,
 }
 
-/// `[tls]` as written.
+/// The `[tls]` section of the configuration, before validation.
 #[derive(Clone, Debug, Default)]
 pub struct TlsDraft {
-    /// Authority.
+    /// The path of the cluster's CA certificate (`tls.ca_file`).
     pub authority: Option<PathBuf>,
-    /// Certificate.
+    /// The path of the node's certificate (`tls.cert_file`).
     pub certificate: Option<PathBuf>,
-    /// Key.
+    /// The path of the node's private key (`tls.key_file`).
     pub key: Option<PathBuf>,
-    /// Said in as many words.
+    /// Whether TLS between nodes was explicitly disabled.
     pub insecure_plaintext: bool,
 }
 
@@ -353,7 +369,7 @@ impl<'a> Draft<'a> {
         };
         for setting in SETTINGS {
             if let Some(value) = toml_input::parse_value(setting.default) {
-                // A test reads every default by this very path, so none of them can be refused here.
+                // A test verifies that every default is valid.
                 let _ = (setting.kind).read(&value, &mut draft);
                 draft.config.given.insert(setting.path(), setting.default.to_owned());
             }
@@ -417,7 +433,7 @@ impl<'a> Draft<'a> {
                 None => mistakes.add(
                     place,
                     &format!("{section}.{key}"),
-                    "names no setting",
+                    "unknown setting",
                     settings::suggest(&section, &key),
                 ),
             }
@@ -432,7 +448,7 @@ impl<'a> Draft<'a> {
         }
     }
 
-    /// Where a setting was written last.
+    /// Returns the location of the value that takes effect for the setting `path`.
     fn place_of(&self, path: &str) -> InputLocation {
         let last = self.given.iter().rev().find(|(setting, _)| setting.path() == path);
         last.map_or(InputLocation::File, |(_, place)| place.clone())
@@ -441,7 +457,7 @@ impl<'a> Draft<'a> {
     fn finish(mut self, mistakes: &mut InputErrors) -> Option<NodeConfig> {
         for setting in SETTINGS.iter().filter(|setting| setting.needed) {
             if !self.given.iter().any(|(given, _)| given.path() == setting.path()) {
-                let right = format!("needed: {}", setting.kind.expected());
+                let right = format!("this setting is required and must be {}", setting.kind.expected());
                 mistakes.add(InputLocation::File, &setting.path(), "missing", right);
             }
         }
@@ -464,7 +480,7 @@ impl<'a> Draft<'a> {
                     InputLocation::File,
                     missing,
                     "missing",
-                    "a certificate and its key go together",
+                    "HTTPS requires both the certificate and its private key",
                 );
                 None
             }
@@ -485,7 +501,7 @@ impl<'a> Draft<'a> {
             mistakes.add(place, "node.cluster_advertise", wrong, right);
         }
         if self.api_advertise.is_none() && (node.api_listen.ip().is_unspecified() || node.api_listen.port() == 0) {
-            let wrong = format!("clients cannot be sent to {}", node.api_listen);
+            let wrong = format!("clients cannot connect to {}", node.api_listen);
             let right = "set `node.api_advertise` to the URL that clients use";
             mistakes.add(self.place_of("node.api_listen"), "node.api_advertise", wrong, right);
         }
@@ -499,8 +515,8 @@ impl<'a> Draft<'a> {
                 .iter()
                 .find(|(_, other)| other == address && address.port() != 0);
             if let Some((other, _)) = same {
-                let wrong = format!("{address} is taken by `{other}`");
-                mistakes.add(self.place_of(path), path, wrong, "each needs a port of its own");
+                let wrong = format!("{address} is already used by `{other}`");
+                mistakes.add(self.place_of(path), path, wrong, "give each listener its own port");
             }
         }
     }
@@ -512,10 +528,10 @@ impl<'a> Draft<'a> {
                 self.place_of("cluster.election_min_ms"),
                 "cluster.election_min_ms",
                 format!(
-                    "{} ms, with a heartbeat of {} ms",
+                    "{} ms is too short for a heartbeat interval of {} ms",
                     raft.election_min_ms, raft.heartbeat_ms
                 ),
-                "at least two heartbeats must fit, better three",
+                "set it to at least twice `heartbeat_ms`, preferably three times",
             );
         }
         if raft.election_max_ms <= raft.election_min_ms {
@@ -523,22 +539,22 @@ impl<'a> Draft<'a> {
                 self.place_of("cluster.election_max_ms"),
                 "cluster.election_max_ms",
                 format!(
-                    "{} ms is not above `election_min_ms`, {} ms",
+                    "{} ms is not greater than `election_min_ms` ({} ms)",
                     raft.election_max_ms, raft.election_min_ms
                 ),
-                "nodes draw between the two, so there must be room",
+                "increase it, because nodes choose a random timeout between the two values",
             );
         }
     }
 
-    /// Browsers send scheme, host and port: anything else would never be met.
+    /// Rejects origins that could never match, because browsers send only the scheme, host and port.
     fn finish_origins(&self, mistakes: &mut InputErrors) {
         for origin in &self.config.auth.allowed_origins {
             let host = origin.split_once("://").map(|(_, host)| host);
             if origin != "*" && host.is_none_or(|host| host.is_empty() || host.contains(['/', '?', '#'])) {
                 let path = "auth.allowed_origins";
                 let right =
-                    "write it as browsers do, `https://shop.example` or `http://127.0.0.1:8080`, or `*` for any";
+                    "use only a scheme, host and optional port, such as `https://shop.example`, or `*` for any origin";
                 mistakes.add(self.place_of(path), path, format!("`{origin}` is not an origin"), right);
             }
         }
@@ -551,15 +567,25 @@ impl<'a> Draft<'a> {
             ("files.secret_key", files.secret_key.is_some()),
         ];
         for (path, _) in keys.iter().filter(|(_, given)| files.bucket.is_some() && !given) {
-            mistakes.add(InputLocation::File, path, "missing", "a store lets nobody in without");
+            mistakes.add(
+                InputLocation::File,
+                path,
+                "missing",
+                "this setting is required when `files.bucket` is set",
+            );
         }
         let has_port = |at: &String| at.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok());
         if let Some(clamd) = files.clamd.as_ref().filter(|at| !at.starts_with('/') && !has_port(at)) {
             let (path, right) = (
                 "files.clamd",
-                "write \"127.0.0.1:3310\", or the whole path of its socket",
+                "use a host and port, such as \"127.0.0.1:3310\", or the absolute path of a Unix socket",
             );
-            mistakes.add(self.place_of(path), path, format!("clamd is not at `{clamd}`"), right);
+            mistakes.add(
+                self.place_of(path),
+                path,
+                format!("`{clamd}` is not a valid clamd address"),
+                right,
+            );
         }
     }
 
@@ -576,14 +602,15 @@ impl<'a> Draft<'a> {
                 mistakes.add(
                     self.place_of("tls.insecure_plaintext"),
                     "tls.insecure_plaintext",
-                    "links cannot be both plaintext and secured by certificates",
-                    "remove it, or the files",
+                    "plaintext mode conflicts with the configured TLS files",
+                    "remove either this setting or the file settings",
                 );
             }
             return;
         }
         for (key, _) in files.iter().filter(|(_, file)| file.is_none()) {
-            let right = "make the files with `kaiwa cluster certs`, or write `insecure_plaintext = true` to do without";
+            let right =
+                "create the files with `kaiwa cluster certs`, or set `insecure_plaintext = true` to disable TLS";
             mistakes.add(InputLocation::File, &format!("tls.{key}"), "missing", right);
         }
         if let TlsDraft {
@@ -602,16 +629,19 @@ impl<'a> Draft<'a> {
     }
 }
 
-/// Checks a filter; the error says what is wrong with which part.
+/// Validates a log filter, such as `info,gateway::websocket=debug`.
+///
+/// # Errors
+/// Returns a message if the filter has invalid syntax or an unknown log level.
 pub fn check_filter(filter: &str) -> Result<(), String> {
     const LEVELS: [&str; 6] = ["off", "error", "warn", "info", "debug", "trace"];
     for part in filter.split(',').map(str::trim).filter(|part| !part.is_empty()) {
-        // `EnvFilter` takes a lone word as a module; a misspelt level must not pass as one.
+        // `EnvFilter` treats an unknown bare word as a module name, which would hide a misspelled level.
         let level = part.rsplit_once('=').map_or(part, |(_, level)| level);
         let lone_module = !part.contains('=') && part.contains("::");
         if !lone_module && !LEVELS.contains(&level.to_lowercase().as_str()) {
             return Err(format!(
-                "{level:?} is not a level (off, error, warn, info, debug, trace)"
+                "{level:?} is not a log level (off, error, warn, info, debug, trace)"
             ));
         }
     }

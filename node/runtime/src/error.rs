@@ -1,53 +1,55 @@
-//! What can go wrong with a call, as clients are told it: one enum, stable codes, an HTTP status each.
+//! The errors of commands and queries, each with a stable code and an HTTP status for clients.
 
 use routing::ids::Millis;
 use routing::rejection::Rejection;
 
 use crate::clock::written;
 
-/// Why a command or a query gave no result.
+/// The reason why a command or query failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, serde::Serialize, serde::Deserialize)]
 pub enum EngineError {
-    /// The state refused it; nothing changed.
+    /// The state machine rejected the request, which had no effect.
     #[error("{}", describe(.0))]
     Rejected(Rejection),
-    /// No such tenant.
+    /// The tenant does not exist.
     #[error("there is no such tenant")]
     UnknownTenant,
-    /// The shard has no leader within the deadline; nothing was done.
+    /// The shard had no leader before the deadline. The request had no effect.
     #[error("the shard has no leader at the moment; try again")]
     NoLeader,
-    /// Too much waits; nothing was done.
-    #[error("too many commands wait; try again in {retry_after_ms} ms")]
+    /// Too many commands are queued. The request had no effect.
+    #[error("the cluster is overloaded; try again in {retry_after_ms} ms")]
     Overloaded {
-        /// When to try again.
+        /// The suggested delay before retrying, in milliseconds.
         retry_after_ms: u64,
     },
-    /// The deadline passed after the command went out: it may or may not have been done. Try again with the same key.
-    #[error("the outcome is unknown: repeat it with the same idempotency key")]
+    /// The command timed out after it was sent, so it may or may not have been applied. Retry it with the same
+    /// idempotency key.
+    #[error("the outcome of the command is unknown; retry it with the same idempotency key")]
     OutcomeUnknown,
-    /// This node stops.
+    /// The node is shutting down.
     #[error("this node is stopping")]
     Stopping,
-    /// A fault of ours.
+    /// An unexpected server error. Contains a description for the log.
     #[error("internal error: {0}")]
     Internal(String),
-    /// The disks of all nodes that could lead are nearly full; nothing was done. Reads go on.
-    #[error("there is no room on the disks of the cluster: try again later")]
+    /// The disks of all nodes that could lead the shard are nearly full. The command had no effect, and reads still
+    /// work.
+    #[error("the cluster is out of disk space; try again later")]
     DiskFull,
-    /// It came with a version that is not on yet; nothing was done.
+    /// The command requires a log version that the cluster has not enabled yet. It had no effect.
     #[error(
-        "this needs version {needs}, and version {on} is on: `kaiwa cluster upgrade` switches it on once every node runs a build that reads it"
+        "this feature requires version {needs}, but the cluster is at version {on}; upgrade all nodes, then run `kaiwa cluster upgrade`"
     )]
     NotSwitchedOn {
-        /// The version.
+        /// The log version that the command requires.
         needs: u16,
-        /// What is on.
+        /// The log version that is currently enabled.
         on: u16,
     },
 }
 
-/// The state knows no dates.
+/// Formats a rejection with readable dates, which the state machine cannot produce itself.
 fn describe(why: &Rejection) -> String {
     let date = |at_ms: Millis| written(at_ms / 1000 * 1000);
     match why {
@@ -61,7 +63,7 @@ fn describe(why: &Rejection) -> String {
 }
 
 impl EngineError {
-    /// Stable code for clients.
+    /// Returns the stable, machine-readable error code that clients receive, such as `no_leader`.
     pub fn code(&self) -> &'static str {
         match self {
             Self::Rejected(why) => why.code(),
@@ -76,7 +78,7 @@ impl EngineError {
         }
     }
 
-    /// HTTP status for clients.
+    /// Returns the HTTP status code with which the error is reported to clients.
     pub fn status(&self) -> u16 {
         match self {
             Self::Rejected(why) => match why {
@@ -110,7 +112,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn people_are_told_dates() {
+    fn rejection_messages_contain_readable_dates() {
         let queue = QueueId(1);
         let said = |opens_ms| EngineError::Rejected(Rejection::QueueClosed { queue, opens_ms }).to_string();
         let opens = "the queue is closed: it opens at 2026-12-20T09:00:00Z";

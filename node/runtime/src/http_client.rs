@@ -1,4 +1,4 @@
-//! Calls of other people's services, as resources describe them: where to, with which headers, and what they are told.
+//! HTTP requests to external services, built from the URL, header and body expressions in a tenant's resources.
 
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
@@ -10,17 +10,17 @@ use policy::resources::RequestEncoding;
 use reqwest::{Client, RequestBuilder, Response, header, redirect};
 use serde_json::{Value, json};
 
-/// Services answer within seconds; what comes later is not waited for.
+/// The timeout for a whole request, including the response body.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(15);
-/// Until then nothing has left, and it may be tried again.
+/// The timeout for connecting. A request that fails at this stage was not sent and is safe to retry.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-/// Of an answer: more is not what was asked for.
+/// The maximum size of a response body.
 const RESPONSE_MAX_BYTES: usize = 1024 * 1024;
-/// In addresses, all but these is written as `%20` (RFC 3986, 2.3).
+/// The characters to percent-encode in URLs: all except the unreserved ones (RFC 3986, section 2.3).
 const IN_ADDRESSES: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
-/// What expressions know that people have written: in an address it stands as `for_address` has it.
+/// The variables that contain user input and are therefore percent-encoded in URLs.
 const BY_PEOPLE: [&str; 6] = ["to", "text", "customer", "agent", "attributes", "trusted"];
-/// No service is left alone for longer, whatever it asks for.
+/// The cap on a service's `Retry-After` header, in seconds.
 const RETRY_AFTER_MAX_S: u64 = 3_600;
 
 static HTTP: LazyLock<Result<Client, reqwest::Error>> = LazyLock::new(|| {
@@ -28,20 +28,22 @@ static HTTP: LazyLock<Result<Client, reqwest::Error>> = LazyLock::new(|| {
         .timeout(RESPONSE_TIMEOUT)
         .connect_timeout(CONNECT_TIMEOUT)
         .user_agent(concat!("kaiwa/", env!("CARGO_PKG_VERSION")));
-    // Tokens are for one place, and for nobody else.
+    // Following a redirect could leak credentials to another host.
     client.redirect(redirect::Policy::none()).build()
 });
 
+/// Returns the shared HTTP client for external services. It has a 15-second timeout and does not follow redirects.
+///
 /// # Errors
-/// None can be made here: in words.
+/// Returns a message if the client could not be initialized.
 pub fn client() -> Result<&'static Client, String> {
     HTTP.as_ref().map_err(ToString::to_string)
 }
 
-/// What it is told.
+/// The variables available to a request's expressions, as `(name, value)` pairs.
 pub type TemplateVars<'a> = [(&'a str, &'a Value)];
 
-/// A call, ready to be made.
+/// A compiled template for an HTTP request, whose URL, headers and body are expressions.
 pub struct Request {
     url: Mapping,
     headers: Vec<(String, Mapping)>,
@@ -53,9 +55,10 @@ pub struct Request {
 pub struct HttpResponse {
     /// The HTTP status code.
     pub status: u16,
-    /// How long it asks to be left alone, in milliseconds.
+    /// The delay from the `Retry-After` header in milliseconds, capped at one hour. It is 0 unless the header holds a
+    /// number of seconds.
     pub retry_after_ms: u64,
-    /// JSON, or a text.
+    /// The response body, parsed as JSON if possible and otherwise as a string.
     pub said: Value,
 }
 
@@ -77,14 +80,21 @@ impl RequestError {
     }
 }
 
-/// An expression, or what is wrong with it.
+/// Compiles the expression `text`, which may use the variables named in `over`.
+///
+/// # Errors
+/// Returns a message that quotes the expression if it is invalid.
 pub fn expression(text: &str, over: &[&str]) -> Result<Mapping, String> {
     Mapping::new(text, over).map_err(|error| format!("`{text}`: {error}"))
 }
 
 impl Request {
+    /// Compiles a request template from expressions that may use the variables named in `over`.
+    ///
+    /// A template without a `body` is sent as a GET request. Otherwise `how` selects the body's encoding.
+    ///
     /// # Errors
-    /// An expression is wrong: in words.
+    /// Returns a message if the URL, a header or the body is not a valid expression.
     pub fn new(
         (url, body): (&str, Option<&String>),
         headers: &BTreeMap<String, String>,
@@ -102,13 +112,18 @@ impl Request {
         })
     }
 
-    /// Whether what it says depends on this.
+    /// Returns whether the URL or body expression uses the variable `name`.
     pub fn uses(&self, name: &str) -> bool {
         let texts = self.body.iter().chain([&self.url]);
         texts.into_iter().any(|text| text.uses(name))
     }
 
-    /// Where it goes, if anywhere. What people write cannot change that.
+    /// Renders the request's URL with the variables in `over`, or returns `None` if the expression yields no value.
+    ///
+    /// User input is percent-encoded, so that it cannot redirect the request.
+    ///
+    /// # Errors
+    /// Returns a message if the expression fails, or if the URL's path contains a `.` or `..` segment.
     pub fn address(&self, over: &TemplateVars<'_>) -> Result<Option<String>, String> {
         let is_written = |name: &str| BY_PEOPLE.contains(&name) && self.url.uses(name);
         let written = over.iter().filter(|(name, _)| is_written(name));
@@ -116,17 +131,20 @@ impl Request {
         let others = over.iter().copied().filter(|(name, _)| !is_written(name));
         let all = others.chain(written.iter().map(|(name, value)| (*name, value)));
         let address = self.url.text(&all.collect::<Vec<_>>())?;
-        // No encoding helps against these: `%2e%2e` leads up, too.
+        // Encoding does not prevent path traversal, because `%2e%2e` is also treated as `..`.
         let path = address.as_deref().and_then(|whole| whole.split(['?', '#']).next());
         match path.is_some_and(|path| path.split('/').any(|part| matches!(part, "." | ".."))) {
-            true => Err("`.` and `..` are not taken as a part of an address".to_owned()),
+            true => Err("the URL's path must not contain `.` or `..` segments".to_owned()),
             false => Ok(address),
         }
     }
 
-    /// Where it goes, and what it says; `null`: nothing.
+    /// Renders the request's URL and body with the variables in `over`. The body is `null` if the template has none.
+    ///
+    /// # Errors
+    /// Returns a message if an expression fails, or if the URL is missing or invalid.
     pub fn made(&self, over: &TemplateVars<'_>) -> Result<(String, Value), String> {
-        let url = self.address(over)?.ok_or("it gives no address")?;
+        let url = self.address(over)?.ok_or("the URL expression returned no value")?;
         let body = self.body.as_ref().map_or(Ok(Value::Null), |body| body.of(over))?;
         Ok((url, body))
     }
@@ -134,10 +152,11 @@ impl Request {
     /// Renders the request with the variables in `over` and sends it.
     ///
     /// # Errors
-    /// The templates cannot be rendered, or no response arrives. An error status is a response.
+    /// Fails if the request cannot be rendered or sent, or if no response arrives. An HTTP error status is returned as
+    /// a normal response.
     pub async fn call(&self, over: &TemplateVars<'_>) -> Result<HttpResponse, RequestError> {
         let made = self.made(over);
-        let (url, body) = made.map_err(|why| RequestError::Invalid(format!("the resource: {why}")))?;
+        let (url, body) = made.map_err(|why| RequestError::Invalid(format!("failed to build the request: {why}")))?;
         let http = client().map_err(RequestError::NotSent)?;
         let fields = || -> Vec<(&str, String)> {
             let all = body.as_object().into_iter().flatten();
@@ -160,7 +179,7 @@ impl Request {
             .headers()
             .get(header::RETRY_AFTER)
             .and_then(|value| value.to_str().ok()?.parse::<u64>().ok());
-        // One that breaks off has been given all the same.
+        // The status is still valid if the body is truncated or too large.
         let text = read_limited(answer, RESPONSE_MAX_BYTES).await.unwrap_or_default();
         let text = String::from_utf8_lossy(&text);
         Ok(HttpResponse {
@@ -170,7 +189,7 @@ impl Request {
         })
     }
 
-    /// With those headers that can be made of what is told.
+    /// Adds the template's headers to `request`, skipping those whose expression fails or yields no value.
     pub fn with_headers(&self, request: RequestBuilder, over: &TemplateVars<'_>) -> RequestBuilder {
         self.headers
             .iter()
@@ -182,7 +201,7 @@ impl Request {
 }
 
 impl HttpResponse {
-    /// In words, for people.
+    /// Returns the status code and the first 200 characters of the body, for use in error messages.
     pub fn brief(&self) -> String {
         let said = match &self.said {
             Value::String(text) => text.clone(),
@@ -205,23 +224,26 @@ fn for_address(value: &Value) -> Value {
     }
 }
 
+/// Reads a response body of up to `most` bytes.
+///
 /// # Errors
-/// It has more bytes, or breaks off: in words.
+/// Returns a message if the body exceeds the limit or cannot be read completely.
 pub async fn read_limited(mut answer: Response, most: usize) -> Result<Vec<u8>, String> {
     let mut content = Vec::new();
     while let Some(more) = answer.chunk().await.map_err(|error| short(&error))? {
         content.extend_from_slice(&more);
         if content.len() > most {
-            return Err(format!("it has more than {most} bytes"));
+            return Err(format!("the response is larger than {most} bytes"));
         }
     }
     Ok(content)
 }
 
-/// In the words of the last cause: those before it name the URL, which may have a token in it.
+/// Returns the message of an HTTP error's root cause. The outer errors are omitted because they contain the URL, which
+/// may include a token.
 pub fn short(error: &reqwest::Error) -> String {
     if error.is_timeout() {
-        return format!("no answer within {} s", RESPONSE_TIMEOUT.as_secs());
+        return format!("no response within {} s", RESPONSE_TIMEOUT.as_secs());
     }
     let mut cause: &dyn std::error::Error = error;
     while let Some(source) = cause.source() {
@@ -235,7 +257,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_people_write_does_not_change_where_a_call_goes() {
+    fn user_input_cannot_redirect_a_request() {
         let url = "'https://shop.example/' + secrets.path + '?email=' + customer.email";
         let request = Request::new(
             (url, None),

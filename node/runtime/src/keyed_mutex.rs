@@ -1,4 +1,4 @@
-//! A lock for each key: who waits for one keeps nobody from another.
+//! Asynchronous locks that are independent for each key.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
@@ -35,7 +35,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn only_the_same_key_waits_and_keys_do_not_pile_up() {
+    async fn keys_lock_independently_and_unused_keys_are_removed() {
         let locks = KeyedMutex::new();
         let held = locks.lock(1).await;
         assert!(locks.lock(1).now_or_never().is_none() && locks.lock(2).now_or_never().is_some());

@@ -1,5 +1,24 @@
-//! Process-level services that know nothing of conversations: configuration, telemetry, errors, limits, caches, HTTP and S3
-//! clients, and supervised workers.
+//! Process-level infrastructure for a kaiwa node: configuration, logging, metrics, tracing, errors, limits, caches,
+//! HTTP and S3 clients, and supervised background workers.
+//!
+//! # Example
+//!
+//! Parse a node's configuration and override one setting with an environment variable:
+//!
+//! ```
+//! use runtime::config::NodeConfig;
+//!
+//! let file = "[node]\nid = 1\ndata_dir = './data'\n[tls]\ninsecure_plaintext = true\n";
+//! let environment = [("KAIWA_LIMITS__CONNECTIONS".to_owned(), "500".to_owned())];
+//!
+//! let config = NodeConfig::parse("node.toml", file, environment).unwrap();
+//! assert_eq!(config.limits.connections, 500);
+//! ```
+//!
+//! # Out of scope
+//!
+//! The crate holds no conversation state, makes no routing decisions and opens no listeners. The `engine` and `server`
+//! crates build those on top of it.
 
 pub mod cache;
 pub mod certificate;

@@ -1,157 +1,171 @@
-//! Every limit of this crate, on one page. Those of the replicated state are in [`routing::limits`].
+//! The fixed limits and timeouts of a node. The limits of the replicated state are in [`routing::limits`].
 
 use std::time::Duration;
 
 use protocol::limits::{FRAME_MAX_BYTES, FRAME_REST_MAX_BYTES};
 
-/// How far a gateway's clock may be from the log's when conversations of a period are looked for, in milliseconds.
+/// The tolerated skew between a gateway's clock and the log's, in milliseconds. Time ranges are widened by this much
+/// when conversations are looked up by the timestamp in their IDs.
 pub const GATEWAY_CLOCK_SKEW_MS: u64 = 300_000;
-/// One HTTP request body, in bytes.
+/// The default maximum size of an HTTP request body, in bytes.
 pub const REQUEST_MAX_BYTES: usize = FRAME_MAX_BYTES;
-/// The head of one HTTP request, in bytes.
+/// The maximum size of an HTTP request line and headers, in bytes.
 pub const HEAD_MAX_BYTES: usize = 64 << 10;
-/// Until a request's whole body is there, for each MiB of it that was begun: 280 kbit/s.
+/// The time allowed for receiving each MiB of a request body, rounded up. It corresponds to 280 kbit/s.
 pub const BODY_DEADLINE: Duration = Duration::from_secs(30);
-/// Connections beyond a limit that are told so at a time; more are closed without a word.
+/// The maximum number of over-limit connections that are sent an error response at the same time. Others are closed
+/// silently.
 pub const REJECTED_CONNECTIONS_MAX: usize = 64;
-/// A whole policy as JSON, in bytes; as a command it is smaller, and must fit into one.
+/// The maximum size of a tenant's routing policy as JSON, in bytes. Its smaller encoded form must also fit in one
+/// command.
 pub const POLICY_MAX_BYTES: usize = 2 << 20;
-/// Connections that have been made and not yet accepted; the system may allow fewer (`net.core.somaxconn`).
+/// The listen backlog of TCP connections waiting to be accepted. The system may cap it (`net.core.somaxconn`).
 pub const ACCEPT_QUEUE: u32 = 8_192;
-/// Things that wait to be written to one socket before it is cut off as a slow reader.
+/// The maximum number of updates queued for one socket before it is disconnected as a slow consumer.
 pub const PUSHES_PENDING_MAX: usize = 1_024;
-/// Conversations that one connection may follow.
+/// The maximum number of conversations that one WebSocket connection can follow.
 pub const FOLLOWED_MAX: usize = 256;
-/// Texts of one page, in bytes: with so much in it, it ends before its number of rows is reached.
+/// The amount of text, in bytes, at which a page of results ends even if its row limit has not been reached.
 pub const PAGE_TEXT_BYTES: usize = 256 << 10;
-/// Lines of one report.
+/// The maximum number of rows in a report.
 pub const REPORT_LINES_MAX: usize = 5_000;
-/// A wallboard is made anew after this; a little less than the second after which a page asks again.
+/// How long a wallboard is cached. It is slightly shorter than the dashboard's polling interval of one second.
 pub const WALLBOARD_CACHE_TTL: Duration = Duration::from_millis(900);
-/// Agents on a wallboard.
+/// The maximum number of agents listed on a wallboard.
 pub const WALLBOARD_AGENTS_MAX: usize = 5_000;
-/// Longest waits on a wallboard.
+/// The number of longest-waiting conversations listed on a wallboard.
 pub const WALLBOARD_LONGEST_WAITS: usize = 10;
-/// The day on which clocks are put back.
+/// The longest period of an intraday report, in hours. A day has 25 hours when daylight saving time ends.
 pub const DAY_HOURS_MAX: u64 = 25;
-/// Longest waits of a day.
+/// The number of longest waits listed in an intraday report.
 pub const DAY_LONGEST: usize = 50;
-/// Who was there when a period began is read from the changes of presence in so long before it.
+/// How far before a report's period presence changes are read to find each agent's initial presence, in milliseconds.
 pub const PRESENCES_BEFORE_MS: u64 = 31 * 86_400_000;
-/// A period that a node replays.
+/// The longest period of recorded traffic that a node replays, in hours.
 pub const REPLAY_HOURS_MAX: u64 = 32 * 24;
-/// Conversations in it.
+/// The maximum number of conversations in one replay of recorded traffic.
 pub const REPLAY_CONVERSATIONS_MAX: usize = 20_000;
-/// For all runs of one replay.
+/// The total time allowed for all simulation runs of one replay.
 pub const REPLAY_DEADLINE: Duration = Duration::from_secs(60);
-/// The period of a report of feedback.
+/// The longest period of a feedback report, in hours.
 pub const FEEDBACK_HOURS_MAX: u64 = 400 * 24;
-/// Answers in words that it has.
+/// The maximum number of free-text comments in a feedback report.
 pub const FEEDBACK_WORDS: usize = 200;
-/// For so long after the end of a conversation its surveys can be answered.
+/// How long a survey can be answered after its conversation ends, in milliseconds.
 pub const SURVEY_OPEN_MS: u64 = 30 * 86_400_000;
-/// For so long after it an order counts for it.
+/// How long after a conversation a customer's order is still attributed to it, in milliseconds.
 pub const ORDER_WINDOW_MS: u64 = 7 * 86_400_000;
-/// Orders that count for one conversation.
+/// The maximum number of customer orders attributed to one conversation.
 pub const ORDERS_MAX: usize = 20;
-/// Of a customer's conversations, so many of the newest are looked at for an order.
+/// The number of a customer's most recent conversations that are considered when attributing an order.
 pub const ORDER_CONVERSATIONS_MAX: usize = 20;
-/// What an order is worth, in any currency.
+/// The maximum monetary total of a customer's order, in any currency.
 pub const ORDER_TOTAL_MAX: f64 = 1e9;
-/// Rows that one report may look at.
+/// The maximum number of stored rows that one report may scan.
 pub const REPORT_ROWS_READ_MAX: usize = 500_000;
-/// Rows of a report that are read at a time.
+/// The number of stored rows that a report reads per batch.
 pub const REPORT_PAGE: usize = 1_000;
-/// Entries of one page of a transcript.
+/// The maximum number of entries on one page of a transcript.
 pub const ENTRIES_PAGE_MAX: usize = 500;
-/// Messages of a conversation that is exported at once, in bytes.
+/// The maximum total size of the messages in an exported conversation, in bytes.
 pub const EXPORT_MAX_BYTES: usize = 16 << 20;
-/// So long somebody of the staff may read on in a conversation, by way of one node, until that is noted again.
+/// The period in which a staff member's repeated views of a conversation through one node produce only one audit
+/// record.
 pub const ACCESS_LOG_DEDUP_WINDOW: Duration = Duration::from_secs(600);
-/// How long a client's command may take.
+/// The timeout for executing a client's command.
 pub const COMMAND_DEADLINE: Duration = Duration::from_secs(10);
-/// How long a query may take.
+/// The timeout for executing a query.
 pub const QUERY_DEADLINE: Duration = Duration::from_secs(10);
-/// A whole tenant as JSON, its agents included, in bytes; it is looked at, and never a command.
+/// The maximum size of a tenant's whole configuration as JSON, including its agents, in bytes. It is never submitted as
+/// one command.
 pub const TENANT_MAX_BYTES: usize = 16 << 20;
-/// Conversations of one queue that are looked at before a change that may strand them.
+/// The maximum number of waiting conversations per queue that are checked for whether a configuration change makes them
+/// unroutable.
 pub const UNROUTABLE_SCAN_MAX: usize = 10_000;
-/// Batches of events that wait for a shard's dispatcher; past it, listeners are told to read again.
+/// The maximum number of event batches queued for a shard's dispatcher. On overflow, subscribers must reload their
+/// state.
 pub const EVENTS_PENDING_MAX: usize = 4_096;
-/// Settings of one command as JSON, before they are deflated, in bytes.
+/// The maximum uncompressed size of the JSON settings in one command, in bytes.
 pub const JSON_COMMAND_MAX_BYTES: usize = 8 << 20;
-/// Settings on their way between nodes, before they are deflated, in bytes: those of as many agents as there may be.
+/// The maximum uncompressed size of a query reply that carries settings between nodes, in bytes. It fits the maximum
+/// number of agents.
 pub const REPLY_MAX_BYTES: usize = 128 << 20;
-/// Decisions of one queue manager that are proposed and not yet settled.
+/// The maximum number of routing decisions that one queue manager has proposed and is awaiting.
 pub const DECISIONS_IN_FLIGHT: usize = 256;
-/// Messages that wait for one actor before its way in says no.
+/// The capacity of an actor's mailbox. Further messages are rejected.
 pub const MAILBOX_MAX: usize = 4_096;
-/// A listening node that has been silent for so long has lost its connections.
+/// The time without a heartbeat after which a shard's leader assumes that a subscribed node has lost its client
+/// connections.
 pub const LISTENER_TIMEOUT: Duration = Duration::from_secs(3);
-/// Between the signs of life of a listening node.
+/// The interval at which a subscribed node sends heartbeats to a shard's leader.
 pub const LISTENER_HEARTBEAT: Duration = Duration::from_millis(750);
-/// What finds no room on any disk is worth asking again after so long, in milliseconds: room is made by people.
+/// The retry delay suggested after a `disk_full` error, in milliseconds. It is long because an operator must free
+/// space.
 pub const DISK_FULL_RETRY_MS: u64 = 5_000;
-/// Customers who left are told to a new leader for so long: the one before may have died before it noticed.
+/// How long a node remembers a customer's disconnect in order to report it to a new leader, in case the old one missed
+/// it.
 pub const RECENTLY_LEFT_TTL: Duration = Duration::from_secs(10);
-/// Those who left and are remembered, per shard; the oldest go first.
+/// The maximum number of recent customer disconnects remembered per shard. The oldest are evicted first.
 pub const RECENTLY_LEFT_MAX: usize = 16_384;
-/// A page that answers `ping`, and says nothing for so long, is gone. It is asked after a third of it.
+/// The idle timeout for web pages that answer `ping` frames. A ping is sent after a third of this time.
 pub const PAGE_IDLE_TIMEOUT: Duration = Duration::from_secs(12);
-/// Commands of one connection that are carried out or wait for one before them; past it the socket is not read.
+/// The maximum number of running or queued commands per connection. At the limit, the node stops reading from the
+/// socket.
 pub const COMMANDS_IN_FLIGHT_MAX: usize = 32;
-/// Entries that one read of a connection asks for.
+/// The number of transcript entries that a WebSocket connection fetches per read.
 pub const READ_PAGE: usize = 50;
-/// Reads of transcripts of one connection at a time.
+/// The maximum number of concurrent transcript reads per WebSocket connection.
 pub const READS_IN_FLIGHT_MAX: usize = 4;
-/// A connection reads on while less than this waits to be written.
+/// The number of unsent bytes at which a WebSocket connection pauses fetching transcript entries.
 pub const READ_BUFFER_BYTES: usize = 512 << 10;
-/// Cursors of conversations that a connection keeps, beside those it follows.
+/// The maximum number of cursors that a connection remembers for conversations that it does not currently follow.
 pub const REMEMBERED_MAX: usize = 1_024;
-/// A connection asks where a waiting conversation stands after a tenth of what it may have to wait, within these bounds.
+/// The minimum interval between updates of a waiting conversation's queue position. The interval is normally a tenth of
+/// the estimated wait.
 pub const WAIT_STATUS_INTERVAL_MIN: Duration = Duration::from_secs(5);
-/// See [`WAIT_STATUS_INTERVAL_MIN`].
+/// The maximum interval between updates of a waiting conversation's queue position.
 pub const WAIT_STATUS_INTERVAL_MAX: Duration = Duration::from_secs(60);
-/// Keys of conversations and customers that a shard has at hand to seal their next rows.
+/// The maximum number of conversation and customer encryption keys cached per shard.
 pub const CIPHER_CACHE_MAX: usize = 16_384;
-/// Ids that may stand for one customer.
+/// The maximum number of merged IDs that are resolved for one customer.
 pub const MERGED_MAX: usize = 100;
-/// Requests that one webhook has at a time.
+/// The maximum number of concurrent requests per webhook.
 pub const WEBHOOK_CONCURRENCY: usize = 8;
-/// Events of one webhook that are read and not delivered; past it, it reads no further.
+/// The maximum number of undelivered events that a webhook tracks. At the limit, it stops reading new events.
 pub const WEBHOOK_OPEN_MAX: usize = 500;
-/// Events among them that the receiver has refused; past it, the oldest is parked.
+/// The maximum number of rejected events that a webhook holds for retry. Beyond it, the oldest is dead-lettered.
 pub const WEBHOOK_HELD_MAX: usize = 150;
-/// Events that were given up and are remembered one by one.
+/// The maximum number of dead-lettered events that a webhook records individually.
 pub const WEBHOOK_PARKED_MAX: usize = 150;
-/// What is refused for so long is given up, in milliseconds: three days.
+/// How long a failing webhook delivery is retried, in milliseconds (three days).
 pub const WEBHOOK_RETRY_WINDOW_MS: u64 = 3 * 24 * 3_600_000;
-/// A receiver has to answer in this time.
+/// The timeout for a webhook receiver's response.
 pub const WEBHOOK_RESPONSE_TIMEOUT: Duration = Duration::from_secs(15);
-/// Files that a node has in its memory as a whole, to have them scanned or brought to a store; others wait.
+/// The maximum number of files that a node holds in memory at once for scanning or upload to the object store.
 pub const FILE_CONCURRENCY: usize = 8;
-/// How long a node looks through what was said before it tells what it has found.
+/// The time for which one search query scans transcripts before it returns partial results.
 pub const SEARCH_TIME: Duration = Duration::from_millis(150);
-/// How long a search goes on in this way before somebody is answered.
+/// The time for which a search request keeps issuing queries before it responds with the results found so far.
 pub const SEARCH_RESPONSE_BUDGET: Duration = Duration::from_secs(2);
-/// Closed conversations that a search reads at a time, before it opens what was said in them.
+/// The number of closed conversations that a search loads per batch before scanning their transcripts.
 pub const SEARCH_SPAN_CONVERSATIONS: usize = 500;
 /// How long a node caches a value that is derived from tenant configuration, such as a widget or a channel account.
 pub const CACHE_TTL: Duration = Duration::from_secs(5);
-/// The capacity of each such cache.
+/// The maximum number of entries in each TTL cache.
 pub const CACHE_ENTRIES_MAX: u64 = 10_000;
-/// One mail, in bytes: a file of ten MiB in Base64, and some words.
+/// The maximum size of an inbound email, in bytes. It fits a Base64-encoded attachment of 10 MiB and some text.
 pub const MAIL_MAX_BYTES: usize = 16 << 20;
-/// Connections of mail servers, each of which may hold a whole mail; more wait to be accepted.
+/// The maximum number of concurrent LMTP connections, each of which may buffer a whole email. Others wait to be
+/// accepted.
 pub const MAIL_CONNECTIONS_MAX: usize = 256;
-/// Mailboxes to which one mail may come at once.
+/// The maximum number of recipients of one email received over LMTP.
 pub const MAIL_RECIPIENTS_MAX: usize = 100;
-/// Between looks at how far calendars reach, and by which rules they were made.
+/// The interval between checks of whether calendars must be extended or were computed with outdated time zone rules.
 pub const CALENDAR_POLL_INTERVAL: Duration = Duration::from_secs(600);
 
 const _: () = assert!(COMMANDS_IN_FLIGHT_MAX < routing::limits::IDEMPOTENCY_WINDOW);
 const _: () = assert!(READ_PAGE * READS_IN_FLIGHT_MAX < PUSHES_PENDING_MAX);
 const _: () = assert!(READ_PAGE <= ENTRIES_PAGE_MAX);
 const _: () = assert!(REMEMBERED_MAX * 80 < FRAME_REST_MAX_BYTES);
-// A page travels between nodes in one frame, as binary.
+// A binary-encoded page must fit in one frame between nodes.
 const _: () = assert!(4 * (PAGE_TEXT_BYTES + FRAME_MAX_BYTES) < cluster::limits::FRAME_MAX_BYTES);

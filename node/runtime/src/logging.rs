@@ -1,6 +1,6 @@
-//! The log of the process: levels per module, as text or JSON, to standard error.
+//! Logging to standard error, as text or JSON, with per-module levels.
 //!
-//! No message body, no token and no key goes into a line: types that hold one have a `Debug` that does not show it.
+//! Logs must never contain message bodies, tokens or keys. Types that hold them redact their `Debug` output.
 
 use std::sync::OnceLock;
 
@@ -11,14 +11,17 @@ use tracing_subscriber::{EnvFilter, Layer, Registry, fmt};
 
 use crate::config::{LogFormat, LogSettings};
 
-/// The filter of the installed log.
+/// The handle for replacing the installed logger's filter.
 static FILTER: OnceLock<Handle<EnvFilter, Registry>> = OnceLock::new();
 
 fn read_filter(filter: &str) -> Result<EnvFilter, LogError> {
     EnvFilter::try_new(filter).map_err(|error| LogError::Filter(error.to_string()))
 }
 
-/// Installs the log, once per process.
+/// Installs the global logger, which writes to standard error. Call it once per process.
+///
+/// # Errors
+/// Fails if the filter is invalid or a logger is already installed.
 pub fn install(settings: &LogSettings) -> Result<(), LogError> {
     let (filter, handle) = reload::Layer::new(read_filter(&settings.filter)?);
     let lines = fmt::layer().with_writer(std::io::stderr);
@@ -32,29 +35,29 @@ pub fn install(settings: &LogSettings) -> Result<(), LogError> {
     Ok(())
 }
 
-/// Goes on with another filter.
+/// Replaces the log filter at run time. Has no effect unless [`install`] was called.
 ///
 /// # Errors
-/// It is none; the one before stays.
+/// Fails if the filter is invalid or cannot be applied. The previous filter then stays in effect.
 pub fn change_filter(filter: &str) -> Result<(), LogError> {
     let filter = read_filter(filter)?;
     match FILTER.get() {
         Some(handle) => handle
             .reload(filter)
             .map_err(|error| LogError::Filter(error.to_string())),
-        // Somebody else's log, in a test.
+        // Tests may install their own logger.
         None => Ok(()),
     }
 }
 
-/// Why the log was not installed.
+/// An error from installing the logger or changing its filter.
 #[derive(Debug, thiserror::Error)]
 pub enum LogError {
-    /// The filter is none.
-    #[error("log filter refused: {0}")]
+    /// The log filter is invalid or could not be applied.
+    #[error("invalid log filter: {0}")]
     Filter(String),
-    /// There is one already.
-    #[error("a log is installed already: {0}")]
+    /// The process already has a global logger.
+    #[error("a logger is already installed: {0}")]
     Installed(TryInitError),
 }
 

@@ -1,8 +1,8 @@
-//! Metrics: one function per metric, all of them here, all names in [`table`].
+//! Prometheus metrics, with one recording function per metric. [`table`] lists their names and help texts.
 //!
-//! One prefix (`kaiwa_`), base units, `_total` on counters. Labels are bounded: tenants, queues and words of this code;
-//! never an id of a conversation, an agent or a customer. Those of the `raft`, `storage` and `link` areas are reported by
-//! `cluster` itself; the table describes them all the same.
+//! Names start with `kaiwa_`, use base units, and end with `_total` for counters. Labels have bounded cardinality: they
+//! hold tenants, queues and fixed strings, but never the ID of a conversation, agent or customer. The `cluster` crate
+//! records the `raft`, `storage` and `link` metrics itself, but the table describes them too.
 
 pub mod counted;
 pub mod process;
@@ -28,7 +28,7 @@ use self::table::{Kind, METRICS};
 use self::told::{ExpiringGauges, Recorders, SERIES_TTL};
 use crate::error::EngineError;
 
-/// How often samples are folded: until then the recorder keeps every one, whether somebody scrapes or not.
+/// The interval at which histogram samples are aggregated. The recorder buffers every sample until then.
 const UPKEEP_INTERVAL: Duration = Duration::from_secs(5);
 
 static HANDLE: OnceLock<(PrometheusHandle, ExpiringGauges)> = OnceLock::new();
@@ -40,17 +40,17 @@ static MESSAGES: AtomicCounterVec<2, 4> = AtomicCounterVec::new(
 );
 static MESSAGE_DELIVERY: AtomicHistogram = AtomicHistogram::new("kaiwa_message_delivery_seconds");
 
-/// Installs the recorder of this process, and the thread that looks after it. Later calls change nothing.
+/// Installs the global metrics recorder and starts its maintenance thread. Later calls have no effect.
 ///
 /// # Errors
-/// The buckets of [`table`] are not usable, or there is no thread to be had.
+/// Fails if the histogram buckets in [`table`] are invalid or the thread cannot be spawned.
 pub fn install() -> io::Result<()> {
     if HANDLE.get().is_some() {
         return Ok(());
     }
     let recorder = recorder().map_err(io::Error::other)?;
     let (handle, told) = (recorder.others.handle(), recorder.told.clone());
-    // Another recorder is there already only in tests that share a process; theirs stays.
+    // Tests that share a process may already have installed a recorder, which is left in place.
     if metrics::set_global_recorder(recorder).is_ok() {
         upkeep_loop(handle.clone())?;
         let _ = HANDLE.set((handle, told));
@@ -60,7 +60,7 @@ pub fn install() -> io::Result<()> {
     Ok(())
 }
 
-/// What is there before anything happens.
+/// Creates the series that must exist from startup.
 fn begin() {
     draining(false);
     outbound_pending_bytes(0);
@@ -70,10 +70,10 @@ fn begin() {
     }
 }
 
-/// Folds samples as long as the process runs, on a thread of its own: it needs no runtime, and nobody can forget to call it.
+/// Spawns a thread that periodically aggregates samples. A dedicated thread works without a Tokio runtime.
 fn upkeep_loop(handle: PrometheusHandle) -> io::Result<()> {
     let fold = move || {
-        // It may read the whole binary, which nobody waits for.
+        // This may hash the whole binary, so it runs here instead of delaying startup.
         build_info();
         loop {
             thread::sleep(UPKEEP_INTERVAL);
@@ -86,7 +86,7 @@ fn upkeep_loop(handle: PrometheusHandle) -> io::Result<()> {
         .map(drop)
 }
 
-/// Everything there is, in Prometheus' text format.
+/// Renders all metrics in the Prometheus text format.
 pub fn render() -> String {
     time_zones();
     let mut text = String::new();
@@ -98,14 +98,14 @@ pub fn render() -> String {
     text
 }
 
-/// What the recorder does not hold.
+/// Appends the metrics that bypass the recorder.
 fn render_custom_into(text: &mut String) {
     MESSAGES.render_into(text);
     MESSAGE_DELIVERY.render_into(text);
     process::render_into(text);
 }
 
-/// Media type of [`render`].
+/// The HTTP content type of the output of [`render`].
 pub const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 
 fn recorder() -> Result<Recorders, BuildError> {
@@ -142,7 +142,8 @@ fn describe() {
 
 // ---- queue
 
-/// The gauges of a queue, or (`None`) of a tenant with all its queues, end: it is gone, or another node tells them from now on.
+/// Removes the gauges of a queue, or all of a tenant's gauges if `queue` is `None`. Call it when the queue or tenant is
+/// deleted, or when another node takes over reporting.
 pub fn gone(tenant: &str, queue: Option<&str>) {
     if let Some((_, told)) = HANDLE.get() {
         let tenant = ("tenant", tenant);
@@ -153,96 +154,98 @@ pub fn gone(tenant: &str, queue: Option<&str>) {
     }
 }
 
-/// Conversations that wait in a queue, by priority.
+/// Sets the number of conversations with the given priority that are waiting in a queue.
 pub fn queue_depth(tenant: &str, queue: &str, priority: u8, waiting: u64) {
     gauge!("kaiwa_queue_depth", "tenant" => tenant.to_owned(), "queue" => queue.to_owned(), "priority" => priority.to_string())
         .set(waiting as f64);
 }
 
-/// How long the oldest has waited.
+/// Sets the wait time of the oldest conversation in a queue.
 pub fn queue_oldest_wait_seconds(tenant: &str, queue: &str, wait: Duration) {
     gauge!("kaiwa_queue_oldest_wait_seconds", "tenant" => tenant.to_owned(), "queue" => queue.to_owned())
         .set(wait.as_secs_f64());
 }
 
-/// Slots that are free for this queue.
+/// Sets the number of free capacity slots of the agents who are eligible for a queue.
 pub fn queue_eligible_free_slots(tenant: &str, queue: &str, slots: u64) {
     gauge!("kaiwa_queue_eligible_free_slots", "tenant" => tenant.to_owned(), "queue" => queue.to_owned())
         .set(slots as f64);
 }
 
-/// Agents of a queue, by presence.
+/// Sets the number of a queue's agents who have the presence `state`.
 pub fn queue_agents(tenant: &str, queue: &str, state: &'static str, agents: u64) {
     gauge!("kaiwa_queue_agents", "tenant" => tenant.to_owned(), "queue" => queue.to_owned(), "state" => state)
         .set(agents as f64);
 }
 
-/// Slots of a queue's agents: `free`, `used`.
+/// Sets the number of capacity slots of a queue's agents, by `state`: `free` or `used`.
 pub fn queue_slots(tenant: &str, queue: &str, state: &'static str, slots: u64) {
     gauge!("kaiwa_queue_slots", "tenant" => tenant.to_owned(), "queue" => queue.to_owned(), "state" => state)
         .set(slots as f64);
 }
 
-/// How long the first of a priority has waited.
+/// Sets the wait time of the first conversation with the given priority in a queue.
 pub fn queue_longest_wait_seconds(tenant: &str, queue: &str, priority: u8, wait: Duration) {
     gauge!("kaiwa_queue_longest_wait_seconds", "tenant" => tenant.to_owned(), "queue" => queue.to_owned(), "priority" => priority.to_string())
         .set(wait.as_secs_f64());
 }
 
-/// A service level, by formula. NaN: nothing to tell, and no series.
+/// Sets a queue's service level, from 0 to 1, as computed by `formula`. NaN means no data and omits the series.
 pub fn service_level_ratio(tenant: &str, queue: &str, formula: &'static str, ratio: f64) {
     gauge!("kaiwa_service_level_ratio", "tenant" => tenant.to_owned(), "queue" => queue.to_owned(), "formula" => formula)
         .set(ratio);
 }
 
-/// Mean wait of the answered. NaN: nothing to tell, and no series.
+/// Sets a queue's average speed of answer (ASA). NaN means no data and omits the series.
 pub fn answer_speed_seconds(tenant: &str, queue: &str, seconds: f64) {
     gauge!("kaiwa_average_speed_of_answer_seconds", "tenant" => tenant.to_owned(), "queue" => queue.to_owned())
         .set(seconds);
 }
 
-/// Abandoned of offered. NaN: nothing to tell, and no series.
+/// Sets the fraction of a queue's conversations that customers abandoned. NaN means no data and omits the series.
 pub fn abandonment_ratio(tenant: &str, queue: &str, ratio: f64) {
     gauge!("kaiwa_abandonment_ratio", "tenant" => tenant.to_owned(), "queue" => queue.to_owned()).set(ratio);
 }
 
-/// Coverage of an estimate: `50`, `90`. NaN: nothing to tell, and no series.
+/// Sets the fraction of answered conversations that waited no longer than the estimate for `percentile` (`50` or `90`).
+/// NaN means no data and omits the series.
 pub fn estimate_coverage_ratio(tenant: &str, queue: &str, percentile: &'static str, ratio: f64) {
     gauge!("kaiwa_estimate_coverage_ratio", "tenant" => tenant.to_owned(), "queue" => queue.to_owned(), "percentile" => percentile)
         .set(ratio);
 }
 
-/// Gain of batches.
+/// Sets the recent improvement of batch matching over one-by-one matching in a queue.
 pub fn batch_gain(tenant: &str, queue: &str, gain: u64) {
     gauge!("kaiwa_batch_gain", "tenant" => tenant.to_owned(), "queue" => queue.to_owned()).set(gain as f64);
 }
 
-/// Occupancy of a queue's agents. NaN: nothing to tell, and no series.
+/// Sets the occupancy of a queue's agents, from 0 to 1. NaN means no data and omits the series.
 pub fn occupancy_ratio(tenant: &str, queue: &str, ratio: f64) {
     gauge!("kaiwa_occupancy_ratio", "tenant" => tenant.to_owned(), "queue" => queue.to_owned()).set(ratio);
 }
 
-/// Fairness of it. NaN: nothing to tell, and no series.
+/// Sets Jain's fairness index of occupancy across a queue's agents. NaN means no data and omits the series.
 pub fn occupancy_jain_ratio(tenant: &str, queue: &str, ratio: f64) {
     gauge!("kaiwa_occupancy_jain_ratio", "tenant" => tenant.to_owned(), "queue" => queue.to_owned()).set(ratio);
 }
 
-/// Occupancy of all agents of a tenant. NaN: nothing to tell, and no series.
+/// Sets the occupancy of all of a tenant's agents, from 0 to 1. NaN means no data and omits the series.
 pub fn tenant_occupancy_ratio(tenant: &str, ratio: f64) {
     gauge!("kaiwa_tenant_occupancy_ratio", "tenant" => tenant.to_owned()).set(ratio);
 }
 
-/// Fairness of it. NaN: nothing to tell, and no series.
+/// Sets Jain's fairness index of occupancy across a tenant's agents. NaN means no data and omits the series.
 pub fn tenant_occupancy_jain_ratio(tenant: &str, ratio: f64) {
     gauge!("kaiwa_tenant_occupancy_jain_ratio", "tenant" => tenant.to_owned()).set(ratio);
 }
 
-/// A tenant's commands that were applied here.
+/// Counts a tenant's commands that were applied on this node.
 pub fn tenant_commands(tenant: &str, commands: u64) {
     counter!("kaiwa_tenant_commands_total", "tenant" => tenant.to_owned()).increment(commands);
 }
 
-/// A command or a question that this node could not have served, though nothing was wrong with it.
+/// Counts a valid request that failed because of a server-side condition, such as a missing leader or a full disk.
+/// Other errors are ignored.
 pub fn request_failed(error: &EngineError) {
     use EngineError::{DiskFull, Internal, NoLeader, OutcomeUnknown, Overloaded};
     if let NoLeader | OutcomeUnknown | DiskFull | Overloaded { .. } | Internal(_) = error {
@@ -250,12 +253,12 @@ pub fn request_failed(error: &EngineError) {
     }
 }
 
-/// A turn of a bot that the cluster runs is in the log.
+/// Counts a committed bot turn, by outcome: `answered`, `handoff`, `closed` or `failed`.
 pub fn bot_turn(outcome: &'static str) {
     counter!("kaiwa_bot_turns_total", "outcome" => outcome).increment(1);
 }
 
-/// What came of asking a language model.
+/// Counts a request to an LLM provider, by outcome: `answered`, `failed` or `over_budget`.
 pub fn model_call(outcome: &'static str) {
     counter!("kaiwa_llm_requests_total", "outcome" => outcome).increment(1);
 }
@@ -265,12 +268,12 @@ pub fn webhook_attempt(outcome: &'static str) {
     counter!("kaiwa_webhook_attempts_total", "outcome" => outcome).increment(1);
 }
 
-/// For how long the oldest event has waited that a webhook of the tenant has not delivered.
+/// Sets the age of the oldest undelivered event across a tenant's webhooks.
 pub fn webhook_lag_seconds(tenant: &str, behind: Duration) {
     gauge!("kaiwa_webhook_lag_seconds", "tenant" => tenant.to_owned()).set(behind.as_secs_f64());
 }
 
-/// What a customer said by way of a channel was taken, or has to come again.
+/// Counts an inbound channel message as `accepted` if `taken` is true, and otherwise as `rejected`.
 pub fn channel_received(taken: bool) {
     let outcome = if taken { "accepted" } else { "rejected" };
     counter!("kaiwa_channel_received_total", "outcome" => outcome).increment(1);
@@ -286,43 +289,43 @@ pub fn file_scanned(outcome: &'static str) {
     counter!("kaiwa_files_scanned_total", "outcome" => outcome).increment(1);
 }
 
-/// The store of files was asked for something.
+/// Counts a request to the object store, by operation (`put`, `get` or `delete`) and success.
 pub fn file_store_call(op: &'static str, went_well: bool) {
     let outcome = if went_well { "ok" } else { "failed" };
     counter!("kaiwa_file_store_requests_total", "op" => op, "outcome" => outcome).increment(1);
 }
 
-/// A conversation came to a queue.
+/// Counts a conversation that entered a queue.
 pub fn conversation_offered(tenant: &str, queue: &str) {
     counter!("kaiwa_conversations_offered_total", "tenant" => tenant.to_owned(), "queue" => queue.to_owned())
         .increment(1);
 }
 
-/// A conversation closed.
+/// Counts a closed conversation, by queue and outcome.
 pub fn conversation_closed(tenant: &str, queue: &str, outcome: &'static str) {
     counter!("kaiwa_conversations_closed_total", "tenant" => tenant.to_owned(), "queue" => queue.to_owned(), "outcome" => outcome)
         .increment(1);
 }
 
-/// A wait ended: `answered`, `abandoned`, …
+/// Records how long a conversation waited in a queue, by outcome: `answered` or `abandoned`.
 pub fn waited(tenant: &str, queue: &str, outcome: &'static str, wait: Duration) {
     histogram!("kaiwa_wait_seconds", "tenant" => tenant.to_owned(), "queue" => queue.to_owned(), "outcome" => outcome)
         .record(wait.as_secs_f64());
 }
 
-/// An assignment ended, wrap-up included.
+/// Records a conversation's handle time, from assignment to the end of wrap-up.
 pub fn handled(tenant: &str, queue: &str, time: Duration) {
     histogram!("kaiwa_handle_seconds", "tenant" => tenant.to_owned(), "queue" => queue.to_owned())
         .record(time.as_secs_f64());
 }
 
-/// From assignment to the agent's first message.
+/// Records how long a customer waited for the first reply from a human agent.
 pub fn first_response(tenant: &str, queue: &str, time: Duration) {
     histogram!("kaiwa_first_response_seconds", "tenant" => tenant.to_owned(), "queue" => queue.to_owned())
         .record(time.as_secs_f64());
 }
 
-/// A conversation was answered within the queue's target.
+/// Counts a conversation that was answered within its queue's service-level threshold.
 pub fn answered_in_threshold(tenant: &str, queue: &str) {
     counter!("kaiwa_answered_in_threshold_total", "tenant" => tenant.to_owned(), "queue" => queue.to_owned())
         .increment(1);
@@ -330,64 +333,64 @@ pub fn answered_in_threshold(tenant: &str, queue: &str) {
 
 // ---- routing
 
-/// One run of the queue manager.
+/// Records the average time per decision in one run of a queue manager.
 pub fn assign_duration(policy: &'static str, took: Duration) {
     histogram!("kaiwa_assign_duration_seconds", "policy" => policy).record(took.as_secs_f64());
 }
 
-/// A decision was settled: `applied`, `rejected`, `unknown`.
+/// Counts a routing decision, by result: `applied`, `rejected` or `unknown`.
 pub fn assign_decision(policy: &'static str, result: &'static str) {
     counter!("kaiwa_assign_decisions_total", "policy" => policy, "result" => result).increment(1);
 }
 
-/// An offer timed out.
+/// Counts an offer that expired before the agent responded.
 pub fn offer_timeout() {
     counter!("kaiwa_offer_timeouts_total").increment(1);
 }
 
-/// A conversation was taken from an agent and put back: `no_reply`, `lease_lost`, `sign_out`, `transfer`, …
+/// Counts a conversation that was unassigned and requeued, by reason, such as `no_reply`, `lease_lost` or `transfer`.
 pub fn reassignment(reason: &'static str) {
     counter!("kaiwa_reassignments_total", "reason" => reason).increment(1);
 }
 
-/// An invariant did not hold.
+/// Counts a violation of the routing invariant identified by `letter`. Any violation is a bug.
 pub fn invariant_violation(letter: char) {
     counter!("kaiwa_invariant_violations_total", "invariant" => letter.to_string()).increment(1);
 }
 
-/// Rules failed while a conversation was classified.
+/// Counts errors in evaluating a tenant's classification rules.
 pub fn rule_failures(tenant: &str, failures: u64) {
     counter!("kaiwa_rule_failures_total", "tenant" => tenant.to_owned()).increment(failures);
 }
 
 // ---- actors
 
-/// Actors alive.
+/// Sets the number of running actors of a type.
 pub fn actors(actor_type: &'static str, alive: u64) {
     gauge!("kaiwa_actors", "actor_type" => actor_type).set(alive as f64);
 }
 
-/// Messages in all mailboxes of a type.
+/// Sets the total number of messages queued in the mailboxes of all actors of a type.
 pub fn actor_mailbox_depth(actor_type: &'static str, messages: u64) {
     gauge!("kaiwa_actor_mailbox_depth", "actor_type" => actor_type).set(messages as f64);
 }
 
-/// A message was taken out of a mailbox.
+/// Records how long a message was queued in an actor's mailbox.
 pub fn actor_mailbox_wait(actor_type: &'static str, wait: Duration) {
     histogram!("kaiwa_actor_mailbox_wait_seconds", "actor_type" => actor_type).record(wait.as_secs_f64());
 }
 
-/// A message was handled.
+/// Records how long an actor took to handle a message.
 pub fn actor_message_duration(actor_type: &'static str, took: Duration) {
     histogram!("kaiwa_actor_message_duration_seconds", "actor_type" => actor_type).record(took.as_secs_f64());
 }
 
-/// An actor was restarted.
+/// Counts a restart of an actor, by actor type and reason.
 pub fn actor_restart(actor_type: &'static str, reason: &'static str) {
     counter!("kaiwa_actor_restarts_total", "actor_type" => actor_type, "reason" => reason).increment(1);
 }
 
-/// A mailbox was full.
+/// Counts a message that was rejected because an actor's mailbox was full.
 pub fn actor_mailbox_rejected(actor_type: &'static str) {
     counter!("kaiwa_actor_mailbox_rejected_total", "actor_type" => actor_type).increment(1);
 }
@@ -430,59 +433,61 @@ pub fn workers_failing(worker: &'static str, change: f64) {
 
 // ---- edge
 
-/// A client's connection opened.
+/// Counts a new client connection and increments the gauge of open connections.
 pub fn connection_opened(role: &'static str, transport: &'static str) {
     counter!("kaiwa_connections_opened_total").increment(1);
     gauge!("kaiwa_connections", "role" => role, "transport" => transport).increment(1.0);
 }
 
-/// A client's connection closed; once for each [`connection_opened`].
+/// Counts a closed client connection and decrements the gauge of open connections. Call it once for each
+/// [`connection_opened`].
 pub fn connection_closed(role: &'static str, transport: &'static str, reason: &'static str) {
     counter!("kaiwa_connections_closed_total", "reason" => reason).increment(1);
     gauge!("kaiwa_connections", "role" => role, "transport" => transport).decrement(1.0);
 }
 
-/// TCP connections that a listener took, or that ended.
+/// Changes the number of a listener's open TCP connections by `more`, which is negative when connections close.
 pub fn accepted_connections(listener: &'static str, more: f64) {
     gauge!("kaiwa_accepted_connections", "listener" => listener).increment(more);
 }
 
-/// A listener ended a connection that kept it waiting.
+/// Counts a TCP connection that a listener dropped, by reason, such as `header_timeout` or `evicted`.
 pub fn connection_dropped(listener: &'static str, reason: &'static str) {
     counter!("kaiwa_connections_dropped_total", "listener" => listener, "reason" => reason).increment(1);
 }
 
-/// A client's frame: `in`, `out`.
+/// Counts a WebSocket frame, by direction (`in` or `out`) and the client's role.
 pub fn message(direction: &'static str, role: &'static str) {
     MESSAGES.increment(direction, role);
 }
 
-/// From commit to the listener's socket.
+/// Records the time from committing a message to writing it to a subscriber's socket.
 pub fn message_delivery(took: Duration) {
     MESSAGE_DELIVERY.record(took);
 }
 
-/// Messages that were sent again after a reconnect.
+/// Counts transcript entries that were resent to a client after it reconnected.
 pub fn messages_redelivered(count: u64) {
     counter!("kaiwa_messages_redelivered_total").increment(count);
 }
 
-/// Bytes that wait for sockets, all together: the change.
+/// Changes the total number of bytes buffered for client sockets by `change`.
 pub fn outbound_pending_bytes(change: i64) {
     gauge!("kaiwa_outbound_pending_bytes").increment(change as f64);
 }
 
-/// A connection was cut off because it read too slowly. Clients only; links between nodes are counted by `cluster`.
+/// Counts a client that was disconnected because it read too slowly.
 pub fn slow_consumer_disconnect(kind: &'static str) {
     counter!("kaiwa_slow_consumer_disconnects_total", "kind" => kind).increment(1);
 }
 
-/// A token or key was refused ([`engine::service::auth::AuthError::reason`]).
+/// Counts a rejected token or API key, by reason, such as `expired` or `bad_signature`.
 pub fn auth_failure(reason: &'static str) {
     counter!("kaiwa_auth_failures_total", "reason" => reason).increment(1);
 }
 
-/// A request over HTTP was answered. Methods beyond the usual ones are one: they are the caller's words.
+/// Counts a completed HTTP request and records its duration. Uncommon methods share the label `other`, which bounds
+/// cardinality.
 pub fn http_request(method: &Method, route: &str, status: StatusCode, took: Duration) {
     let method = match *method {
         Method::GET => "GET",
@@ -497,24 +502,25 @@ pub fn http_request(method: &Method, route: &str, status: StatusCode, took: Dura
     histogram!("kaiwa_http_request_seconds", "method" => method).record(took.as_secs_f64());
 }
 
-/// Something was over a limit.
+/// Counts a request, frame or connection that was rejected by the named limit.
 pub fn rate_limited(limit: &'static str) {
     counter!("kaiwa_rate_limited_total", "limit" => limit).increment(1);
 }
 
-/// A frame or request was refused before it became a command.
+/// Counts a frame or request that was rejected before it became a command.
 pub fn frame_rejected(reason: &'static str) {
     counter!("kaiwa_frames_rejected_total", "reason" => reason).increment(1);
 }
 
 // ---- node
 
-/// Version and commit of this binary.
+/// Sets the `kaiwa_build_info` gauge, whose labels hold this binary's version and commit.
 pub fn build_info() {
     gauge!("kaiwa_build_info", "version" => VERSION, "commit" => commit()).set(1.0);
 }
 
-/// Where the build was told no commit, a sum of the running binary: another build is another one all the same.
+/// Returns `KAIWA_COMMIT` from build time. Falls back to a checksum of the binary, so that builds remain
+/// distinguishable.
 fn commit() -> String {
     let sum = || -> io::Result<String> {
         let (mut binary, mut sum) = (File::open("/proc/self/exe")?, Xxh3::new());
@@ -530,37 +536,37 @@ fn commit() -> String {
     told.or_else(|| sum().ok()).unwrap_or_else(|| "unknown".to_owned())
 }
 
-/// The rules of time zones that are in use.
+/// Reports the release and source of the time zone database in use.
 fn time_zones() {
     let zones = current();
     let (release, source) = (zones.release().to_owned(), zones.source());
     gauge!("kaiwa_time_zones_info", "release" => release, "source" => source).set(1.0);
 }
 
-/// Version of this binary.
+/// The version of this kaiwa build, from its Cargo manifest.
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 
-/// What `/readyz` says.
+/// Sets the gauge that shows whether the node is ready, as reported by `/readyz`.
 pub fn ready(ready: bool) {
     gauge!("kaiwa_ready").set(f64::from(u8::from(ready)));
 }
 
-/// The process before this one ended because its storage had failed.
+/// Counts a storage error that terminated the node's previous run.
 pub fn storage_had_failed() {
     counter!("kaiwa_storage_errors_total", "op" => "previous_run", "kind" => "other error").increment(1);
 }
 
-/// This node drains.
+/// Sets the gauge that shows whether the node is draining.
 pub fn draining(draining: bool) {
     gauge!("kaiwa_draining").set(f64::from(u8::from(draining)));
 }
 
-/// The configuration was read again: `ok`, `rejected`.
+/// Counts a configuration reload, by result: `ok` or `rejected`.
 pub fn config_reload(result: &'static str) {
     counter!("kaiwa_config_reloads_total", "result" => result).increment(1);
 }
 
-/// When a certificate ends.
+/// Sets the expiry time of a TLS certificate, in seconds since the Unix epoch.
 pub fn tls_cert_not_after(cert: &'static str, unix_s: i64) {
     gauge!("kaiwa_tls_cert_not_after_timestamp_seconds", "cert" => cert).set(unix_s as f64);
 }

@@ -5,7 +5,7 @@
 //!
 //! | `FAILPOINTS` | The process behaves like |
 //! |---|---|
-//! | `format::next_build=return` | the next release, which reads `VERSION + 1` and uses the next format once that version is on |
+//! | `format::next_build=return` | the next release, which reads `VERSION + 1` and uses the next format once that version is enabled |
 //! | `format::unversioned_change=return` | a faulty release, which uses the next format without a new version |
 //!
 //! Without the feature `failpoints` of the crate `fail`, both switches are compiled out and this module changes nothing.
@@ -19,7 +19,7 @@ use cluster::state_machine::{Applied, Batch, SnapshotWriter, StateMachine, Valid
 use cluster::version::Versions;
 use routing::command::VERSION;
 
-/// Neither a schema of the log codec nor a variant of `MetadataCommand`.
+/// The first byte of a command in the next format. It is neither a log codec schema nor a `MetadataCommand` variant.
 const MARKER: u8 = 250;
 
 /// Returns the version from which this process uses the next format, if it does.
@@ -34,7 +34,8 @@ pub fn supported_versions() -> Versions {
     Versions::up_to(since().unwrap_or(VERSION))
 }
 
-/// Converts an encoded command to the next format if this process uses that format in the version that `on` returns.
+/// Converts an encoded command to the test-only next log format, if this process simulates a build that uses it. `on`
+/// returns the enabled log version.
 pub fn encode(command: Bytes, on: impl FnOnce() -> u16) -> Bytes {
     match since() {
         Some(since) if on() >= since => [&[MARKER], &command[..]].concat().into(),
@@ -42,7 +43,8 @@ pub fn encode(command: Bytes, on: impl FnOnce() -> u16) -> Bytes {
     }
 }
 
-/// Adds a decoder for the next format to a state machine if this process uses that format.
+/// Wraps a state machine so that it decodes the test-only next log format, if this process simulates a build that uses
+/// it.
 pub fn wrap(inner: Box<dyn StateMachine>) -> Box<dyn StateMachine> {
     match since() {
         Some(since) => Box::new(NextFormat { inner, since }),

@@ -1,4 +1,4 @@
-//! What a caller is told when something is wrong: RFC 9457 problem details with a stable `code`.
+//! API error responses, as RFC 9457 problem details with a stable `code`.
 
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
@@ -13,54 +13,55 @@ use utoipa::ToSchema;
 use crate::error::EngineError;
 use crate::limits::DISK_FULL_RETRY_MS;
 
-/// Of all that is wrong with a body, so much is told.
+/// The maximum number of field errors in one response.
 const FIELD_ERRORS_MAX: usize = 20;
 
-/// Media type of problems.
+/// The media type of an RFC 9457 error response.
 pub const MEDIA_TYPE: &str = "application/problem+json";
 
-/// A problem, as the caller sees it. Nothing has changed, except after `outcome_unknown`.
+/// An API error in the RFC 9457 problem details format. The request had no effect, unless the code is
+/// `outcome_unknown`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct Problem {
-    /// `urn:kaiwa:problem:` and the code.
+    /// A URI that identifies the type of error: `urn:kaiwa:problem:` followed by `code`.
     #[serde(rename = "type")]
     #[schema(rename = "type", value_type = String, example = "urn:kaiwa:problem:unknown_field")]
     pub kind: Box<str>,
-    /// The status, in words.
+    /// The reason phrase of the HTTP status.
     #[schema(example = "Unprocessable Entity")]
     pub title: &'static str,
-    /// HTTP status.
+    /// The HTTP status code of the response.
     #[schema(example = 422)]
     pub status: u16,
-    /// What is wrong here.
+    /// A human-readable description of the error.
     pub detail: String,
-    /// Stable, snake_case; for programs.
+    /// A stable, machine-readable error code in snake_case.
     #[schema(example = "unknown_field")]
     pub code: &'static str,
-    /// Where in the body.
+    /// The invalid fields of the request body. Absent if the error does not concern specific fields.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub errors: Vec<FieldProblem>,
-    /// When to try again: only where the same request may then go well.
+    /// The suggested delay before retrying, in milliseconds, or `None` if a retry would not help.
     #[serde(skip)]
     #[schema(ignore)]
     pub retry_after_ms: Option<u64>,
 }
 
-/// What is wrong with one field.
+/// A validation error in one field of a request body.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct FieldProblem {
-    /// JSON pointer into the body.
+    /// A JSON Pointer (RFC 6901) to the invalid field.
     #[schema(example = "/message/text")]
     pub pointer: String,
-    /// What is wrong.
+    /// A human-readable description of why the field is invalid.
     pub detail: String,
 }
 
-/// When to come back after what is only so for now (429, 503), unless something better is known.
+/// The default retry delay for 429 and 503 responses.
 const RETRY_AFTER_MS: u64 = 1_000;
 
 impl Problem {
-    /// A problem with this status, code and text.
+    /// Creates an API error. For the statuses 429 and 503, it suggests a retry after one second.
     pub fn new(status: StatusCode, code: &'static str, detail: impl Into<String>) -> Self {
         let passes = matches!(status, StatusCode::TOO_MANY_REQUESTS | StatusCode::SERVICE_UNAVAILABLE);
         Self {
@@ -74,7 +75,7 @@ impl Problem {
         }
     }
 
-    /// With the place in the body that is wrong.
+    /// Attributes the error to the field of the request body at the JSON Pointer `pointer`.
     pub fn at(mut self, pointer: impl Into<String>) -> Self {
         self.errors.push(FieldProblem {
             pointer: pointer.into(),
@@ -83,42 +84,42 @@ impl Problem {
         self
     }
 
-    /// 400: the request itself cannot be read.
+    /// Creates a 400 error, for a request that cannot be parsed.
     pub fn bad_request(code: &'static str, detail: impl Into<String>) -> Self {
         Self::new(StatusCode::BAD_REQUEST, code, detail)
     }
 
-    /// 422: readable, but a field is wrong.
+    /// Creates a 422 error, for a request whose field at the JSON Pointer `pointer` is invalid.
     pub fn invalid(code: &'static str, pointer: impl Into<String>, detail: impl Into<String>) -> Self {
         Self::new(StatusCode::UNPROCESSABLE_ENTITY, code, detail).at(pointer)
     }
 
-    /// 422: readable, and right in itself, but it cannot be done.
+    /// Creates a 422 error, for a well-formed request that cannot be carried out.
     pub fn unprocessable(code: &'static str, detail: impl Into<String>) -> Self {
         Self::new(StatusCode::UNPROCESSABLE_ENTITY, code, detail)
     }
 
-    /// 401, with a code that tells why.
+    /// Creates a 401 error, for missing or invalid credentials.
     pub fn unauthenticated(code: &'static str, detail: impl Into<String>) -> Self {
         Self::new(StatusCode::UNAUTHORIZED, code, detail)
     }
 
-    /// 403.
+    /// Creates a 403 error with the code `forbidden`.
     pub fn forbidden(detail: impl Into<String>) -> Self {
         Self::new(StatusCode::FORBIDDEN, "forbidden", detail)
     }
 
-    /// 404, with a code that tells what there is none of.
+    /// Creates a 404 error. `code` names the kind of object that was not found, as in `unknown_queue`.
     pub fn not_found(code: &'static str, detail: impl Into<String>) -> Self {
         Self::new(StatusCode::NOT_FOUND, code, detail)
     }
 
-    /// The same answer for what does not exist and for what is not the caller's.
+    /// Creates the 404 error `unknown_conversation`, which is used for both nonexistent and inaccessible conversations.
     pub fn no_such_conversation() -> Self {
         Self::not_found("unknown_conversation", "there is no such conversation")
     }
 
-    /// An answer of the engine that does not go with the question.
+    /// Creates a generic 500 error that reveals no details to the client.
     pub fn internal() -> Self {
         Self::new(StatusCode::INTERNAL_SERVER_ERROR, "internal", "internal error")
     }
@@ -161,7 +162,7 @@ impl From<Denied> for Problem {
 }
 
 impl Problem {
-    /// As a WebSocket client is told it: in answer to the frame `id`, where it was readable.
+    /// Converts the error to a WebSocket `error` frame. `id` is that of the client's frame, if it could be parsed.
     pub fn frame(self, id: Option<u64>) -> ServerFrame {
         ServerFrame::Error(ErrorFrame {
             id,
@@ -194,7 +195,7 @@ impl IntoResponse for Problem {
 }
 
 impl FromIterator<ValidationError> for Problem {
-    /// The first says what it is; all are in its list.
+    /// Creates a 422 error that lists the validation errors and takes its code and message from the first.
     fn from_iter<I: IntoIterator<Item = ValidationError>>(faults: I) -> Self {
         let mut problem: Option<Self> = None;
         for fault in faults.into_iter().take(FIELD_ERRORS_MAX) {

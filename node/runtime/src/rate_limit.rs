@@ -1,4 +1,4 @@
-//! How fast each customer and agent may ask, by REST and by all of their sockets together.
+//! Rate limiting per customer and agent, across all of their REST requests and WebSocket connections to a node.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -9,10 +9,10 @@ use routing::command::Principal;
 use routing::ids::TenantId;
 use tokio::time::Instant;
 
-/// Principals before those who ask for nothing are forgotten for the first time.
+/// The minimum number of buckets at which idle ones are pruned.
 const PRUNE_THRESHOLD: usize = 1_024;
 
-/// The allowances of a node's callers. A cheap clone.
+/// A token bucket rate limiter with one bucket per caller. Clones share the buckets.
 #[derive(Clone, Debug)]
 pub struct RateLimiter {
     per_second: f64,
@@ -26,12 +26,13 @@ struct Buckets {
     forget_at: usize,
 }
 
-/// What one principal may still ask for now. A cheap clone.
+/// A handle to one caller's token bucket. Clones share the bucket.
 #[derive(Clone, Debug)]
 pub struct RateLimitBucket(Arc<Mutex<Bucket>>);
 
 impl RateLimiter {
-    /// So many a second, and so many at once.
+    /// Creates a limiter that allows each caller `per_second` requests per second, in bursts of up to `burst`. Zero is
+    /// treated as 1.
     pub fn new(per_second: u64, burst: u64) -> Self {
         Self {
             per_second: per_second.max(1) as f64,
@@ -43,12 +44,12 @@ impl RateLimiter {
         }
     }
 
-    /// That of a caller.
+    /// Returns the caller's token bucket, creating a full one if they have none.
     pub fn of(&self, identity: &Identity) -> RateLimitBucket {
         let mut known = self.known.lock();
         if known.buckets.len() >= known.forget_at {
             let now = Instant::now();
-            // Who has a socket holds on to theirs; who has all of it back is as good as new.
+            // A bucket can be dropped if no connection holds it and it is full, because a new one would be identical.
             let in_use = |one: &RateLimitBucket| Arc::strong_count(&one.0) > 1 || one.0.lock().fill(now) < self.burst;
             known.buckets.retain(|_, one| in_use(one));
             known.forget_at = (2 * known.buckets.len()).max(PRUNE_THRESHOLD);
@@ -67,7 +68,10 @@ impl RateLimiter {
 }
 
 impl RateLimitBucket {
-    /// Takes one. `Err`: milliseconds until there is one.
+    /// Consumes one token from the bucket.
+    ///
+    /// # Errors
+    /// If the bucket is empty, returns the number of milliseconds until a token is available.
     pub fn take(&self, now: Instant) -> Result<(), u64> {
         let mut bucket = self.0.lock();
         if bucket.fill(now) < 1.0 {
@@ -120,7 +124,7 @@ mod tests {
     }
 
     #[test]
-    fn an_allowance_is_one_whatever_it_is_used_for_and_fills_again() {
+    fn bucket_is_shared_per_caller_and_refills() {
         let rates = RateLimiter::new(10, 2);
         let (socket, rest) = (rates.of(&customer("ann")), rates.of(&customer("ann")));
         let now = Instant::now();
@@ -133,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn who_asks_for_nothing_is_forgotten() {
+    fn idle_buckets_are_pruned() {
         let rates = RateLimiter::new(1, 10);
         let held = rates.of(&customer("0"));
         for n in 1..5 * PRUNE_THRESHOLD {

@@ -1,4 +1,4 @@
-//! A place in a bucket of an S3 compatible store: backups are kept there, and files of conversations.
+//! A client for S3-compatible object stores, used for backups and attachments.
 
 use std::fs::File;
 use std::io::Read;
@@ -14,51 +14,53 @@ use rusty_s3::{Bucket, S3Action, UrlStyle};
 
 pub use rusty_s3::Credentials;
 
-/// How long a signed request may take to begin.
+/// How long a presigned URL is valid.
 const SIGNATURE_TTL: Duration = Duration::from_secs(3_600);
-/// What of a large object goes with one request; more when there would be too many of them.
+/// The part size of a multipart upload. It is increased if the upload would exceed [`PARTS_MAX`] parts.
 const PART_BYTES: u64 = 64 << 20;
 const PARTS_MAX: u64 = 9_000;
-/// Before a request is sent for the second time; then twice as long each time.
+/// The delay before the first retry. It doubles with each further retry.
 const INITIAL_BACKOFF: Duration = Duration::from_millis(500);
 
-/// How long a store is waited for.
+/// The timeouts and retry limit for requests to an object store.
 #[derive(Clone, Copy, Debug)]
 pub struct S3Timeouts {
-    /// A request that fails for a reason that passes is sent so often.
+    /// The maximum number of attempts for a request that fails with a network error or a 5xx status.
     pub tries: u32,
-    /// Until it takes a connection.
+    /// The timeout for establishing a connection.
     pub connect: Duration,
-    /// Until it answers, and between any two pieces of an answer.
+    /// The timeout for each read of a response.
     pub answer: Duration,
 }
 
-/// The store has not done what it was asked for.
+/// A failed request to the object store.
 #[derive(Debug, thiserror::Error)]
 #[error("{why}")]
 struct S3Error {
     why: String,
-    /// As every such store calls it; empty when none has answered.
+    /// The S3 error code, such as `NoSuchKey`, or an empty string if there is none.
     code: String,
     /// Whether the same request may succeed later.
     is_transient: bool,
 }
 
-/// A place in a bucket.
+/// A client for the objects under one key prefix in an S3-compatible bucket. It retries transient failures with
+/// backoff.
 pub struct S3 {
     bucket: Bucket,
     credentials: Credentials,
-    /// Empty, or with a slash at its end.
+    /// The key prefix, which is either empty or ends with a slash.
     prefix: String,
     http: reqwest::Client,
     patience: S3Timeouts,
 }
 
 impl S3 {
-    /// `place`: the bucket, or `bucket/prefix`. `url`: where the store is, unless it is Amazon's.
+    /// Creates a client for `place`, which is `bucket` or `bucket/prefix`. `url` is the store's endpoint and defaults
+    /// to Amazon S3 in `region`.
     ///
     /// # Errors
-    /// What is given makes no address.
+    /// Fails if the endpoint is not a valid URL or the HTTP client cannot be initialized.
     pub fn new(
         place: &str,
         url: Option<&str>,
@@ -87,7 +89,7 @@ impl S3 {
         })
     }
 
-    /// Sends a request until it is answered or refused for good. `range`: of an object.
+    /// Sends a request, retrying transient failures with backoff. `range` is the value of the `Range` header.
     async fn call(
         &self,
         method: Method,
@@ -124,7 +126,7 @@ impl S3 {
         let text = response.text().await.unwrap_or_default();
         Err(S3Error {
             why: format!(
-                "{store} answered {status}: {}",
+                "{store} returned {status}: {}",
                 within("Message", &text).unwrap_or(&text)
             ),
             code: within("Code", &text).unwrap_or_default().to_owned(),
@@ -132,10 +134,10 @@ impl S3 {
         })
     }
 
-    /// Names and lengths of all that is here.
+    /// Lists all objects under the prefix as `(name, size in bytes)` pairs. Names are relative to the prefix.
     ///
     /// # Errors
-    /// The store does not answer, or refuses.
+    /// Fails if the store is unreachable, rejects the request or returns an invalid listing.
     pub async fn list(&self) -> Result<Vec<(String, u64)>> {
         let (mut found, mut next) = (Vec::new(), None::<String>);
         loop {
@@ -150,7 +152,7 @@ impl S3 {
             let answer = self.call(Method::GET, url, "", None).await?.text().await?;
             let page = ListObjectsV2::parse_response(&answer)?;
             found.extend(page.contents.iter().filter_map(|object| {
-                // Names come as in an address.
+                // Keys in the listing are URL-encoded.
                 let name = object.key.replace("%2F", "/");
                 let name = name.strip_prefix(&self.prefix)?.to_owned();
                 Some((name, object.size.unwrap_or(0)))
@@ -162,10 +164,12 @@ impl S3 {
         }
     }
 
-    /// An object, or these bytes of it, as an answer whose body is still to come. `None`: there is no such object.
+    /// Starts downloading an object and returns the response, or `None` if the object does not exist.
+    ///
+    /// `bytes` optionally selects the non-empty byte range `(start, end)`, where `end` is exclusive.
     ///
     /// # Errors
-    /// The store does not answer, or refuses.
+    /// Fails if the store is unreachable or rejects the request.
     pub async fn get(&self, name: &str, bytes: Option<(u64, u64)>) -> Result<Option<Response>> {
         let name = format!("{}{name}", self.prefix);
         let url = || {
@@ -181,10 +185,10 @@ impl S3 {
         }
     }
 
-    /// Keeps an object, in the place of one that has the name already.
+    /// Uploads an object, replacing any object with the same name.
     ///
     /// # Errors
-    /// The store does not answer, or refuses: it may have the object all the same.
+    /// Fails if the store is unreachable or rejects the request. The object may have been stored anyway.
     pub async fn put(&self, name: &str, object: Bytes) -> Result<()> {
         let name = format!("{}{name}", self.prefix);
         let url = || {
@@ -196,10 +200,10 @@ impl S3 {
         Ok(())
     }
 
-    /// Removes an object; also when there is none.
+    /// Deletes an object. Succeeds if the object does not exist.
     ///
     /// # Errors
-    /// The store does not answer, or refuses.
+    /// Fails if the store is unreachable or rejects the request.
     pub async fn remove(&self, name: &str) -> Result<()> {
         let name = format!("{}{name}", self.prefix);
         let url = || {
@@ -213,10 +217,10 @@ impl S3 {
         }
     }
 
-    /// Keeps a file of any length, in parts that become one object at the end: nobody ever sees half of it.
+    /// Uploads the local file `from` with a multipart upload. The object becomes visible only when it is complete.
     ///
     /// # Errors
-    /// The file cannot be read, or the store does not answer, or refuses.
+    /// Fails if the file cannot be read, or if the store is unreachable or rejects a request.
     pub async fn put_file(&self, name: &str, from: &Path) -> Result<()> {
         let (name, credentials) = (format!("{}{name}", self.prefix), Some(&self.credentials));
         let mut file = File::open(from)?;
@@ -248,7 +252,7 @@ impl S3 {
                 let mark = answer
                     .headers()
                     .get(header::ETAG)
-                    .context("the store gave a part no ETag")?;
+                    .context("the object store returned no ETag for an uploaded part")?;
                 marks.push(mark.to_str()?.to_owned());
             }
             let complete = || {
@@ -258,10 +262,10 @@ impl S3 {
             let url = || complete().sign(SIGNATURE_TTL);
             let answer = self.call(Method::POST, url, complete().body(), None).await?;
             let answer = answer.text().await?;
-            // It may begin to answer before it knows: then the error is in a body with status 200.
+            // S3 may send status 200 before the upload completes, and then report an error in the body.
             ensure!(
                 !answer.contains("<Error>"),
-                "the store has not kept {name}: {}",
+                "the object store failed to complete the upload of {name}: {}",
                 within("Message", &answer).unwrap_or(&answer)
             );
             Ok(())
@@ -279,7 +283,7 @@ impl S3 {
     }
 }
 
-/// What an error of the store says there, out of its XML.
+/// Returns the text of the first `tag` element in an XML error response.
 fn within<'a>(tag: &str, answer: &'a str) -> Option<&'a str> {
     let (_, rest) = answer.split_once(&format!("<{tag}>"))?;
     rest.split_once(&format!("</{tag}>")).map(|(text, _)| text)

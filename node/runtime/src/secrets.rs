@@ -5,12 +5,12 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use sha2::{Digest, Sha256};
 use subtle::ConstantTimeEq;
 
-/// A random text that nobody guesses.
+/// Generates a random 256-bit secret, encoded as URL-safe Base64 without padding.
 pub fn random_secret() -> String {
     URL_SAFE_NO_PAD.encode(rand::random::<[u8; 32]>())
 }
 
-/// Whether a secret is the right one, in a time that tells nothing of it.
+/// Returns whether `given` equals `secret`. The comparison runs in constant time to prevent timing attacks.
 pub fn is_same_secret(given: &str, secret: &str) -> bool {
     Sha256::digest(given).ct_eq(&Sha256::digest(secret)).into()
 }

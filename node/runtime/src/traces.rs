@@ -1,13 +1,13 @@
-//! Traces by OTLP: the way of what was said, from one socket through the log to the others.
+//! OpenTelemetry traces of a message's path from the sender's socket, through the log, to the recipients' sockets.
 //!
 //! ```text
-//!   command    on the node that took it: from the request to its acknowledgement
-//!   ├─ commit    on the shard's leader: from the stamp until it is applied, and goes out to the nodes that listen
-//!   └─ deliver   on each node with a reader: from the stamp until it is written to the socket
+//! command      on the receiving node, from the request to its acknowledgment
+//! ├─ commit    on the shard's leader, from the log timestamp until the entry is applied and published
+//! └─ deliver   on each node with a recipient, from the log timestamp until the write to the socket
 //! ```
 //!
-//! Nodes carry nothing along for this: a trace's number follows from tenant, conversation and entry, which everybody knows who has a part in it,
-//! and so does the choice of which traces are recorded.
+//! Nodes do not propagate any trace context. Each derives the trace ID and the sampling decision from the tenant, the
+//! conversation and the entry's sequence number.
 
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime};
@@ -31,11 +31,11 @@ use xxhash_rust::xxh3::xxh3_128;
 use crate::config::TracingSettings;
 use crate::workers::Workers;
 
-/// Spans that wait for the collector, at most; more are let fall.
+/// The maximum number of spans queued for export. Further spans are dropped.
 const QUEUED_SPANS_MAX: usize = 8_192;
-/// Spans in one request, at most.
+/// The maximum number of spans per export request.
 const BATCH_MAX: usize = 512;
-/// Between two requests.
+/// The pause after an export request whose batch was not full.
 const EXPORT_INTERVAL: Duration = Duration::from_secs(1);
 const EXPORT_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -47,17 +47,17 @@ struct Tracer {
     scope: InstrumentationScope,
 }
 
-/// A trace that is recorded.
+/// A trace that was selected by sampling.
 struct Trace {
     tracer: &'static Tracer,
     id: TraceId,
     first: SpanId,
 }
 
-/// Begins to record, if the settings name a collector. Once per process.
+/// Starts exporting traces if `settings` specifies a collector. Only the first such call in a process has an effect.
 ///
 /// # Errors
-/// There can be no client for it.
+/// Fails if the HTTP client or the OTLP exporter cannot be created.
 pub fn install(settings: &TracingSettings, node: NodeId, workers: &Workers) -> Result<()> {
     let Some(collector) = &settings.otlp_url else {
         return Ok(());
@@ -102,11 +102,11 @@ async fn export(exporter: Arc<opentelemetry_otlp::SpanExporter>, waiting: Arc<Mu
         let is_full = batch.len() == BATCH_MAX;
         match exporter.export(batch).await {
             Err(error) if is_taken => {
-                tracing::warn!(%error, "the collector takes no traces: they are let fall until it does");
+                tracing::warn!(%error, "failed to export traces; dropping them until the collector recovers");
                 is_taken = false;
             }
             Ok(()) if !is_taken => {
-                tracing::info!("the collector takes traces again");
+                tracing::info!("trace export has recovered");
                 is_taken = true;
             }
             _ => {}
@@ -117,12 +117,12 @@ async fn export(exporter: Arc<opentelemetry_otlp::SpanExporter>, waiting: Arc<Mu
     }
 }
 
-/// When something begins that [`command`] may tell of; `None` when nothing is recorded.
+/// Returns the current time as the start of a span for [`command`], or `None` if tracing is disabled.
 pub fn begin() -> Option<SystemTime> {
     TRACER.get().map(|_| SystemTime::now())
 }
 
-/// What people see of a command; `None` for what is in no conversation.
+/// Returns the span name for a command, or `None` if commands of its kind are not traced.
 pub fn name_of(command: &Command) -> Option<&'static str> {
     Some(match command {
         Command::StartConversation { .. } | Command::StartOutbound(_) => "start",
@@ -133,7 +133,8 @@ pub fn name_of(command: &Command) -> Option<&'static str> {
     })
 }
 
-/// A command was acknowledged. Its repeats are in no trace.
+/// Records the root span of an acknowledged command, from `began` until now, if its trace is sampled. Retries are not
+/// recorded.
 pub fn command(tenant: TenantId, name: &'static str, began: SystemTime, receipt: &Receipt) {
     let (Some(conversation), Some(seq), false) = (receipt.conversation, receipt.seq, receipt.repeated) else {
         return;
@@ -145,7 +146,8 @@ pub fn command(tenant: TenantId, name: &'static str, began: SystemTime, receipt:
     }
 }
 
-/// An entry was applied on its shard's leader, and goes out to those who listen.
+/// Records the `commit` span of a message, note or whisper that the shard's leader has applied, if its trace is
+/// sampled.
 pub fn committed(tenant: TenantId, entry: &Entry) {
     let is_said = matches!(
         entry.kind,
@@ -157,7 +159,8 @@ pub fn committed(tenant: TenantId, entry: &Entry) {
     }
 }
 
-/// An entry goes to a socket of somebody in this role.
+/// Records the `deliver` span of an entry that is written to the socket of a client with `role`, if its trace is
+/// sampled. `at_ms` is the entry's timestamp.
 pub fn delivered(tenant: TenantId, conversation: ConversationId, seq: Seq, at_ms: Millis, role: &'static str) {
     if let Some(trace) = trace(tenant, conversation, seq) {
         tracing::debug!(trace = %trace.id, %conversation, seq, role, "delivered");
@@ -179,7 +182,7 @@ fn about(tenant: TenantId, conversation: ConversationId, seq: Seq) -> Vec<KeyVal
     ]
 }
 
-/// The trace of an entry, if it is one of those that are recorded.
+/// Returns the trace of a transcript entry, or `None` if it is not sampled.
 fn trace(tenant: TenantId, conversation: ConversationId, seq: Seq) -> Option<Trace> {
     let tracer = TRACER.get()?;
     let mut named = [0; 40];
@@ -190,14 +193,14 @@ fn trace(tenant: TenantId, conversation: ConversationId, seq: Seq) -> Option<Tra
     let (high, low) = ((number >> 64) as u64, number as u64);
     high.is_multiple_of(tracer.sample_one_in).then(|| Trace {
         tracer,
-        // 0 stands for none.
+        // An ID of 0 is invalid in OpenTelemetry.
         id: TraceId::from(number | 1),
         first: SpanId::from(low | 1),
     })
 }
 
 impl Trace {
-    /// Whatever people do begins a trace; the rest is within it. It ends now.
+    /// Records a span that ends now. A server span is the trace's root, and all other spans are its children.
     fn record(self, name: &'static str, kind: SpanKind, began: SystemTime, about: Vec<KeyValue>) {
         let is_first = kind == SpanKind::Server;
         let own = SpanId::from(rand::random::<u64>() | 1);
@@ -212,7 +215,7 @@ impl Trace {
             span_kind: kind,
             name: name.into(),
             start_time: began,
-            // The stamp is of the leader's clock.
+            // `began` may come from the leader's clock, which can be ahead of this node's.
             end_time: SystemTime::now().max(began),
             attributes: about,
             dropped_attributes_count: 0,
@@ -221,12 +224,12 @@ impl Trace {
             status: Status::Unset,
             instrumentation_scope: self.tracer.scope.clone(),
         };
-        // A collector that is slow must not slow down people.
+        // Dropping the span is better than letting a slow collector delay requests.
         let _ = self.tracer.spans.try_send(span);
     }
 }
 
-/// The client that everything else here has.
+/// An adapter that lets the OTLP exporter use the same `reqwest` version as the rest of the node.
 #[derive(Debug)]
 struct Client(reqwest::Client);
 

@@ -1,20 +1,22 @@
-//! Whether somebody's rights may have changed since they were looked at.
+//! Detection of permission changes that may affect open connections.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Grows when agents or keys have changed on this node, whoever's. Who holds a connection compares it, which costs nothing, and looks
-/// again only when it has grown. A cheap clone.
+/// A node-wide counter that increases whenever any agent or token key changes.
+///
+/// Open connections compare it with the last value that they saw, and recheck their permissions only if it has
+/// increased. Clones share the counter.
 #[derive(Clone, Debug, Default)]
 pub struct RightsVersion(Arc<AtomicU64>);
 
 impl RightsVersion {
-    /// Agents or keys have changed, and whoever looks now finds them so.
+    /// Increments the counter. Call this once the change to an agent or key is visible to readers.
     pub fn grow(&self) {
         self.0.fetch_add(1, Ordering::Release);
     }
 
-    /// As it is.
+    /// Returns the current value of the counter.
     pub fn now(&self) -> u64 {
         self.0.load(Ordering::Acquire)
     }

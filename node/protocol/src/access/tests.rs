@@ -73,7 +73,7 @@ fn supervisor() -> Identity {
 }
 
 #[test]
-fn a_customer_has_only_their_own_and_others_do_not_exist() {
+fn other_customers_conversations_are_hidden() {
     for phase in [Phase::Waiting, Phase::Assigned, Phase::Closed] {
         let view = view(phase, Some(AgentId(1)));
         assert_eq!(permit_on(&customer("ann"), Action::PostMessage, &view), Ok(()));
@@ -88,7 +88,7 @@ fn a_customer_has_only_their_own_and_others_do_not_exist() {
 }
 
 #[test]
-fn a_customer_does_nothing_of_the_staff() {
+fn customer_cannot_perform_staff_actions() {
     let view = view(Phase::Assigned, Some(AgentId(1)));
     let allowed: Vec<_> = Action::ALL
         .into_iter()
@@ -116,7 +116,7 @@ fn a_customer_does_nothing_of_the_staff() {
     );
 }
 
-/// Aiko (1) owns it, agent 2 takes part, agent 3 is asked in, agent 4 has the same offer.
+/// Returns a conversation with agent 1 as assignee, agent 2 as participant, agent 3 invited and agent 4 also offered.
 fn with_company(role: Role) -> ConversationView {
     ConversationView {
         participants: vec![(AgentId(2), role)],
@@ -127,7 +127,7 @@ fn with_company(role: Role) -> ConversationView {
 }
 
 #[test]
-fn participants_do_what_their_role_lets_them() {
+fn participant_permissions_follow_their_role() {
     use Action::*;
     let allowed = |who: &Identity, role| -> Vec<_> {
         let acts = [
@@ -162,7 +162,7 @@ fn participants_do_what_their_role_lets_them() {
 }
 
 #[test]
-fn who_is_asked_in_reads_and_answers() {
+fn invited_agent_can_read_and_answer_the_invitation() {
     let view = with_company(Role::Consult);
     for who in [3, 4] {
         assert_eq!(permit_on(&agent(who, &[]), Action::Read, &view), Ok(()));
@@ -173,14 +173,14 @@ fn who_is_asked_in_reads_and_answers() {
 }
 
 #[test]
-fn a_participant_speaks_as_one_and_the_owner_under_an_epoch() {
+fn assignee_needs_an_epoch_but_participant_does_not() {
     let view = with_company(Role::Conference);
     let participant = Author::Participant { agent: AgentId(2) };
     assert_eq!(agent(2, &[]).speaker(None, Some(&view)), Ok(participant.clone()));
     assert_eq!(
         agent(2, &[]).speaker(None, None),
         Ok(participant),
-        "a repeat, after they left"
+        "a retry after the participant left"
     );
     assert_eq!(agent(1, &[]).speaker(None, Some(&view)), Err(Denied::EpochMissing));
     assert!(matches!(
@@ -195,7 +195,7 @@ fn a_participant_speaks_as_one_and_the_owner_under_an_epoch() {
 }
 
 #[test]
-fn customers_know_of_the_owner_and_of_who_speaks_to_them() {
+fn customer_sees_only_assignee_and_speaking_participants() {
     let seen = |role| {
         let view = with_company(role);
         [1, 2, 3, 4].map(|agent| Viewer::Customer.can_see_participant(AgentId(agent), &view))
@@ -208,7 +208,7 @@ fn customers_know_of_the_owner_and_of_who_speaks_to_them() {
 }
 
 #[test]
-fn an_agent_reads_what_waits_in_their_queues_and_acts_on_what_is_theirs() {
+fn agent_reads_queued_conversations_and_acts_on_assigned_ones() {
     let waiting = view(Phase::Waiting, None);
     assert_eq!(permit_on(&agent(1, &[QUEUE]), Action::Read, &waiting), Ok(()));
     assert!(matches!(
@@ -228,7 +228,7 @@ fn an_agent_reads_what_waits_in_their_queues_and_acts_on_what_is_theirs() {
 }
 
 #[test]
-fn supervising_needs_a_supervisor_and_pulling_a_permission() {
+fn override_manual_assign_and_pull_require_permission() {
     let waiting = view(Phase::Waiting, None);
     for action in [Action::Override, Action::AssignByHand, Action::Pull] {
         assert!(matches!(
@@ -240,7 +240,7 @@ fn supervising_needs_a_supervisor_and_pulling_a_permission() {
 }
 
 #[test]
-fn an_agent_acts_under_an_epoch() {
+fn agent_commands_require_an_epoch() {
     assert_eq!(agent(1, &[]).author(None), Err(Denied::EpochMissing));
     assert_eq!(
         agent(1, &[]).author(Some(Epoch(3))),
@@ -260,7 +260,7 @@ fn an_agent_acts_under_an_epoch() {
 }
 
 #[test]
-fn a_customer_reserves_no_place() {
+fn customer_cannot_set_keep_age() {
     assert!(permit_keep_age(&customer("ann"), true).is_err());
     assert_eq!(permit_keep_age(&customer("ann"), false), Ok(()));
     assert_eq!(permit_keep_age(&agent(1, &[]), true), Ok(()));

@@ -1,7 +1,7 @@
-//! What somebody may see of a conversation that they may see: one rule for REST and WebSocket, which only put it into their own words.
+//! Rules for which parts of a conversation a caller sees, shared by the REST API and the WebSocket gateway.
 //!
-//! Staff sees all of it. A customer sees less: neither notes nor moves, nobody who only watches, and not which supervisor speaks from
-//! above or why an agent left.
+//! Staff see everything. Customers do not see notes, queue changes, silent participants, the identity of an intervening
+//! supervisor, or the reason why an agent left.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -14,33 +14,35 @@ use routing::ids::{AgentId, Epoch, Seq};
 
 use super::{Identity, for_customers, owns, role_in};
 
-/// Who looks.
+/// The audience for which a conversation is filtered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Viewer {
     /// The conversation's customer.
     Customer,
-    /// Agents, supervisors, administrators.
+    /// An agent, supervisor or administrator.
     Staff,
 }
 
-/// Who wrote, as the reader is told.
+/// The author of a message, as shown to a [`Viewer`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MessageAuthor {
     /// The conversation's customer.
     Customer,
-    /// Its owner.
+    /// The agent to whom the conversation was assigned.
     Agent(AgentId),
-    /// Somebody who takes part beside the owner.
+    /// An agent or supervisor who joined the conversation in addition to the assignee.
     Participant(AgentId),
-    /// A supervisor or an administrator, from above. `None`: the reader is not told which.
+    /// A supervisor or administrator who wrote without joining. Contains `None` if the viewer may not know their
+    /// identity.
     Supervisor(Option<Principal>),
-    /// The system itself.
+    /// The platform, for automatic messages.
     System,
-    /// Somebody who is neither the customer nor staff.
+    /// An external participant, such as a courier, identified by display name.
     External(String),
 }
 
-/// Whether others may see the conversation after this entry than before it. The view that comes with the same command tells who.
+/// Returns whether a transcript entry of this kind may change who can access the conversation. If so, access must be
+/// rechecked against the view that the same command produced.
 pub fn changes_assignee(kind: &EntryKind) -> bool {
     !matches!(
         kind,
@@ -55,7 +57,7 @@ pub fn changes_assignee(kind: &EntryKind) -> bool {
 }
 
 impl Identity {
-    /// With which eyes they look.
+    /// Returns whether the caller sees conversations as a customer or as staff.
     pub fn viewer(&self) -> Viewer {
         match self.customer() {
             Some(_) => Viewer::Customer,
@@ -65,12 +67,12 @@ impl Identity {
 }
 
 impl Viewer {
-    /// Whether the entry is for them.
+    /// Returns whether this viewer may see the transcript entry.
     pub fn see(self, entry: &Entry) -> bool {
         self == Self::Staff || entry.kind.for_customer()
     }
 
-    /// The last entry before this one that is for them (0: none).
+    /// Returns the sequence number of the last entry before `entry` that this viewer may see, or 0 if there is none.
     pub fn prev(self, entry: &Entry) -> Seq {
         match self {
             Self::Customer => entry.prev_for_customer,
@@ -78,7 +80,7 @@ impl Viewer {
         }
     }
 
-    /// Who wrote a message.
+    /// Returns a message's author as shown to this viewer. A supervisor's identity is hidden from customers.
     pub fn writer(self, author: &Author) -> MessageAuthor {
         match author {
             Author::Customer => MessageAuthor::Customer,
@@ -90,12 +92,13 @@ impl Viewer {
         }
     }
 
-    /// Why an agent left.
+    /// Returns the reason why an agent left the conversation, or `None` if the viewer is a customer.
     pub fn leave_reason(self, reason: &UnassignReason) -> Option<&UnassignReason> {
         (self == Self::Staff).then_some(reason)
     }
 
-    /// Whether they are told how far somebody has read, and that they type: customers only of who speaks to them.
+    /// Returns whether this viewer may see the read cursor and typing indicator of `who`. Customers see only their own
+    /// and those of agents who can write to them.
     pub fn notice(self, who: Reader, view: &ConversationView) -> bool {
         match who {
             Reader::Customer => true,
@@ -104,19 +107,20 @@ impl Viewer {
         }
     }
 
-    /// Whether they may know that this agent has to do with the conversation: for customers its owner, and who is in it with a role that
-    /// they see.
+    /// Returns whether this viewer may know that `agent` is involved in the conversation. Customers see only the
+    /// assignee and participants with a customer-facing role.
     pub fn can_see_participant(self, agent: AgentId, view: &ConversationView) -> bool {
         let owner = matches!(view.phase, Phase::Assigned | Phase::Paused) && owns(agent, view);
         self == Self::Staff || owner || role_in(agent, view).is_some_and(|role| role.for_customer())
     }
 
-    /// The conversation. For customers an offer is still waiting, and wrap-up is closed.
+    /// Returns the conversation without the data that this viewer may not see. To customers, an offered conversation
+    /// appears as waiting, and one in wrap-up as closed.
     pub fn conversation(self, view: &ConversationView) -> Cow<'_, ConversationView> {
         if self == Self::Staff {
             return Cow::Borrowed(view);
         }
-        // Field by field: who adds one decides here whether customers see it.
+        // Every field is listed, so that adding one forces a decision on whether customers see it.
         Cow::Owned(ConversationView {
             conversation: view.conversation,
             channel: view.channel.clone(),

@@ -1,13 +1,13 @@
-//! Who says an attribute of a conversation. Its name tells:
+//! The origin of conversation attributes, which is encoded in the prefix of their names.
 //!
-//! | Name | Who says it | Who may change it | Who sees it |
+//! | Example | Set by | Changed by | Visible to |
 //! |---|---|---|---|
-//! | `topic` | the customer, or the page that they are on | the customer; staff may remove it | all |
-//! | `token.vip` | the customer's signed token | nobody | all |
-//! | `staff.fraud_suspected` | agents, supervisors, administrators | staff | staff |
+//! | `topic` | The customer or their web page | The customer (staff may remove it) | Everyone |
+//! | `token.vip` | The customer's signed token | Immutable | Everyone |
+//! | `staff.fraud_suspected` | Agents, supervisors, administrators | Staff | Staff |
 //!
-//! Rules see all of them under their plain names in `attributes`, where staff count before tokens, and tokens before customers; and in
-//! `trusted` only what staff and tokens say.
+//! Routing rules see all attributes, without prefixes, in the variable `attributes`. Staff values take precedence over
+//! token values, and token values over customer values. The variable `trusted` contains only staff and token values.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +18,9 @@ use crate::access::{Denied, Identity, STAFF};
 /// The prefix under which rules see a conversation's tags: `'tag.press' in trusted`.
 pub const TAG: &str = "tag.";
 
-/// Under their plain names: what anybody says, and what is trusted.
+/// Returns the maps `(attributes, trusted)` that routing rules see, with origin prefixes removed from the names.
+///
+/// The first contains all attributes. The second contains only those set by staff or by a signed token.
 pub fn for_rules(all: &BTreeMap<String, Value>) -> (BTreeMap<&str, &Value>, BTreeMap<&str, &Value>) {
     let of = |begin: &'static str| {
         all.iter()
@@ -34,7 +36,11 @@ pub fn for_rules(all: &BTreeMap<String, Value>) -> (BTreeMap<&str, &Value>, BTre
 }
 
 impl Identity {
-    /// What a new conversation has: what they say of it, and what their token does.
+    /// Returns the attributes of a new conversation: those that the caller supplied in `said`, plus those in their
+    /// token. Each name is prefixed according to its origin.
+    ///
+    /// # Errors
+    /// Returns [`Denied::Forbidden`] if a name in `said` has a prefix that the caller may not use.
     pub fn attributes(&self, said: BTreeMap<String, Value>) -> Result<BTreeMap<String, Value>, Denied> {
         let said = said.into_iter().map(|(name, value)| Ok((self.name_of(name)?, value)));
         let signed = self
@@ -44,7 +50,10 @@ impl Identity {
         said.chain(signed).collect()
     }
 
-    /// What changes; `None` removes one.
+    /// Prefixes the caller's attribute changes according to their origin. A value of `None` removes the attribute.
+    ///
+    /// # Errors
+    /// Returns [`Denied::Forbidden`] if a name in `said` has a prefix that the caller may not use.
     pub fn attribute_changes(
         &self,
         said: BTreeMap<String, Option<Value>>,
@@ -53,7 +62,7 @@ impl Identity {
         for (name, value) in said {
             let own = self.name_of(name.clone())?;
             if own != name && value.is_none() {
-                // Staff take it away, whoever said it.
+                // A removal by staff also removes the customer's attribute of the same name.
                 changes.insert(name, None);
             }
             changes.insert(own, value);
@@ -64,15 +73,15 @@ impl Identity {
     fn name_of(&self, name: String) -> Result<String, Denied> {
         let name = match self.customer() {
             _ if name.starts_with(TOKEN) => {
-                return Err(Denied::Forbidden("only a signed token says what begins with `token.`"));
+                return Err(Denied::Forbidden("only a signed token can set `token.*` attributes"));
             }
             Some(_) if name.starts_with(STAFF) => {
-                return Err(Denied::Forbidden("only staff say what begins with `staff.`"));
+                return Err(Denied::Forbidden("only staff can set `staff.*` attributes"));
             }
             None if !name.starts_with(STAFF) => format!("{STAFF}{name}"),
             _ => name,
         };
-        // Rules would take such an attribute for a tag.
+        // Rules would mistake such an attribute for a tag.
         match name.strip_prefix(STAFF).is_some_and(|name| name.starts_with(TAG)) {
             true => Err(Denied::Forbidden(
                 "an attribute cannot start with `tag.`: add a tag instead",
@@ -97,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn who_says_it_is_told_apart() {
+    fn attributes_are_prefixed_by_origin() {
         let who = |who, signed| Identity {
             tenant: TenantId(1),
             who,
@@ -126,7 +135,7 @@ mod tests {
         assert!(staff.attributes(attributes([("token.vip", 1)])).is_err());
         assert!(
             staff.attributes(attributes([("tag.press", 1)])).is_err(),
-            "perhaps there is none"
+            "an attribute must not imitate a tag"
         );
         let taken = staff.attribute_changes([("topic".to_owned(), None)].into()).unwrap();
         assert_eq!(

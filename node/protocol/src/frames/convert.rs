@@ -1,4 +1,4 @@
-//! Between frames and what routing has of the same kind.
+//! Conversions between frames and the corresponding types of the `routing` crate.
 
 use routing::command::{Body, PresenceChange, Schedule, ScheduleUntil, TransferTarget};
 use routing::event::{AgentItem, AgentItemKind, Receipt};
@@ -6,7 +6,7 @@ use routing::event::{AgentItem, AgentItemKind, Receipt};
 use super::{Ack, RequestedPresence, ScheduledFor, ServerFrame, Target, Text};
 
 impl ServerFrame {
-    /// An item of an agent's stream.
+    /// Converts an item of an agent's notification stream to the frame that delivers it.
     pub fn of_item(item: &AgentItem) -> Self {
         let (agent_seq, at_ms) = (item.agent_seq, item.at_ms);
         match item.kind.clone() {
@@ -134,7 +134,7 @@ impl ServerFrame {
 }
 
 impl Ack {
-    /// Of a receipt.
+    /// Creates the acknowledgment for the client frame `id` from its command's receipt.
     pub fn of(id: u64, receipt: &Receipt) -> Self {
         Self {
             id,

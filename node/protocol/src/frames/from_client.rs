@@ -1,4 +1,4 @@
-//! What clients say.
+//! The frames that clients send to nodes.
 
 mod accessors;
 
@@ -13,7 +13,7 @@ use super::VERSION;
 use crate::attribute::{Attribute, without_nulls};
 use crate::conversation::{ScheduledFor, Text};
 
-/// A frame from a client, with what all of them have.
+/// A frame from a client, together with the ID that correlates it with its response.
 ///
 /// ```
 /// use protocol::frames::{ClientFrame, ClientEnvelope};
@@ -26,338 +26,455 @@ use crate::conversation::{ScheduledFor, Text};
 /// ```
 #[derive(Clone, Debug, PartialEq)]
 pub struct ClientEnvelope {
-    /// Chosen by the client; comes back in `ack`, `error` and `pong`.
+    /// A client-chosen ID that the node echoes in its `ack`, `error` or `pong` response. Defaults to 0.
     pub id: u64,
-    /// The rest.
+    /// The frame's type and fields.
     pub frame: ClientFrame,
 }
 
-/// Why a frame could not be read. The connection stays.
+/// An error from parsing a client's frame. The connection stays open.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{detail}")]
 pub struct BadFrame {
-    /// Of the frame, as far as it could be read.
+    /// The `id` of the invalid frame, if it could be parsed.
     pub id: Option<u64>,
-    /// `malformed`, `unsupported_version`, `unknown_type` or `invalid_frame`.
+    /// The error code: `malformed`, `unsupported_version`, `unknown_type` or `invalid_frame`.
     pub code: &'static str,
-    /// In a sentence.
+    /// A human-readable description of the error.
     pub detail: String,
 }
 
-/// What a client may say.
+/// A frame that a client sends to a node. Frames with a `number` are commands, which are idempotent.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "type", rename_all = "snake_case", deny_unknown_fields)]
-#[allow(missing_docs)] // the document has a table
 pub enum ClientFrame {
-    /// First of all.
+    /// Authenticates the client and resumes its subscriptions. This must be the first frame on a connection.
     Hello {
-        /// Unless it came with `Sec-WebSocket-Protocol`.
+        /// The JWT that authenticates the client. It may be omitted if it was sent in `Sec-WebSocket-Protocol`.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         token: Option<String>,
-        /// Chosen at random by the client (below 2^53) and kept across reconnects: with `number` it names a command for ever.
+        /// A random client ID below 2^53 that stays the same across reconnects. It forms each command's idempotency key
+        /// together with `number`.
         instance: u64,
+        /// The cursors from which to resume after a reconnect.
         #[serde(default)]
         resume: Resume,
     },
-    /// A customer comes. Its conversation is followed from the ack on.
+    /// Starts a conversation as a customer. The connection follows the conversation once the command is acknowledged.
     Start {
+        /// The client's sequence number for this command. A retry must reuse it, so that the command runs only once.
         number: u64,
+        /// The channel of the new conversation. Defaults to `web_chat`.
         #[serde(default = "web_chat")]
         channel: Channel,
+        /// Custom key-value data for routing rules and agents. `null` values are ignored.
         #[serde(default, deserialize_with = "without_nulls")]
         attributes: BTreeMap<String, Attribute>,
+        /// The customer's first message, if any.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         message: Option<Text>,
-        /// Begins to wait later.
+        /// When the conversation should enter its queue. By default, it does so immediately.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         schedule: Option<ScheduledFor>,
-        /// Where the customer can be called back.
+        /// The address at which to call the customer back, such as a phone number.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         callback: Option<String>,
     },
-    /// Follows a conversation from after `cursor` on.
+    /// Subscribes to a conversation's transcript entries and updates.
     Follow {
+        /// The conversation to subscribe to.
         conversation: ConversationId,
+        /// The sequence number of the last entry that the client has. The default, 0, requests the whole transcript.
         #[serde(default)]
         cursor: Seq,
     },
+    /// Unsubscribes from a conversation's transcript entries and updates.
     Unfollow {
+        /// The conversation to unsubscribe from.
         conversation: ConversationId,
     },
+    /// Sends a message that the customer can see.
     Message {
+        /// The client's sequence number for this command. A retry must reuse it, so that the command runs only once.
         number: u64,
+        /// The conversation to which the message is added.
         conversation: ConversationId,
+        /// The text of the message.
         body: Text,
-        /// An agent's: of the assignment. Left out: the one that the gateway knows.
+        /// The epoch that identifies the agent's assignment. Defaults to the latest one that the node knows.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         epoch: Option<Epoch>,
     },
+    /// Adds an internal note that only staff can see.
     Note {
+        /// The client's sequence number for this command. A retry must reuse it, so that the command runs only once.
         number: u64,
+        /// The conversation to which the note is added.
         conversation: ConversationId,
+        /// The text of the note.
         body: Text,
-        /// Colleagues who should look at it.
+        /// The agents to notify about the note. They gain read access to the conversation.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         mentions: Vec<AgentId>,
     },
-    /// Everything up to `seq` has been read.
+    /// Marks a conversation's entries as read. It is safe to repeat.
     Read {
+        /// The conversation that was read.
         conversation: ConversationId,
+        /// The sequence number of the last entry that was read.
         seq: Seq,
     },
-    /// Never in the log; not acknowledged.
+    /// Turns the sender's typing indicator on or off. It is neither stored nor acknowledged.
     Typing {
+        /// The conversation in which the sender is typing.
         conversation: ConversationId,
+        /// Whether the sender is currently typing.
         typing: bool,
     },
-    /// For the other end of a call between browsers: from the customer to the owner, or back. Never in the log; not acknowledged.
+    /// Relays a WebRTC signaling message between the customer and the assignee. It is neither stored nor acknowledged.
     Signal {
+        /// The conversation to which the call belongs.
         conversation: ConversationId,
+        /// The opaque signaling payload, up to 16 KiB.
         signal: String,
     },
+    /// Closes a conversation, optionally recording its result.
     Close {
+        /// The client's sequence number for this command. A retry must reuse it, so that the command runs only once.
         number: u64,
+        /// The conversation to close.
         conversation: ConversationId,
+        /// The epoch that identifies the agent's assignment. Defaults to the latest one that the node knows.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         epoch: Option<Epoch>,
+        /// The disposition code that records the conversation's result.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         disposition: Option<String>,
-        /// Whether the customer was helped.
+        /// Whether the customer's issue was resolved.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         resolved: Option<bool>,
     },
+    /// Reopens a closed conversation.
     Reopen {
+        /// The client's sequence number for this command. A retry must reuse it, so that the command runs only once.
         number: u64,
+        /// The conversation to reopen.
         conversation: ConversationId,
+        /// The epoch that identifies the agent's assignment. Defaults to the latest one that the node knows.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         epoch: Option<Epoch>,
     },
+    /// Pauses a conversation that is assigned to the agent.
     Pause {
+        /// The client's sequence number for this command. A retry must reuse it, so that the command runs only once.
         number: u64,
+        /// The conversation to pause.
         conversation: ConversationId,
+        /// The epoch that identifies the agent's assignment. Defaults to the latest one that the node knows.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         epoch: Option<Epoch>,
     },
+    /// Resumes a paused conversation.
     Resume {
+        /// The client's sequence number for this command. A retry must reuse it, so that the command runs only once.
         number: u64,
+        /// The conversation to resume.
         conversation: ConversationId,
+        /// The epoch that identifies the agent's assignment. Defaults to the latest one that the node knows.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         epoch: Option<Epoch>,
     },
+    /// Transfers a conversation to a queue or another agent.
     Transfer {
+        /// The client's sequence number for this command. A retry must reuse it, so that the command runs only once.
         number: u64,
+        /// The conversation to transfer.
         conversation: ConversationId,
+        /// The epoch that identifies the agent's assignment. Defaults to the latest one that the node knows.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         epoch: Option<Epoch>,
+        /// The queue or agent that receives the conversation.
         to: Target,
     },
+    /// Accepts an offer, which assigns the conversation to the agent.
     Accept {
+        /// The client's sequence number for this command. A retry must reuse it, so that the command runs only once.
         number: u64,
+        /// The conversation that was offered.
         conversation: ConversationId,
+        /// The epoch that identifies the offer, from the `offered` frame.
         epoch: Epoch,
     },
+    /// Declines an offer, so that the conversation can go to another agent.
     Decline {
+        /// The client's sequence number for this command. A retry must reuse it, so that the command runs only once.
         number: u64,
+        /// The conversation that was offered.
         conversation: ConversationId,
+        /// The epoch that identifies the offer, from the `offered` frame.
         epoch: Epoch,
+        /// The agent's reason for declining, which may be empty.
         #[serde(default)]
         reason: String,
     },
+    /// Signs the agent in with an initial presence.
     SignIn {
+        /// The client's sequence number for this command. A retry must reuse it, so that the command runs only once.
         number: u64,
+        /// The agent's initial presence. Defaults to `available`.
         #[serde(default)]
         presence: RequestedPresence,
     },
+    /// Signs the agent out, so that they receive no further offers.
     SignOut {
+        /// The client's sequence number for this command. A retry must reuse it, so that the command runs only once.
         number: u64,
     },
+    /// Changes the agent's presence, for example from available to away.
     Presence {
+        /// The client's sequence number for this command. A retry must reuse it, so that the command runs only once.
         number: u64,
+        /// The agent's new presence.
         presence: RequestedPresence,
     },
+    /// Ends the agent's wrap-up (after-conversation work).
     FinishWrapUp {
+        /// The client's sequence number for this command. A retry must reuse it, so that the command runs only once.
         number: u64,
+        /// The conversation that is in wrap-up.
         conversation: ConversationId,
+        /// The epoch that identifies the assignment, from the `wrap_up` frame.
         epoch: Epoch,
+        /// The disposition code that records the conversation's result.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         disposition: Option<String>,
     },
+    /// Gives the agent more time for wrap-up (after-conversation work).
     ExtendWrapUp {
+        /// The client's sequence number for this command. A retry must reuse it, so that the command runs only once.
         number: u64,
+        /// The conversation that is in wrap-up.
         conversation: ConversationId,
+        /// The epoch that identifies the assignment, from the `wrap_up` frame.
         epoch: Epoch,
+        /// The additional wrap-up time, in milliseconds.
         by_ms: u64,
     },
-    /// Takes a chosen waiting conversation.
+    /// Self-assigns a specific waiting conversation to the agent.
     Pull {
+        /// The client's sequence number for this command. A retry must reuse it, so that the command runs only once.
         number: u64,
+        /// The waiting conversation to self-assign.
         conversation: ConversationId,
     },
-    /// Asks another agent in, to consult or to confer.
+    /// Invites another agent to consult or to join a conference.
     Invite {
+        /// The client's sequence number for this command. A retry must reuse it, so that the command runs only once.
         number: u64,
+        /// The conversation to which the agent is invited.
         conversation: ConversationId,
+        /// The epoch that identifies the agent's assignment. Defaults to the latest one that the node knows.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         epoch: Option<Epoch>,
+        /// The agent to invite.
         agent: AgentId,
+        /// The invited agent's role: `consult` or `conference`.
         role: Role,
     },
-    /// The invited agent's answer.
+    /// Accepts or declines an invitation to join a conversation.
     AnswerInvitation {
+        /// The client's sequence number for this command. A retry must reuse it, so that the command runs only once.
         number: u64,
+        /// The conversation to which the sender was invited.
         conversation: ConversationId,
+        /// Whether the sender accepts the invitation.
         accept: bool,
     },
-    /// A supervisor comes in, or changes role.
+    /// Joins a conversation as a supervisor, or changes the supervisor's role in it.
     Join {
+        /// The client's sequence number for this command. A retry must reuse it, so that the command runs only once.
         number: u64,
+        /// The conversation to join.
         conversation: ConversationId,
+        /// The supervisor's role: `monitor`, `whisper` or `barge`.
         role: Role,
     },
-    /// A participant goes.
+    /// Leaves a conversation that the sender joined as a participant.
     Leave {
+        /// The client's sequence number for this command. A retry must reuse it, so that the command runs only once.
         number: u64,
+        /// The conversation to leave.
         conversation: ConversationId,
     },
-    /// The owner lets a participant go, or takes an invitation back.
+    /// Removes a participant or cancels their invitation. The assignee sends this command.
     Remove {
+        /// The client's sequence number for this command. A retry must reuse it, so that the command runs only once.
         number: u64,
+        /// The conversation from which the participant is removed.
         conversation: ConversationId,
+        /// The epoch that identifies the agent's assignment. Defaults to the latest one that the node knows.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         epoch: Option<Epoch>,
+        /// The participant or invited agent to remove.
         agent: AgentId,
     },
-    /// A participant becomes the owner (warm transfer).
+    /// Completes a warm transfer by making a participant the assignee.
     CompleteTransfer {
+        /// The client's sequence number for this command. A retry must reuse it, so that the command runs only once.
         number: u64,
+        /// The conversation to transfer.
         conversation: ConversationId,
+        /// The epoch that identifies the agent's assignment. Defaults to the latest one that the node knows.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         epoch: Option<Epoch>,
+        /// The participant who becomes the assignee.
         to: AgentId,
     },
-    /// To the agents in the conversation; the customer never sees it.
+    /// Sends a message that only the staff in the conversation can see.
     Whisper {
+        /// The client's sequence number for this command. A retry must reuse it, so that the command runs only once.
         number: u64,
+        /// The conversation to which the whisper is added.
         conversation: ConversationId,
+        /// The text of the whisper.
         body: Text,
     },
-    /// Puts it off.
+    /// Snoozes a conversation until a given time or until an agent is available again.
     Snooze {
+        /// The client's sequence number for this command. A retry must reuse it, so that the command runs only once.
         number: u64,
+        /// The conversation to snooze.
         conversation: ConversationId,
+        /// The epoch that identifies the agent's assignment. Defaults to the latest one that the node knows.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         epoch: Option<Epoch>,
+        /// When the snooze ends.
         schedule: ScheduledFor,
     },
-    /// What was put off waits now.
+    /// Ends a snooze early and returns the conversation to its queue.
     Unsnooze {
+        /// The client's sequence number for this command. A retry must reuse it, so that the command runs only once.
         number: u64,
+        /// The snoozed conversation.
         conversation: ConversationId,
     },
-    /// A waiting customer wants to be called back: keeps the place and need not stay.
+    /// Requests a callback for a waiting customer, who can then disconnect without losing their queue position.
     Callback {
+        /// The client's sequence number for this command. A retry must reuse it, so that the command runs only once.
         number: u64,
+        /// The waiting conversation.
         conversation: ConversationId,
+        /// The address at which to call the customer, such as a phone number.
         contact: String,
     },
-    /// The customer wants to talk to a person, and to no bot any more.
+    /// Requests a handoff to a human agent. The conversation is not routed to a bot again.
     RequestHuman {
+        /// The client's sequence number for this command. A retry must reuse it, so that the command runs only once.
         number: u64,
+        /// The conversation to hand off.
         conversation: ConversationId,
     },
-    /// The customer's rating, 1–5.
+    /// Submits the customer's satisfaction rating.
     Rate {
+        /// The client's sequence number for this command. A retry must reuse it, so that the command runs only once.
         number: u64,
+        /// The conversation being rated.
         conversation: ConversationId,
+        /// The satisfaction rating, from 1 to 5.
         rating: u8,
+        /// The customer's free-text comment, if any.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         comment: Option<String>,
     },
-    /// Asks for [`super::ServerFrame::Targets`]: where an agent may transfer to.
+    /// Requests a page of the queues and agents to which a conversation can be transferred. The response is
+    /// [`super::ServerFrame::Targets`].
     Targets(TargetFilter),
+    /// Checks that the connection is alive. The node responds with `pong`.
     Ping {},
-    /// The answer to a node's `ping`, and, said once after the welcome, the promise to give it: from then on only frames are signs of
-    /// life. For pages, whose browser answers the WebSocket's own pings also when no script runs any more.
+    /// Responds to the node's `ping`. Sending it once after `welcome` opts in to these pings, and WebSocket-level pongs
+    /// then no longer count as activity. Web pages need this because browsers answer WebSocket pings even for frozen
+    /// pages.
     Pong {},
 }
 
-/// Where a client stopped reading.
+/// The cursors from which a client resumes after reconnecting.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Resume {
-    /// Last entry that it has, by conversation.
+    /// The sequence number of the last transcript entry that the client received, by conversation.
     #[serde(default)]
     pub conversations: BTreeMap<ConversationId, Seq>,
-    /// Last item of the agent's own stream that it has.
+    /// The sequence number of the last agent notification that the client received, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub agent_seq: Option<u64>,
 }
 
-/// Where a conversation is handed to.
+/// The destination of a transfer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(tag = "kind", rename_all = "snake_case", deny_unknown_fields)]
 pub enum Target {
-    /// To a queue; the age is kept.
+    /// A queue. The conversation keeps its original arrival time.
     Queue {
-        /// Which.
+        /// The ID of the destination queue.
         queue: QueueId,
     },
-    /// To one agent: offered to them alone for `wait_ms`, then to the queue it came from.
+    /// A specific agent. The conversation is reserved for that agent for `wait_ms` and then returns to its queue.
     Agent {
-        /// Who.
+        /// The ID of the destination agent.
         agent: AgentId,
-        /// How long only them.
+        /// How long the conversation is reserved for the agent, in milliseconds. Defaults to 30,000.
         #[serde(default = "transfer_wait_ms")]
         wait_ms: u64,
     },
 }
 
-/// What an agent says of their presence.
+/// A presence state that an agent can choose.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(tag = "state", rename_all = "snake_case", deny_unknown_fields)]
 pub enum RequestedPresence {
-    /// Ready for work.
+    /// The agent is ready to receive conversations.
     #[default]
     Available,
-    /// Not ready; keeps what is assigned.
+    /// The agent receives no new conversations but keeps those already assigned.
     Away {
-        /// Why.
+        /// The reason for being away, such as `lunch`. Defaults to `away`.
         #[serde(default = "away")]
         #[schema(min_length = 1, max_length = 64)]
         reason: String,
     },
-    /// Finishes what is assigned, then away.
+    /// The agent finishes their assigned conversations and then becomes away.
     Draining,
 }
 
-/// Which targets.
+/// The filter and paging options for listing the queues and agents to which a conversation can be transferred.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct TargetFilter {
-    /// Those with this in their name, in capitals or not, or with this id; empty: all.
+    /// A case-insensitive substring of the target's name, or its exact ID. An empty string matches all targets.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub search: String,
-    /// Of the agents only those who are available.
+    /// Whether to exclude agents who are not available.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub available: bool,
-    /// `next` of the page before.
+    /// The `next` value of the previous page, or `None` for the first page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after: Option<TargetId>,
-    /// Rows: 1 to [`crate::limits::PAGE_MAX`], which it is unless given.
+    /// The page size, from 1 to [`crate::limits::PAGE_MAX`]. Defaults to the maximum.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub limit: Option<usize>,
 }
 
-/// The id of a queue or of an agent.
+/// The ID of a transfer target, which is a queue or an agent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(untagged)]
-#[allow(missing_docs)]
 pub enum TargetId {
+    /// The ID of a queue.
     Queue(QueueId),
+    /// The ID of an agent.
     Agent(AgentId),
 }
 
-/// The channel of the pages.
+/// Returns the `web_chat` channel, which is the default for conversations started over WebSocket.
 pub fn web_chat() -> Channel {
     Channel("web_chat".to_owned())
 }
@@ -371,9 +488,14 @@ fn transfer_wait_ms() -> u64 {
 }
 
 impl ClientEnvelope {
-    /// Reads a text frame.
+    /// Parses a client's JSON text frame.
+    ///
+    /// # Errors
+    /// Fails if `text` is not a JSON object, has an unsupported version or an unknown type, or has missing, unknown or
+    /// invalid fields.
     pub fn parse(text: &str) -> Result<Self, BadFrame> {
-        // Nearly all that is said. Whatever is not plainly that is read below, and refused with its reason there.
+        // Fast path for messages, which make up most traffic. Anything else falls through to the general parser, which
+        // reports errors.
         if text.contains(r#""type":"message""#)
             && let Ok(message) = serde_json::from_str::<PlainMessage<'_>>(text)
             && (message.kind, message.v) == ("message", VERSION)
@@ -381,14 +503,14 @@ impl ClientEnvelope {
             return Ok(message.into());
         }
         let bad = |id, code, detail: String| BadFrame { id, code, detail };
-        let mut object: serde_json::Map<String, serde_json::Value> =
-            serde_json::from_str(text).map_err(|e| bad(None, "malformed", format!("not a JSON object: {e}")))?;
+        let mut object: serde_json::Map<String, serde_json::Value> = serde_json::from_str(text)
+            .map_err(|e| bad(None, "malformed", format!("the frame is not a JSON object: {e}")))?;
         let id = match object.remove("id") {
             None => None,
             Some(given) => Some(
                 given
                     .as_u64()
-                    .ok_or_else(|| bad(None, "invalid_frame", "`id` is a whole number from 0".to_owned()))?,
+                    .ok_or_else(|| bad(None, "invalid_frame", "`id` must be a non-negative integer".to_owned()))?,
             ),
         };
         match object.remove("v").map(|v| v.as_u64()) {
@@ -397,14 +519,14 @@ impl ClientEnvelope {
                 return Err(bad(
                     id,
                     "unsupported_version",
-                    format!("version {v}; this node speaks {VERSION}"),
+                    format!("unsupported protocol version {v}; this node supports version {VERSION}"),
                 ));
             }
             _ => {
                 return Err(bad(
                     id,
                     "invalid_frame",
-                    format!("`v` is missing or no number; it is {VERSION}"),
+                    format!("the protocol version `v` is missing or not an integer; set it to {VERSION}"),
                 ));
             }
         }
@@ -423,7 +545,7 @@ impl ClientEnvelope {
         })
     }
 
-    /// Writes a text frame.
+    /// Serializes the frame as JSON text, including the protocol version.
     pub fn to_text(&self) -> String {
         #[derive(Serialize)]
         struct Out<'a> {
@@ -437,11 +559,11 @@ impl ClientEnvelope {
             id: self.id,
             frame: &self.frame,
         })
-        .expect("a frame is JSON")
+        .expect("frames always serialize to JSON")
     }
 }
 
-/// A message without detours: the general way builds a map of every frame first.
+/// A `message` frame that is deserialized directly, without the intermediate map that the general parser builds.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct PlainMessage<'a> {

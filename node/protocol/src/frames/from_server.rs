@@ -1,4 +1,4 @@
-//! What nodes say.
+//! The frames that nodes send to clients.
 
 mod fast_path;
 
@@ -10,269 +10,367 @@ use serde::{Deserialize, Serialize};
 
 use super::{Conversation, Party, TargetId, TranscriptEntry, VERSION, Waiting};
 
-/// What a node says.
+/// A frame that a node sends to a client.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(tag = "type", rename_all = "snake_case")]
-#[allow(missing_docs)] // the document has a table
 pub enum ServerFrame {
-    /// The hello was good.
+    /// The response to a successful `hello`.
     Welcome(Welcome),
-    /// A durable entry of a followed conversation: each exactly once and in order, over all connections together.
+    /// A transcript entry of a followed conversation. Entries arrive exactly once and in order, even across reconnects.
     Entry(TranscriptEntry),
-    /// A followed conversation as it is now.
+    /// The current state of a followed conversation.
     Conversation(Conversation),
-    /// Where a followed conversation that waits stands; now and then again, as long as it waits.
+    /// The queue position and estimated wait of a followed conversation. It is updated periodically while the
+    /// conversation waits.
     Waiting {
+        /// The conversation that is waiting in a queue.
         conversation: ConversationId,
+        /// The conversation's queue position and estimated remaining wait.
         #[serde(flatten)]
         waiting: Waiting,
     },
-    /// They may no longer see a conversation that they followed: nothing of it comes any more.
+    /// The client lost access to a followed conversation and receives no further updates for it.
     FollowingEnded {
+        /// The conversation that the client can no longer see.
         conversation: ConversationId,
     },
-    /// A read cursor moved.
+    /// A party's read cursor advanced in a followed conversation.
     Read {
+        /// The conversation that was read.
         conversation: ConversationId,
+        /// The party whose read cursor advanced.
         reader: Party,
+        /// The sequence number of the last entry that the party has read.
         seq: Seq,
     },
+    /// A party started or stopped typing in a followed conversation.
     Typing {
+        /// The conversation in which the party is typing.
         conversation: ConversationId,
+        /// The party whose typing indicator changed.
         who: Party,
+        /// Whether the party is currently typing.
         typing: bool,
     },
-    /// From the other end of a call between browsers.
+    /// A WebRTC signaling message from the other party of a browser call.
     Signal {
+        /// The conversation to which the call belongs.
         conversation: ConversationId,
+        /// The opaque signaling payload, up to 16 KiB.
         signal: String,
     },
-    /// Conversations of the `desk` that comes next: one frame does not hold them all.
+    /// Conversations that belong to the next `snapshot`, which is too large for one frame.
     SnapshotPart {
+        /// The conversations to add to those of the next `snapshot`.
         conversations: Vec<Conversation>,
     },
-    /// All that is offered to, assigned to, paused with, or wrapped up by the agent, as of `agent_seq`.
+    /// The agent's complete current state, which replaces all earlier notifications.
     Snapshot {
+        /// The sequence number of the last agent notification that the snapshot reflects.
         agent_seq: u64,
+        /// When the snapshot was taken, in milliseconds since the Unix epoch.
         at_ms: Millis,
+        /// The agent's current presence.
         presence: Presence,
+        /// The agent's conversations, including offers, invitations, paused conversations and those in wrap-up.
         conversations: Vec<Conversation>,
     },
+    /// A conversation is offered to the agent, who can accept or decline it.
     Offered {
+        /// The sequence number of this notification in the agent's stream.
         agent_seq: u64,
+        /// When the event occurred, in milliseconds since the Unix epoch.
         at_ms: Millis,
+        /// The conversation that is offered.
         conversation: ConversationId,
+        /// The number that identifies this offer. The agent includes it in `accept` or `decline`.
         epoch: Epoch,
+        /// When the offer expires, in milliseconds since the Unix epoch.
         deadline_ms: Millis,
+        /// The queue from which the conversation was routed.
         queue: QueueId,
+        /// The conversation's channel, such as `web_chat`.
         channel: Channel,
+        /// The ID of the conversation's customer.
         customer: String,
     },
+    /// An offer to the agent is no longer open.
     OfferEnded {
+        /// The sequence number of this notification in the agent's stream.
         agent_seq: u64,
+        /// When the event occurred, in milliseconds since the Unix epoch.
         at_ms: Millis,
+        /// The conversation that was offered.
         conversation: ConversationId,
+        /// The epoch that identifies the ended offer.
         epoch: Epoch,
+        /// The reason why the offer ended.
         outcome: OfferOutcome,
     },
+    /// A conversation was assigned to the agent.
     Assigned {
+        /// The sequence number of this notification in the agent's stream.
         agent_seq: u64,
+        /// When the event occurred, in milliseconds since the Unix epoch.
         at_ms: Millis,
+        /// The conversation that was assigned.
         conversation: ConversationId,
+        /// The number that identifies this assignment. The agent includes it in commands for the conversation.
         epoch: Epoch,
+        /// The queue from which the conversation was routed.
         queue: QueueId,
+        /// The conversation's channel, such as `web_chat`.
         channel: Channel,
+        /// The ID of the conversation's customer.
         customer: String,
     },
+    /// A conversation is no longer assigned to the agent.
     Unassigned {
+        /// The sequence number of this notification in the agent's stream.
         agent_seq: u64,
+        /// When the event occurred, in milliseconds since the Unix epoch.
         at_ms: Millis,
+        /// The conversation that was unassigned.
         conversation: ConversationId,
+        /// The epoch that identifies the ended assignment.
         epoch: Epoch,
+        /// The reason why the assignment ended.
         reason: UnassignReason,
     },
+    /// The agent's wrap-up (after-conversation work) started or has a new deadline.
     WrapUp {
+        /// The sequence number of this notification in the agent's stream.
         agent_seq: u64,
+        /// When the event occurred, in milliseconds since the Unix epoch.
         at_ms: Millis,
+        /// The conversation that is in wrap-up.
         conversation: ConversationId,
+        /// The epoch to include in `finish_wrap_up` or `extend_wrap_up`.
         epoch: Epoch,
+        /// When the wrap-up ends automatically, in milliseconds since the Unix epoch.
         deadline_ms: Millis,
     },
+    /// The agent's wrap-up (after-conversation work) ended.
     WrapUpEnded {
+        /// The sequence number of this notification in the agent's stream.
         agent_seq: u64,
+        /// When the event occurred, in milliseconds since the Unix epoch.
         at_ms: Millis,
+        /// The conversation whose wrap-up ended.
         conversation: ConversationId,
+        /// The epoch that identifies the assignment that was wrapped up.
         epoch: Epoch,
     },
+    /// The agent's presence changed.
     Presence {
+        /// The sequence number of this notification in the agent's stream.
         agent_seq: u64,
+        /// When the event occurred, in milliseconds since the Unix epoch.
         at_ms: Millis,
+        /// The agent's new presence.
         presence: Presence,
     },
-    /// Asked in.
+    /// The agent was invited to join a conversation.
     Invited {
+        /// The sequence number of this notification in the agent's stream.
         agent_seq: u64,
+        /// When the event occurred, in milliseconds since the Unix epoch.
         at_ms: Millis,
+        /// The conversation to which the agent is invited.
         conversation: ConversationId,
+        /// The role that the agent will have after accepting.
         role: Role,
+        /// The agent who sent the invitation.
         by: AgentId,
+        /// When the invitation expires, in milliseconds since the Unix epoch.
         deadline_ms: Millis,
     },
-    /// The invitation is over.
+    /// An invitation to the agent is no longer open.
     InvitationEnded {
+        /// The sequence number of this notification in the agent's stream.
         agent_seq: u64,
+        /// When the event occurred, in milliseconds since the Unix epoch.
         at_ms: Millis,
+        /// The conversation to which the agent was invited.
         conversation: ConversationId,
+        /// The reason why the invitation ended.
         outcome: OfferOutcome,
     },
-    /// Takes part beside the owner.
+    /// The agent joined a conversation as a participant.
     JoinedAs {
+        /// The sequence number of this notification in the agent's stream.
         agent_seq: u64,
+        /// When the event occurred, in milliseconds since the Unix epoch.
         at_ms: Millis,
+        /// The conversation that the agent joined.
         conversation: ConversationId,
+        /// The agent's role in the conversation.
         role: Role,
     },
-    /// Takes part no longer.
+    /// The agent is no longer a participant in a conversation.
     LeftAs {
+        /// The sequence number of this notification in the agent's stream.
         agent_seq: u64,
+        /// When the event occurred, in milliseconds since the Unix epoch.
         at_ms: Millis,
+        /// The conversation that the agent left.
         conversation: ConversationId,
+        /// The role that the agent had in the conversation.
         role: Role,
+        /// The reason why the agent's participation ended.
         why: String,
     },
-    /// A colleague asks them to look at a conversation.
+    /// A colleague mentioned the agent in a note.
     Mentioned {
+        /// The sequence number of this notification in the agent's stream.
         agent_seq: u64,
+        /// When the event occurred, in milliseconds since the Unix epoch.
         at_ms: Millis,
+        /// The conversation that contains the note.
         conversation: ConversationId,
+        /// The note's sequence number in the transcript.
         seq: Seq,
+        /// The agent who wrote the note.
         by: AgentId,
     },
+    /// The response to a `targets` request, listing the queues and agents to which a conversation can be transferred.
     Targets {
+        /// The `id` of the client's `targets` frame.
         id: u64,
+        /// The requested page of queues and agents.
         #[serde(flatten)]
         targets: Targets,
     },
-    /// This node drains: reconnect, to `url` when there is one, after `after_ms`.
+    /// The node is draining, so the client should reconnect to another node.
     Drain {
+        /// The URL of the node to reconnect to. If absent, the client chooses another node.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         url: Option<String>,
+        /// How long the client should wait before reconnecting, in milliseconds.
         after_ms: u64,
     },
+    /// The response to a frame that succeeded.
     Ack(Ack),
+    /// The response to a frame that failed.
     Error(ErrorFrame),
-    /// To who has said `pong`: are you there?
+    /// A liveness check, which the client must answer with `pong`. It is sent only to clients that opted in by sending
+    /// `pong`.
     Ping {},
+    /// The response to the client's `ping`.
     Pong {
+        /// The `id` of the client's `ping` frame.
         id: u64,
+        /// The node's current time, in milliseconds since the Unix epoch.
         at_ms: Millis,
     },
-    /// Of a later version.
+    /// A type of frame that was added in a later version. Clients should ignore it.
     #[serde(other)]
     Unknown,
 }
 
-/// Answer to a good hello.
+/// A node's response to a successful `hello`, which completes the WebSocket handshake.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Welcome {
-    /// The node's id.
+    /// The ID of the node that accepted the connection.
     pub node: u64,
-    /// Where the cluster's nodes are reached (those that do not drain), in no particular order.
+    /// The public URLs of the cluster's nodes that are not draining, in no particular order.
     pub nodes: Vec<String>,
-    /// `customer`, `agent` or `supervisor`.
+    /// The authenticated role: `customer`, `agent` or `supervisor`.
     pub role: String,
-    /// The customer's name or the agent's id.
+    /// The ID of the authenticated customer or agent.
     pub subject: String,
-    /// The agent's name; the customer's once more.
+    /// The agent's display name. For a customer, this is the same as `subject`.
     pub name: String,
-    /// The node's clock.
+    /// The node's current time, in milliseconds since the Unix epoch.
     pub at_ms: Millis,
-    /// When the token ends, and with it the connection.
+    /// When the token expires and the node closes the connection, in milliseconds since the Unix epoch.
     pub expires_at_ms: Millis,
-    /// Who says `pong` is asked for a sign of life after so long a silence, and gone after three times that. 0: a node of an earlier
-    /// build, which does not ask.
+    /// The idle time in milliseconds after which the node sends `ping` to a client that opted in by sending `pong`. The
+    /// client is disconnected after three times as long. 0 means that the node does not support these pings.
     #[serde(default)]
     pub ping_ms: u64,
 }
 
-/// It is done, and on disk at a majority.
+/// The acknowledgment that a command was applied and is durably stored on a quorum of nodes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ack {
-    /// Of the frame.
+    /// The `id` of the client frame that is acknowledged.
     pub id: u64,
-    /// The conversation it made or touched.
+    /// The conversation that the command created or changed, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub conversation: Option<ConversationId>,
-    /// The entry it made.
+    /// The sequence number of the transcript entry that the command created, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub seq: Option<Seq>,
-    /// The epoch it made or confirmed.
+    /// The epoch of the offer or assignment that the command created or confirmed, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub epoch: Option<Epoch>,
-    /// The log's stamp.
+    /// The command's timestamp in the log, in milliseconds since the Unix epoch.
     pub at_ms: Millis,
-    /// A repeat: this is the first answer.
+    /// Whether the command was a retry, in which case this acknowledgment repeats the original result.
     #[serde(default)]
     pub repeated: bool,
 }
 
-/// It was not done, or (`outcome_unknown`) nobody knows.
+/// An error response to a client's frame. The frame had no effect, unless the code is `outcome_unknown`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ErrorFrame {
-    /// Of the frame, when it was readable.
+    /// The `id` of the client frame that failed, if it could be parsed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub id: Option<u64>,
-    /// Stable.
+    /// A stable, machine-readable error code, such as `stale_epoch`.
     pub code: String,
-    /// For people.
+    /// A human-readable description of the error.
     pub detail: String,
-    /// Present when it makes sense to repeat the same frame, with the same number, after so long.
+    /// The delay in milliseconds after which the client should resend the frame with the same `number`. Absent if the
+    /// error is permanent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retry_after_ms: Option<u64>,
 }
 
-/// A page of where an agent may transfer to.
+/// A page of the queues and agents to which a conversation can be transferred.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Targets {
-    /// What was looked for.
+    /// The search string from the request.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub search: String,
-    /// Queues, by id. They come before the agents.
+    /// The matching queues, ordered by ID. All queues are listed before the first agent.
     pub queues: Vec<QueueTarget>,
-    /// Agents, by id.
+    /// The matching agents, ordered by ID.
     pub agents: Vec<AgentTarget>,
-    /// Give this as `after` to get more; absent: there are no more.
+    /// The value to pass as `after` to fetch the next page. Absent on the last page.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next: Option<TargetId>,
 }
 
-/// A queue to transfer to.
+/// A queue to which a conversation can be transferred.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QueueTarget {
-    /// Which.
+    /// The ID to use as the destination of a transfer.
     pub queue: QueueId,
-    /// Its name.
+    /// The queue's display name.
     pub name: String,
-    /// Conversations that wait in it.
+    /// The number of conversations waiting in the queue.
     pub waiting: u64,
-    /// Since when the one waits who has waited longest.
+    /// When the longest-waiting conversation started waiting, in milliseconds since the Unix epoch. Absent if the queue
+    /// is empty.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub oldest_since_ms: Option<Millis>,
 }
 
-/// An agent to transfer to.
+/// An agent to whom a conversation can be transferred.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AgentTarget {
-    /// Who.
+    /// The ID to use in a transfer or an invitation.
     pub agent: AgentId,
-    /// Their name.
+    /// The agent's display name.
     pub name: String,
-    /// Their presence.
+    /// The agent's current presence, such as available or away.
     pub presence: Presence,
 }
 
 impl ServerFrame {
-    /// Writes a text frame.
+    /// Serializes the frame as JSON text, including the protocol version.
     pub fn to_text(&self) -> String {
         fast_path::serialize(self).unwrap_or_else(|| self.serialize_with_serde())
     }
@@ -288,15 +386,19 @@ impl ServerFrame {
             v: VERSION,
             frame: self,
         })
-        .expect("a frame is JSON")
+        .expect("frames always serialize to JSON")
     }
 
-    /// Reads a text frame, as a client does: leniently.
+    /// Parses a node's JSON text frame. Unknown fields are ignored, and an unknown type becomes [`Self::Unknown`].
+    ///
+    /// # Errors
+    /// Fails if `text` is not valid JSON, or if a required field is missing or invalid.
     pub fn parse(text: &str) -> Result<Self, serde_json::Error> {
         serde_json::from_str(text)
     }
 
-    /// The position in the agent's stream, of an item or a desk.
+    /// Returns the frame's sequence number in the agent's notification stream, or `None` if it is neither a
+    /// notification nor a snapshot.
     pub fn agent_seq(&self) -> Option<u64> {
         match self {
             Self::Snapshot { agent_seq, .. }

@@ -11,7 +11,7 @@ fn parse(text: &str) -> Result<ClientEnvelope, BadFrame> {
 const CONVERSATION: &str = "conv_0000000000000000000000000000002a";
 
 #[test]
-fn a_frame_survives_the_way_there() {
+fn client_frames_round_trip() {
     let conversation = CONVERSATION.parse().unwrap();
     let frames = [
         ClientFrame::Hello {
@@ -64,7 +64,7 @@ fn a_frame_survives_the_way_there() {
 }
 
 #[test]
-fn what_is_left_out_has_a_default() {
+fn omitted_fields_use_defaults() {
     let read = parse(r#"{"v":1,"type":"start","number":5}"#).unwrap();
     let start = ClientFrame::Start {
         number: 5,
@@ -78,7 +78,7 @@ fn what_is_left_out_has_a_default() {
 }
 
 #[test]
-fn bad_frames_are_told_apart() {
+fn invalid_frames_get_specific_error_codes() {
     let long = format!(r#"{{"v":1,"id":3,"type":"close","number":1,"conversation":"{CONVERSATION}","why":"x"}}"#);
     let nested = format!(
         r#"{{"v":1,"type":"message","number":1,"conversation":"{CONVERSATION}","body":{{"text":"x","html":"y"}}}}"#
@@ -114,7 +114,7 @@ fn bad_frames_are_told_apart() {
 }
 
 #[test]
-fn clients_ignore_what_they_do_not_know() {
+fn clients_ignore_unknown_fields_and_types() {
     let pong = r#"{"v":1,"type":"pong","id":4,"at_ms":9,"later":{"x":[1]}}"#;
     assert_eq!(ServerFrame::parse(pong).unwrap(), ServerFrame::Pong { id: 4, at_ms: 9 });
     assert_eq!(
@@ -124,7 +124,7 @@ fn clients_ignore_what_they_do_not_know() {
 }
 
 #[test]
-fn the_welcome_of_an_earlier_build_asks_nobody() {
+fn missing_ping_ms_defaults_to_zero() {
     let welcome = r#"{"v":1,"type":"welcome","node":1,"nodes":[],"role":"customer","subject":"a","name":"a","at_ms":1,"expires_at_ms":2}"#;
     let ServerFrame::Welcome(welcome) = ServerFrame::parse(welcome).unwrap() else {
         panic!("{welcome}");

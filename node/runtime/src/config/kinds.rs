@@ -1,4 +1,4 @@
-//! Kinds of settings: how each is read, refused and shown.
+//! The value types of settings, with their parsing, validation and display.
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -10,70 +10,75 @@ use policy::toml_input::{self, InputErrors, RawValue, Reader, Table};
 
 use super::{AdminKey, Draft, Secret};
 
-/// Kind of a setting, with the place that its value goes to.
+/// The value type of a setting. Each variant holds a function that stores the parsed value in a [`Draft`].
 pub enum Kind {
-    /// Whole number of a range.
+    /// An integer between the given minimum and maximum, inclusive.
     Integer(u64, u64, fn(&mut Draft<'_>, u64)),
-    /// Truth.
+    /// A boolean, `true` or `false`.
     Flag(fn(&mut Draft<'_>, bool)),
-    /// Any text but the empty one.
+    /// A non-empty string.
     Text(fn(&mut Draft<'_>, String)),
-    /// Any text but the empty one. It is never shown.
+    /// A non-empty string that is redacted in output and error messages.
     Secret(fn(&mut Draft<'_>, Secret)),
-    /// One of these words.
+    /// One of a fixed list of strings.
     Choice(&'static [&'static str], fn(&mut Draft<'_>, &str)),
-    /// Folder or file.
+    /// The path of a file or directory.
     Path(fn(&mut Draft<'_>, PathBuf)),
-    /// Address to listen at.
+    /// An IP address and port to listen on.
     Listen(fn(&mut Draft<'_>, SocketAddr)),
-    /// Address that other nodes connect to; a host name is looked up at each connect.
+    /// A host and port to which other nodes connect. A host name is resolved on each connection attempt.
     Advertise(fn(&mut Draft<'_>, PeerAddress)),
-    /// Such addresses by number of the node: `2=10.0.0.5:7000`.
+    /// A list of node IDs with their addresses, each written like `2=10.0.0.5:7000`.
     Peers(fn(&mut Draft<'_>, BTreeMap<NodeId, PeerAddress>)),
-    /// `http://` or `https://`, without a path.
+    /// An `http://` or `https://` URL without a path.
     Url(fn(&mut Draft<'_>, String)),
-    /// Levels per module.
+    /// A log filter, such as `info,gateway::websocket=debug`.
     Filter(fn(&mut Draft<'_>, String)),
-    /// List of texts; in a variable, separated by commas.
+    /// A list of strings. In an environment variable, they are separated by commas.
     Texts(fn(&mut Draft<'_>, Vec<String>)),
-    /// Addresses, or networks of them; in a variable, separated by commas.
+    /// A list of IP addresses or CIDR networks. In an environment variable, they are separated by commas.
     Networks(fn(&mut Draft<'_>, Vec<IpNet>)),
-    /// Keys of the admin API.
+    /// A list of named keys for the admin API.
     AdminKeys(fn(&mut Draft<'_>, Vec<AdminKey>)),
 }
 
-/// Why a value was not taken.
+/// The reason why a setting's value was rejected.
 pub struct InvalidValue {
-    /// What is wrong.
+    /// A description of the problem with the value.
     pub wrong: String,
-    /// What would be right.
+    /// A hint on how to correct the value.
     pub right: String,
 }
 
-const WRITTEN_IN_FULL: &str = "write it in quotation marks";
+const WRITTEN_IN_FULL: &str = "enclose the value in quotation marks";
 
 impl Kind {
-    /// What a right value is.
+    /// Returns a description of the valid values, for error messages and documentation.
     pub fn expected(&self) -> String {
         match self {
-            Self::Integer(least, most, _) if *most == i64::MAX as u64 => format!("a whole number from {least}"),
-            Self::Integer(least, most, _) => format!("a whole number from {least} to {most}"),
+            Self::Integer(least, most, _) if *most == i64::MAX as u64 => format!("an integer of at least {least}"),
+            Self::Integer(least, most, _) => format!("an integer from {least} to {most}"),
             Self::Flag(_) => "`true` or `false`".to_owned(),
-            Self::Text(_) | Self::Secret(_) => "a text".to_owned(),
+            Self::Text(_) | Self::Secret(_) => "a string".to_owned(),
             Self::Choice(words, _) => format!("one of \"{}\"", words.join("\", \"")),
             Self::Path(_) => "a path".to_owned(),
-            Self::Listen(_) => "an IP address and a port, \"127.0.0.1:7000\"".to_owned(),
-            Self::Advertise(_) => "a host and a port, \"10.0.0.5:7000\"".to_owned(),
-            Self::Peers(_) => "nodes and where they are, [\"2=10.0.0.5:7000\"]".to_owned(),
-            Self::Url(_) => "a URL without a path, \"https://chat.example\"".to_owned(),
-            Self::Filter(_) => "levels, \"info,gateway::websocket=debug\"".to_owned(),
-            Self::Texts(_) => "a list of texts, [\"…\"]".to_owned(),
-            Self::Networks(_) => "addresses or networks, [\"10.0.0.5\", \"10.1.0.0/16\"]".to_owned(),
-            Self::AdminKeys(_) => "a list, [{ name = \"ops\", key_env = \"KAIWA_OPS_KEY\" }]".to_owned(),
+            Self::Listen(_) => "an IP address and port, such as \"127.0.0.1:7000\"".to_owned(),
+            Self::Advertise(_) => "a host and port, such as \"10.0.0.5:7000\"".to_owned(),
+            Self::Peers(_) => "a list of node IDs and addresses, such as [\"2=10.0.0.5:7000\"]".to_owned(),
+            Self::Url(_) => "a URL without a path, such as \"https://chat.example\"".to_owned(),
+            Self::Filter(_) => "a log filter, such as \"info,gateway::websocket=debug\"".to_owned(),
+            Self::Texts(_) => "a list of strings".to_owned(),
+            Self::Networks(_) => {
+                "a list of IP addresses or networks, such as [\"10.0.0.5\", \"10.1.0.0/16\"]".to_owned()
+            }
+            Self::AdminKeys(_) => {
+                "a list of keys, such as [{ name = \"ops\", key_env = \"KAIWA_OPS_KEY\" }]".to_owned()
+            }
         }
     }
 
-    /// The value that a variable's text stands for.
+    /// Converts the text of an environment variable to a value of this type. Text that cannot be converted is returned
+    /// as a string, which [`Self::read`] then rejects.
     pub fn from_variable(&self, text: &str) -> RawValue {
         let as_text = || RawValue::Text(text.to_owned());
         match self {
@@ -96,7 +101,10 @@ impl Kind {
         }
     }
 
-    /// Puts a value where it goes, or says why not.
+    /// Validates `value` and stores it in `draft`.
+    ///
+    /// # Errors
+    /// Fails if the value has the wrong type or format, or is out of range.
     pub fn read(&self, value: &RawValue, draft: &mut Draft<'_>) -> Result<(), InvalidValue> {
         match (self, value) {
             (Self::Integer(least, most, set), RawValue::Integer(number)) => {
@@ -122,7 +130,7 @@ impl Kind {
             (Self::Secret(set), RawValue::Text(text)) if !text.is_empty() => set(draft, Secret(text.clone())),
             (Self::AdminKeys(_) | Self::Secret(_), _) => {
                 return Err(InvalidValue {
-                    wrong: format!("{} does not fit", value.kind()),
+                    wrong: format!("{} is not valid", value.kind()),
                     right: self.right(value),
                 });
             }
@@ -151,7 +159,7 @@ impl Kind {
             }
             Self::Filter(set) => {
                 crate::config::check_filter(text).map_err(|reason| InvalidValue {
-                    wrong: format!("{:?} is not a filter: {reason}", text),
+                    wrong: format!("{:?} is not a valid log filter: {reason}", text),
                     right: self.right(&RawValue::Text(text.to_owned())),
                 })?;
                 set(draft, text.to_owned());
@@ -169,7 +177,7 @@ impl Kind {
         Ok(())
     }
 
-    /// A value that was taken, as TOML. Of keys, the names.
+    /// Formats a valid value in TOML syntax for display. Secrets are redacted, and admin keys are shown only by name.
     pub fn shown(&self, value: &RawValue) -> String {
         match value {
             _ if matches!(self, Self::Secret(_)) => "\"[redacted]\"".to_owned(),
@@ -189,7 +197,7 @@ impl Kind {
 
     fn invalid_value(&self, value: &RawValue) -> InvalidValue {
         InvalidValue {
-            wrong: format!("{} does not fit", value.describe()),
+            wrong: format!("{} is not valid", value.describe()),
             right: self.right(value),
         }
     }
@@ -198,20 +206,20 @@ impl Kind {
         match (self, value) {
             (Self::Choice(words, _), RawValue::Text(text)) => match toml_input::nearest(text, words.iter().copied()) {
                 Some(word) => format!("did you mean \"{word}\"?"),
-                None => format!("wanted is {}", self.expected()),
+                None => format!("expected {}", self.expected()),
             },
-            _ => format!("wanted is {}", self.expected()),
+            _ => format!("expected {}", self.expected()),
         }
     }
 }
 
-/// `2=10.0.0.5:7000`.
+/// Parses a node ID and address, such as `2=10.0.0.5:7000`.
 fn peer(text: &str) -> Option<(NodeId, PeerAddress)> {
     let (node, address) = text.split_once('=')?;
     Some((NodeId(node.trim().parse().ok()?), address.trim().parse().ok()?))
 }
 
-/// A lone address is a network of one.
+/// Parses a CIDR network or a single IP address.
 fn network(text: &str) -> Option<IpNet> {
     text.parse()
         .ok()
@@ -227,7 +235,7 @@ fn texts(value: &RawValue) -> Option<Vec<String>> {
     list.iter().map(text).collect()
 }
 
-/// Least length of an admin key, in bytes.
+/// The minimum length of an admin API key, in bytes.
 pub const ADMIN_KEY_MIN_BYTES: usize = 16;
 
 fn admin_keys(value: &RawValue, environment: &[(String, String)]) -> Result<Vec<AdminKey>, InvalidValue> {
@@ -252,8 +260,8 @@ fn admin_keys(value: &RawValue, environment: &[(String, String)]) -> Result<Vec<
                 reader.wrong(
                     "name",
                     &mut mistakes,
-                    format!("{:?} is there twice", key.name),
-                    "names must differ",
+                    format!("{:?} is used for more than one key", key.name),
+                    "give each key a unique name",
                 );
             }
             keys.push(key);
@@ -271,7 +279,7 @@ fn admin_keys(value: &RawValue, environment: &[(String, String)]) -> Result<Vec<
     let wrong = found.iter().map(words).collect::<Vec<_>>().join("; ");
     Err(InvalidValue {
         wrong,
-        right: "each is { name = \"…\", key = \"…\" } or { name = \"…\", key_env = \"…\" }".to_owned(),
+        right: "write each key as { name = \"…\", key = \"…\" } or { name = \"…\", key_env = \"…\" }".to_owned(),
     })
 }
 
@@ -281,14 +289,14 @@ fn admin_key(
     mistakes: &mut InputErrors,
 ) -> Option<AdminKey> {
     let name = reader.required_text("name", mistakes);
-    // Whatever is wrong with a key, it is not repeated in the error.
+    // Errors must never include the secret itself.
     let mut secret = |key: &'static str, mistakes: &mut InputErrors| match &reader.item(key)?.value {
         RawValue::Text(text) => Some(text.clone()),
         other => {
             reader.wrong(
                 key,
                 mistakes,
-                format!("{} is not a text", other.kind()),
+                format!("{} is not a string", other.kind()),
                 WRITTEN_IN_FULL,
             );
             None
@@ -303,8 +311,8 @@ fn admin_key(
                 reader.wrong(
                     "key_env",
                     mistakes,
-                    format!("the variable {variable} is not set"),
-                    "set it",
+                    format!("the environment variable {variable} is not set"),
+                    "set it to the key's secret",
                 );
                 return None;
             }
@@ -313,15 +321,20 @@ fn admin_key(
             reader.wrong(
                 "key",
                 mistakes,
-                "a key is given by either `key` or `key_env`",
-                "write one of them",
+                "exactly one of `key` and `key_env` is required",
+                "`key` holds the secret, and `key_env` names an environment variable that holds it",
             );
             return None;
         }
     };
     if key.len() < ADMIN_KEY_MIN_BYTES {
-        let right = format!("at least {ADMIN_KEY_MIN_BYTES}, drawn at random");
-        reader.wrong("key", mistakes, format!("{} bytes are too few", key.len()), right);
+        let right = format!("use at least {ADMIN_KEY_MIN_BYTES} random bytes");
+        reader.wrong(
+            "key",
+            mistakes,
+            format!("the key is only {} bytes long", key.len()),
+            right,
+        );
         return None;
     }
     Some(AdminKey {

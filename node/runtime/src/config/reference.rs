@@ -1,15 +1,17 @@
-//! The commented file that `kaiwa config default` prints, and the reference document.
+//! Generators for the default configuration file and the configuration reference.
 
 use std::fmt::Write;
 
 use super::settings::{SECTIONS, SETTINGS, Setting};
 
-/// A complete, commented configuration file. What has no default is there as a comment, or as an example where it is
-/// needed, so the file works as it is on one machine.
+/// Returns the commented configuration file that `kaiwa config default` prints.
+///
+/// Required settings have example values that suit a single machine. Optional settings without a default are commented
+/// out.
 pub fn default_file() -> String {
     let mut text = String::from(
-        "# Configuration of a kaiwa node. Each setting may be overridden by a variable: KAIWA_<SECTION>__<KEY>,\n\
-         # for example KAIWA_NODE__ID=2. `kaiwa config check FILE` reports everything that is wrong.\n",
+        "# Configuration of a kaiwa node. Override any setting with an environment variable named KAIWA_<SECTION>__<KEY>,\n\
+         # for example KAIWA_NODE__ID=2. Run `kaiwa config check FILE` to validate this file.\n",
     );
     for (section, doc) in SECTIONS {
         let _ = write!(text, "\n# {doc}\n[{section}]\n");
@@ -26,23 +28,25 @@ pub fn default_file() -> String {
     text
 }
 
-/// `docs/reference/configuration.md`.
+/// Returns the Markdown source of `docs/reference/configuration.md`.
 pub fn document() -> String {
     let mut text = String::from(
         "# Configuration\n\n\
-         Generated from the table in `node/runtime/src/config/settings.rs` ; a test compares the two.\n\n\
-         One TOML file per node. Each setting may be overridden by an environment variable, `KAIWA_<SECTION>__<KEY>`\n\
-         (`KAIWA_NODE__ID=2`); lists of texts are separated by commas there, `admin_keys` is as in the file. `kaiwa config default` prints a complete commented\n\
-         file, `kaiwa config check FILE` reports every mistake at once.\n",
+         Each node reads one TOML file. `kaiwa config default` prints a complete, commented example, and\n\
+         `kaiwa config check FILE` validates a file and reports all errors at once.\n\n\
+         You can override any setting with an environment variable named `KAIWA_<SECTION>__<KEY>`, for example\n\
+         `KAIWA_NODE__ID=2`. In a variable, separate list items with commas. The exception is `admin_keys`, which uses\n\
+         the same TOML syntax as in the file.\n\n\
+         This page is generated from `node/runtime/src/config/settings.rs`.\n",
     );
     for (section, doc) in SECTIONS {
         let _ = write!(
             text,
-            "\n## [{section}]\n\n{doc}\n\n| Key | Kind | Default | What it is for |\n|---|---|---|---|\n"
+            "\n## [{section}]\n\n{doc}\n\n| Key | Type | Default | Description |\n|---|---|---|---|\n"
         );
         for setting in SETTINGS.iter().filter(|setting| setting.section == *section) {
             let default = match (setting.needed, setting.default) {
-                (true, _) => "needed".to_owned(),
+                (true, _) => "required".to_owned(),
                 (false, "") => "–".to_owned(),
                 (false, default) => format!("`{default}`"),
             };

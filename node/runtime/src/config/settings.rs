@@ -1,4 +1,4 @@
-//! Every setting, declared once: section, key, kind, default, doc, and where its value goes.
+//! The table that declares every node setting, with its type, default and description.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -14,56 +14,53 @@ use super::{
     TracingSettings,
 };
 
-/// One setting.
+/// The declaration of one node setting.
 pub struct Setting {
-    /// Its section.
+    /// The name of the TOML section that contains the setting.
     pub section: &'static str,
-    /// Its key.
+    /// The setting's key within its section.
     pub key: &'static str,
-    /// Its kind, and where its value goes.
+    /// The setting's value type, including the function that stores a parsed value.
     pub kind: Kind,
-    /// Its default, as TOML; empty: none.
+    /// The default value in TOML syntax, or an empty string if there is none.
     pub default: &'static str,
-    /// It must be written.
+    /// Whether the setting is required.
     pub needed: bool,
-    /// What it is for.
+    /// The description shown in the default configuration file and the configuration reference.
     pub doc: &'static str,
 }
 
-/// The setting with secrets in it.
+/// The full name of the setting that holds the secret keys for the admin API.
 pub const ADMIN_KEYS: &str = "auth.admin_keys";
 
-/// Sections, in the order of the file.
+/// The sections of the configuration file as `(name, description)` pairs, in file order.
 pub const SECTIONS: &[(&str, &str)] = &[
-    ("cluster", "What all nodes of a cluster must share."),
-    ("node", "What is this node's own."),
+    ("cluster", "Replication settings, which must be the same on all nodes."),
+    ("node", "This node's identity, storage and network addresses."),
     (
         "tls",
-        "Mutual TLS on the links between nodes. `kaiwa cluster certs` makes the files.",
+        "Mutual TLS for connections between nodes. Create the files with `kaiwa cluster certs`.",
     ),
     (
         "auth",
-        "Who may call the API. Keys of tenants' tokens are kept in the cluster, not here.",
+        "API authentication. The keys that verify tenants' tokens are stored in the cluster, not in this file.",
     ),
     (
         "limits",
-        "Limits of the edge. What is beyond them is refused and counted, never queued without bound.",
+        "Limits on client connections and requests. Excess load is rejected and counted in metrics.",
     ),
     (
         "files",
-        "Files that people send in conversations: where they are kept, and what looks at them. The same on all nodes.",
+        "Storage and virus scanning of attachments. These settings must be the same on all nodes.",
     ),
-    (
-        "log",
-        "The log of the process. Message bodies and tokens are in no line of it.",
-    ),
+    ("log", "Log output. Logs never contain message bodies or tokens."),
     (
         "tracing",
-        "Traces of messages, from one socket to the others, for a collector that takes OTLP over HTTP. No body is in them.",
+        "OpenTelemetry tracing of message delivery, exported with OTLP over HTTP. Traces never contain message bodies.",
     ),
 ];
 
-/// All settings, in the order of the file.
+/// All node settings, in the order of the default configuration file.
 pub const SETTINGS: &[Setting] = &[
     Setting {
         section: "cluster",
@@ -71,7 +68,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Integer(10, 10_000, |d, v| d.config.cluster.raft.heartbeat_ms = v),
         default: "100",
         needed: false,
-        doc: "Time between a leader's heartbeats, in milliseconds.",
+        doc: "Interval between a Raft leader's heartbeats, in milliseconds.",
     },
     Setting {
         section: "cluster",
@@ -79,7 +76,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Integer(50, 60_000, |d, v| d.config.cluster.raft.election_min_ms = v),
         default: "300",
         needed: false,
-        doc: "Lower end of the election timeout, in milliseconds; at least two heartbeats.",
+        doc: "Minimum election timeout, in milliseconds. It must be at least twice `heartbeat_ms`.",
     },
     Setting {
         section: "cluster",
@@ -87,7 +84,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Integer(51, 120_000, |d, v| d.config.cluster.raft.election_max_ms = v),
         default: "400",
         needed: false,
-        doc: "Upper end of the election timeout, in milliseconds.",
+        doc: "Maximum election timeout, in milliseconds. It must be greater than `election_min_ms`.",
     },
     Setting {
         section: "cluster",
@@ -112,8 +109,8 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Integer(1, 1_024, |d, v| d.config.cluster.shard_count = v as u32),
         default: "4",
         needed: false,
-        doc: "Shards beside the directory. Used once, by the node that is asked to make the cluster, unless `kaiwa cluster init --shards` says \
-              otherwise; it cannot be changed later.",
+        doc: "Number of tenant shards, excluding the metadata shard. It is read only when the cluster is initialized \
+              and cannot be changed later. `kaiwa cluster init --shards` overrides it.",
     },
     Setting {
         section: "cluster",
@@ -148,8 +145,8 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Integer(10, 31_536_000, |d, v| d.config.cluster.replace_after_s = v),
         default: "600",
         needed: false,
-        doc: "Where not every node holds every shard (`kaiwa cluster replicas`), others take over what a node held that has been silent for \
-              so long, in seconds.",
+        doc: "Seconds for which a node must be unreachable before its replicas are recreated on other nodes. Applies \
+              only if the number of replicas is limited with `kaiwa cluster replicas`.",
     },
     Setting {
         section: "node",
@@ -157,7 +154,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Integer(1, i64::MAX as u64, |d, v| d.config.node.id = NodeId(v)),
         default: "",
         needed: true,
-        doc: "The node's number, from 1, unique for ever within the cluster: that of a lost node is never used again.",
+        doc: "ID of this node. It must be unique in the cluster. Never reuse the ID of a lost node.",
     },
     Setting {
         section: "node",
@@ -165,7 +162,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Path(|d, v| d.config.node.data_dir = v),
         default: "",
         needed: true,
-        doc: "Folder for logs, snapshots and rows. It belongs to this node alone.",
+        doc: "Directory for Raft logs, snapshots and the key-value store. It must not be shared with another node.",
     },
     Setting {
         section: "node",
@@ -173,7 +170,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Listen(|d, v| d.config.node.cluster_listen = v),
         default: "\"127.0.0.1:7000\"",
         needed: false,
-        doc: "Where the links of other nodes are accepted.",
+        doc: "Address on which this node accepts connections from other nodes.",
     },
     Setting {
         section: "node",
@@ -181,8 +178,8 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Advertise(|d, v| d.cluster_advertise = Some(v)),
         default: "",
         needed: false,
-        doc: "What other nodes connect to; `cluster_listen` if not set. A host name is looked up at each connect. When the cluster knows this \
-              node at another address, it is told.",
+        doc: "Address that other nodes use to connect to this node. Defaults to `cluster_listen`. A host name is \
+              resolved on each connection attempt. If the address changes, the node announces it to the cluster.",
     },
     Setting {
         section: "node",
@@ -190,8 +187,8 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Text(|d, v| d.config.node.zone = v),
         default: "",
         needed: false,
-        doc: "What fails together with this node: a data centre, a rack. Where not every node holds every shard (`kaiwa cluster replicas`), \
-              the replicas of each are spread over zones.",
+        doc: "Failure domain of this node, such as a data center or rack. If the number of replicas is limited with \
+              `kaiwa cluster replicas`, each shard's replicas are spread across zones.",
     },
     Setting {
         section: "node",
@@ -199,8 +196,8 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Peers(|d, v| d.config.node.cluster_peers = v),
         default: "[]",
         needed: false,
-        doc: "Where to look for other nodes, `[\"2=10.0.0.5:7000\"]`: for a cluster that was made without host names, when all its addresses \
-              have changed at once. Not needed otherwise, nor afterwards.",
+        doc: "Additional addresses at which to look for other nodes. Needed only temporarily, to recover a cluster \
+              that was created without host names after all of its IP addresses changed at once.",
     },
     Setting {
         section: "node",
@@ -208,7 +205,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Listen(|d, v| d.config.node.api_listen = v),
         default: "\"127.0.0.1:8000\"",
         needed: false,
-        doc: "Where clients are accepted: REST, WebSocket and the pages.",
+        doc: "Address on which this node serves the REST API, WebSockets and web pages.",
     },
     Setting {
         section: "node",
@@ -216,8 +213,8 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Url(|d, v| d.api_advertise = Some(v)),
         default: "",
         needed: false,
-        doc: "URL of this node's API as clients see it, told to them and to other nodes; `http://` (or `https://`) and `api_listen` if \
-              not set.",
+        doc: "Public URL of this node's API, which is announced to clients and other nodes. Defaults to `api_listen`, \
+              prefixed with `http://` or, if HTTPS is enabled, `https://`.",
     },
     Setting {
         section: "node",
@@ -242,8 +239,8 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Networks(|d, v| d.config.node.trusted_proxies = v),
         default: "[]",
         needed: false,
-        doc: "Proxies in front of `api_listen`. Where a WebSocket comes from is then what their `X-Forwarded-For` says, for \
-              `limits.connections_per_address`; nobody else is believed.",
+        doc: "Reverse proxies in front of `api_listen`. For WebSockets from these addresses only, \
+              `limits.connections_per_address` applies to the client address in `X-Forwarded-For`.",
     },
     Setting {
         section: "node",
@@ -251,7 +248,8 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Listen(|d, v| d.config.node.lmtp_listen = Some(v)),
         default: "",
         needed: false,
-        doc: "Where a mail server brings mail for the tenants' mailboxes, by LMTP (`127.0.0.1:2424`). Nobody signs in there: keep it for your mail servers.",
+        doc: "Address on which this node accepts email for tenants' mailboxes over LMTP. Disabled if not set. LMTP \
+              has no authentication, so allow access only from your mail servers.",
     },
     Setting {
         section: "node",
@@ -259,7 +257,8 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Listen(|d, v| d.config.node.admin_listen = v),
         default: "\"127.0.0.1:9000\"",
         needed: false,
-        doc: "Where administration is accepted: admin REST, `/metrics`, `/livez`, `/readyz`. Keep it off public networks.",
+        doc: "Address on which this node serves the admin API, `/metrics`, `/livez` and `/readyz`. Do not expose it \
+              to public networks.",
     },
     Setting {
         section: "node",
@@ -299,7 +298,8 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Flag(|d, v| d.tls.insecure_plaintext = v),
         default: "false",
         needed: false,
-        doc: "Runs the links without TLS: whoever reaches the port can read and forge everything. For loopback only.",
+        doc: "Disables TLS between nodes. Anyone who can reach the port can then read and forge cluster traffic. Use \
+              it only on a loopback interface.",
     },
     Setting {
         section: "auth",
@@ -307,8 +307,9 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::AdminKeys(|d, v| d.config.auth.admin_keys = v),
         default: "[]",
         needed: false,
-        doc: "Keys of the admin API: `[{ name = \"ops\", key_env = \"KAIWA_OPS_KEY\" }]`, or `key` with the secret itself \
-              (16 bytes or more). Without one, the admin API refuses every call.",
+        doc: "Keys for the admin API. Each has a `name` and either `key`, which holds a secret of at least 16 bytes, \
+              or `key_env`, which names an environment variable that holds it. Without a key, the admin API rejects \
+              every request.",
     },
     Setting {
         section: "auth",
@@ -316,7 +317,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Text(|d, v| d.config.auth.audience = v),
         default: "\"kaiwa\"",
         needed: false,
-        doc: "The `aud` that every token must name.",
+        doc: "Value that every token must have in its `aud` claim.",
     },
     Setting {
         section: "auth",
@@ -324,7 +325,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Texts(|d, v| d.config.auth.issuers = v),
         default: "[]",
         needed: false,
-        doc: "The `iss` that tokens may name. Empty: `iss` is not looked at.",
+        doc: "Accepted values of a token's `iss` claim. If the list is empty, the claim is not checked.",
     },
     Setting {
         section: "auth",
@@ -332,7 +333,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Integer(0, 300, |d, v| d.config.auth.leeway_s = v),
         default: "5",
         needed: false,
-        doc: "Leeway on a token's `exp` and `nbf` for clocks that differ, in seconds.",
+        doc: "Clock skew tolerated when checking a token's `exp` and `nbf` claims, in seconds.",
     },
     Setting {
         section: "auth",
@@ -340,7 +341,8 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Texts(|d, v| d.config.auth.allowed_origins = v),
         default: "[]",
         needed: false,
-        doc: "Origins of pages that may open a WebSocket and call the API, beside those of the cluster's nodes (`[\"https://shop.example\"]`); `*` for any.",
+        doc: "Web origins, such as `https://shop.example`, that may call the API (CORS) and open WebSockets. The \
+              origins of the cluster's nodes are always allowed. `*` allows any origin.",
     },
     Setting {
         section: "limits",
@@ -348,8 +350,8 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Integer(1, 10_000_000, |d, v| d.config.limits.connections = v),
         default: "100000",
         needed: false,
-        doc: "Client connections of this node in all, HTTP and WebSocket, counted when they are accepted; fewer, if the system allows \
-              fewer open files. When all are taken, a newcomer gets the place of whoever has been silent longest.",
+        doc: "Maximum number of HTTP and WebSocket connections to this node. The system's open file limit may lower \
+              it. At the limit, a new connection evicts the one that has been idle the longest.",
     },
     Setting {
         section: "limits",
@@ -357,8 +359,8 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Integer(0, 10_000_000, |d, v| d.config.limits.connections_per_address = v),
         default: "10000",
         needed: false,
-        doc: "Client connections from one IP address, or one IPv6 network (/64). 0: no such limit. A proxy in front is one address, unless \
-              `node.trusted_proxies` names it.",
+        doc: "Maximum number of client connections from one IP address or IPv6 /64 network. 0 disables this limit. A \
+              reverse proxy counts as one address unless it is listed in `node.trusted_proxies`.",
     },
     Setting {
         section: "limits",
@@ -366,8 +368,8 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Integer(1, 1_000_000, |d, v| d.config.limits.admin_connections = v),
         default: "1000",
         needed: false,
-        doc: "Connections to `admin_listen`. They have places of their own, also when clients have taken all of theirs. At most \
-              a sixteenth of the open files that the system allows.",
+        doc: "Maximum number of connections to `admin_listen`, capped at one sixteenth of the system's open file \
+              limit. They are counted separately, so the admin API stays reachable when `connections` is exhausted.",
     },
     Setting {
         section: "limits",
@@ -375,7 +377,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Integer(1, 10_000, |d, v| d.config.limits.connections_per_principal = v),
         default: "16",
         needed: false,
-        doc: "WebSocket connections of one customer or agent to this node.",
+        doc: "Maximum number of WebSocket connections to this node per customer or agent.",
     },
     Setting {
         section: "limits",
@@ -383,7 +385,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Integer(1, 1_000_000, |d, v| d.config.limits.rate_per_principal = v),
         default: "50",
         needed: false,
-        doc: "Requests and commands of one customer or agent per second.",
+        doc: "Rate limit for each customer or agent, in requests and commands per second.",
     },
     Setting {
         section: "limits",
@@ -391,7 +393,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Integer(1, 1_000_000, |d, v| d.config.limits.burst_per_principal = v),
         default: "200",
         needed: false,
-        doc: "How many of them may come at once.",
+        doc: "Number of requests and commands that one customer or agent may send in a burst.",
     },
     Setting {
         section: "limits",
@@ -399,7 +401,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Integer(100, 600_000, |d, v| d.config.limits.handshake_timeout_ms = v),
         default: "10000",
         needed: false,
-        doc: "Timeout in milliseconds for a request's headers, counted from the connect or the first byte, and for a \
+        doc: "Timeout in milliseconds for a request's headers, counted from connection setup or the first byte, and for a \
               WebSocket's hello.",
     },
     Setting {
@@ -409,7 +411,7 @@ pub const SETTINGS: &[Setting] = &[
         default: "60000",
         needed: false,
         doc: "Milliseconds after which a WebSocket that sends nothing, not even a pong, is closed. Pings are sent \
-              after a third of this time. A page that answers `ping` has at most 12 s. An idle HTTP connection stays \
+              after a third of this time. For web pages that answer `ping`, the timeout is at most 12 s. An idle HTTP connection stays \
               open 15 s longer, so that a proxy in front closes it first.",
     },
     Setting {
@@ -449,7 +451,8 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Text(|d, v| d.config.files.bucket = Some(v)),
         default: "",
         needed: false,
-        doc: "A bucket of an S3 compatible store, or `bucket/prefix`: files are kept there. Without it they are kept in the cluster.",
+        doc: "Bucket of an S3-compatible object store for attachments, as `bucket` or `bucket/prefix`. If not set, \
+              attachments are stored in the cluster.",
     },
     Setting {
         section: "files",
@@ -465,7 +468,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Text(|d, v| d.config.files.region = v),
         default: "\"us-east-1\"",
         needed: false,
-        doc: "The store's region; most stores of one's own take any.",
+        doc: "Region of the object store. Most self-hosted stores accept any value.",
     },
     Setting {
         section: "files",
@@ -473,7 +476,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Text(|d, v| d.config.files.access_key = Some(v)),
         default: "",
         needed: false,
-        doc: "Who this node is to the store: it has to read, write and delete objects of the bucket.",
+        doc: "Access key ID for the object store. It needs permission to read, write and delete the bucket's objects.",
     },
     Setting {
         section: "files",
@@ -481,7 +484,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Secret(|d, v| d.config.files.secret_key = Some(v)),
         default: "",
         needed: false,
-        doc: "The secret of `access_key`. It is never shown.",
+        doc: "Secret access key that belongs to `access_key`. It is redacted in all output.",
     },
     Setting {
         section: "files",
@@ -489,8 +492,8 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Text(|d, v| d.config.files.clamd = Some(v)),
         default: "",
         needed: false,
-        doc: "Where clamd scans files for viruses before anybody gets them: a host and a port, or the path of its socket. Its `StreamMaxLength` has \
-              to be 10 MiB or more. Without it nothing is scanned.",
+        doc: "Address of the ClamAV daemon that scans attachments for viruses, as `host:port` or the path of a Unix \
+              socket. Its `StreamMaxLength` must be at least 10 MiB. If not set, attachments are not scanned.",
     },
     Setting {
         section: "files",
@@ -506,7 +509,8 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Filter(|d, v| d.config.log.filter = v),
         default: "\"info,openraft=error,chunked_wal=warn,raft_log=warn\"",
         needed: false,
-        doc: "Levels, for all and per module: `info,gateway::websocket=debug`. Levels: off, error, warn, info, debug, trace.",
+        doc: "Default log level, followed by optional levels for crates or modules. For example, `info,gateway=debug` \
+              enables debug logs for client connections. The levels are off, error, warn, info, debug and trace.",
     },
     Setting {
         section: "log",
@@ -516,7 +520,7 @@ pub const SETTINGS: &[Setting] = &[
         }),
         default: "\"text\"",
         needed: false,
-        doc: "`text` for people, `json` for machines; one line each.",
+        doc: "Log format: `text` for human-readable lines, or `json` for one JSON object per line.",
     },
     Setting {
         section: "tracing",
@@ -524,7 +528,8 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Url(|d, v| d.config.tracing.otlp_url = Some(v)),
         default: "",
         needed: false,
-        doc: "The collector: `http://127.0.0.1:4318`. Traces are sent to `/v1/traces` there. Without it nothing is recorded.",
+        doc: "Base URL of the OpenTelemetry collector, such as `http://127.0.0.1:4318`. Traces are sent to its \
+              `/v1/traces` path. If not set, tracing is disabled.",
     },
     Setting {
         section: "tracing",
@@ -536,7 +541,7 @@ pub const SETTINGS: &[Setting] = &[
     },
 ];
 
-/// What a draft starts from, before the defaults of the table are put into it.
+/// Returns a configuration of placeholder values, to which the defaults in [`SETTINGS`] are then applied.
 pub fn blank() -> NodeConfig {
     let nowhere = SocketAddr::from(([127, 0, 0, 1], 0));
     NodeConfig {
@@ -635,14 +640,14 @@ pub fn renamed(section: &str, key: &str) -> Option<&'static Setting> {
     find(section, new)
 }
 
-/// The setting of that name.
+/// Returns the declaration of the setting `section.key`, if it exists.
 pub fn find(section: &str, key: &str) -> Option<&'static Setting> {
     SETTINGS
         .iter()
         .find(|setting| setting.section == section && setting.key == key)
 }
 
-/// What to say of an unknown key: the nearest of its section, or of another section.
+/// Returns a hint for an unknown setting, such as a similar key in the same section or the same key in another section.
 pub fn suggest(section: &str, key: &str) -> String {
     if !SECTIONS.iter().any(|(name, _)| *name == section) {
         return toml_input::suggestion(section, SECTIONS.iter().map(|(name, _)| *name));
@@ -660,12 +665,12 @@ pub fn suggest(section: &str, key: &str) -> String {
 }
 
 impl Setting {
-    /// `section.key`.
+    /// Returns the setting's full name, as `section.key`.
     pub fn path(&self) -> String {
         format!("{}.{}", self.section, self.key)
     }
 
-    /// The variable that overrides it.
+    /// Returns the name of the environment variable that overrides the setting, such as `KAIWA_NODE__ID`.
     pub fn variable(&self) -> String {
         format!("KAIWA_{}__{}", self.section.to_uppercase(), self.key.to_uppercase())
     }

@@ -10,7 +10,7 @@ fn environment(pairs: &[(&str, &str)]) -> Vec<(String, String)> {
 }
 
 fn mistakes_of(text: &str, variables: &[(&str, &str)]) -> Vec<String> {
-    let errors = NodeConfig::parse("test.toml", text, environment(variables)).expect_err("must be refused");
+    let errors = NodeConfig::parse("test.toml", text, environment(variables)).expect_err("must be rejected");
     errors.mistakes.iter().map(ToString::to_string).collect()
 }
 
@@ -33,7 +33,7 @@ fn the_default_file_is_a_valid_configuration() {
 }
 
 #[test]
-fn every_default_is_taken() {
+fn every_default_is_valid() {
     let environment = [];
     for setting in SETTINGS.iter().filter(|setting| !setting.default.is_empty()) {
         let mut draft = Draft::new(&environment);
@@ -43,7 +43,7 @@ fn every_default_is_taken() {
 }
 
 #[test]
-fn what_is_not_written_has_its_default() {
+fn omitted_settings_use_defaults() {
     let config = NodeConfig::parse("t", SMALLEST, NONE).unwrap();
     assert_eq!(config.node.cluster_advertise, "127.0.0.1:7000".parse().unwrap());
     assert_eq!(config.node.api_advertise, "http://127.0.0.1:8000");
@@ -54,7 +54,7 @@ fn what_is_not_written_has_its_default() {
 }
 
 #[test]
-fn all_mistakes_are_reported_at_once() {
+fn all_errors_are_reported_at_once() {
     let text = "\
 [cluster]
 heartbeat_ms = \"fast\"
@@ -78,20 +78,20 @@ x = 1
     );
     let all = found.join("\n");
     for expected in [
-        "line 2: `cluster.heartbeat_ms`: the string \"fast\" does not fit; wanted is a whole number from 10 to 10000",
+        "line 2: `cluster.heartbeat_ms`: the string \"fast\" is not valid; expected an integer from 10 to 10000",
         "line 3: `cluster.electoin_min_ms`: unknown key; did you mean `election_min_ms`?",
-        "line 5: `node.id`: the number 0 does not fit; wanted is a whole number from 1",
-        "line 6: `node.data_dir`: the number 5 does not fit; wanted is a path",
+        "line 5: `node.id`: the number 0 is not valid; expected an integer of at least 1",
+        "line 6: `node.data_dir`: the number 5 is not valid; expected a path",
         "line 7: `node.api_lisen`: unknown key; did you mean `api_listen`?",
-        "line 8: `node.admin_listen`: the string \"localhost\" does not fit; wanted is an IP address and a port",
-        "line 12: `log.format`: the string \"jsn\" does not fit; did you mean \"json\"?",
-        "line 13: `log.filter`: \"loud\" is not a filter",
+        "line 8: `node.admin_listen`: the string \"localhost\" is not valid; expected an IP address and port",
+        "line 12: `log.format`: the string \"jsn\" is not valid; did you mean \"json\"?",
+        "line 13: `log.filter`: \"loud\" is not a valid log filter",
         "line 14: `nodes`: unknown section; did you mean `node`?",
-        "line 10: `auth.allowed_origins`: `https://shop.example/` is not an origin; write it as browsers do",
+        "line 10: `auth.allowed_origins`: `https://shop.example/` is not an origin; use only a scheme, host and optional port",
         "`127.0.0.1:8080` is not an origin",
-        "environment KAIWA_NODE__DRAIN_TIMEOUT_S: `node.drain_timeout_s`: the string \"soon\" does not fit",
-        "environment KAIWA_NODE__IDD: `node.idd`: names no setting; did you mean `id`?",
-        "file: `tls.ca_file`: missing; make the files with `kaiwa cluster certs`",
+        "environment KAIWA_NODE__DRAIN_TIMEOUT_S: `node.drain_timeout_s`: the string \"soon\" is not valid",
+        "environment KAIWA_NODE__IDD: `node.idd`: unknown setting; did you mean `id`?",
+        "file: `tls.ca_file`: missing; create the files with `kaiwa cluster certs`",
     ] {
         assert!(all.contains(expected), "missing: {expected}\nin:\n{all}");
     }
@@ -117,7 +117,7 @@ fn a_renamed_key_is_rejected_with_its_new_name() {
 }
 
 #[test]
-fn the_environment_goes_over_the_file() {
+fn environment_overrides_the_file() {
     let variables = environment(&[
         ("KAIWA_NODE__ID", "7"),
         ("KAIWA_NODE__API_LISTEN", "127.0.0.1:8107"),
@@ -131,7 +131,7 @@ fn the_environment_goes_over_the_file() {
 }
 
 #[test]
-fn what_is_needed_is_missed() {
+fn missing_required_settings_are_reported() {
     let all = mistakes_of("", &[]).join("\n");
     for path in [
         "node.id",
@@ -145,7 +145,7 @@ fn what_is_needed_is_missed() {
 }
 
 #[test]
-fn settings_that_contradict_each_other_are_refused() {
+fn conflicting_settings_are_rejected() {
     let text = format!(
         "{SMALLEST}key_file = \"k.pem\"\n[cluster]\nheartbeat_ms = 200\nelection_max_ms = 300\n[auth]\nleeway_s = 1\n"
     );
@@ -158,12 +158,12 @@ fn settings_that_contradict_each_other_are_refused() {
     )
     .join("\n");
     for expected in [
-        "`tls.insecure_plaintext`: links cannot be both",
-        "`cluster.election_min_ms`: 300 ms, with a heartbeat of 200 ms",
-        "`cluster.election_max_ms`: 300 ms is not above",
+        "`tls.insecure_plaintext`: plaintext mode conflicts with",
+        "`cluster.election_min_ms`: 300 ms is too short for a heartbeat interval of 200 ms",
+        "`cluster.election_max_ms`: 300 ms is not greater than",
         "`node.cluster_advertise`: other nodes cannot connect to 0.0.0.0:7000",
-        "`node.api_advertise`: clients cannot be sent to 0.0.0.0:7000",
-        "`node.api_listen`: 0.0.0.0:7000 is taken by `node.cluster_listen`",
+        "`node.api_advertise`: clients cannot connect to 0.0.0.0:7000",
+        "`node.api_listen`: 0.0.0.0:7000 is already used by `node.cluster_listen`",
     ] {
         assert!(all.contains(expected), "missing: {expected}\nin:\n{all}");
     }
@@ -179,24 +179,24 @@ fn admin_keys_come_from_the_file_or_a_variable_and_are_never_shown() {
     assert!(!format!("{config:?}").contains("0123456789abcdef"));
 
     let all = mistakes_of(&text, &[]).join("\n");
-    assert!(all.contains("the variable CI_KEY is not set"), "{all}");
+    assert!(all.contains("the environment variable CI_KEY is not set"), "{all}");
     let bad = format!("{SMALLEST}[auth]\nadmin_keys = [{{ name = \"ops\", key = \"sesame\", kye = \"x\" }}]\n");
     let all = mistakes_of(&bad, &[]).join("\n");
     assert!(
-        all.contains("6 bytes are too few") && all.contains("did you mean `key`?"),
+        all.contains("the key is only 6 bytes long") && all.contains("did you mean `key`?"),
         "{all}"
     );
     assert!(!all.contains("sesame"), "{all}");
 }
 
 #[test]
-fn the_secret_of_the_store_is_never_shown() {
+fn object_store_secret_is_redacted() {
     let text = format!("{SMALLEST}[files]\nbucket = \"files/ours\"\nclamd = \"localhost\"\n");
     let all = mistakes_of(&text, &[]).join("\n");
     for expected in [
         "`files.access_key`: missing",
         "`files.secret_key`: missing",
-        "clamd is not at `localhost`",
+        "`localhost` is not a valid clamd address",
     ] {
         assert!(all.contains(expected), "missing: {expected}\nin:\n{all}");
     }
@@ -209,7 +209,7 @@ fn the_secret_of_the_store_is_never_shown() {
     assert_eq!(config.files.secret_key, Some(Secret("sesame".to_owned())));
     assert!(!format!("{config:?}").contains("sesame"));
     let all = mistakes_of(&format!("{SMALLEST}[files]\nsecret_key = 471147114711\n"), &[]).join("\n");
-    assert!(all.contains("a number does not fit") && !all.contains("4711"), "{all}");
+    assert!(all.contains("a number is not valid") && !all.contains("4711"), "{all}");
 }
 
 #[test]

@@ -1,6 +1,7 @@
-//! What is counted for every message stands still, and is counted where it stands. The recorder's histograms keep every sample
-//! until they are folded, and its counters are looked up by their labels each time: at tens of thousands of messages per second
-//! that costs as much as sending them.
+//! Static atomic counters and histograms for the metrics that every message updates.
+//!
+//! The general recorder buffers each histogram sample and looks up counters by label. At tens of thousands of messages
+//! per second, that costs as much as sending them.
 
 use std::fmt::Write;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -8,16 +9,16 @@ use std::time::Duration;
 
 use super::table::{DURATION_BUCKETS_S, METRICS};
 
-/// A histogram of durations without labels.
+/// A lock-free histogram of durations, without labels.
 pub struct AtomicHistogram {
     name: &'static str,
-    /// Not added up; the last is of what is beyond all bounds.
+    /// The non-cumulative count of each bucket. The last one counts samples above the highest bound.
     buckets: [AtomicU64; DURATION_BUCKETS_S.len() + 1],
     sum_us: AtomicU64,
 }
 
 impl AtomicHistogram {
-    /// Empty.
+    /// Creates an empty histogram for the metric `name`.
     pub const fn new(name: &'static str) -> Self {
         Self {
             name,
@@ -26,7 +27,7 @@ impl AtomicHistogram {
         }
     }
 
-    /// Notes one.
+    /// Adds one duration to the histogram.
     pub fn record(&self, took: Duration) {
         let seconds = took.as_secs_f64();
         let at = DURATION_BUCKETS_S.partition_point(|bound| *bound < seconds);
@@ -34,7 +35,7 @@ impl AtomicHistogram {
         self.sum_us.fetch_add(took.as_micros() as u64, Ordering::Relaxed);
     }
 
-    /// Appends it in Prometheus' text format.
+    /// Appends the histogram to `text` in the Prometheus text format.
     pub fn render_into(&self, text: &mut String) {
         let name = self.name;
         let help = help(name);
@@ -53,7 +54,7 @@ impl AtomicHistogram {
     }
 }
 
-/// A counter with two labels, each of a few words.
+/// A lock-free counter with two labels, which have `A` and `B` fixed values respectively.
 pub struct AtomicCounterVec<const A: usize, const B: usize> {
     name: &'static str,
     labels: [&'static str; 2],
@@ -62,7 +63,8 @@ pub struct AtomicCounterVec<const A: usize, const B: usize> {
 }
 
 impl<const A: usize, const B: usize> AtomicCounterVec<A, B> {
-    /// All at 0.
+    /// Creates a counter with all series at zero. `labels` holds the two label names, and `words` the possible values
+    /// of each.
     pub const fn new(
         name: &'static str,
         labels: [&'static str; 2],
@@ -76,13 +78,13 @@ impl<const A: usize, const B: usize> AtomicCounterVec<A, B> {
         }
     }
 
-    /// One more. A word that is not of the label's counts as its last.
+    /// Increments the series with the given label values. An unknown value is counted as the label's last value.
     pub fn increment(&self, first: &str, second: &str) {
         let at = |words: &[&str], word| words.iter().position(|known| *known == word).unwrap_or(words.len() - 1);
         self.counts[at(&self.words.0, first)][at(&self.words.1, second)].fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Appends it in Prometheus' text format.
+    /// Appends all series of the counter to `text` in the Prometheus text format.
     pub fn render_into(&self, text: &mut String) {
         let (name, [first, second]) = (self.name, self.labels);
         let _ = writeln!(text, "# HELP {name} {}\n# TYPE {name} counter", help(name));
@@ -106,7 +108,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn totals_are_told_by_their_words() {
+    fn counters_are_rendered_by_label_value() {
         let total: AtomicCounterVec<2, 2> =
             AtomicCounterVec::new("t_total", ["way", "role"], (["in", "out"], ["a", "other"]));
         for (way, role) in [("in", "a"), ("in", "a"), ("out", "b")] {
@@ -125,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn each_is_in_the_first_bucket_that_holds_it() {
+    fn samples_fall_into_the_lowest_matching_bucket() {
         let counted = AtomicHistogram::new("kaiwa_message_delivery_seconds");
         for ms in [1, 1, 2, 60_000] {
             counted.record(Duration::from_millis(ms));

@@ -1,43 +1,43 @@
-//! Names, kinds and help of every metric, and the buckets of histograms.
+//! The name, type and help text of every metric, and the histogram buckets.
 
-/// A metric.
+/// The declaration of one Prometheus metric.
 pub struct Metric {
-    /// Full name.
+    /// The metric's full name, including the `kaiwa_` prefix.
     pub name: &'static str,
-    /// Kind.
+    /// The metric's type, such as counter or gauge.
     pub kind: Kind,
-    /// Help.
+    /// The description shown in the `# HELP` line and the metrics reference.
     pub help: &'static str,
 }
 
-/// Kind of a metric.
+/// The type of a Prometheus metric.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Kind {
-    /// Only grows.
+    /// A value that only increases.
     Counter,
-    /// Goes up and down.
+    /// A value that can increase and decrease.
     Gauge,
-    /// The same, told again every few seconds; it ends with what it tells of.
+    /// A gauge that must be set periodically. A series is removed after 30 seconds without an update.
     ExpiringGauge,
-    /// Distribution; with buckets of its own, if those of its unit do not suit.
+    /// A distribution of samples. Contains custom bucket bounds, or `None` to use the defaults for the metric's unit.
     Histogram(Option<&'static [f64]>),
 }
 
-/// Durations of the machine: 50 µs to 30 s.
+/// The default histogram bucket bounds for durations, in seconds, from 50 µs to 30 s.
 pub const DURATION_BUCKETS_S: &[f64] = &[
     0.000_05, 0.000_1, 0.000_25, 0.000_5, 0.001, 0.002_5, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5, 5.0,
     10.0, 30.0,
 ];
-/// Durations of people: half a second to two hours.
+/// The bucket bounds for wait and handle times, from half a second to two hours.
 const HUMAN_BUCKETS_S: &[f64] = &[
     0.5, 1.0, 2.0, 5.0, 10.0, 20.0, 30.0, 60.0, 120.0, 300.0, 600.0, 1_200.0, 2_400.0, 7_200.0,
 ];
-/// Decisions: a microsecond to a second.
+/// The bucket bounds for the duration of routing decisions, from 1 µs to 1 s.
 const DECISION_BUCKETS_S: &[f64] = &[
     0.000_001, 0.000_002, 0.000_005, 0.000_01, 0.000_025, 0.000_05, 0.000_1, 0.000_25, 0.000_5, 0.001, 0.005, 0.01,
     0.025, 0.1, 1.0,
 ];
-/// Commands in a batch.
+/// The histogram bucket bounds for the number of commands in a batch.
 pub const BATCH_BUCKETS: &[f64] = &[1.0, 2.0, 4.0, 8.0, 16.0, 32.0, 64.0, 128.0, 256.0];
 
 const fn counter(name: &'static str, help: &'static str) -> Metric {
@@ -72,7 +72,7 @@ const fn histogram(name: &'static str, buckets: Option<&'static [f64]>, help: &'
     }
 }
 
-/// Every metric. Those of the node first, then those that `cluster` reports.
+/// All metrics that a node exports, except the standard `process_*` metrics. Those of the `cluster` crate come last.
 pub const METRICS: &[Metric] = &[
     expiring_gauge("kaiwa_queue_depth", "Waiting conversations, by priority."),
     expiring_gauge(
@@ -137,7 +137,7 @@ pub const METRICS: &[Metric] = &[
     ),
     counter(
         "kaiwa_requests_failed_total",
-        "Valid client requests that failed because the cluster was unavailable, by reason: no_leader, outcome_unknown, overloaded, disk_full.",
+        "Valid client requests that failed because the cluster was unavailable, by reason: no_leader, outcome_unknown, overloaded, disk_full, internal.",
     ),
     counter(
         "kaiwa_bot_turns_total",
@@ -198,7 +198,7 @@ pub const METRICS: &[Metric] = &[
     histogram(
         "kaiwa_assign_duration_seconds",
         Some(DECISION_BUCKETS_S),
-        "Duration of one assignment run of a queue manager.",
+        "Average time per decision in one assignment run of a queue manager.",
     ),
     counter(
         "kaiwa_assign_decisions_total",
@@ -436,8 +436,10 @@ pub const METRICS: &[Metric] = &[
     ),
 ];
 
-/// Counters of what an orderly day does not have, with the labels of their usual reasons. They are there from the start, at 0: who
-/// watches for growth must have seen the zero before it.
+/// The counter series that are created at zero on startup, as `(name, labels)` pairs.
+///
+/// They count rare events. An alert on a counter's increase detects the first event only if the zero was scraped before
+/// it.
 pub const INITIAL_COUNTERS: &[(&str, &[(&str, &str)])] = &[
     ("kaiwa_offer_timeouts_total", &[]),
     ("kaiwa_reassignments_total", &[("reason", "no_reply")]),
@@ -517,14 +519,15 @@ pub const INITIAL_COUNTERS: &[(&str, &[(&str, &str)])] = &[
     ("kaiwa_link_rejected_total", &[("reason", "connections")]),
 ];
 
-/// `docs/reference/metrics.md`.
+/// Returns the Markdown source of `docs/reference/metrics.md`.
 #[cfg(test)]
 pub(super) fn document() -> String {
     let mut text = String::from(
         "# Metrics\n\n\
-         The metrics that a node exposes at `/metrics` on its admin listener. Generated from `node/runtime/src/metrics/table.rs`; a test compares the two.\n\
-         Counters marked *from the start* are initialized to zero, so that alerts on them work from the first scrape.\n\n\
-         | Metric | Type | Present | Description |\n|---|---|---|---|\n",
+         Each node exports these Prometheus metrics at `/metrics` on its admin listener. Counters marked *at startup*\n\
+         are initialized to zero, so that alerts on them work from the first scrape.\n\n\
+         This page is generated from `node/runtime/src/metrics/table.rs`.\n\n\
+         | Metric | Type | Initialized | Description |\n|---|---|---|---|\n",
     );
     for metric in METRICS {
         let kind = match metric.kind {
@@ -533,7 +536,7 @@ pub(super) fn document() -> String {
             Kind::Histogram(_) => "histogram",
         };
         let from_the_start = INITIAL_COUNTERS.iter().any(|(name, _)| *name == metric.name);
-        let there = if from_the_start { "from the start" } else { "" };
+        let there = if from_the_start { "at startup" } else { "" };
         let help = metric.help.replace('|', "\\|");
         text += &format!("| `{}` | {kind} | {there} | {help} |\n", metric.name);
     }

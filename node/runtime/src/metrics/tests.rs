@@ -95,7 +95,7 @@ fn own() -> impl Iterator<Item = &'static table::Metric> {
 }
 
 #[test]
-fn every_metric_of_the_table_has_a_function_and_is_rendered_as_its_kind() {
+fn every_declared_metric_is_rendered_with_its_type() {
     let text = rendered();
     for metric in own() {
         let kind = match metric.kind {
@@ -114,7 +114,7 @@ fn every_metric_of_the_table_has_a_function_and_is_rendered_as_its_kind() {
 }
 
 #[test]
-fn a_gauge_ends_with_what_it_tells_of() {
+fn expiring_gauges_are_removed_when_stale_or_ended() {
     let recorder = recorder().unwrap();
     let series = |ends_after| {
         let mut text = String::new();
@@ -133,11 +133,7 @@ fn a_gauge_ends_with_what_it_tells_of() {
     let others = r#"kaiwa_queue_oldest_wait_seconds{tenant="other",queue="sales"} 0"#;
     let sales = r#"kaiwa_queue_oldest_wait_seconds{tenant="acme",queue="sales"} 1.5"#;
     let all = series(SERIES_TTL);
-    assert_eq!(
-        all.len(),
-        3,
-        "what there is nothing to tell of spoils an average: {all:?}"
-    );
+    assert_eq!(all.len(), 3, "NaN series must be omitted: {all:?}");
     assert!(
         [quoted, others, sales]
             .iter()
@@ -148,11 +144,11 @@ fn a_gauge_ends_with_what_it_tells_of() {
     assert!(!series(SERIES_TTL).iter().any(|line| line == sales));
     recorder.told.end(&[("tenant", "acme")]);
     assert_eq!(series(SERIES_TTL), [others]);
-    assert_eq!(series(Duration::ZERO), [""; 0], "nobody tells it any more");
+    assert_eq!(series(Duration::ZERO), [""; 0], "stale series must expire");
     metrics::with_local_recorder(&recorder, || {
         queue_oldest_wait_seconds("other", "sales", Duration::ZERO)
     });
-    assert_eq!(series(SERIES_TTL), [others], "it is told again");
+    assert_eq!(series(SERIES_TTL), [others], "an updated series must reappear");
 }
 
 #[test]
@@ -165,11 +161,11 @@ fn every_rendered_metric_is_in_the_table() {
 }
 
 #[test]
-fn names_follow_the_rules() {
+fn metric_names_follow_conventions() {
     let mut seen = BTreeSet::new();
     for metric in METRICS {
         let name = metric.name;
-        assert!(seen.insert(name), "{name} is there twice");
+        assert!(seen.insert(name), "{name} is declared twice");
         assert!(
             name.starts_with("kaiwa_") && name.chars().all(|c| c.is_ascii_lowercase() || c == '_'),
             "{name}"
@@ -182,7 +178,7 @@ fn names_follow_the_rules() {
     }
 }
 
-/// Names of metrics in the sources of a crate.
+/// Collects the metric names used in the source files under `folder`.
 fn names_in(folder: &Path, found: &mut BTreeSet<String>) {
     for entry in std::fs::read_dir(folder).unwrap() {
         let path = entry.unwrap().path();
@@ -219,9 +215,9 @@ fn every_metric_in_the_sources_is_in_the_table() {
     );
 }
 
-/// A function that nobody calls describes what the product never tells.
+/// An unused recording function means that a documented metric is never exported.
 #[test]
-fn every_function_is_called_by_the_product() {
+fn every_recording_function_is_used() {
     fn all(folder: &Path, text: &mut String) {
         for entry in std::fs::read_dir(folder).unwrap() {
             let path = entry.unwrap().path();
@@ -240,23 +236,23 @@ fn every_function_is_called_by_the_product() {
         let is_call = |rest: &str| !rest.starts_with(|c: char| c.is_ascii_alphanumeric() || c == '_');
         let name = format!("metrics::{function}");
         let mut calls = text.split(&name).skip(1);
-        // `render` and the like are called where they stand, too.
+        // Some functions are called only from within `metrics.rs`.
         let here = own.matches(&format!("    {function}(")).count() > 0;
-        assert!(here || calls.any(is_call), "nobody calls `metrics::{function}`");
+        assert!(here || calls.any(is_call), "`metrics::{function}` is never called");
     }
 }
 
 #[test]
-fn what_is_there_from_the_start_is_a_counter_of_the_table() {
+fn initial_counters_are_declared_as_counters() {
     for (name, _) in table::INITIAL_COUNTERS {
         let known = METRICS.iter().find(|metric| metric.name == *name);
         assert!(known.is_some_and(|metric| metric.kind == Kind::Counter), "{name}");
     }
 }
 
-/// With `KAIWA_METRICS_TO=file`, what a node renders is written there, for `promtool check metrics < file`.
+/// Set `KAIWA_METRICS_TO=file` to save the rendered metrics for `promtool check metrics < file`.
 #[test]
-fn the_exposition_ends_its_lines() {
+fn rendered_metrics_end_with_a_newline() {
     let text = rendered();
     if let Some(path) = std::env::var_os("KAIWA_METRICS_TO") {
         std::fs::write(path, &text).unwrap();
@@ -277,7 +273,6 @@ fn the_list_of_metrics_is_up_to_date() {
     );
 }
 
-/// What is watched is there, and who is woken finds what to do.
 #[test]
 fn alerts_name_metrics_that_exist_and_have_runbooks() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
@@ -305,9 +300,9 @@ fn alerts_name_metrics_that_exist_and_have_runbooks() {
     }
 }
 
-/// An alert on `le="0.01"` never fires where no bucket ends there.
+/// An alert on `le="0.01"` never fires unless the histogram has a bucket with that bound.
 #[test]
-fn alerts_and_dashboards_ask_for_buckets_that_there_are() {
+fn alerts_and_dashboards_use_existing_buckets() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../ops");
     let mut looked = 0;
     for file in [
@@ -328,7 +323,7 @@ fn alerts_and_dashboards_ask_for_buckets_that_there_are() {
             let edge: f64 = edge[..edge.find('"').unwrap()].parse().unwrap();
             let metric = METRICS.iter().find(|metric| metric.name == name);
             let Some(Kind::Histogram(buckets)) = metric.map(|metric| metric.kind) else {
-                panic!("{file}: {name} is no histogram");
+                panic!("{file}: {name} is not a histogram");
             };
             assert!(
                 buckets.unwrap_or(table::DURATION_BUCKETS_S).contains(&edge),

@@ -1,5 +1,7 @@
-//! Gauges that are told again every few seconds, of things that come and go: queues, tenants, shards, peers. The recorder keeps a
-//! series for ever, at its last value; here it ends when nobody tells it any more, and what there is nothing to tell of is left out.
+//! Expiring gauges for things that can disappear, such as queues, tenants, shards and peers.
+//!
+//! The Prometheus recorder exports a series at its last value forever. These gauges instead drop a series that is no
+//! longer updated, and omit one whose value is NaN.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -13,14 +15,14 @@ use parking_lot::Mutex;
 
 use super::table::{Kind, METRICS};
 
-/// A series ends when it has not been told for so long: three times the longest pause between two reports.
+/// The time without an update after which a series is removed. It is three times the longest reporting interval.
 pub(super) const SERIES_TTL: Duration = Duration::from_secs(30);
 
-/// The gauges. A cheap clone.
+/// The set of expiring gauge series. Clones share it.
 #[derive(Clone, Default)]
 pub(super) struct ExpiringGauges(Arc<Mutex<BTreeMap<Key, Arc<Series>>>>);
 
-/// The value, and when it was told; NaN: there is nothing to tell.
+/// A series' value and the time of its last update. NaN means that there is no data.
 struct Series(Mutex<(f64, Instant)>);
 
 impl Series {
@@ -55,7 +57,7 @@ impl ExpiringGauges {
         Gauge::from_arc(series)
     }
 
-    /// Ends at once all series that have these labels.
+    /// Immediately removes every series that has all of these labels.
     pub(super) fn end(&self, labels: &[(&str, &str)]) {
         let has = |key: &Key, (name, value): &(&str, &str)| {
             key.labels()
@@ -66,7 +68,8 @@ impl ExpiringGauges {
             .retain(|key, _| !labels.iter().all(|label| has(key, label)));
     }
 
-    /// Appends them in Prometheus' text format; those that were not told for `ends_after` end.
+    /// Removes the series that were not updated within `ends_after`, and appends the rest in the Prometheus text
+    /// format.
     pub(super) fn render_into(&self, text: &mut String, ends_after: Duration) {
         let mut all = self.0.lock();
         all.retain(|_, series| series.0.lock().1.elapsed() < ends_after);
@@ -94,7 +97,7 @@ impl ExpiringGauges {
     }
 }
 
-/// The process' recorder: Prometheus', and for what the table calls [`Kind::ExpiringGauge`] the above.
+/// The global recorder. It sends [`Kind::ExpiringGauge`] metrics to [`ExpiringGauges`] and all others to Prometheus.
 pub(super) struct Recorders {
     pub(super) others: PrometheusRecorder,
     pub(super) told: ExpiringGauges,

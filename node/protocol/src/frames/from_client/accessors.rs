@@ -1,11 +1,11 @@
-//! What a frame is about: its number, its conversation, the epoch of its sender.
+//! Accessors for the fields that many client frames share.
 
 use routing::ids::{ConversationId, Epoch};
 
 use super::ClientFrame;
 
 impl ClientFrame {
-    /// The number of a command; `None` for frames that are not commands.
+    /// Returns a mutable reference to the command's number, or `None` if the frame is not a command.
     pub fn number_mut(&mut self) -> Option<&mut u64> {
         match self {
             Self::Start { number, .. }
@@ -48,7 +48,8 @@ impl ClientFrame {
         }
     }
 
-    /// An owner's act: the conversation, and the epoch under which they act, to be filled in where they name none.
+    /// Returns the conversation and a mutable reference to the optional assignment epoch, so that a missing epoch can
+    /// be filled in. Returns `None` for frames without an optional epoch.
     pub fn owners_epoch_mut(&mut self) -> Option<(ConversationId, &mut Option<Epoch>)> {
         match self {
             Self::Message {
@@ -85,7 +86,7 @@ impl ClientFrame {
         }
     }
 
-    /// The conversation that it is about.
+    /// Returns the conversation that the frame refers to, if any.
     pub fn conversation(&self) -> Option<ConversationId> {
         match self {
             Self::Follow { conversation, .. }

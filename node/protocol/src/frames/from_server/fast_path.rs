@@ -1,14 +1,16 @@
-//! The frames of a message, written without serde: its acknowledgement, and its entry for each reader. serde_json looks at every byte of
-//! every name and text for what must be escaped, which was a fifth of all that a message cost. The bytes are the same.
+//! Handwritten serialization of the two most frequent frames: a message's acknowledgment and its transcript entry.
+//!
+//! The output is identical to that of `serde_json`, whose escaping of every key and string took a fifth of the total
+//! cost of a message.
 
 use routing::ids::IdBuffer;
 
 use crate::frames::{Ack, EntryContent, Party, ServerFrame, TranscriptEntry};
 
-/// Beside the text and its media type, no such frame is longer.
+/// An upper bound on the size of these frames, excluding the message's text and media type.
 const FRAME_BYTES: usize = 320;
 
-/// `None`: it is another frame.
+/// Serializes `frame`, or returns `None` if it has no fast path.
 pub(super) fn serialize(frame: &ServerFrame) -> Option<String> {
     match frame {
         ServerFrame::Ack(ack) => acknowledgement(ack),
@@ -77,7 +79,7 @@ fn number(out: &mut String, before: &str, number: u64) {
 #[inline]
 fn text(out: &mut String, before: &str, text: &str) -> Option<()> {
     out.push_str(before);
-    // To the end, without a branch: so the compiler looks at many bytes at once.
+    // Scanning the whole string without branches lets the compiler vectorize the loop.
     let is_escaped = |byte: u8| u8::from((byte < b' ') | (byte == b'"') | (byte == b'\\'));
     if text.bytes().fold(0, |any, byte| any | is_escaped(byte)) == 0 {
         out.push('"');
@@ -97,7 +99,7 @@ mod tests {
     use crate::frames::Text;
 
     #[test]
-    fn they_are_what_serde_writes() {
+    fn fast_path_output_matches_serde() {
         let conversation = ConversationId(0x0123_4567_89ab_cdef << 60);
         let ack = Ack {
             id: 0,

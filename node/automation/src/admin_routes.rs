@@ -1,4 +1,4 @@
-//! For those who write flows and articles: trying them out, and what customers made of them.
+//! Admin routes for testing flows and knowledge base articles, and for reading customers' feedback on articles.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -29,13 +29,14 @@ use crate::bots::turn::{language_of, requests_human};
 use crate::knowledge_base::{self, ArticleVotes, UNANSWERED};
 use crate::routes::{ArticleSearchRequest, ArticleSearchResponse, Translation, TranslationRequest};
 
-/// For the look-ups of a flow that is tried.
+/// The total time allowed for the HTTP requests in one turn of a flow test.
 const FLOW_TEST_TIMEOUT: Duration = Duration::from_secs(20);
-/// The newest conversations in which questions are looked for, and the questions that are listed.
+/// The maximum number of recent conversations that are scanned for unanswered questions.
 const SCANNED_CONVERSATIONS_MAX: usize = 10_000;
+/// The maximum number of unanswered questions in a response.
 const QUESTIONS_MAX: usize = 100;
 
-/// The routes of this file.
+/// Returns the admin routes for flow tests, the knowledge base and translation.
 pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new()
         .routes(routes!(test_flow))
@@ -45,44 +46,51 @@ pub fn routes() -> OpenApiRouter<AppState> {
         .routes(routes!(translate))
 }
 
-/// One turn of a flow, which need not be saved.
+/// A request to test one turn of a bot flow.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct FlowTestRequest {
-    /// It.
+    /// The definition of the flow to test. It does not need to be saved.
     pub flow: Flow,
-    /// What the customer says.
+    /// The customer's message.
     #[serde(default)]
     #[schema(max_length = 8000)]
     pub text: String,
-    /// Of the last answer; left out: it begins.
+    /// The `flow_state` of the previous response. Omit it to start the flow from its first step.
     pub flow_state: Option<FlowState>,
-    /// Of the last answer.
+    /// The conversation attributes. To continue a test, pass the `attributes` of the previous response.
     #[serde(default)]
     pub attributes: BTreeMap<String, Attribute>,
-    /// As if the queue for people were closed.
+    /// Whether to simulate that the handoff queue is closed and has no agents.
     #[serde(default)]
     pub closed: bool,
 }
 
-/// What the bot would do.
+/// The actions that the bot would take in the tested turn.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct FlowTestResponse {
-    /// Its messages.
+    /// The messages that the bot would send, in order.
     pub say: Vec<String>,
-    /// Answers to the last one.
+    /// The reply options offered with the bot's last message.
     pub choices: Vec<String>,
-    /// `wait`, `handoff` or `end`.
+    /// The action that ends the turn: `wait` for a reply, `handoff` to a human agent, or `end` the conversation.
     pub then: &'static str,
-    /// Why it gave up.
+    /// An internal note that explains an unplanned handoff, such as a flow error or the customer's request for a human
+    /// agent.
     pub note: Option<String>,
-    /// For the next turn.
+    /// The state to pass in the next request. `null` unless `then` is `wait`.
     pub flow_state: Option<FlowState>,
-    /// As they would be.
+    /// The conversation attributes after the turn.
     pub attributes: BTreeMap<String, Attribute>,
 }
 
-/// Runs one turn of a flow without a conversation. Its look-ups are really made.
+/// Tests one turn of a bot flow.
+///
+/// No conversation is created, but the flow's HTTP requests are really sent.
+///
+/// # Errors
+///
+/// Returns 422 `invalid_value` if the flow is invalid.
 #[utoipa::path(
     post, path = "/v1/admin/tenants/{tenant}/flows/try", tag = "automation", request_body = FlowTestRequest,
     params(("tenant" = String, Path, description = "`ten_…`")), responses((status = 200, body = FlowTestResponse))
@@ -153,7 +161,13 @@ pub async fn test_flow(
     }))
 }
 
-/// What staff would find, in the articles as they are at this moment.
+/// Searches the knowledge base as an administrator.
+///
+/// The results include internal articles and reflect the latest edits.
+///
+/// # Errors
+///
+/// Returns 404 `unknown_tenant` if the tenant does not exist.
 #[utoipa::path(
     post, path = "/v1/admin/tenants/{tenant}/articles/search", tag = "automation", request_body = ArticleSearchRequest,
     params(("tenant" = String, Path, description = "`ten_…`")), responses((status = 200, body = ArticleSearchResponse))
@@ -168,16 +182,20 @@ pub async fn find(
     question.ask(&state, tenant, true).await
 }
 
-/// Which article.
+/// The query parameters for reading an article's votes.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 pub struct ArticleVotesParams {
-    /// Its name.
+    /// The name of the knowledge base article.
     pub article: String,
 }
 
-/// How often an article has helped, and how often not.
+/// Returns the number of helpful and unhelpful votes for a knowledge base article.
+///
+/// # Errors
+///
+/// Returns 404 `unknown_tenant` if the tenant does not exist.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/articles/votes", tag = "automation",
     params(("tenant" = String, Path, description = "`ten_…`"), ArticleVotesParams), responses((status = 200, body = ArticleVotes))
@@ -195,25 +213,30 @@ pub async fn votes(
     ))
 }
 
-/// A question for which there was no article, or one that did not help.
+/// A customer's question that matched no knowledge base article, or whose article was voted unhelpful.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct UnansweredQuestion {
-    /// As it was last written.
+    /// The question, as worded in the most recent conversation.
     pub text: String,
-    /// In so many conversations.
+    /// The number of conversations in which the question was asked.
     pub times: usize,
 }
 
-/// What is still to be written.
+/// The questions that the knowledge base failed to answer in recent conversations.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct UnansweredQuestions {
-    /// At most 100, the most frequent first.
+    /// Up to 100 questions, most frequent first.
     pub questions: Vec<UnansweredQuestion>,
-    /// So many of the newest conversations were looked at: 10,000, or as many as some seconds allow.
+    /// The number of recent conversations that were scanned. The scan stops after about 10,000 conversations or 2
+    /// seconds.
     pub conversations: usize,
 }
 
-/// Questions that no article has answered.
+/// Lists customers' questions that the knowledge base failed to answer.
+///
+/// # Errors
+///
+/// Returns 404 `unknown_tenant` if the tenant does not exist.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/articles/unanswered", tag = "automation",
     params(("tenant" = String, Path, description = "`ten_…`")), responses((status = 200, body = UnansweredQuestions))
@@ -257,7 +280,12 @@ pub async fn unanswered(
     }))
 }
 
-/// Has the tenant's model translate a text, of an article say.
+/// Translates text, such as an article, with the tenant's language model.
+///
+/// # Errors
+///
+/// Returns 422 `no_translation` if translation is not enabled, 422 `budget_exhausted` if the daily request limit is
+/// reached, or 502 `llm_unavailable` if the request to the model fails.
 #[utoipa::path(
     post, path = "/v1/admin/tenants/{tenant}/translations", tag = "automation", request_body = TranslationRequest,
     params(("tenant" = String, Path, description = "`ten_…`")), responses((status = 200, body = Translation))

@@ -1,8 +1,8 @@
-//! Bots that the cluster runs.
+//! Hosted bots, which answer customers with a flow or a webhook.
 //!
-//! Each bot is a subscription on the shard's leader. It signs the bot's agent in, and submits a [`turn`] to the actor of each of
-//! the bot's conversations that has changed. It needs no checkpoint: a turn stores the bot's position together with its messages
-//! ([`routing::turn`]), so a new leader examines each conversation once and continues.
+//! Each bot is a subscription on the shard's leader. It signs the bot's agent in, and submits a [`turn`] to the actor
+//! of each of the bot's conversations that has changed. No checkpoint is needed, because a turn stores the bot's
+//! position together with its messages ([`routing::turn`]). A new leader examines each conversation once and continues.
 
 pub mod flow;
 pub(crate) mod talk;
@@ -35,7 +35,7 @@ const RETRY_AFTER: Duration = Duration::from_secs(1);
 /// The number of concurrent turns per tenant. A new leader may find thousands of conversations to examine.
 const CONCURRENT_TURNS_MAX: usize = 256;
 
-/// The sink for bots.
+/// The event sink that runs a tenant's hosted bots on the shard's leader.
 pub struct BotSink {
     state: AppState,
     permits: PerTenant<Semaphore>,
@@ -70,7 +70,7 @@ impl Sink for BotSink {
     }
 }
 
-/// Runs one bot.
+/// The task that manages one bot's presence and conversations.
 struct BotHost {
     state: AppState,
     leader: Arc<LeaderContext>,
@@ -82,7 +82,8 @@ struct BotHost {
 impl BotHost {
     async fn run(&self, subscription: &mut Subscription) {
         let name = subscription.resource.name.clone();
-        // The agent that the resource names, and the same unless it is disabled.
+        // `hosted` is the agent that the bot resource names. `active` is the same agent, or `None` while it is
+        // disabled.
         let (mut hosted, mut active) = (None, None);
         let mut wakers: HashMap<ConversationId, watch::Sender<()>> = HashMap::new();
         let mut conversations = FuturesUnordered::new();
@@ -161,7 +162,7 @@ impl BotHost {
         let (view, is_hosted) = self.read(|tenant| (tenant.agent(agent), tenant.is_hosted_bot(agent)))?;
         let view = view?;
         if available {
-            // The bot may have been deleted, and so signed out, since the caller looked.
+            // The bot may have been deleted, and therefore signed out, since the caller checked.
             let presence = PresenceChange::Available;
             (is_hosted && view.presence != Presence::Available).then_some(Command::SignIn { agent, presence })
         } else {
@@ -169,7 +170,8 @@ impl BotHost {
         }
     }
 
-    /// Submits a turn after each change and at each deadline, for as long as the bot holds the conversation. Returns its ID.
+    /// Submits a turn after each change and at each deadline, for as long as the bot has the conversation. Returns the
+    /// conversation's ID.
     async fn serve(
         &self,
         bot: AgentId,

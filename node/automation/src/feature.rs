@@ -1,4 +1,4 @@
-//! Connects this crate to a node.
+//! Registers this crate's state, routes and sinks with a node.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use crate::llm::labels::LlmLabeler;
 use crate::llm::watch::AssistantSink;
 use crate::{admin_routes, routes};
 
-/// Bots, language models and the knowledge base.
+/// The node feature that provides bots, language model assistance and the knowledge base.
 pub struct AutomationFeature;
 
 impl Feature for AutomationFeature {

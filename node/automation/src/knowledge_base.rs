@@ -1,4 +1,4 @@
-//! A tenant's articles on this node: their index, and whether they have helped.
+//! Knowledge base search, backed by a per-node index cache, and votes on articles.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,9 +14,10 @@ use serde::{Deserialize, Serialize};
 use tokio::task::spawn_blocking;
 use utoipa::ToSchema;
 
-/// The attribute with a question that no article answered. It is the conversation's, and so is sealed and forgotten with it.
+/// The name of the conversation attribute that stores a question that no article answered. As an attribute, the
+/// question is encrypted and erased with its conversation.
 pub const UNANSWERED: &str = "unanswered";
-/// Articles that a search gives.
+/// The maximum number of articles that a search returns.
 const RESULTS_MAX: usize = 3;
 /// How long an unused index stays in memory.
 const INDEX_TTL: Duration = Duration::from_secs(3_600);
@@ -42,12 +43,12 @@ impl Default for KnowledgeBase {
     }
 }
 
-/// What customers have said of an article.
+/// The votes on whether a knowledge base article was helpful.
 #[derive(Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct ArticleVotes {
-    /// "Yes".
+    /// The number of votes that the article was helpful.
     pub helped: u64,
-    /// "No".
+    /// The number of votes that the article was not helpful.
     pub did_not_help: u64,
 }
 
@@ -84,7 +85,8 @@ async fn load(state: &AppState, tenant: TenantId) -> Result<Arc<Index>, Problem>
     Ok(index)
 }
 
-/// The best first. `internal`: also those for staff alone.
+/// Returns the articles that best match `question`, best first. Staff-only articles are included if `internal` is
+/// `true`.
 pub(crate) async fn search(
     state: &AppState,
     tenant: TenantId,
@@ -101,7 +103,7 @@ pub(crate) async fn search(
     found.await.map_err(|_| Problem::internal())
 }
 
-/// Counts an answer to "Did this help?".
+/// Records a vote on whether the article `name` was helpful.
 pub(crate) async fn vote(state: &AppState, tenant: TenantId, name: &str, helped: bool) -> Result<(), Problem> {
     let count = |votes: &mut ArticleVotes| {
         votes.helped += u64::from(helped);

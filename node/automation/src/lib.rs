@@ -1,4 +1,30 @@
-//! Bots and flows, language models, and the knowledge base.
+//! Customer service automation: bots, language model assistance and the knowledge base.
+//!
+//! - [`bots`] answers customers with flows or webhooks, and hands off to human agents.
+//! - [`llm`] uses a language model to classify, summarize, tag and translate conversations.
+//! - [`knowledge_base`] searches a tenant's help articles.
+//!
+//! # Example
+//!
+//! A node installs [`AutomationFeature`] and mounts its routes:
+//!
+//! ```
+//! use automation::AutomationFeature;
+//! use automation::knowledge_base::KnowledgeBase;
+//! use axum::http::Extensions;
+//! use engine::Feature;
+//!
+//! let mut extensions = Extensions::new();
+//! AutomationFeature.install(&mut extensions);
+//! assert!(extensions.get::<KnowledgeBase>().is_some());
+//!
+//! let routes = AutomationFeature.public_routes();
+//! ```
+//!
+//! # Scope
+//!
+//! This crate does not run language models. It calls an OpenAI-compatible API. The `policy` crate defines and validates
+//! flows, bots and articles, and the `routing` crate applies a bot's actions to the conversation.
 
 pub mod admin_routes;
 pub mod bots;

@@ -1,8 +1,10 @@
-//! Language models, over the OpenAI-compatible API. Every call goes through [`LlmClient::ask`], which hides what must not leave the cluster, counts it
-//! against the tenant's budget, and keeps the deadline.
+//! Language model calls over the OpenAI-compatible API.
 //!
-//! What a model says is a label out of a fixed list, or a text for staff to read. Nothing of it reaches a customer unless an agent sends it, and
-//! nothing fails because a model does.
+//! Every call goes through `LlmClient::ask`, which redacts sensitive data, counts the call against the tenant's daily
+//! budget, and enforces the timeout.
+//!
+//! A model's output is either a label from a fixed list or text for staff. It reaches a customer only if an agent sends
+//! it, and conversations continue normally if the model fails.
 
 pub mod labels;
 pub mod watch;
@@ -29,10 +31,11 @@ use serde_json::{Value, json};
 
 use crate::bots::talk::message_text;
 
-/// Of what a model is given to read. With the tokens of its answer this bounds the price of a call, so that a budget can count calls.
+/// The maximum size of the text that is sent to a language model, in bytes. Together with the output token limit, it
+/// bounds the cost of a call, so budgets can be expressed in calls.
 pub const TEXT_MAX_BYTES: usize = 12_000;
 const RESPONSE_MAX_BYTES: usize = 256 << 10;
-/// In a day, at one node.
+/// The maximum number of model calls that one customer can trigger per day on each node.
 const CALLS_PER_CUSTOMER_MAX: u32 = 50;
 const TRACKED_CUSTOMERS_MAX: u64 = 50_000;
 const DAY_MS: u64 = 24 * 3_600_000;
@@ -49,16 +52,16 @@ static CUSTOMER_CALLS: LazyLock<Cache<CustomerDay, Arc<AtomicU32>>> = LazyLock::
         .build()
 });
 
-/// The checkpoint of an `assistant`.
+/// The checkpoint of an `assistant` resource: its model calls on one UTC day, and its position in the event feed.
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct DailyUsage {
     day: u64,
     calls: u32,
-    /// Of the feed.
+    /// The number of the last feed item that was processed.
     read: u64,
 }
 
-/// A tenant's assistant, ready to be asked.
+/// A language model client that applies the settings and budget of a tenant's `assistant` resource.
 pub(crate) struct LlmClient<'a> {
     core: &'a dyn CommandExecutor,
     tenant: TenantId,
@@ -67,23 +70,24 @@ pub(crate) struct LlmClient<'a> {
     pub settings: Assistant,
 }
 
-/// What a model is asked.
+/// A request to a language model.
 pub(crate) struct Prompt {
-    /// Ours and the tenant's words.
+    /// The system prompt, built only from fixed text and the tenant's configuration.
     pub task: String,
-    /// What people wrote, and our words between. Each piece is masked by itself: a pattern may be for a whole message.
+    /// The pieces of the user message. Each is redacted separately, because a pattern may be anchored to a whole
+    /// message.
     pub text: Vec<String>,
     pub tokens_max: u32,
-    /// Of the answer, if that is JSON.
+    /// The JSON schema that the response must follow, or `None` for plain text.
     pub schema: Option<Value>,
 }
 
-/// What it said.
+/// A language model's response.
 pub(crate) struct Completion {
     pub text: String,
-    /// Its name at its API.
+    /// The name of the model in the provider's API.
     pub model: String,
-    /// It had not finished when its tokens were used up.
+    /// Whether the output was cut off at the token limit.
     pub is_truncated: bool,
 }
 
@@ -91,11 +95,14 @@ fn llm_unavailable(why: impl std::fmt::Display) -> Problem {
     Problem::new(
         StatusCode::BAD_GATEWAY,
         "llm_unavailable",
-        format!("the model does not answer as it should: {why}"),
+        format!("language model request failed: {why}"),
     )
 }
 
-/// The last messages, as many as fit, one after the other. None is cut: half a card number would not be recognised.
+/// Returns the most recent messages that fit in `room` bytes, oldest first, each preceded by a speaker label.
+///
+/// The last message is always included. Messages are never truncated, because redaction would miss a partial card
+/// number.
 pub(crate) fn transcript(entries: &[Entry], room: usize) -> Vec<String> {
     let (mut lines, mut bytes) = (Vec::new(), 0);
     for (theirs, text) in entries.iter().rev().filter_map(message_text) {
@@ -109,7 +116,7 @@ pub(crate) fn transcript(entries: &[Entry], room: usize) -> Vec<String> {
     lines.into_iter().rev().flatten().collect()
 }
 
-/// Models know languages better by name.
+/// Returns the English name of a language for use in prompts. Models follow names more reliably than codes.
 pub(crate) fn language_name(code: &str) -> String {
     let names = [
         ("en", "English"),
@@ -153,7 +160,11 @@ impl<'a> LlmClient<'a> {
         Ok(found.and_then(|one| serde_json::from_str(one.body.as_deref()?).ok()))
     }
 
-    /// Also by the tenant's masks: a first message and a draft have not been through the log.
+    /// Removes card numbers and applies the tenant's and the assistant's redaction rules to each piece, then joins the
+    /// pieces.
+    ///
+    /// The tenant's rules are needed here because first messages and drafts have not yet been redacted as part of a
+    /// command.
     async fn redact(&self, mut pieces: Vec<String>) -> Result<String, Problem> {
         let all = list_resources(self.core, self.tenant, RedactionRule::KIND).await?;
         let all: Result<Vec<RedactionRule>, _> = all
@@ -176,18 +187,19 @@ impl<'a> LlmClient<'a> {
         Ok(pieces.concat())
     }
 
-    /// Before a call that a customer has caused: one who begins conversations without end must not use up the budget of all.
+    /// Counts a call against the customer's daily limit, so that one customer cannot exhaust the tenant's budget.
     fn check_customer_limit(&self, customer: &CustomerId) -> Result<(), Problem> {
         let calls = CUSTOMER_CALLS.get_with((now_ms() / DAY_MS, self.tenant, customer.clone()), Arc::default);
         if calls.fetch_add(1, Ordering::Relaxed) < CALLS_PER_CUSTOMER_MAX {
             return Ok(());
         }
         metrics::model_call("over_budget");
-        let detail = format!("this customer has caused {CALLS_PER_CUSTOMER_MAX} calls of the model today");
+        let detail = format!("this customer has reached the daily limit of {CALLS_PER_CUSTOMER_MAX} model calls");
         Err(Problem::unprocessable("budget_exhausted", detail))
     }
 
-    /// In the log before the call leaves, so that no node and no restart goes beyond the budget.
+    /// Counts a call against the tenant's daily budget. The count is committed before the call is sent, so the budget
+    /// holds across nodes and restarts.
     async fn consume_daily_quota(&self) -> Result<(), Problem> {
         let (today, most) = (now_ms() / DAY_MS, self.settings.requests_per_day);
         let count = |used: &mut DailyUsage| {
@@ -202,7 +214,7 @@ impl<'a> LlmClient<'a> {
         }
         metrics::model_call("over_budget");
         let detail = format!(
-            "today's {most} calls of the model are used up: `requests_per_day` of {} allows more",
+            "the daily budget of {most} language model calls is used up; increase `requests_per_day` in {} to allow more",
             self.id
         );
         Err(Problem::unprocessable("budget_exhausted", detail))
@@ -220,7 +232,7 @@ impl<'a> LlmClient<'a> {
         let model: LlmProvider = self
             .resource(self.settings.llm_provider.as_ref())
             .await?
-            .ok_or_else(|| llm_unavailable("none is named"))?;
+            .ok_or_else(|| llm_unavailable("the assistant has no `llm_provider`"))?;
         let key: Option<Secret> = self.resource(model.key.as_ref()).await?;
         let mut text = self.redact(text).await?;
         text.truncate(text.floor_char_boundary(TEXT_MAX_BYTES));
@@ -237,7 +249,7 @@ impl<'a> LlmClient<'a> {
         said.map_err(llm_unavailable)
     }
 
-    /// Whole, or not at all.
+    /// Translates `text` into the language with the code `into`. Fails instead of returning a truncated translation.
     pub(crate) async fn translate(&self, text: String, into: &str) -> Result<Completion, Problem> {
         let task = format!(
             "Translate the user's text into {}. Do not answer it. Write only the translation.",
@@ -253,7 +265,7 @@ impl<'a> LlmClient<'a> {
             })
             .await?;
         if said.is_truncated {
-            Err(llm_unavailable("its translation does not end"))
+            Err(llm_unavailable("the translation exceeded the token limit"))
         } else {
             Ok(said)
         }
@@ -267,10 +279,10 @@ async fn call(model: &LlmProvider, key: Option<Secret>, body: &Value) -> Result<
     }
     let answer = request.timeout(Duration::from_millis(model.timeout_ms)).send().await;
     let answer = answer.map_err(|error| match error.is_timeout() {
-        true => format!("no answer within {} ms", model.timeout_ms),
+        true => format!("no response within {} ms", model.timeout_ms),
         false => short(&error),
     })?;
-    // Not its words: some repeat a part of the key.
+    // Do not report the response body, because some providers echo part of the API key.
     if !answer.status().is_success() {
         return Err(answer.status().to_string());
     }
@@ -282,7 +294,7 @@ async fn call(model: &LlmProvider, key: Option<Secret>, body: &Value) -> Result<
         .filter(|text| !text.is_empty());
     Ok(Completion {
         text: text
-            .ok_or("there is no text in `choices[0].message.content`")?
+            .ok_or("the response has no text in `choices[0].message.content`")?
             .to_owned(),
         model: model.model.clone(),
         is_truncated: choice["finish_reason"] == "length",

@@ -1,4 +1,4 @@
-//! Help with answers, for customers and staff: articles, suggested replies, translations.
+//! Public routes for knowledge base search, article votes, suggested replies and translation.
 
 use axum::extract::State;
 use engine::http::caller::{Caller, Staff};
@@ -20,10 +20,10 @@ use crate::bots::turn::{language_of, recent};
 use crate::knowledge_base;
 use crate::llm::{LlmClient, Prompt, TEXT_MAX_BYTES, language_name, transcript};
 
-/// So many of the customer's last messages are tried as the question: the very last may be "yes".
+/// The number of recent customer messages that are tried as search queries. The last message alone may be just "yes".
 const QUESTIONS_MAX: usize = 5;
 
-/// The routes of this file.
+/// Returns the public routes for the knowledge base, suggested replies and translation.
 pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new()
         .routes(routes!(find))
@@ -32,22 +32,22 @@ pub fn routes() -> OpenApiRouter<AppState> {
         .routes(routes!(translate))
 }
 
-/// A question. It is sent as a body, so that what customers write is in no proxy's log.
+/// A knowledge base search. The query is sent in the request body to keep customers' text out of proxy logs.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ArticleSearchRequest {
-    /// In the customer's words.
+    /// The question to search for, in natural language.
     #[schema(max_length = 8000)]
     pub text: String,
-    /// The reader's, for a question that does not show its own; English unless given.
+    /// The reader's language code, used if the language of `text` cannot be detected. Defaults to `en`.
     #[schema(max_length = 12, example = "ja")]
     pub language: Option<String>,
 }
 
-/// What answers it.
+/// The results of a knowledge base search.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct ArticleSearchResponse {
-    /// At most three, the best first.
+    /// Up to three matching articles, best match first.
     pub articles: Vec<ArticleHit>,
 }
 
@@ -59,7 +59,13 @@ impl ArticleSearchRequest {
     }
 }
 
-/// Articles that answer a question. Customers find none that is internal.
+/// Searches the knowledge base.
+///
+/// Internal articles are returned only to staff.
+///
+/// # Errors
+///
+/// Returns 503 `no_leader` if the cluster is temporarily unavailable.
 #[utoipa::path(post, path = "/v1/articles/search", tag = "automation", request_body = ArticleSearchRequest, responses((status = 200, body = ArticleSearchResponse)))]
 pub async fn find(
     State(state): State<AppState>,
@@ -71,18 +77,24 @@ pub async fn find(
         .await
 }
 
-/// An answer to "Did this help?".
+/// A vote on whether a knowledge base article was helpful.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ArticleVote {
-    /// Its name.
+    /// The name of the knowledge base article.
     #[schema(min_length = 1, max_length = 64)]
     pub article: String,
-    /// Whether it did.
+    /// Whether the article was helpful.
     pub helpful: bool,
 }
 
-/// Counts for or against an article, each time that it is called.
+/// Records a vote on a knowledge base article.
+///
+/// Every request counts as a separate vote.
+///
+/// # Errors
+///
+/// Returns 404 `unknown_article` if the article does not exist, or if a customer votes on an internal article.
 #[utoipa::path(post, path = "/v1/articles/votes", tag = "automation", request_body = ArticleVote, responses((status = 200, body = Empty)))]
 pub async fn vote(
     State(state): State<AppState>,
@@ -93,36 +105,44 @@ pub async fn vote(
     if found.is_none_or(|found| found.internal && identity.customer().is_some()) {
         return Err(Problem::not_found(
             "unknown_article",
-            format!("there is no article `{article}`"),
+            format!("article `{article}` does not exist"),
         ));
     }
     knowledge_base::vote(&state, identity.tenant, &article, helpful).await?;
     Ok(axum::Json(Empty {}))
 }
 
-/// How a reply is suggested.
+/// The query parameters for a suggested reply.
 #[derive(Debug, Default, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields, default)]
 pub struct SuggestionParams {
-    /// No model is asked, and nothing of the budget is spent.
+    /// Whether to return the best article's text without calling the language model or using its budget.
     pub articles_only: bool,
 }
 
-/// A reply for an agent to read, change and send.
+/// A suggested reply that an agent can review, edit and send.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct Suggestion {
-    /// Absent: no article answers what the customer asks.
+    /// The text of the suggested reply. `null` if no article matches the customer's question.
     pub text: Option<String>,
-    /// The articles that it is made of.
+    /// The knowledge base articles on which the reply is based, best match first.
     pub sources: Vec<ArticleHit>,
-    /// The model that worded it; absent: it is the text of the first source.
+    /// The language model that wrote the reply. `null` if no model was used, in which case `text` is taken from the
+    /// first source.
     pub model: Option<String>,
-    /// Why the model did not, though it should.
+    /// The error message if the language model call failed. `text` then falls back to the first source.
     pub error: Option<String>,
 }
 
-/// Suggests a reply out of the articles. Nothing is sent.
+/// Suggests a reply based on knowledge base articles.
+///
+/// The reply is not sent to the customer.
+///
+/// # Errors
+///
+/// Returns 403 `forbidden` if the caller is not staff, or 404 `unknown_conversation` if the conversation does not exist
+/// or is not visible to the caller.
 #[utoipa::path(
     get, path = "/v1/conversations/{conversation}/suggestion", tag = "automation",
     params(("conversation" = String, Path, description = "`conv_…`"), SuggestionParams),
@@ -152,7 +172,7 @@ pub async fn suggest(
         }
     }
     let (mut text, mut model, mut trouble) = (sources.first().map(|best| best.text.clone()), None, None);
-    // Without a source a model would make something up.
+    // Without a source article, the model would invent an answer.
     if text.is_some()
         && !articles_only
         && let Some(helper) = LlmClient::find(core, tenant)
@@ -166,7 +186,7 @@ pub async fn suggest(
         }
         pieces.push("\n\nConversation:".to_owned());
         pieces.extend(transcript(&entries, TEXT_MAX_BYTES / 3));
-        // The request stands last: a small model goes on with whatever it has just read.
+        // The instruction comes last, because a small model tends to continue the text that it read last.
         pieces.push("\n\nAnswer the customer.".to_owned());
         let language = language_name(questions.iter().find_map(|(_, text)| detect(text)).unwrap_or(language));
         let prompt = Prompt {
@@ -190,24 +210,25 @@ pub async fn suggest(
     }))
 }
 
-/// What is to be translated.
+/// A request to translate text with the tenant's language model.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct TranslationRequest {
-    /// It.
+    /// The text to translate.
     #[schema(min_length = 1, max_length = 3000)]
     pub text: String,
-    /// The code of a language.
+    /// The code of the language to translate into.
     #[schema(pattern = "^[A-Za-z0-9-]{2,12}$", example = "ja")]
     pub target_language: String,
 }
 
-/// What came of it.
+/// The result of a translation.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct Translation {
-    /// What masks hide from the model is hidden here, too.
+    /// The translated text. Data that was redacted before the model call remains redacted.
     pub text: String,
-    /// Absent: it was in that language already, or has no words.
+    /// The language model that translated the text. `null` if the text was returned unchanged because it is already in
+    /// the target language or contains no letters.
     pub model: Option<String>,
 }
 
@@ -217,7 +238,7 @@ impl TranslationRequest {
         let helper = LlmClient::find(&*state.backend, tenant)
             .await?
             .filter(|helper| helper.settings.translation);
-        let right = "nothing is translated here: it needs a resource of the kind `assistant` with `translation = true`";
+        let right = "translation is not enabled; set `translation = true` in the tenant's `assistant` resource";
         let helper = helper.ok_or_else(|| Problem::unprocessable("no_translation", right))?;
         if detect(&text) == Some(target_language.as_str()) || !text.contains(char::is_alphabetic) {
             return Ok(axum::Json(Translation { text, model: None }));
@@ -230,7 +251,13 @@ impl TranslationRequest {
     }
 }
 
-/// Has the tenant's model translate a text. 502 `llm_unavailable` when it does not answer, 422 `budget_exhausted` when it may not be asked any more today.
+/// Translates text with the tenant's language model.
+///
+/// # Errors
+///
+/// Returns 403 `forbidden` if the caller is not staff, 422 `no_translation` if translation is not enabled, 422
+/// `budget_exhausted` if the daily request limit is reached, or 502 `llm_unavailable` if the request to the model
+/// fails.
 #[utoipa::path(post, path = "/v1/translations", tag = "automation", request_body = TranslationRequest, responses((status = 200, body = Translation)))]
 pub async fn translate(
     State(state): State<AppState>,

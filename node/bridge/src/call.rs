@@ -1,4 +1,7 @@
-//! One call: its legs are made to fit the cluster's plan, and every 20 ms each is sent what it should hear. The sound never waits for the cluster.
+//! The state and audio mixing of one call.
+//!
+//! A call adjusts its legs to match the cluster's plan, and sends each leg its audio every 20 ms. Audio never waits for
+//! the cluster.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -15,19 +18,21 @@ use super::leg::Leg;
 use super::rtp::{FRAME, FRAME_TIME, Frame};
 use super::{Bridge, sip, sounds};
 
-/// The key that asks for a callback.
+/// The DTMF key that requests a callback.
 const CALLBACK_KEY: u8 = 1;
-/// Of a callback that does not get through the network: an hour of them.
+/// The maximum number of attempts for a callback that fails with a network error. The attempts span about an hour.
 const DIALS_MAX: u8 = 12;
-/// Who is put through sooner hears no announcement.
+/// The delay before the first queue announcement. Callers who are connected sooner do not hear it.
 const FIRST_ANNOUNCEMENT: Duration = Duration::from_secs(2);
-/// Before a phone rings again for the same call: one that refuses at once would be rung without end.
+/// The delay before a phone is rung again for the same call. It prevents a tight loop if the phone rejects calls
+/// immediately.
 const RING_AGAIN: Duration = Duration::from_secs(1);
-/// Samples of one file of a recording: five minutes.
+/// The number of samples in one recording file (five minutes).
 const PART_SAMPLES: usize = 5 * 60 * 8_000;
 const _: () = assert!(2 * PART_SAMPLES + 1024 < routing::limits::FILE_MAX_BYTES as usize);
 
-/// Looks after a call until it is over. Without a leg its caller waits to be called back.
+/// Spawns the task that runs a call until it ends. `caller` is `None` if the caller is not connected, as for a pending
+/// callback.
 pub(super) fn begin(bridge: &Arc<Bridge>, known: CallReport, caller: Option<Leg>) {
     let call = Call {
         bridge: bridge.clone(),
@@ -44,7 +49,10 @@ pub(super) fn begin(bridge: &Arc<Bridge>, known: CallReport, caller: Option<Leg>
     bridge.tasks.spawn(call.run());
 }
 
-/// Reports each change, and asks again when the plan may have changed. One report at a time, so that none overtakes another.
+/// Sends each call report to the cluster and forwards the resulting plan. Also reports again when the plan may have
+/// changed.
+///
+/// Only one report is in flight at a time, so reports cannot be reordered.
 async fn exchange(bridge: Arc<Bridge>, mut reports: watch::Receiver<CallReport>, plans: mpsc::Sender<CallPlan>) {
     let mut last = CallPlan {
         conversation: reports.borrow().conversation,
@@ -59,7 +67,8 @@ async fn exchange(bridge: Arc<Bridge>, mut reports: watch::Receiver<CallReport>,
         let Some(plan) = bridge.nodes.report(&report).await else {
             continue;
         };
-        // What follows from the new plan, with the same legs, is to be noted, too: that the call is answered.
+        // Report again immediately after a stage change, even with the same legs, so that the cluster records the call
+        // as answered.
         let is_new_stage = plan.stage != last.stage;
         last = plan.clone();
         let is_wanted = plans.send(plan).await.is_ok() && last.stage != CallStage::Over;
@@ -77,16 +86,16 @@ async fn exchange(bridge: Arc<Bridge>, mut reports: watch::Receiver<CallReport>,
 
 struct Caller {
     leg: Leg,
-    /// What they hear to its end, before anything else.
+    /// Audio that plays in full before the caller hears anything else.
     notice: VecDeque<i16>,
-    /// What they hear in the place of music.
+    /// The queue announcement that currently replaces the hold music.
     announcement: VecDeque<i16>,
     announce_at: Instant,
     music_at: usize,
     knows_of_recording: bool,
     wants_callback: bool,
     has_talked: bool,
-    /// Their leg ends with the notice.
+    /// Whether the caller's leg is hung up after the notice has played.
     leaves: bool,
 }
 
@@ -105,7 +114,7 @@ impl Caller {
         }
     }
 
-    /// Takes their keys, and prepares what they are to be told.
+    /// Handles the caller's key presses, and queues the notices and announcements that `plan` requires.
     fn attend(&mut self, plan: &CallPlan, sounds: &sounds::Sounds) {
         let waits = plan.stage == CallStage::Wait;
         self.wants_callback =
@@ -132,7 +141,7 @@ impl Caller {
         }
     }
 
-    /// What they hear while they are not with the agents.
+    /// Returns the next frame for a caller who is not talking to an agent: a notice, an announcement or hold music.
     fn alone(&mut self, music: &[i16]) -> Frame {
         let mut frame = [0; FRAME];
         let mut words = [&mut self.notice, &mut self.announcement]
@@ -151,15 +160,15 @@ impl Caller {
 
 struct Call {
     bridge: Arc<Bridge>,
-    /// What never changes of its reports.
+    /// The fields that are the same in every report of this call.
     known: CallReport,
     plan: CallPlan,
     caller: Option<Caller>,
     agents: BTreeMap<AgentId, (CallSeat, Leg)>,
     rung: BTreeSet<AgentId>,
-    /// How often the caller was called back.
+    /// The number of callback attempts so far.
     dials: u8,
-    /// Among the callbacks.
+    /// The call's permit from the limit on open callbacks.
     callback_slot: Option<OwnedSemaphorePermit>,
     recording: Vec<i16>,
     recording_at_ms: u64,
@@ -184,7 +193,7 @@ impl Call {
                         bridge.calls.lock().insert(conversation, door.clone());
                     }
                     if let Err(error) = self.follow(plan) {
-                        tracing::warn!("a line could not be opened, and is tried again: {error:#}");
+                        tracing::warn!("failed to open a call leg, will retry: {error:#}");
                     }
                 }
                 Some(desk) = desks.recv() => self.connect(desk),
@@ -224,7 +233,10 @@ impl Call {
         }
     }
 
-    /// A callback is offered while there is room for one, and takes that room with the key. One that the cluster has already is made in any case.
+    /// Applies the callback limit to the plan, then updates the caller's prompts.
+    ///
+    /// A callback is offered only while a slot is free, and takes the slot when the caller presses the key. A callback
+    /// that the cluster has already recorded is placed regardless of the limit.
     fn attend(&mut self) {
         let slots = &self.bridge.callback_slots;
         let needs = self
@@ -245,7 +257,7 @@ impl Call {
     fn follow(&mut self, plan: CallPlan) -> Result<()> {
         self.plan = plan;
         self.attend();
-        // A leg that is over is reported until its seat is gone.
+        // A leg that has ended is still reported until the plan removes its seat.
         self.agents.retain(|agent, (seat, leg)| {
             let now = self.plan.seats.iter().find(|now| now.agent == *agent);
             let now = now.filter(|now| now.turn == seat.turn || !leg.is_over());
@@ -262,13 +274,13 @@ impl Call {
                     };
                     sip::ring(&self.bridge, (&self.known.from, phone), true, pause)?
                 }
-                // A desk rings by itself, and connects once its agent has accepted.
+                // A softphone rings in the browser, and connects once its agent has accepted.
                 None if !is_in(seat.role) => continue,
                 None => Leg::new(true)?.0,
             };
             self.agents.insert(seat.agent, (seat.clone(), leg));
         }
-        // The agent first: who is called back does not wait again.
+        // Dial the customer only after the agent is connected, so that the customer does not wait again.
         if let Some(number) = &self.plan.callback
             && self.caller.is_none()
             && self.plan.stage == CallStage::Talk
@@ -284,7 +296,7 @@ impl Call {
     fn connect(&mut self, desk: Arrival) {
         if let Some((_, leg)) = self.agents.get_mut(&desk.agent).filter(|(_, leg)| leg.is_desk) {
             leg.replace(desk.leg);
-            // A desk that has stopped waiting comes again.
+            // If the softphone's request was canceled, it will reconnect.
             let _ = desk.taken.send(());
         }
     }
@@ -295,7 +307,7 @@ impl Call {
             .any(|(seat, leg)| seat.role == role && leg.is_there())
     }
 
-    /// One frame.
+    /// Receives, mixes and sends one 20 ms frame for every leg.
     fn tick(&mut self) {
         self.agents.values_mut().for_each(|(_, leg)| leg.listen());
         let there = self
@@ -364,13 +376,14 @@ impl Call {
             };
             if let Err(error) = sent.await {
                 bridge.metrics.recordings_lost.increment(1);
-                tracing::error!(%conversation, "a recording or its transcript is given up: {error:#}");
+                tracing::error!(%conversation, "failed to store a call recording or its transcript: {error:#}");
             }
         });
     }
 }
 
-/// Who has only picked up is not in the call before the cluster says so: a colleague may have been first.
+/// Returns whether an agent with `role` is connected to the call's audio. Picking up is not enough, because another
+/// agent may have accepted first.
 fn is_in(role: SeatRole) -> bool {
     !matches!(role, SeatRole::Offered | SeatRole::Invited)
 }

@@ -1,4 +1,7 @@
-//! The desk as a phone. A node brings the browser's offer; rtpengine does ICE and DTLS with it, and gives the bridge plain RTP.
+//! The bridge's HTTP server and browser softphone connections.
+//!
+//! A node forwards the browser's SDP offer. rtpengine handles ICE and DTLS with the browser, and exchanges plain RTP
+//! with the bridge.
 
 use std::net::Ipv4Addr;
 use std::sync::Arc;
@@ -21,15 +24,15 @@ use super::Bridge;
 use super::leg::{Leg, Signalled};
 use super::rtp::{Peer, describe};
 
-/// For rtpengine's answer, at each of a few tries.
+/// The timeout for each attempt of an rtpengine command.
 const ANSWER_MAX: Duration = Duration::from_secs(2);
 const TRIES: usize = 3;
 
-/// A desk's leg, for its call.
+/// A newly connected softphone leg that is passed to its call.
 pub(super) struct Arrival {
     pub agent: AgentId,
     pub leg: Leg,
-    /// Dropped where the agent has no seat.
+    /// Confirms that the call accepted the leg. It is dropped if the agent has no seat in the call.
     pub taken: oneshot::Sender<()>,
 }
 
@@ -60,11 +63,11 @@ async fn softphone(
         .cloned()
         .ok_or(StatusCode::NOT_FOUND)?;
     let (leg, sdp) = connect(&bridge, &offer.sdp).await.map_err(|error| {
-        tracing::warn!(conversation = %offer.conversation, "a desk was not connected: {error:#}");
+        tracing::warn!(conversation = %offer.conversation, "failed to connect a softphone: {error:#}");
         StatusCode::BAD_GATEWAY
     })?;
     let (agent, (taken, is_taken)) = (offer.agent, oneshot::channel());
-    // A call that has ended drops it.
+    // If the call has ended, the message is dropped and `is_taken` fails.
     let _ = call.send(Arrival { agent, leg, taken }).await;
     is_taken.await.map_err(|_| StatusCode::CONFLICT)?;
     Ok(Json(json!({ "sdp": sdp })))
@@ -77,14 +80,15 @@ async fn connect(bridge: &Arc<Bridge>, offer: &str) -> Result<(Leg, String)> {
     let delete = json!({ "command": "delete", "call-id": id, "from-tag": "desk", "delete-delay": 0 });
     bridge.tasks.spawn(async move {
         dropped.closed().await;
-        // Otherwise rtpengine gives it up by itself, later.
+        // If this fails, rtpengine times the session out later.
         let _ = rtpengine(&shared, delete).await;
     });
     let plain = json!({
         "command": "offer", "call-id": id, "from-tag": "desk", "sdp": offer,
         "ICE": "remove", "transport-protocol": "RTP/AVP", "rtcp-mux": ["demux"], "SDES": ["off"],
     });
-    let peer = Peer::read(rtpengine(bridge, plain).await?.as_bytes()).context("the browser offers no PCMU")?;
+    let peer = Peer::read(rtpengine(bridge, plain).await?.as_bytes())
+        .context("the browser's SDP offer does not include the PCMU codec")?;
     let ours = describe(leg.stream.port, 1, Some(&peer));
     let answer = json!({
         "command": "answer", "call-id": id, "from-tag": "desk", "to-tag": "bridge", "sdp": ours,
@@ -95,7 +99,8 @@ async fn connect(bridge: &Arc<Bridge>, offer: &str) -> Result<(Leg, String)> {
     Ok((leg, answer))
 }
 
-/// A command of its "ng" protocol; the description in the answer. It knows a repeat by the cookie.
+/// Sends a command over rtpengine's "ng" control protocol and returns the SDP in the response. Retries reuse the
+/// cookie, so rtpengine deduplicates them.
 async fn rtpengine(bridge: &Bridge, command: Value) -> Result<String> {
     let socket = UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).await?;
     socket.connect(bridge.rtpengine).await?;
@@ -104,12 +109,12 @@ async fn rtpengine(bridge: &Bridge, command: Value) -> Result<String> {
     for _ in 0..TRIES {
         socket.send(format!("{cookie}{command}").as_bytes()).await?;
         if let Ok(length) = timeout(ANSWER_MAX, socket.recv(&mut bytes)).await {
-            let length = length.with_context(|| format!("rtpengine at {}", bridge.rtpengine))?;
+            let length = length.with_context(|| format!("cannot reach rtpengine at {}", bridge.rtpengine))?;
             let answer: Value =
                 serde_json::from_slice(bytes[..length].strip_prefix(cookie.as_bytes()).unwrap_or_default())?;
-            ensure!(answer["result"] == "ok", "rtpengine says {}", answer["error-reason"]);
+            ensure!(answer["result"] == "ok", "rtpengine error: {}", answer["error-reason"]);
             return Ok(answer["sdp"].as_str().unwrap_or_default().to_owned());
         }
     }
-    bail!("rtpengine does not answer at {}", bridge.rtpengine)
+    bail!("no response from rtpengine at {}", bridge.rtpengine)
 }

@@ -1,4 +1,6 @@
-//! The line to one person, by SIP or to a desk. A task of its own does the signalling; dropping the leg hangs up.
+//! A call leg: the connection to one participant, over SIP or a browser softphone.
+//!
+//! A separate task handles the signaling. Dropping the leg hangs up.
 
 use std::time::{Duration, Instant};
 
@@ -7,24 +9,24 @@ use tokio::sync::watch;
 
 use super::rtp::{FRAME, Frame, Peer, Stream};
 
-/// A phone from which no packet comes for so long is gone, though it has not hung up.
+/// The time without RTP packets after which a SIP leg fails.
 const SILENCE_MAX: Duration = Duration::from_secs(120);
-/// The same of one that has put the call on hold.
+/// The time without RTP packets after which a SIP leg that is on hold fails.
 const HOLD_MAX: Duration = Duration::from_secs(3_600);
-/// A desk from which no packet comes for so long is being loaded again: the caller hears music.
+/// The time without RTP packets after which a softphone is assumed to be reloading. The caller then hears hold music.
 const DESK_SILENCE: Duration = Duration::from_secs(2);
-/// For so long a desk is waited for.
+/// The time without RTP packets after which a softphone leg fails.
 const DESK_WAIT_MAX: Duration = Duration::from_secs(30);
 
-/// What the signalling knows.
+/// The state of a leg as reported by its signaling task.
 #[derive(Clone, Debug)]
 pub(super) enum Signalled {
     Ringing,
     Up(Peer),
     HungUp,
-    /// With this SIP status, if there is one.
+    /// The leg failed, with the SIP status code if there is one.
     Failed(Option<u16>),
-    /// The phone has passed the call on, to this name.
+    /// The phone transferred the call to this user name or number with a SIP REFER.
     Referred(String),
 }
 
@@ -33,7 +35,7 @@ pub(super) struct Leg {
     pub state: LegState,
     pub status: Option<u16>,
     pub refer_to: Option<String>,
-    /// What they said during the last frame.
+    /// The audio that was received in the last frame.
     pub said: Frame,
     pub is_desk: bool,
     signalled: watch::Receiver<Signalled>,
@@ -41,7 +43,7 @@ pub(super) struct Leg {
 }
 
 impl Leg {
-    /// With the end for its signalling, which is closed when the leg is dropped.
+    /// Creates a ringing leg and the sender for its signaling task. The channel closes when the leg is dropped.
     pub(super) fn new(is_desk: bool) -> std::io::Result<(Self, watch::Sender<Signalled>)> {
         let (tell, signalled) = watch::channel(Signalled::Ringing);
         let leg = Self {
@@ -65,12 +67,12 @@ impl Leg {
         self.stream.peer.as_ref().is_some_and(Peer::holds)
     }
 
-    /// They hear, and can be heard.
+    /// Returns whether the leg is connected and not on hold.
     pub(super) fn is_there(&self) -> bool {
         self.state == LegState::Up && !self.holds()
     }
 
-    /// Takes what has come during a frame.
+    /// Applies signaling changes, receives one frame of audio, and checks for an RTP timeout.
     pub(super) fn listen(&mut self) {
         if self.is_over() {
             return;
@@ -83,7 +85,7 @@ impl Leg {
             match news {
                 Signalled::Ringing => {}
                 Signalled::Up(peer) => (self.state, self.stream.peer) = (LegState::Up, Some(peer)),
-                // Who hangs up on somebody whom they have put on hold was trying to pass them on.
+                // Hanging up while the caller is on hold is treated as a failed transfer.
                 Signalled::HungUp if self.holds() => self.state = LegState::Failed,
                 Signalled::HungUp => self.state = LegState::HungUp,
                 Signalled::Failed(status) => (self.state, self.status) = (LegState::Failed, status),
@@ -100,13 +102,14 @@ impl Leg {
         if heard.unwrap_or(self.changed).max(self.changed).elapsed() > patience {
             self.state = LegState::Failed;
         } else if self.is_desk {
-            // Only its sound proves that a browser has come through.
+            // Only incoming audio proves that the browser is connected.
             let is_heard = heard.is_some_and(|heard| heard.elapsed() < DESK_SILENCE);
             self.state = if is_heard { LegState::Up } else { LegState::Ringing };
         }
     }
 
-    /// Goes on with another connection of a desk. That gains no time: one that connects again and again in vain is given up, too.
+    /// Replaces this leg with a new softphone connection. The RTP timeout is not reset, so a softphone that keeps
+    /// reconnecting without audio still fails.
     pub(super) fn replace(&mut self, mut next: Self) {
         next.listen();
         next.changed = self.stream.heard.unwrap_or(self.changed);

@@ -1,14 +1,29 @@
-//! `kaiwa bridge`: a back-to-back user agent with a mixer, on the machine of Kamailio and rtpengine.
+//! The voice bridge (`kaiwa bridge`): a SIP back-to-back user agent with an audio mixer.
+//!
+//! The bridge runs on the same machine as Kamailio and rtpengine:
 //!
 //! ```text
 //!   carrier, phones ── SIP ── Kamailio ──┐ loopback
-//!   their sound, desks ────── rtpengine ─┴── bridge ── HTTP ── any node
+//!   audio, softphones ─────── rtpengine ─┴── bridge ── HTTP ── any node
 //! ```
 //!
-//! It answers each caller itself and has a line of its own to each agent, so nothing that an agent's phone does can end the caller's line. It is a
-//! process apart from the nodes, so that no sound stops with one. Who is rung and who hears whom is the cluster's to say ([`voice::calls`]).
+//! It answers each caller itself and opens a separate leg to each agent, so an agent's phone cannot drop the caller's
+//! leg. It is a separate process from the nodes, so audio continues when a node fails.
 //!
-//! Absent on purpose: registration, authentication, NAT, encryption, and every codec but PCMU. Those are Kamailio's and rtpengine's.
+//! # Example
+//!
+//! The `kaiwa bridge` command parses [`BridgeArgs`] and calls [`run`]:
+//!
+//! ```sh
+//! export KAIWA_VOICE_LINE_SECRET=...
+//! kaiwa bridge --node https://node1.example.org --tenant "$TENANT_ID" --voice-line support \
+//!     --sounds ./sounds --kamailio 127.0.0.1:5060
+//! ```
+//!
+//! # Scope
+//!
+//! The cluster decides which agents are rung and which participants hear each other (see `voice::calls`). Registration,
+//! authentication, NAT traversal, encryption and all codecs except PCMU are left to Kamailio and rtpengine.
 
 mod call;
 mod desk;
@@ -43,70 +58,70 @@ use self::sounds::Sounds;
 use self::telemetry::Metrics;
 
 const SECRET: &str = "KAIWA_VOICE_LINE_SECRET";
-/// For hanging up and for the last recordings, when it is stopped.
+/// The time allowed at shutdown for hanging up and uploading the last recordings.
 const STOP_MAX: Duration = Duration::from_secs(20);
 
-/// Arguments of `kaiwa bridge`.
+/// The command-line arguments of `kaiwa bridge`.
 #[derive(Debug, Args)]
-#[command(after_help = "The line's secret is taken from the environment: KAIWA_VOICE_LINE_SECRET")]
+#[command(after_help = "Set KAIWA_VOICE_LINE_SECRET in the environment to the voice line's secret.")]
 pub struct BridgeArgs {
-    /// The public address of a node; give it once for each
+    /// Public URL of a cluster node (repeat for each node)
     #[arg(long = "node", value_name = "URL", required = true)]
     nodes: Vec<reqwest::Url>,
-    /// The tenant's id
+    /// ID of the tenant that owns the voice line
     #[arg(long, value_name = "ID")]
     tenant: String,
-    /// The name of its resource of the kind `voice_line`
+    /// Name of the tenant's `voice_line` resource
     #[arg(long, value_name = "NAME")]
     voice_line: String,
-    /// Folder with music and announcements; `ops/telephone/sounds.sh` makes one
+    /// Directory with hold music and announcements (generate one with `ops/telephone/sounds.sh`)
     #[arg(long, value_name = "DIR")]
     sounds: PathBuf,
-    /// Where Kamailio listens, on this machine
+    /// SIP address of Kamailio on this machine
     #[arg(long, value_name = "IP:PORT")]
     kamailio: SocketAddr,
-    /// Where rtpengine takes commands (its `listen-ng`)
+    /// Control address of rtpengine (its `listen-ng` setting)
     #[arg(long, value_name = "IP:PORT", default_value = "127.0.0.1:2223")]
     rtpengine: SocketAddr,
-    /// The port on 127.0.0.1 to which Kamailio sends calls
+    /// SIP port on 127.0.0.1 on which to accept calls from Kamailio
     #[arg(long, value_name = "PORT", default_value_t = 5070)]
     sip_port: u16,
-    /// Where the nodes reach it: the resource's `bridge_url`
+    /// HTTP address to listen on, which nodes reach through the voice line's `bridge_url`
     #[arg(long, value_name = "IP:PORT", default_value = "127.0.0.1:7600")]
     listen: SocketAddr,
-    /// Callers on the line at once; further ones hear that it is busy
+    /// Maximum number of concurrent callers (further callers get a busy signal)
     #[arg(long, value_name = "N", default_value_t = 200)]
     calls_max: u16,
-    /// Callbacks that are open at once; further callers are offered none
+    /// Maximum number of open callbacks (further callers are not offered one)
     #[arg(long, value_name = "N", default_value_t = 200)]
     callbacks_max: u16,
 }
 
-/// What all calls share.
+/// The state that all calls share.
 struct Bridge {
     nodes: Nodes,
     sip: Sip,
     sounds: Sounds,
     rtpengine: SocketAddr,
-    /// Where desks are handed to their calls.
+    /// For each call, the channel that passes new softphone legs to its task.
     calls: Mutex<HashMap<ConversationId, mpsc::Sender<desk::Arrival>>>,
-    /// For those who call.
+    /// One permit for each concurrent inbound call.
     caller_slots: Arc<Semaphore>,
     calls_max: usize,
     callback_slots: Arc<Semaphore>,
     metrics: Metrics,
     stopping: CancellationToken,
-    /// What is waited for at the end.
+    /// The tasks that shutdown waits for.
     tasks: TaskTracker,
 }
 
 impl Bridge {
-    /// Those who have called, and are on the line.
+    /// Returns the number of inbound callers who are connected.
     fn callers(&self) -> usize {
         self.calls_max - self.caller_slots.available_permits()
     }
 
-    /// All other calls: they wait to be called back, or have been.
+    /// Returns the number of callbacks that are pending or in progress.
     fn callbacks(&self) -> usize {
         self.calls.lock().len().saturating_sub(self.callers())
     }
@@ -123,13 +138,13 @@ pub async fn run(args: BridgeArgs) -> Result<()> {
         filter,
         format: LogFormat::Text,
     })?;
-    let secret = std::env::var(SECRET).with_context(|| format!("{SECRET} has to have the secret of the voice line"))?;
+    let secret = std::env::var(SECRET).with_context(|| format!("set {SECRET} to the voice line's secret"))?;
     let sounds = Sounds::read(&args.sounds)?;
     let listener = TcpListener::bind(args.listen)
         .await
-        .with_context(|| format!("--listen {}", args.listen))?;
+        .with_context(|| format!("cannot bind --listen {}", args.listen))?;
     let nodes = Nodes::new(&args, secret)?;
-    // Before any call is taken: what is open now has no line.
+    // Fetch these before accepting calls, so that every call in the list is known to have no legs.
     let open = nodes.open_calls().await;
     let (sip, requests) = Sip::listen(args.sip_port, args.kamailio).await?;
     let bridge = Arc::new(Bridge {
@@ -145,7 +160,7 @@ pub async fn run(args: BridgeArgs) -> Result<()> {
         stopping: CancellationToken::new(),
         tasks: TaskTracker::new(),
     });
-    tracing::info!(voice_line = args.voice_line, open = open.len(), "the bridge is up");
+    tracing::info!(voice_line = args.voice_line, open = open.len(), "bridge started");
     for report in open {
         call::begin(&bridge, report, None);
     }
@@ -160,5 +175,5 @@ pub async fn run(args: BridgeArgs) -> Result<()> {
     bridge.stopping.cancel();
     bridge.tasks.close();
     let stopped = tokio::time::timeout(STOP_MAX, bridge.tasks.wait()).await;
-    stopped.context("not every line was ended and every recording sent")
+    stopped.context("shutdown timed out before all calls were ended and all recordings uploaded")
 }

@@ -1,4 +1,4 @@
-//! The way to the cluster: one node after the other, until one answers.
+//! The bridge's HTTP client for the cluster. It fails over to the next node when a request fails.
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
@@ -15,20 +15,20 @@ use tokio::time::{Instant, sleep};
 
 use super::BridgeArgs;
 
-/// Longer than a node waits for changes.
+/// The default request timeout. It must exceed the time for which a node holds a long poll for changes.
 const ANSWER_MAX: Duration = Duration::from_secs(8);
-/// Longer than a model may take.
+/// The timeout for uploading a recording. It must exceed the time that a model may take to transcribe it.
 const UPLOAD_MAX: Duration = Duration::from_secs(900);
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 const UPLOAD_PAUSE_MAX: Duration = Duration::from_secs(120);
-/// Of recordings that wait in memory for the cluster or its model: eighteen hours.
+/// The maximum total size of the recordings that wait in memory for upload (about 18 hours of audio).
 const UNSENT_MAX_BYTES: usize = 1 << 30;
 
 #[derive(Debug, thiserror::Error)]
 #[error("{0}: {1}")]
 struct Refused(StatusCode, String);
 
-/// Recording is switched off, or the call is forgotten.
+/// Returns whether an upload failed permanently, because recording is disabled or the call no longer exists.
 fn is_final(error: &anyhow::Error) -> bool {
     matches!(
         error.downcast_ref(),
@@ -51,7 +51,7 @@ impl Nodes {
         for node in &args.nodes {
             let mut url = node.clone();
             url.path_segments_mut()
-                .map_err(|()| anyhow!("--node {node}: it is written http://HOST:PORT or https://HOST"))?
+                .map_err(|()| anyhow!("invalid --node {node}: expected http://HOST:PORT or https://HOST"))?
                 .pop_if_empty()
                 .extend(["v1", "voice-lines", &args.tenant, &args.voice_line]);
             urls.push(url.into());
@@ -69,7 +69,7 @@ impl Nodes {
         })
     }
 
-    /// One try; after a failure the next goes to another node.
+    /// Sends one request to the current node. After a failure, later requests go to the next node.
     async fn ask(
         &self,
         method: Method,
@@ -82,7 +82,7 @@ impl Nodes {
         if answer.as_ref().is_ok_and(|answer| answer.status().is_success()) {
             return Ok(answer?);
         }
-        // Of all calls that fail there, one turns to the next.
+        // If several requests to this node fail concurrently, only one of them advances the index.
         let _ = (self.current).compare_exchange(at, (at + 1) % self.urls.len(), Ordering::Relaxed, Ordering::Relaxed);
         let answer = answer?;
         let status = answer.status();
@@ -97,11 +97,12 @@ impl Nodes {
         self.in_trouble.load(Ordering::Relaxed)
     }
 
-    /// Logs when trouble begins and ends, and not each try.
+    /// Returns the value of a successful request, or pauses and returns `None`. Only the start and end of an outage are
+    /// logged.
     async fn or_pause<T>(&self, tried: Result<T>) -> Option<T> {
         match (self.in_trouble.swap(tried.is_err(), Ordering::Relaxed), &tried) {
-            (false, Err(error)) => tracing::warn!("calls stay as they are until a node answers: {error:#}"),
-            (true, Ok(_)) => tracing::info!("a node answers again"),
+            (false, Err(error)) => tracing::warn!("node request failed, calls keep their current state: {error:#}"),
+            (true, Ok(_)) => tracing::info!("connection to the cluster restored"),
             _ => {}
         }
         if tried.is_err() {
@@ -120,24 +121,25 @@ impl Nodes {
         }
     }
 
-    /// `None`: to be tried again.
+    /// Reports a call's state and returns the cluster's plan for it, or `None` if the request must be retried.
     pub(super) async fn report(&self, report: &CallReport) -> Option<CallPlan> {
         let asked = self.ask(Method::POST, "calls", |request| request.json(report));
         let tried = async { Ok(asked.await?.json().await?) };
         self.or_pause(tried.await).await
     }
 
-    /// Until the plan may have changed.
+    /// Waits until the call's plan may have changed.
     pub(super) async fn changed(&self, conversation: ConversationId, mark: &str) {
         let path = format!("changes?conversation={conversation}&mark={mark}");
         self.or_pause(self.ask(Method::GET, &path, |request| request).await)
             .await;
     }
 
-    /// Tries for as long as a call that has ended takes recordings.
+    /// Uploads a recording, retrying with backoff for as long as the cluster accepts recordings for a call that has
+    /// ended.
     pub(super) async fn upload(&self, conversation: ConversationId, at_ms: u64, wav: Bytes) -> Result<()> {
         let Ok(_room) = self.unsent.try_acquire_many(wav.len().try_into()?) else {
-            bail!("{UNSENT_MAX_BYTES} bytes of recordings wait already");
+            bail!("the buffer for unsent recordings is full ({UNSENT_MAX_BYTES} bytes)");
         };
         let path = format!("files?conversation={conversation}&at_ms={at_ms}");
         let until = Instant::now() + Duration::from_millis(CALL_RETENTION_MS);
@@ -153,7 +155,7 @@ impl Nodes {
         attempt
             .retry(backoff)
             .when(|error| Instant::now() < until && !is_final(error))
-            .notify(|error, _| tracing::warn!(%conversation, "a recording is sent again: {error:#}"))
+            .notify(|error, _| tracing::warn!(%conversation, "recording upload failed, retrying: {error:#}"))
             .await
             .map(drop)
     }

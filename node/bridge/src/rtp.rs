@@ -1,4 +1,4 @@
-//! The sound of one line, to and from rtpengine: PCMU in frames of 20 ms, and keys as RFC 4733 has them.
+//! The RTP stream between one leg and rtpengine: PCMU audio in 20 ms frames, and DTMF events as in RFC 4733.
 
 use std::collections::VecDeque;
 use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
@@ -11,29 +11,30 @@ pub(super) const FRAME_TIME: Duration = Duration::from_millis(20);
 pub(super) const FRAME: usize = 160;
 pub(super) type Frame = [i16; FRAME];
 const PCMU: u8 = 0;
-/// So much is gathered before any is played, in samples: packets may be late by as much.
+/// The number of samples that are buffered before playback starts. Packets may be late by this much.
 const BUFFER_MIN: usize = 3 * FRAME;
-/// Beyond so much the oldest is dropped, or a burst would delay all that follows.
+/// The number of buffered samples above which the oldest are dropped, so that a burst does not add lasting latency.
 const BUFFER_MAX: usize = 12 * FRAME;
-/// A packet that is further behind is not late: the sender counts anew.
+/// The reordering window in packets. A sequence number that is further behind means that the sender has restarted its
+/// numbering.
 const LATE_MAX: u16 = 50;
-/// Packets that are read for one frame.
+/// The maximum number of packets that are read per frame.
 const READ_MAX: usize = 32;
 
-/// The other end, as its session description (RFC 8866) has it.
+/// The remote endpoint of a stream, parsed from its session description (SDP, RFC 8866).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Peer {
     address: SocketAddr,
-    /// The payload type of keys.
+    /// The RTP payload type for DTMF events.
     keys: Option<u8>,
-    /// The direction that answers its own.
+    /// The direction attribute for the SDP answer, such as `recvonly` for a `sendonly` offer.
     direction: &'static str,
-    /// Its streams, each as an answer turns it down; `None` stands for the one that is taken.
+    /// For each offered stream, the `m=` line that rejects it, or `None` for the accepted audio stream.
     streams: Vec<Option<String>>,
 }
 
 impl Peer {
-    /// `None`: it has no PCMU.
+    /// Parses a session description. Returns `None` if it is invalid or has no PCMU audio stream over IPv4.
     pub(super) fn read(sdp: &[u8]) -> Option<Self> {
         let sdp = String::from_utf8_lossy(sdp);
         let mut sections = sdp.split("\nm=");
@@ -71,13 +72,13 @@ impl Peer {
         })
     }
 
-    /// It has put the call on hold.
+    /// Returns whether the peer has put the call on hold.
     pub(super) fn holds(&self) -> bool {
         matches!(self.direction, "recvonly" | "inactive") || self.address.ip().is_unspecified()
     }
 }
 
-/// Our description: an answer to `offer`, or an offer.
+/// Returns the bridge's session description: an answer to `offer`, or an offer if `offer` is `None`.
 pub(super) fn describe(port: u16, version: u64, offer: Option<&Peer>) -> String {
     let (keys, direction) = offer.map_or((Some(101), "sendrecv"), |peer| (peer.keys, peer.direction));
     let keys = keys
@@ -95,7 +96,7 @@ pub(super) fn describe(port: u16, version: u64, offer: Option<&Peer>) -> String 
     format!("v=0\r\no=- {port} {version} IN IP4 127.0.0.1\r\ns=-\r\nc=IN IP4 127.0.0.1\r\nt=0 0\r\n{streams}")
 }
 
-/// Puts packets of any length in order, and gives frames at an even pace.
+/// A buffer that reorders packets of any length and yields fixed-size frames at a steady rate.
 #[derive(Default)]
 struct JitterBuffer {
     packets: VecDeque<(u16, Vec<u8>)>,
@@ -148,17 +149,17 @@ impl JitterBuffer {
 
 pub(super) struct Stream {
     socket: UdpSocket,
-    /// Where rtpengine sends RTCP: it must not be another line's port.
+    /// Reserves the RTCP port, so that rtpengine's RTCP packets cannot reach another leg.
     _control: UdpSocket,
     pub port: u16,
     pub peer: Option<Peer>,
-    /// When the last packet came.
+    /// The time at which the last packet arrived.
     pub heard: Option<Instant>,
-    /// The key that was down during the last frame.
+    /// The DTMF key that was pressed during the last frame.
     pub key: Option<u8>,
     buffer: JitterBuffer,
     source: u32,
-    /// Frames so far, also those of a hold.
+    /// The frame counter for RTP timestamps. It also advances while the call is on hold.
     frames: u32,
     sent: u16,
 }
@@ -195,7 +196,7 @@ impl Stream {
             let Ok((length, from)) = self.socket.recv_from(&mut bytes) else {
                 break;
             };
-            // An earlier call may have had this port, and still be sent here.
+            // Packets for an earlier call that used this port may still arrive.
             let peer = self.peer.as_ref().filter(|peer| peer.address.port() == from.port());
             let (Some(peer), Ok(packet)) = (peer, RtpReader::new(&bytes[..length])) else {
                 continue;
@@ -227,7 +228,7 @@ impl Stream {
             .timestamp(self.frames.wrapping_mul(FRAME as u32))
             .payload(&sound);
         if let Ok(packet) = packet.build() {
-            // Late sound is worth nothing.
+            // A packet that cannot be sent is dropped, because late audio is useless.
             let _ = self.socket.send_to(&packet, peer.address);
         }
     }
@@ -238,7 +239,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn packets_are_played_in_order_and_once_where_their_numbers_wrap() {
+    fn jitter_buffer_reorders_and_deduplicates_across_sequence_wraparound() {
         let mut buffer = JitterBuffer::default();
         for (number, byte) in [(65_535, 1), (1, 3), (0, 2), (1, 3)] {
             buffer.put(number, &[byte; FRAME]);
@@ -252,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_has_every_stream_of_its_offer() {
+    fn sdp_answer_lists_every_offered_stream() {
         let offer = "v=0\r\nc=IN IP4 10.0.0.1\r\nm=video 6 RTP/AVP 97\r\na=inactive\r\nm=audio 4 RTP/AVP 8 0 96\r\nc=IN IP4 10.0.0.2\r\n\
                      a=rtpmap:96 TELEPHONE-EVENT/8000/1\r\na=sendonly\r\n";
         let peer = Peer::read(offer.as_bytes()).unwrap();

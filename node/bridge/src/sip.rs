@@ -1,4 +1,5 @@
-//! SIP, with Kamailio alone: callers are answered, phones are rung, and what happens in a dialog is told to its leg.
+//! SIP signaling, with Kamailio as the only peer. Answers inbound calls, dials phones, and reports dialog events to
+//! their legs.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -25,11 +26,11 @@ use super::Bridge;
 use super::leg::{Leg, Signalled};
 use super::rtp::{Peer, describe};
 
-/// A phone rings for at most so long, whatever its queue allows.
+/// The maximum ring time, regardless of the queue's offer timeout.
 const RING_MAX: Duration = Duration::from_secs(60);
-/// For a phone to take the news that its transfer was accepted.
+/// The timeout for each step of notifying a phone that its transfer was accepted.
 const NOTIFY_MAX: Duration = Duration::from_secs(2);
-/// Of a name or a number, in bytes.
+/// The maximum length of a SIP user name or phone number, in bytes.
 const USER_MAX: usize = 64;
 
 pub(super) struct Sip {
@@ -55,14 +56,14 @@ impl Sip {
     }
 }
 
-/// As much of a name or a number as is safe in a header.
+/// Returns the longest prefix of a user name or phone number that is safe to put in a SIP header.
 fn user(given: &str) -> String {
     let given = given.replace("%2B", "+").replace("%2b", "+");
     let is_safe = |letter: &char| letter.is_ascii_alphanumeric() || "+-_.".contains(*letter);
     given.chars().take_while(is_safe).take(USER_MAX).collect()
 }
 
-/// Whom a header names: `"Hana" <sip:+8190@host>;tag=1`.
+/// Returns the user part of the URI in a header value, such as `+8190` for `"Hana" <sip:+8190@host>;tag=1`.
 fn user_in(header: &str) -> String {
     let address = header.rsplit_once('<').map_or(header, |(_, address)| address);
     match address.split_once(':') {
@@ -80,7 +81,7 @@ fn of_sdp() -> Option<Vec<Header>> {
     Some(vec![Header::ContentType("application/sdp".into())])
 }
 
-/// Takes over an inbound call that has been answered.
+/// A callback that takes over an inbound call after it has been answered.
 pub(super) type OnCall = fn(&Arc<Bridge>, CallReport, Option<Leg>);
 
 pub(super) async fn serve(bridge: Arc<Bridge>, on_call: OnCall, mut requests: TransactionReceiver) {
@@ -88,7 +89,7 @@ pub(super) async fn serve(bridge: Arc<Bridge>, on_call: OnCall, mut requests: Tr
         let bridge = bridge.clone();
         tokio::spawn(async move {
             if let Err(error) = take(bridge, on_call, request).await {
-                tracing::warn!("a SIP request was not served: {error:#}");
+                tracing::warn!("failed to handle a SIP request: {error:#}");
             }
         });
     }
@@ -109,14 +110,15 @@ async fn take(bridge: Arc<Bridge>, on_call: OnCall, mut request: Transaction) ->
     Ok(request.reply(status).await?)
 }
 
-/// At once, and without asking the cluster: a call that is answered needs no memory of Kamailio's, and no carrier gives up on it.
+/// Answers an INVITE immediately, without consulting the cluster. An answered call needs no state in Kamailio, and
+/// carriers do not time it out.
 async fn answer(bridge: Arc<Bridge>, on_call: OnCall, mut invite: Transaction) -> Result<()> {
     let Some(peer) = Peer::read(&invite.original.body) else {
         return Ok(invite.reply(StatusCode::NotAcceptableHere).await?);
     };
     let (Ok(slot), Ok((leg, tell))) = (bridge.caller_slots.clone().try_acquire_owned(), Leg::new(false)) else {
         bridge.metrics.busy.increment(1);
-        tracing::warn!("a caller hears that the line is busy: see --calls-max, and the limit of open files");
+        tracing::warn!("rejected a call as busy; check --calls-max and the open file limit");
         return Ok(invite.reply(StatusCode::BusyHere).await?);
     };
     let (states, changes) = bridge.sip.dialogs.new_dialog_state_channel();
@@ -143,14 +145,14 @@ async fn answer(bridge: Arc<Bridge>, on_call: OnCall, mut invite: Transaction) -
     let followed = dialog.clone();
     bridge.tasks.spawn(async move {
         line.follow(followed, changes).await;
-        // Until the cluster knows that it is over: while no node answers, calls must not pile up.
+        // Hold the slot until the cluster knows that the call has ended, so that calls cannot pile up during an outage.
         line.tell.closed().await;
         drop(slot);
     });
     Ok(dialog.handle(&mut invite).await?)
 }
 
-/// Rings a phone, after a pause. Kamailio knows where names and numbers are.
+/// Dials `to` after `pause` and returns the new leg. Kamailio resolves user names and phone numbers.
 pub(super) fn ring(bridge: &Arc<Bridge>, (from, to): (&str, &str), is_agent: bool, pause: Duration) -> Result<Leg> {
     let (leg, tell) = Leg::new(false)?;
     let port = leg.stream.port;
@@ -180,7 +182,7 @@ pub(super) fn ring(bridge: &Arc<Bridge>, (from, to): (&str, &str), is_agent: boo
     Ok(leg)
 }
 
-/// The signalling of one leg.
+/// The SIP signaling task of one leg.
 struct Line {
     bridge: Arc<Bridge>,
     tell: watch::Sender<Signalled>,
@@ -198,7 +200,7 @@ impl Line {
         };
         let answered = tokio::select! {
             answered = ringing => answered,
-            // An invitation that is dropped is cancelled.
+            // Dropping the future cancels the INVITE.
             () = self.tell.closed() => return,
         };
         match answered {
@@ -216,7 +218,8 @@ impl Line {
         }
     }
 
-    /// Until either side hangs up. A reply that cannot be sent is to a request that has timed out.
+    /// Handles dialog events until either side hangs up. Failed replies are ignored, because their requests have timed
+    /// out.
     async fn follow(&self, dialog: InviteDialog, mut changes: DialogStateReceiver) {
         let mut version = 1;
         loop {
@@ -246,11 +249,12 @@ impl Line {
                     }
                 }
                 DialogState::Refer(_, request, reply) if self.may_refer => {
-                    // The phone is done with it, whatever comes of the transfer: at worst the caller waits again, with their age.
+                    // The leg ends whether or not the transfer succeeds. At worst, the caller returns to the queue and
+                    // keeps their wait time.
                     self.tell
                         .send_replace(Signalled::Referred(user_in(header(&request, "Refer-To"))));
                     let _ = reply.reply(StatusCode::Accepted).await;
-                    // The dialog tells when that reply has left.
+                    // The next dialog event signals that the reply has been sent.
                     let _ = timeout(NOTIFY_MAX, changes.recv()).await;
                     let _ = timeout(
                         NOTIFY_MAX,
@@ -269,7 +273,7 @@ impl Line {
             }
         }
         if let Err(error) = dialog.bye().await {
-            tracing::debug!(%error, "a phone was not told that its call is over");
+            tracing::debug!(%error, "failed to send SIP BYE");
         }
         self.bridge.sip.dialogs.remove_dialog(&dialog.id());
     }
@@ -280,7 +284,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_header_gives_its_user_and_nothing_that_could_end_a_header() {
+    fn user_part_is_extracted_without_unsafe_characters() {
         assert_eq!(user_in("\"<sip:1@x>\" <sip:%2B8190;cpc=ordinary@host>;tag=1"), "+8190");
         assert_eq!(user_in("tel:+81-90"), "+81-90");
         assert_eq!(user_in("<sip:10.20.30.40>"), "");

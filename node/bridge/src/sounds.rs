@@ -1,4 +1,4 @@
-//! Music and announcements: whole sentences as WAV files, so that any language and any voice will do.
+//! Hold music and announcements. Each WAV file contains a whole sentence, so any language or voice can be used.
 
 use std::collections::HashMap;
 use std::io::Cursor;
@@ -18,13 +18,13 @@ const NEEDED: [&str; 5] = ["music", "callback-offer", "callback-confirmed", "clo
 /// The longest wait that is announced, in minutes.
 const WAIT_MAX: u64 = 120;
 
-/// By the names of their files.
+/// The samples of each sound, keyed by its file name without `.wav`.
 pub(super) struct Sounds(HashMap<String, Vec<i16>>);
 
 impl Sounds {
     pub(super) fn read(folder: &Path) -> Result<Self> {
         let mut all = HashMap::new();
-        for entry in std::fs::read_dir(folder).with_context(|| format!("--sounds {}", folder.display()))? {
+        for entry in std::fs::read_dir(folder).with_context(|| format!("cannot read --sounds {}", folder.display()))? {
             let path = entry?.path();
             if let Some(name) = path.file_name().and_then(|name| name.to_str()?.strip_suffix(".wav")) {
                 all.insert(
@@ -36,19 +36,20 @@ impl Sounds {
         for name in NEEDED {
             ensure!(
                 all.contains_key(name),
-                "{} has no {name}.wav; ops/telephone/sounds.sh makes all that is needed",
+                "{} does not contain {name}.wav; run ops/telephone/sounds.sh to generate the required sounds",
                 folder.display()
             );
         }
         Ok(Self(all))
     }
 
-    /// Empty where there is no such file.
+    /// Returns the samples of the sound `name`, or an empty slice if it does not exist.
     pub(super) fn get(&self, name: &str) -> &[i16] {
         self.0.get(name).map_or(&[], Vec::as_slice)
     }
 
-    /// For a caller who waits. Their wait is rounded up to the next that there is a file for.
+    /// Returns the announcement for a waiting caller: queue position, estimated wait and callback offer. The wait is
+    /// rounded up to the next value that has a sound file.
     pub(super) fn announcement(&self, plan: &CallPlan) -> Vec<i16> {
         let position = plan.position.map(|position| format!("position-{position}"));
         let waits = plan.wait_ms.into_iter().flat_map(|ms| ms.div_ceil(60_000)..=WAIT_MAX);
@@ -69,13 +70,13 @@ fn samples(path: &Path) -> Result<Vec<i16>> {
     let reader = WavReader::open(path)?;
     ensure!(
         reader.spec() == FORMAT,
-        "it has to have 8000 Hz, 16 bits and one channel: sox IN -r 8000 -b 16 -c 1 OUT"
+        "the file must be 8000 Hz, 16-bit mono; convert it with: sox IN -r 8000 -b 16 -c 1 OUT"
     );
-    ensure!(reader.duration() > 0, "it is empty");
+    ensure!(reader.duration() > 0, "the file contains no audio");
     Ok(reader.into_samples().collect::<Result<_, _>>()?)
 }
 
-/// As a file.
+/// Encodes `samples` as a WAV file (8000 Hz, 16-bit mono).
 pub(super) fn wav(samples: &[i16]) -> Result<Vec<u8>> {
     let mut file = Cursor::new(Vec::new());
     let mut writer = WavWriter::new(&mut file, FORMAT)?;
@@ -89,7 +90,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_announcement_has_what_is_known_and_promises_no_shorter_wait() {
+    fn announcement_skips_missing_sounds_and_rounds_the_wait_up() {
         let files = [
             ("position-2", 2),
             ("wait-5", 5),

@@ -1,4 +1,4 @@
-//! What a bridge tells Prometheus. Queues, waits and outcomes of calls are told by the nodes.
+//! The bridge's Prometheus metrics. Queue lengths, wait times and call outcomes are reported by the nodes.
 
 use std::sync::Arc;
 
@@ -23,10 +23,10 @@ impl Metrics {
         };
         Ok(Self {
             handle: PrometheusBuilder::new().install_recorder()?,
-            busy: described("kaiwa_bridge_busy_total", "Callers who heard that the line is busy"),
+            busy: described("kaiwa_bridge_busy_total", "Inbound calls rejected as busy"),
             recordings_lost: described(
                 "kaiwa_bridge_recordings_lost_total",
-                "Recordings or transcripts that were given up",
+                "Call recordings or transcripts that could not be stored",
             ),
         })
     }
@@ -37,11 +37,15 @@ pub(super) async fn render(State(bridge): State<Arc<Bridge>>) -> String {
         describe_gauge!(name, help);
         gauge!(name).set(value as f64);
     };
-    tell("kaiwa_bridge_callers", "Callers on the line", bridge.callers());
-    tell("kaiwa_bridge_callbacks", "Open callbacks", bridge.callbacks());
+    tell("kaiwa_bridge_callers", "Connected inbound callers", bridge.callers());
+    tell(
+        "kaiwa_bridge_callbacks",
+        "Callbacks pending or in progress",
+        bridge.callbacks(),
+    );
     tell(
         "kaiwa_bridge_nodes_unavailable",
-        "1: the last request to a node failed",
+        "1 if the bridge's last request to a node failed, otherwise 0",
         bridge.nodes.are_away().into(),
     );
     bridge.metrics.handle.render()

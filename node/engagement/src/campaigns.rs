@@ -1,6 +1,8 @@
-//! Messages to customers who have not written first. Whoever calls has the list of those who are to get one; here it is decided, for each, whether they
-//! want it, what time it is where they are, and whether agents could take the answers. Nothing is kept that could be forgotten: what cannot leave now is
-//! refused, with the time after which it can.
+//! Outbound campaigns.
+//!
+//! The API client owns the recipient list and submits one recipient at a time. This module checks the recipient's
+//! consent, their local time, and the capacity of the agents who would handle replies. Nothing is queued. A message
+//! that cannot be sent yet is rejected with a retry delay.
 
 use std::collections::BTreeMap;
 
@@ -30,29 +32,29 @@ use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-/// How long an agent has a conversation, as long as nothing has been observed.
+/// The handle time that is assumed until the queue has observed one.
 const DEFAULT_HANDLE_TIME_MS: u64 = 300_000;
-/// When agents who are all busy are asked for again.
+/// The retry delay when the reply queue has no spare capacity.
 const BUSY_RETRY_MS: u64 = 5_000;
 const MINUTE_MS: u64 = 60_000;
 
-/// The routes of this file, for API keys.
+/// Returns the admin route for sending campaign messages.
 pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new().routes(routes!(send))
 }
 
-/// Who gets the message of a campaign.
+/// The recipient of one campaign message.
 #[derive(Clone, Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct CampaignRecipient {
-    /// Where they are reached by the campaign's account.
+    /// The recipient's address on the campaign's channel, such as a phone number or email address.
     #[schema(min_length = 1, max_length = 254, example = "+819012345678")]
     pub address: String,
     /// The values for the campaign's templates, by variable name.
     #[serde(default)]
     #[schema(example = json!({"name": "Hana", "when": "tomorrow"}))]
     pub values: BTreeMap<String, String>,
-    /// Where they are; the campaign's zone unless given.
+    /// The recipient's IANA time zone. Defaults to the campaign's time zone.
     #[serde(default)]
     #[schema(max_length = 64, example = "Asia/Tokyo")]
     pub time_zone: Option<String>,
@@ -67,18 +69,25 @@ fn retry_later(code: &'static str, detail: impl Into<String>, after_ms: u64) -> 
 }
 
 fn unknown(name: &str) -> Problem {
-    Problem::not_found(
-        "unknown_campaign",
-        format!("there is no campaign `{name}` of this tenant"),
-    )
+    Problem::not_found("unknown_campaign", format!("campaign `{name}` does not exist"))
 }
 
-/// Writes to a customer who has not written first. Refused for good with `no_consent`; with 429 and `Retry-After` as long as it is night where they are
-/// (`outside_hours`), the queue that has the answers is closed (`queue_closed`) or has no room for them (`agents_busy`), or the last message left a moment
-/// ago (`too_fast`).
+/// Sends a campaign message to one recipient.
+///
+/// # Errors
+///
+/// Returns 404 `unknown_campaign` if the campaign does not exist, 409 `no_consent` if the recipient has not opted in,
+/// or 422 `invalid_value` if a template value is missing or the time zone is invalid.
+///
+/// Returns 429 with `Retry-After` if the message can be sent later:
+///
+/// - `outside_hours`: the recipient's local time is outside the campaign's sending hours.
+/// - `queue_closed`: the queue that handles replies is closed.
+/// - `agents_busy`: that queue has no spare capacity.
+/// - `too_fast`: the previous message was sent too recently.
 #[utoipa::path(
     post, path = "/v1/admin/tenants/{tenant}/campaigns/{campaign}/messages", tag = "channels", request_body = CampaignRecipient,
-    params(("tenant" = String, Path, description = "`ten_…`"), ("campaign" = String, Path, description = "The name of its resource")),
+    params(("tenant" = String, Path, description = "`ten_…`"), ("campaign" = String, Path, description = "The name of the campaign")),
     responses((status = 200, body = ReceiptBody))
 )]
 pub async fn send(
@@ -92,7 +101,7 @@ pub async fn send(
     send_to_recipient(&state, &admin.within(tenant), (name, campaign), key, to).await
 }
 
-/// One message of a campaign.
+/// Sends one campaign message after checking consent, sending hours and agent capacity.
 pub(crate) async fn send_to_recipient(
     state: &AppState,
     identity: &Identity,
@@ -114,7 +123,7 @@ pub(crate) async fn send_to_recipient(
     };
     let known = state.query(tenant, question).await?.into_iter().next();
     if !wants(&campaign, known.as_ref()) {
-        let detail = "they have not agreed to these messages, or want no more of them";
+        let detail = "the recipient has not opted in to this campaign, or has opted out";
         return Err(Problem::new(StatusCode::CONFLICT, "no_consent", detail));
     }
     let zone = to.time_zone.as_deref().unwrap_or(&campaign.time_zone);
@@ -123,7 +132,7 @@ pub(crate) async fn send_to_recipient(
         0 => {}
         wait_ms => {
             let detail = format!(
-                "in {zone} messages leave from {} to {}",
+                "in time zone {zone}, this campaign sends messages only from {} to {}",
                 campaign.start_time, campaign.end_time
             );
             return Err(retry_later("outside_hours", detail, wait_ms));
@@ -160,7 +169,7 @@ pub(crate) async fn send_to_recipient(
     };
     let sent = state.submit(identity, key, command).await;
     sent.map_err(|problem| match problem.code {
-        "not_due" => retry_later("too_fast", "the agents who have the answers could not keep up", pace_ms),
+        "not_due" => retry_later("too_fast", "the campaign's send rate is exceeded; retry later", pace_ms),
         _ => problem,
     })
 }
@@ -172,17 +181,18 @@ fn wants(campaign: &Campaign, known: Option<&Profile>) -> bool {
     known.is_some_and(|known| known.fields.get(field) == Some(&Value::Bool(true)))
 }
 
-/// So long after this message the next may leave: the answers to come are no more than the free agents could serve.
+/// Returns the minimum delay before the next message, so that the expected replies do not exceed the agents' spare
+/// capacity.
 fn pace_ms(campaign: &Campaign, room: &SpareCapacity) -> Result<u64, Problem> {
     if !room.open {
         return Err(retry_later(
             "queue_closed",
-            "nobody would be there for the answers",
+            "the queue that handles replies to this campaign is closed; retry later",
             MINUTE_MS,
         ));
     }
     if room.waiting > 0 || room.free == 0 {
-        let detail = "customers wait for the agents who would have the answers";
+        let detail = "the agents who handle replies to this campaign are at capacity; retry later";
         return Err(retry_later("agents_busy", detail, BUSY_RETRY_MS));
     }
     let handle_ms = if room.handle_ms == 0 {
@@ -208,14 +218,14 @@ mod tests {
     }
 
     #[test]
-    fn as_many_leave_as_free_agents_could_answer() {
+    fn send_rate_follows_spare_agent_capacity() {
         let room = |free, waiting| SpareCapacity {
             open: true,
             waiting,
             free,
             handle_ms: 600_000,
         };
-        // 40 places, ten minutes each, one answer to five messages: 20 messages a minute.
+        // 40 free slots, ten minutes per conversation and one reply per five messages allow 20 messages a minute.
         assert_eq!(pace_ms(&campaign(), &room(40, 0)).unwrap(), 3_000);
         assert_eq!(
             pace_ms(&campaign(), &room(4_000, 0)).unwrap(),

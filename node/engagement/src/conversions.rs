@@ -1,4 +1,7 @@
-//! Orders that a site reports. One counts for the last conversation in which its customer met an agent in the week before; others are not kept.
+//! Conversion tracking for orders that a website reports.
+//!
+//! An order is attributed to the customer's most recent conversation with an agent in the previous seven days. Orders
+//! without such a conversation are not stored.
 
 use axum::extract::State;
 use engine::http::caller::{Administrator, Caller};
@@ -18,39 +21,47 @@ use utoipa_axum::routes;
 
 use crate::surveys;
 
-/// For tokens.
+/// Returns the public route through which customers report their own orders.
 pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new().routes(routes!(own_order))
 }
 
-/// For API keys.
+/// Returns the admin route through which a shop's server reports orders.
 pub fn admin_routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new().routes(routes!(order))
 }
 
-/// Something that a customer has just bought.
+/// An order that a customer has just placed.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ConversionRequest {
-    /// Its number in the shop. The same again counts once, with the last total.
+    /// The shop's order ID. An order that is reported again counts once, with the latest total.
     #[schema(min_length = 1, max_length = 64, example = "A-1007")]
     pub id: String,
-    /// What it is worth, to three places.
+    /// The order total, which is rounded to three decimal places.
     #[schema(minimum = 0, maximum = 1_000_000_000, example = 49.9)]
     pub total: f64,
-    /// By ISO 4217.
+    /// The ISO 4217 currency code.
     #[schema(pattern = "^[A-Z]{3}$", example = "EUR")]
     pub currency: String,
 }
 
-/// What an order counts for.
+/// The result of reporting an order.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct ConversionResponse {
-    /// `null`: they have met nobody in the last seven days.
+    /// The conversation to which the order was attributed. `null` if the customer had no conversation with an agent in
+    /// the last seven days.
     pub conversation: Option<ConversationId>,
 }
 
-/// The caller has ordered something, as their browser says: the widget's `order` calls this.
+/// Reports an order placed by the authenticated customer.
+///
+/// The widget's `order` function calls this endpoint.
+///
+/// # Errors
+///
+/// Returns 403 `forbidden` if the caller is not a customer, 422 `invalid_value` if the total is out of range, or 422
+/// `too_large` if the conversation already has 20 orders.
 #[utoipa::path(
     post, path = "/v1/me/orders", tag = "feedback", request_body = ConversionRequest,
     responses((status = 200, body = ConversionResponse))
@@ -61,14 +72,19 @@ pub async fn own_order(
     JsonBody(order): JsonBody<ConversionRequest>,
 ) -> Reply<ConversionResponse> {
     let customer = identity.customer().cloned();
-    let customer = customer.ok_or_else(|| Problem::forbidden("this is for customers"))?;
+    let customer = customer.ok_or_else(|| Problem::forbidden("this endpoint requires a customer token"))?;
     record_conversion(&state, &identity, customer, order).await
 }
 
-/// A customer has ordered something, as the shop's server says.
+/// Reports a customer's order from the shop's server.
+///
+/// # Errors
+///
+/// Returns 422 `invalid_value` if the total is out of range, or 422 `too_large` if the conversation already has 20
+/// orders.
 #[utoipa::path(
     post, path = "/v1/admin/tenants/{tenant}/contacts/{customer}/orders", tag = "feedback", request_body = ConversionRequest,
-    params(("tenant" = String, Path, description = "`ten_…`"), ("customer" = String, Path, description = "Their id")),
+    params(("tenant" = String, Path, description = "`ten_…`"), ("customer" = String, Path, description = "The customer's ID")),
     responses((status = 200, body = ConversionResponse))
 )]
 pub async fn order(
@@ -91,14 +107,14 @@ async fn record_conversion(
         return Err(Problem::invalid(
             "invalid_value",
             "/total",
-            format!("a total is 0 to {ORDER_TOTAL_MAX}"),
+            format!("the total must be between 0 and {ORDER_TOTAL_MAX}"),
         ));
     }
     let mut chosen = None;
     for view in recent_conversations(state, by.tenant, customer, clock::now_ms()).await? {
         let verdicts = feedback::of(state, by.tenant, view.conversation).await?;
         let orders: Vec<&str> = verdicts.iter().filter_map(FeedbackKind::order).collect();
-        // A page that is loaded again tells it again, perhaps after another chat.
+        // Reloading a page reports the order again, possibly after a newer chat. Keep the original attribution.
         if orders.contains(&id.as_str()) {
             chosen = Some((view, 0));
             break;
@@ -109,7 +125,7 @@ async fn record_conversion(
         return Ok(axum::Json(ConversionResponse { conversation: None }));
     };
     if others >= ORDERS_MAX {
-        let why = format!("at most {ORDERS_MAX} orders count for one conversation");
+        let why = format!("at most {ORDERS_MAX} orders can be attributed to one conversation");
         return Err(Problem::unprocessable("too_large", why));
     }
     let thousandths = (total * 1_000.0).round() as u64;
@@ -123,7 +139,8 @@ async fn record_conversion(
     Ok(axum::Json(ConversionResponse { conversation }))
 }
 
-/// Under all of their ids, the newest first.
+/// Returns the customer's answered conversations within the attribution window, newest first. Includes those under
+/// merged customer IDs.
 async fn recent_conversations(
     state: &AppState,
     tenant: TenantId,

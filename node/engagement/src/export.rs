@@ -1,4 +1,4 @@
-//! A whole conversation at once, to keep or to pass on, as its reader may see it.
+//! Transcript export as JSON, plain text, vCon or email. An export contains only the entries that its reader may see.
 
 use std::fmt::Write as _;
 
@@ -32,49 +32,55 @@ use utoipa_axum::routes;
 
 use crate::integrations;
 
-/// The routes of this file.
+/// Returns the public routes for exporting and emailing transcripts.
 pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new().routes(routes!(export)).routes(routes!(mail))
 }
 
-/// As what.
+/// The format of a conversation export.
 #[derive(Clone, Copy, Debug, Default, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum ExportFormat {
-    /// What `GET` of the conversation and of its entries say.
+    /// JSON in the same form as the conversation and entries endpoints.
     #[default]
     Json,
-    /// For people: a line for each entry.
+    /// A plain-text transcript with one line for each entry.
     Text,
-    /// The IETF's format for conversations (draft-ietf-vcon-vcon-core).
+    /// vCon, the IETF's conversation format (draft-ietf-vcon-vcon-core).
     Vcon,
 }
 
-/// How a conversation is exported.
+/// The query parameters of a conversation export.
 #[derive(Debug, Default, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields, default)]
 pub struct ExportParams {
-    /// `json` unless given.
+    /// The export format. Defaults to `json`.
     #[param(inline)]
     pub format: ExportFormat,
 }
 
-/// A conversation with all its entries.
+/// A conversation with its full transcript.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct ConversationExport {
-    /// As it is.
+    /// The current state of the conversation.
     pub conversation: Conversation,
-    /// From the first on.
+    /// All transcript entries that the caller may see, oldest first.
     pub entries: Vec<TranscriptEntry>,
 }
 
-/// A whole conversation: as JSON, as a text for people, or as a vCon. What is too large for one answer (`too_large`) can be read in
-/// pages. Customers get what they have seen; staff gets notes and whispers, too.
+/// Exports a conversation as JSON, plain text or vCon.
+///
+/// Customers receive only the entries that are visible to them. Staff also receive notes and whispers.
+///
+/// # Errors
+///
+/// Returns 404 `unknown_conversation` if the conversation does not exist or is not visible to the caller. Returns 422
+/// `too_large` if its messages exceed 16 MiB, in which case the entries must be read in pages.
 #[utoipa::path(
     get, path = "/v1/conversations/{conversation}/export", tag = "messages",
     params(("conversation" = String, Path, description = "`conv_…`"), ExportParams),
-    responses((status = 200, description = "In the format that was asked for",
+    responses((status = 200, description = "The conversation in the requested format",
         content((ConversationExport = "application/json"), (String = "text/plain"), (Value = "application/vcon+json"))))
 )]
 pub async fn export(
@@ -99,20 +105,28 @@ pub async fn export(
     })
 }
 
-/// To whom a conversation is mailed.
+/// A request to email a transcript to the customer.
 #[derive(Debug, Default, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct EmailTranscriptRequest {
-    /// Their address; without it, the one that is known of them.
+    /// The recipient's email address. Defaults to the customer's known address.
     #[schema(max_length = 254, example = "hana@example.org")]
     pub address: Option<String>,
 }
 
-/// How long an answer to a mailed conversation goes on with that mail, and waits in the same queue.
+/// The period during which a reply to an emailed transcript continues that email's conversation, in the same queue.
 const REPLY_WINDOW_MS: u64 = 7 * 24 * 3_600_000;
 
-/// Mails the customer what they have seen of a conversation, from the tenant's first mailbox; of more than 32 KiB the end. For staff: customers can save it
-/// themselves, and nobody can have others' mailboxes filled.
+/// Emails the conversation's transcript to the customer.
+///
+/// The email is sent from the tenant's first active mailbox and contains only the entries that the customer may see. A
+/// transcript longer than 32 KiB is truncated to its last 32 KiB. Only staff can call this endpoint, so that it cannot
+/// be used to send spam. Customers can use the export endpoint instead.
+///
+/// # Errors
+///
+/// Returns 422 `no_mailbox` if the tenant has no active mailbox, 422 `invalid_value` if no valid email address is given
+/// or known, or 409 `wrong_state` if the conversation is not in a queue yet.
 #[utoipa::path(
     post, path = "/v1/conversations/{conversation}/transcript", tag = "messages", request_body = EmailTranscriptRequest,
     params(("conversation" = String, Path, description = "`conv_…`")),
@@ -134,7 +148,7 @@ pub async fn mail(
         Some((account.resource.name.as_str(), said.channel, mail.name))
     });
     let (account, channel, name) = mailbox.ok_or_else(|| {
-        let detail = "this tenant has no mailbox: a resource of the kind `channel` with `email`";
+        let detail = "this tenant has no active mailbox; create a `channel` resource with `email` settings";
         Problem::unprocessable("no_mailbox", detail)
     })?;
     let address = match address {
@@ -145,11 +159,11 @@ pub async fn mail(
         }
     };
     if !address.contains('@') {
-        let detail = format!("`{address}` is no address that mail goes to, and no other is known of the customer");
+        let detail = format!("`{address}` is not a valid email address; provide one in `address`");
         return Err(Problem::invalid("invalid_value", "/address", detail));
     }
     let queue = view.queue.ok_or_else(|| {
-        let detail = "it is in no queue yet, which could have the answer";
+        let detail = "the conversation has no queue yet, so a reply to the email could not be routed";
         Problem::new(StatusCode::CONFLICT, "wrong_state", detail)
     })?;
     let customer = Identity {
@@ -202,7 +216,9 @@ async fn all_entries(
             .map(|(_, body)| body.text.len())
             .sum::<usize>();
         if bytes > EXPORT_MAX_BYTES {
-            let why = format!("its messages have more than {EXPORT_MAX_BYTES} bytes: read its entries in pages");
+            let why = format!(
+                "the transcript exceeds the export limit of {EXPORT_MAX_BYTES} bytes; read the entries in pages"
+            );
             return Err(Problem::unprocessable("too_large", why));
         }
         all.extend(entries);
@@ -211,7 +227,7 @@ async fn all_entries(
     Ok(all)
 }
 
-/// Who wrote, and what, if it is something written.
+/// Returns the author and body of a message, note or whisper, or `None` for any other entry.
 fn author_and_text(entry: &TranscriptEntry) -> Option<(Party, &Text)> {
     match &entry.content {
         EntryContent::Message { author, body } => Some((author.clone(), body)),
@@ -247,7 +263,7 @@ impl ConversationExport {
             ..
         } = &self.conversation;
         let began = written(*started_at_ms);
-        let heading = format!("{conversation}, {customer} by {}, {began}", channel.0);
+        let heading = format!("{conversation}, {customer} via {}, {began}", channel.0);
         let mut text = heading.replace(['\r', '\n'], " ") + "\n";
         for entry in &self.entries {
             let who = |agent: &AgentId| self.name(&Party::Agent { agent: *agent }, &name_of);
@@ -267,28 +283,28 @@ impl ConversationExport {
                 EntryContent::Resumed => "* resumed".to_owned(),
                 EntryContent::Closed { .. } => "* closed".to_owned(),
                 EntryContent::Reopened => "* reopened".to_owned(),
-                EntryContent::Scheduled { at_ms, .. } => format!("* put off until {}", written(*at_ms)),
-                EntryContent::CallbackRequested { contact } => format!("* asked to be called back: {contact}"),
+                EntryContent::Scheduled { at_ms, .. } => format!("* snoozed until {}", written(*at_ms)),
+                EntryContent::CallbackRequested { contact } => format!("* requested a callback: {contact}"),
                 EntryContent::Rated { rating, comment } => {
                     let comment = comment.iter().map(|comment| format!(" ({comment})"));
                     format!("* rated {rating} of 5{}", comment.collect::<String>())
                 }
                 EntryContent::File { author, name, .. } => format!("* {} sent {name}", self.name(author, &name_of)),
-                EntryContent::Identified { was } => format!("* the customer is known now; they were {was}"),
+                EntryContent::Identified { was } => format!("* the customer was identified (previously {was})"),
                 EntryContent::Undelivered { of, why } => format!("* message {of} did not reach the customer: {why}"),
                 EntryContent::ExternalParticipant { name, joined } => {
                     format!("* {name} {}", if *joined { "joined" } else { "left" })
                 }
                 EntryContent::Unknown => continue,
             };
-            // What follows in a message stands below its beginning, so that nobody can write a line that looks like another's.
+            // Indent continuation lines, so that a message cannot forge a line from another participant.
             let line = line.replace('\r', "").replace('\n', "\n    ");
             let _ = writeln!(text, "{}  {line}", written(entry.at_ms / 1_000 * 1_000));
         }
         text
     }
 
-    /// The customer is the first party. What agents alone see has only agents as its parties.
+    /// Renders the conversation as a vCon. The customer is party 0, and is not listed as a party to notes and whispers.
     fn vcon(&self, name_of: impl Fn(AgentId) -> Option<String>) -> Value {
         let mut parties = vec![Party::Customer];
         let mut here = Vec::new();

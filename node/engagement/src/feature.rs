@@ -1,4 +1,4 @@
-//! Connects this crate to a node.
+//! Registers this crate's state, routes and sinks with a node.
 
 use std::sync::Arc;
 
@@ -11,7 +11,8 @@ use crate::integrations::Integrations;
 use crate::surveys::scheduler::DelayedSurveys;
 use crate::{campaigns, conversions, export, sidebar, surveys};
 
-/// Campaigns, surveys, conversions, integrations and export. Needs the channels feature.
+/// The node feature that provides campaigns, surveys, conversion tracking, integrations and transcript export. It
+/// requires the channels feature.
 pub struct EngagementFeature;
 
 impl Feature for EngagementFeature {

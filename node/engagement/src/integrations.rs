@@ -1,4 +1,6 @@
-//! Other systems that know customers: a shop, bookings, a CRM. They are asked when somebody looks, and nobody else waits for one that is slow or away.
+//! Integrations with external systems that hold customer data, such as a shop, booking system or CRM.
+//!
+//! Lookups run on demand, so a slow or unavailable integration delays only the requests that use it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,14 +23,15 @@ use serde_json::{Value, json};
 use tokio::sync::Semaphore;
 use utoipa::ToSchema;
 
-/// Questions that one system has from this node at a time. Who comes when it is slow is told so, and does not wait in a line behind others.
+/// The maximum number of concurrent requests from this node to one integration. Further requests fail immediately
+/// instead of queuing.
 const CONCURRENT_REQUESTS_MAX: usize = 16;
-/// Cards that are shown.
+/// The maximum number of cards that a lookup returns.
 const CARDS_MAX: usize = 50;
 /// How long an unused integration keeps its concurrency limit. Must be longer than any request.
 const PERMITS_TTL: Duration = Duration::from_secs(600);
 
-/// A cache of integrations. Clones share their entries.
+/// A cache of integration clients. Clones share their entries.
 #[derive(Clone)]
 pub struct Integrations {
     loaded: ResourceCache<IntegrationClient>,
@@ -45,7 +48,7 @@ impl Default for Integrations {
     }
 }
 
-/// A system, ready to be asked.
+/// A client that looks up customers in an external system, such as a CRM, and writes notes to it.
 pub struct IntegrationClient {
     name: String,
     secrets: Value,
@@ -55,23 +58,25 @@ pub struct IntegrationClient {
     permits: Arc<Semaphore>,
 }
 
-/// Something that a system knows.
+/// A record from an external system, such as an order, that is shown next to a conversation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct IntegrationCard {
-    /// What it is: the number of an order.
+    /// The card's heading, such as an order number.
     pub title: String,
-    /// More of it.
+    /// Details that are shown below the title.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub text: Option<String>,
-    /// Where it is looked at.
+    /// The URL of the record in the external system.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub link: Option<String>,
 }
 
-/// A tenant's system.
+/// Returns the client for the tenant's integration `name`.
 ///
 /// # Errors
-/// There is none of this name, or it cannot be used as it is set.
+///
+/// Returns `unknown_integration` if the integration does not exist, or `integration_misconfigured` if its settings are
+/// invalid.
 pub(crate) async fn find(state: &AppState, tenant: TenantId, name: &str) -> Result<Arc<IntegrationClient>, Problem> {
     let key = (tenant, name.to_owned());
     state
@@ -87,7 +92,7 @@ async fn load(state: &AppState, tenant: TenantId, name: &str) -> Result<Arc<Inte
         let kind = policy::resources::Integration::KIND;
         Problem::not_found(
             "unknown_integration",
-            format!("there is no resource `{name}` of the kind `{kind}`"),
+            format!("resource `{name}` of kind `{kind}` does not exist"),
         )
     })?;
     let secrets = load_secrets(state, tenant, said.secrets.values().map(String::as_str)).await?;
@@ -109,8 +114,11 @@ async fn load(state: &AppState, tenant: TenantId, name: &str) -> Result<Arc<Inte
     Ok(Arc::new(system))
 }
 
-/// What expressions know of a conversation's customer, and whether it rests on their word: anybody can type anybody's address into a chat. What tokens and
-/// staff say counts most, then what is known of them, then what they say.
+/// Returns the `customer` variable for integration expressions, and whether its email address or phone number is
+/// unverified.
+///
+/// Attributes from tokens and staff take precedence, then the stored contact, then values that the customer entered.
+/// The last are unverified, because a customer can enter another person's address.
 pub(crate) async fn customer(
     state: &AppState,
     tenant: TenantId,
@@ -142,7 +150,7 @@ pub(crate) async fn customer(
         of("phone", &["sms", "whatsapp", "voice"]),
     ];
     let [email, phone] = sure;
-    // A number that is known says nothing of an address that they type beside it.
+    // A verified phone number does not verify an email address that the customer entered, or vice versa.
     let is_their_word = (email.is_none() && word("email").is_some()) || (phone.is_none() && word("phone").is_some());
     let or_word = |sure: Option<Value>, name: &str| sure.or_else(|| word(name)).unwrap_or_else(|| json!(""));
     let customer = json!({
@@ -184,19 +192,19 @@ impl IntegrationClient {
         })
     }
 
-    /// Whether notes can be written into it.
+    /// Returns whether the integration is configured to receive notes.
     pub fn accepts_notes(&self) -> bool {
         self.notes.is_some()
     }
 
     fn away(&self, why: &str) -> Problem {
-        let detail = format!("`{}` does not answer as it should: {why}", self.name);
+        let detail = format!("request to integration `{}` failed: {why}", self.name);
         Problem::new(StatusCode::BAD_GATEWAY, "integration_unavailable", detail)
     }
 
     async fn call(&self, request: &Request, over: &[(&str, &Value)]) -> Result<HttpResponse, Problem> {
         let Ok(_permit) = self.permits.try_acquire() else {
-            return Err(self.away("it has not answered those who asked before"));
+            return Err(self.away("too many earlier requests are still in flight"));
         };
         let answer = request.call(over).await;
         let answer = answer.map_err(|why: RequestError| self.away(&why.why()))?;
@@ -206,7 +214,7 @@ impl IntegrationClient {
         }
     }
 
-    /// `None`: of this customer it is not asked.
+    /// Sends the lookup request and returns the response body, or `None` if the lookup has no URL for this customer.
     async fn ask(&self, customer: &Value) -> Result<Option<Value>, Problem> {
         let over = [("customer", customer), ("secrets", &self.secrets)];
         match self.lookup.address(&over) {
@@ -215,10 +223,11 @@ impl IntegrationClient {
         }
     }
 
-    /// What it shows of a customer.
+    /// Looks up `customer` in the external system and returns up to 50 cards.
     ///
     /// # Errors
-    /// It does not answer, or something else than its resource says.
+    ///
+    /// Returns `integration_unavailable` if the request fails or the `cards` expression cannot convert the response.
     pub async fn cards(&self, customer: &Value) -> Result<Vec<IntegrationCard>, Problem> {
         let Some(answer) = self.ask(customer).await? else {
             return Ok(Vec::new());
@@ -235,10 +244,13 @@ impl IntegrationClient {
             .map_err(|why| self.away(&format!("`cards`: {why}")))
     }
 
-    /// Writes a note by an agent.
+    /// Writes a note about `customer` to the external system. `text` is the note, and `agent` is the name of its
+    /// author.
     ///
     /// # Errors
-    /// It takes none, or does not take this one.
+    ///
+    /// Returns `notes_not_supported` if the integration has no `notes` settings, or `integration_unavailable` if a
+    /// request fails or the note is rejected.
     pub async fn note(
         &self,
         customer: &Value,
@@ -246,10 +258,13 @@ impl IntegrationClient {
         conversation: ConversationId,
     ) -> Result<(), Problem> {
         let Some((notes, taken)) = &self.notes else {
-            let detail = format!("`{}` takes no notes: its resource has no `notes`", self.name);
+            let detail = format!(
+                "integration `{}` does not accept notes; add `notes` to its settings",
+                self.name
+            );
             return Err(Problem::unprocessable("notes_not_supported", detail));
         };
-        // Systems have ids of their own, which only they know.
+        // Look the customer up first, because the note may need the external system's own customer ID.
         let answer = self.ask(customer).await?.unwrap_or_default();
         let (text, agent, conversation) = (json!(text), json!(agent), json!(conversation.to_string()));
         let over = [

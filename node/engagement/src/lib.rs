@@ -1,4 +1,32 @@
-//! Campaigns, surveys, conversions, integrations and transcript export.
+//! Customer engagement features that surround a conversation.
+//!
+//! - [`campaigns`] sends outbound messages at a rate that agents can handle.
+//! - [`surveys`] collects satisfaction (CSAT) and Net Promoter Score (NPS) responses.
+//! - [`conversions`] attributes orders to conversations.
+//! - [`integrations`] and [`sidebar`] show customer data from external systems, such as a CRM.
+//! - [`export`] renders transcripts as JSON, plain text or vCon.
+//!
+//! # Example
+//!
+//! A node installs [`EngagementFeature`] and mounts its routes:
+//!
+//! ```
+//! use axum::http::Extensions;
+//! use engagement::EngagementFeature;
+//! use engagement::integrations::Integrations;
+//! use engine::Feature;
+//!
+//! let mut extensions = Extensions::new();
+//! EngagementFeature.install(&mut extensions);
+//! assert!(extensions.get::<Integrations>().is_some());
+//!
+//! let routes = EngagementFeature.public_routes();
+//! ```
+//!
+//! # Scope
+//!
+//! This crate does not store campaign recipient lists or data from external systems. The `channels` crate delivers
+//! outbound messages, and the `api` crate reports on survey responses and conversions.
 
 pub mod campaigns;
 pub mod conversions;

@@ -1,4 +1,4 @@
-//! Who and what stands beside a conversation: people who take part by channels, and what other systems know of the customer.
+//! Routes for the tools next to a conversation: external participants, integration lookups and SMS segment counts.
 
 use axum::extract::State;
 use channels::channel::AddressKind;
@@ -25,7 +25,7 @@ use webhooks::routes::{WebhookState, statuses};
 
 use crate::integrations::{self, IntegrationCard};
 
-/// The routes of this file.
+/// Returns the public routes for channel accounts, external participants, integrations and SMS segment counts.
 pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new()
         .routes(routes!(accounts))
@@ -35,31 +35,37 @@ pub fn routes() -> OpenApiRouter<AppState> {
         .routes(routes!(parts))
 }
 
-/// An account by which people can be written to.
+/// A channel account through which staff can send messages.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct ChannelAccountSummary {
-    /// Its name.
+    /// The name of the channel account.
     pub name: String,
-    /// What rules, capacities and reports call its channel.
+    /// The channel name that routing rules, capacity settings and reports use.
     pub channel: String,
-    /// It is a mailbox.
+    /// Whether the account sends email.
     pub email: bool,
-    /// It carries text messages.
+    /// Whether the account sends SMS.
     pub sms: bool,
-    /// How what is answered goes out.
+    /// The state of the account's outbound delivery.
     pub state: WebhookState,
-    /// What its service or mail server said last, where something is wrong.
+    /// The last error from the provider or mail server. `null` unless delivery is failing or has stopped.
     pub answer: Option<String>,
 }
 
-/// Accounts of channels.
+/// A list of channel accounts.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct ChannelAccountList {
-    /// By name.
+    /// The channel accounts, sorted by name.
     pub channels: Vec<ChannelAccountSummary>,
 }
 
-/// The accounts by which staff can write to people who are not connected, and whether answers go out.
+/// Lists the channel accounts that staff can send messages through.
+///
+/// Each account includes its delivery state. Accounts that only send notifications are omitted.
+///
+/// # Errors
+///
+/// Returns 403 `forbidden` if the caller is not staff.
 #[utoipa::path(get, path = "/v1/channels", tag = "channels", responses((status = 200, body = ChannelAccountList)))]
 pub async fn accounts(State(state): State<AppState>, Staff(identity): Staff) -> Reply<ChannelAccountList> {
     let all = list_resources(&*state.backend, identity.tenant, ChannelAccount::KIND).await?;
@@ -85,27 +91,35 @@ pub async fn accounts(State(state): State<AppState>, Staff(identity): Staff) -> 
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ExternalParticipantBody {
-    /// What they are called in the conversation.
+    /// The participant's display name, which identifies them within the conversation.
     #[schema(min_length = 1, max_length = 32, example = "driver")]
     pub name: String,
-    /// Where they are told what is said, and from where they answer. Left out: they take part no longer.
+    /// The address at which the participant receives messages and from which they reply. Omit it to remove the
+    /// participant.
     pub at: Option<ExternalAddress>,
 }
 
-/// Where somebody is reached.
+/// An external participant's address on a channel.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ExternalAddress {
-    /// A resource of the kind `channel`.
+    /// The name of the `channel` resource to send through.
     #[schema(min_length = 1, max_length = 64, example = "sms")]
     pub account: String,
-    /// Theirs there.
+    /// The participant's address on that channel, such as a phone number or email address.
     #[schema(min_length = 1, max_length = 254, example = "+819012345678")]
     pub address: String,
 }
 
-/// Adds or removes an external participant, such as a courier or a seller. The participant receives every later message through a channel, and
-/// everyone sees their replies. For staff, while the conversation is open. A conversation has at most 8 (`too_large`).
+/// Adds or removes an external participant, such as a courier or seller.
+///
+/// The participant receives every later message through a channel, and all parties see their replies. Only staff can
+/// call this endpoint, and only while the conversation is open.
+///
+/// # Errors
+///
+/// Returns 404 `unknown_channel` if the account does not exist or only sends notifications, or `too_large` if the
+/// conversation already has 8 external participants.
 #[utoipa::path(
     post, path = "/v1/conversations/{conversation}/external-participants", tag = "participants", request_body = ExternalParticipantBody,
     params(("conversation" = String, Path, description = "`conv_…`")),
@@ -124,7 +138,7 @@ pub async fn set_external_participant(
             let said: Option<ChannelAccount> = state.resource(tenant, &account).await?;
             let said = said.filter(|said| !registry::capabilities(said).is_notification_only());
             let said = said.ok_or_else(|| {
-                let detail = format!("there is no account `{account}` that writes to people");
+                let detail = format!("channel account `{account}` does not exist or only sends notifications");
                 Problem::not_found("unknown_channel", detail).at("/at/account")
             })?;
             let address = registry::config(&said)?.normalize_address(address);
@@ -150,39 +164,45 @@ pub async fn set_external_participant(
     on.submit(command).await
 }
 
-/// Which system.
+/// The query parameters of an integration lookup.
 #[derive(Debug, Default, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields, default)]
 pub struct IntegrationParams {
-    /// A resource of the kind `integration`.
+    /// The name of the `integration` resource to query.
     pub name: String,
 }
 
-/// What another system shows of a customer.
+/// The customer data that an integration returned.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct IntegrationResponse {
-    /// As it has them; none: it does not know the customer.
+    /// The customer's records in the external system. Empty if none were found.
     pub cards: Vec<IntegrationCard>,
-    /// Notes can be written into it.
+    /// Whether agents can write notes to this integration.
     pub takes_notes: bool,
-    /// Who the customer is rests on what they typed themselves: anybody can give anybody's address.
+    /// Whether the customer's email address or phone number is unverified because they entered it themselves. If so,
+    /// the records may belong to another person.
     pub unconfirmed: bool,
 }
 
-/// A note for another system.
+/// A note to write to an external system.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct IntegrationNoteRequest {
-    /// A resource of the kind `integration`.
+    /// The name of the `integration` resource that receives the note.
     #[schema(min_length = 1, max_length = 64, example = "shop")]
     pub integration: String,
-    /// What it says.
+    /// The text of the note.
     #[schema(min_length = 1, max_length = 4000)]
     pub text: String,
 }
 
-/// What another system (a shop, bookings, a CRM) shows of a conversation's customer. 502 `integration_unavailable` when it does not answer: nothing else waits for it.
+/// Looks up the conversation's customer in an external system, such as a shop or CRM.
+///
+/// # Errors
+///
+/// Returns 404 `unknown_integration` if the integration does not exist, 422 `integration_misconfigured` if its settings
+/// are invalid, or 502 `integration_unavailable` if the request to the external system fails.
 #[utoipa::path(
     get, path = "/v1/conversations/{conversation}/integration", tag = "contacts",
     params(("conversation" = String, Path, description = "`conv_…`"), IntegrationParams),
@@ -204,7 +224,12 @@ pub async fn integration_lookup(
     }))
 }
 
-/// Writes a note on a conversation's customer into another system.
+/// Writes a note about the conversation's customer to an external system.
+///
+/// # Errors
+///
+/// Returns 404 `unknown_integration` if the integration does not exist, 422 `notes_not_supported` if it does not accept
+/// notes, or 502 `integration_unavailable` if the request to the external system fails.
 #[utoipa::path(
     post, path = "/v1/conversations/{conversation}/integration/notes", tag = "contacts", request_body = IntegrationNoteRequest,
     params(("conversation" = String, Path, description = "`conv_…`")),
@@ -227,25 +252,29 @@ pub async fn note(
     Ok(axum::Json(Empty {}))
 }
 
-/// A text that somebody writes.
+/// A request to count the SMS segments of a draft message.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SmsSegmentsRequest {
-    /// It.
+    /// The text of the draft message.
     #[schema(max_length = 8000)]
     pub text: String,
 }
 
-/// How it goes.
+/// The length of a message in SMS segments.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct SmsSegmentsResponse {
-    /// Text messages that the network counts.
+    /// The number of SMS segments that the message needs.
     pub segments: usize,
-    /// Characters that the last one still has room for.
+    /// The number of characters that still fit in the last segment.
     pub remaining: usize,
 }
 
-/// In how many text messages a text goes, before it is sent.
+/// Counts the SMS segments that a message needs, without sending it.
+///
+/// # Errors
+///
+/// Returns 401 if the request has no valid token.
 #[utoipa::path(
     post, path = "/v1/sms/segments", tag = "channels", request_body = SmsSegmentsRequest, responses((status = 200, body = SmsSegmentsResponse))
 )]

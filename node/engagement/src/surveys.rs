@@ -1,4 +1,4 @@
-//! Surveys, as customers are asked them and answer them.
+//! Routes for showing surveys to customers and recording their responses.
 
 pub mod scheduler;
 pub mod token;
@@ -30,42 +30,49 @@ use utoipa_axum::routes;
 
 use self::token::{SurveyToken, unknown};
 
-/// The routes of this file.
+/// Returns the public routes for reading and answering surveys.
 pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new()
         .routes(routes!(post_chat_survey))
         .routes(routes!(get, answer))
 }
 
-/// A survey about one conversation.
+/// The questions of a survey about one conversation, and the token for answering them.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct SurveyPrompt {
-    /// Whoever has it may answer, at `/v1/surveys/{token}`, or on the page `/survey#TOKEN`.
+    /// The survey token. It lets its holder respond at `/v1/surveys/{token}` or on the page `/survey#TOKEN` without
+    /// signing in.
     pub token: String,
-    /// In order.
+    /// The survey's questions, in display order.
     pub questions: Vec<SurveyQuestion>,
-    /// There are answers already; new ones replace them.
+    /// Whether the survey has already been answered. A new response replaces the previous one.
     pub answered: bool,
 }
 
-/// What is asked in a chat that has ended.
+/// The survey to show after a chat has ended.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct PostChatSurvey {
-    /// `null`: nothing.
+    /// The survey, or `null` if none applies to the conversation.
     pub survey: Option<SurveyPrompt>,
 }
 
-/// What a customer answers.
+/// A customer's response to a survey.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SurveyAnswers {
-    /// By the name of the question: a number, or a text of at most 2,000 bytes.
+    /// The answers, keyed by question name. Each is a number or a string of at most 2,000 bytes.
     #[schema(value_type = BTreeMap<String, Attribute>, example = json!({"recommend": 9}))]
     pub answers: Attributes,
 }
 
-/// The survey that a customer is asked when their chat has ended: of those for its queue that are not sent later, the first by name. None, as long as no agent
-/// has had it.
+/// Returns the post-chat survey for a conversation.
+///
+/// This is the first survey in name order that applies to the conversation's queue and is not delayed. There is no
+/// survey if no agent answered the conversation.
+///
+/// # Errors
+///
+/// Returns 404 `unknown_conversation` if the conversation does not exist or is not visible to the caller.
 #[utoipa::path(
     get, path = "/v1/conversations/{conversation}/survey", tag = "feedback",
     params(("conversation" = String, Path, description = "`conv_…`")),
@@ -102,10 +109,16 @@ pub async fn post_chat_survey(
     Ok(axum::Json(PostChatSurvey { survey }))
 }
 
-/// The questions that a ticket is for. It holds for 30 days from the end of its conversation.
+/// Returns the survey for a survey token.
+///
+/// The token is valid until 30 days after its conversation ends.
+///
+/// # Errors
+///
+/// Returns 404 `unknown_survey` if the token is invalid or expired, or if its survey or conversation no longer exists.
 #[utoipa::path(
     get, path = "/v1/surveys/{token}", tag = "feedback", security(()),
-    params(("token" = String, Path, description = "What the link has behind `#`")),
+    params(("token" = String, Path, description = "The survey token, which follows `#` in the survey link")),
     responses((status = 200, body = SurveyPrompt))
 )]
 pub async fn get(State(state): State<AppState>, PathParams(ticket): PathParams<String>) -> Reply<SurveyPrompt> {
@@ -113,10 +126,17 @@ pub async fn get(State(state): State<AppState>, PathParams(ticket): PathParams<S
     survey_prompt(&state, &ticket, survey).await.map(axum::Json)
 }
 
-/// Answers a survey. Who answers again replaces what they said.
+/// Submits a response to a survey.
+///
+/// A new response replaces the previous one.
+///
+/// # Errors
+///
+/// Returns 404 `unknown_survey` if the token is invalid or expired, 422 `invalid_value` if `answers` is empty or does
+/// not match the questions, or 429 `rate_limited` if the customer sends too many requests.
 #[utoipa::path(
     post, path = "/v1/surveys/{token}", tag = "feedback", security(()), request_body = SurveyAnswers,
-    params(("token" = String, Path, description = "What the link has behind `#`")),
+    params(("token" = String, Path, description = "The survey token, which follows `#` in the survey link")),
     responses((status = 200, body = ReceiptBody))
 )]
 pub async fn answer(
@@ -171,17 +191,17 @@ fn to_feedback(name: String, survey: &Survey, answers: Attributes) -> Result<Fee
     for (question, answer) in answers {
         let no = |why: &str| Problem::invalid("invalid_value", "/answers", format!("`{question}` {why}"));
         let asked = survey.questions.iter().find(|asked| asked.name == question);
-        let SurveyQuestion { r#type, choices, .. } = asked.ok_or_else(|| no("is no question of this survey"))?;
+        let SurveyQuestion { r#type, choices, .. } = asked.ok_or_else(|| no("is not a question in this survey"))?;
         match (r#type, answer) {
             (SurveyQuestionType::Satisfaction, Attribute::Number(given @ 1..=5)) => rating = Some(given as u8),
-            (SurveyQuestionType::Satisfaction, _) => return Err(no("takes a number from 1 to 5")),
+            (SurveyQuestionType::Satisfaction, _) => return Err(no("must be an integer from 1 to 5")),
             (SurveyQuestionType::Nps, Attribute::Number(given @ 0..=10)) => nps = Some(given as u8),
-            (SurveyQuestionType::Nps, _) => return Err(no("takes a number from 0 to 10")),
+            (SurveyQuestionType::Nps, _) => return Err(no("must be an integer from 0 to 10")),
             (SurveyQuestionType::Text, Attribute::Text(text)) if choices.is_empty() || choices.contains(&text) => {
                 words.insert(question, text);
             }
-            (SurveyQuestionType::Text, _) if choices.is_empty() => return Err(no("takes a text")),
-            (SurveyQuestionType::Text, _) => return Err(no(&format!("takes one of: {}", choices.join(", ")))),
+            (SurveyQuestionType::Text, _) if choices.is_empty() => return Err(no("must be a string")),
+            (SurveyQuestionType::Text, _) => return Err(no(&format!("must be one of: {}", choices.join(", ")))),
         }
     }
     let survey = Some(name);
@@ -193,7 +213,7 @@ fn to_feedback(name: String, survey: &Survey, answers: Attributes) -> Result<Fee
     })
 }
 
-/// Has the log note what came of a conversation, for the agent who had it last.
+/// Records a survey response or an order for a conversation, and attributes it to the last assignee.
 pub(super) async fn record(
     state: &AppState,
     identity: &Identity,

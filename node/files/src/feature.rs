@@ -1,4 +1,4 @@
-//! Connects this crate to a node.
+//! Registers this crate's state, routes and cleanup worker with a node.
 
 use std::sync::Arc;
 
@@ -9,16 +9,17 @@ use utoipa_axum::router::OpenApiRouter;
 
 use crate::{FileService, orphans, routes};
 
-/// Attachments.
+/// The node feature that provides file attachments.
 pub struct FilesFeature {
     files: Arc<FileService>,
 }
 
 impl FilesFeature {
-    /// Creates the feature with the node's virus scanner and object store, if it has them.
+    /// Creates the feature with the virus scanner and object store that `settings` configures, if any.
     ///
     /// # Errors
-    /// The object store's address is invalid.
+    ///
+    /// Returns an error if the object store's address is invalid.
     pub fn new(settings: &FileSettings) -> anyhow::Result<Self> {
         let files = Arc::new(FileService::new(settings)?);
         Ok(Self { files })

@@ -1,12 +1,39 @@
-//! What becomes of a file that people send, where operators say so: clamd looks at it, and its bytes go to an S3 compatible store.
+//! File attachments: resumable uploads, downloads, virus scanning with clamd, and S3-compatible object storage.
+//!
+//! Scanning and object storage are optional. With both configured, an upload takes this path:
 //!
 //! ```text
-//!   upload ─► parts in the cluster ─► scan ─► object in the store ─► FinishFile { elsewhere: true }, with which the parts go
+//!   upload ─► parts in the cluster ─► scan ─► object store ─► FinishFile { elsewhere: true } deletes the parts
 //! ```
 //!
-//! A node may die anywhere on the way. The upload is whole in the cluster until it is finished, so its sender has another node do all of it
-//! again; the name of an object follows from its file, and the second one takes the place of the first. If the sender does not come back,
-//! [`orphans`] removes it.
+//! A node may fail at any step. The cluster holds the complete upload until it is finished, so the client can retry
+//! through another node. The object's name is derived from the file ID, so a retry overwrites the same object. If the
+//! client never retries, [`orphans`] deletes the object.
+//!
+//! # Example
+//!
+//! A node creates a [`FilesFeature`] from its `[files]` settings, installs it and mounts its routes:
+//!
+//! ```
+//! use axum::http::Extensions;
+//! use engine::Feature;
+//! use files::FilesFeature;
+//!
+//! # fn main() -> anyhow::Result<()> {
+//! let mut settings = runtime::config::settings::blank().files;
+//! settings.clamd = Some("127.0.0.1:3310".to_owned());
+//!
+//! let feature = FilesFeature::new(&settings)?;
+//! feature.install(&mut Extensions::new());
+//! let routes = feature.public_routes();
+//! # Ok(())
+//! # }
+//! ```
+//!
+//! # Scope
+//!
+//! This crate does not convert files or generate thumbnails. The `routing` crate tracks upload state and quotas, and
+//! the `engine` crate stores the parts that stay in the cluster.
 
 mod feature;
 pub mod orphans;
@@ -29,23 +56,24 @@ use tokio::time::timeout;
 use crate::scanner::Scanner;
 use crate::store::FileStore;
 
-/// Whoever waits longer for others' files is told to come back.
+/// The maximum wait for a file buffer permit, after which the client is asked to retry.
 const PERMIT_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Where files of this node go.
+/// A node's virus scanner and object store, with a limit on the number of files that are buffered for them in memory.
 pub struct FileService {
-    /// Looks at each before anybody gets it.
+    /// The virus scanner that checks each upload before it can be downloaded, or `None` if scanning is disabled.
     pub scanner: Option<Scanner>,
-    /// Has their bytes instead of the cluster.
+    /// The object store for file contents, or `None` if files are stored in the cluster.
     pub store: Option<FileStore>,
     permits: Semaphore,
 }
 
 impl FileService {
-    /// As the configuration has it.
+    /// Creates the service from the node's `[files]` settings.
     ///
     /// # Errors
-    /// The store has no address that can be used.
+    ///
+    /// Returns an error if the object store's address is invalid.
     pub fn new(settings: &FileSettings) -> anyhow::Result<Self> {
         Ok(Self {
             scanner: Scanner::new(settings),
@@ -54,10 +82,13 @@ impl FileService {
         })
     }
 
-    /// Waits until there is memory for a whole file. `None`: nobody wants one as a whole.
+    /// Waits for a permit to buffer a whole file in memory.
+    ///
+    /// Returns `None` if no scanner or object store is configured, because files then need no buffering.
     ///
     /// # Errors
-    /// Too many others wait, for a scanner or a store that is slow.
+    ///
+    /// Returns [`EngineError::Overloaded`] if no permit becomes available within 20 seconds.
     pub async fn acquire_permit(&self) -> Result<Option<SemaphorePermit<'_>>, EngineError> {
         if self.scanner.is_none() && self.store.is_none() {
             return Ok(None);

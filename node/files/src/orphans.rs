@@ -1,7 +1,9 @@
-//! Objects of uploads that came to nothing: a node died after it had brought one to the store, and its sender did not come back. The state
-//! lets go of such an upload after a day, or when it is told to; nobody can finish it then.
+//! Cleanup of objects left behind by abandoned uploads.
 //!
-//! Every node that has a replica looks, so that one may be away in the meantime; an object can be removed more than once.
+//! An object is orphaned if a node fails after writing it and the client never retries. The replicated state drops such
+//! an upload after a day or when it is canceled, and it cannot be finished after that.
+//!
+//! Every node with a replica runs the cleanup, so it does not depend on any one node. Deleting an object is idempotent.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,10 +14,10 @@ use engine::{Engine, query};
 
 use crate::FileService;
 
-/// Between two looks. Uploads that are finished as they should be are seldom seen.
+/// The interval between sweeps. Normal uploads finish quickly, so a sweep rarely sees them.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Looks for ever, if there is a store.
+/// Deletes orphaned objects from the object store once a minute. Returns immediately if no store is configured.
 pub async fn run(engine: Engine, files: Arc<FileService>) {
     let mut left_behind = OrphanedUploads::default();
     while files.store.is_some() {
@@ -24,12 +26,17 @@ pub async fn run(engine: Engine, files: Arc<FileService>) {
     }
 }
 
-/// Uploads that were whole and not finished at the last look, and what could not be removed then.
+/// The uploads whose objects may become orphaned: those that were fully received but not finished at the last sweep,
+/// and those whose cleanup failed.
 #[derive(Default)]
 pub struct OrphanedUploads(Vec<FileRef>);
 
 impl OrphanedUploads {
-    /// Removes what the store has of those that are not among them any more, and are no file now.
+    /// Deletes the objects of tracked uploads that have disappeared without becoming files, and starts tracking
+    /// `unfinished`.
+    ///
+    /// `unfinished` lists the uploads that are currently fully received but not finished. A failed deletion is retried
+    /// by the next sweep.
     pub async fn sweep(&mut self, core: &dyn CommandExecutor, files: &FileService, unfinished: Vec<FileRef>) {
         let before = std::mem::replace(&mut self.0, unfinished);
         for whose in before {

@@ -1,5 +1,7 @@
-//! Files in conversations. They come in one request, or in several by tus 1.0 (<https://tus.io/protocols/resumable-upload>), which many
-//! libraries speak: an upload that was broken off goes on by way of any node.
+//! Routes for uploading, downloading and deleting attachments.
+//!
+//! A file is uploaded either in one request or with the tus 1.0 resumable upload protocol
+//! (<https://tus.io/protocols/resumable-upload>). An interrupted tus upload can be resumed through any node.
 
 use std::time::Duration;
 
@@ -39,20 +41,20 @@ use crate::FileService;
 use crate::scanner::ScanResult;
 use crate::store::StoredFileReader;
 
-/// The version of tus that is spoken here.
+/// The supported version of the tus protocol.
 const TUS_VERSION: &str = "1.0.0";
 const TUS_RESUMABLE: HeaderName = HeaderName::from_static("tus-resumable");
 const UPLOAD_OFFSET: HeaderName = HeaderName::from_static("upload-offset");
 const UPLOAD_LENGTH: HeaderName = HeaderName::from_static("upload-length");
 const UPLOAD_METADATA: HeaderName = HeaderName::from_static("upload-metadata");
-/// The next bytes of an upload have to come in this time; what has come by then is kept.
+/// The maximum wait for the next chunk of a request body. Complete parts that arrived earlier stay stored.
 const UPLOAD_IDLE_TIMEOUT: Duration = Duration::from_secs(30);
-/// How long a link can be used.
+/// The lifetime of a signed download link, in seconds.
 const LINK_TTL_S: u64 = 3_600;
-/// Code of the refusal of a file that could not be scanned.
+/// The error code for an upload that was rejected because it could not be scanned.
 const SCANNER_UNAVAILABLE: &str = "scanner_unavailable";
 
-/// The routes of this file.
+/// Returns the public routes for uploading, downloading and deleting files.
 pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new()
         .routes(routes!(create_upload))
@@ -60,45 +62,46 @@ pub fn routes() -> OpenApiRouter<AppState> {
         .routes(routes!(link))
 }
 
-/// How a file is called.
+/// The query parameters of a file upload.
 #[derive(Debug, Default, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields, default)]
 pub struct UploadParams {
-    /// Its name, at most 64 bytes; `file` unless given.
+    /// The file name. Only the last 64 bytes of a longer name are used. Defaults to the name in the tus metadata, or
+    /// `file`.
     pub name: Option<String>,
 }
 
-/// A file that is there.
+/// The result of a completed upload.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct UploadResponse {
-    /// Which.
+    /// The ID of the new file.
     pub file: FileId,
-    /// The acknowledgement of its entry in the conversation.
+    /// The receipt for the file's entry in the conversation.
     pub receipt: ReceiptBody,
-    /// What its bytes are, told from themselves.
+    /// The media type, as detected from the file's contents.
     pub media_type: String,
 }
 
-/// An address from which a browser has a file without a token.
+/// A signed link for downloading a file without a token.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct FileLink {
-    /// At any node.
+    /// The link's path and query string, which work on any node.
     pub url: String,
-    /// Until then, Unix milliseconds.
+    /// The time at which the link expires, in Unix milliseconds.
     pub until_ms: u64,
 }
 
-/// Proof of who may have a file.
+/// The query parameters of a file download.
 #[derive(Debug, Default, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields, default)]
 pub struct DownloadParams {
-    /// Of a link; otherwise a token is needed.
+    /// The signature from a signed download link. Without it, the request needs a token.
     pub link: Option<String>,
 }
 
-/// What a link says.
+/// The claims of a signed download link.
 #[derive(Debug, Serialize, Deserialize)]
 struct LinkClaims {
     file: FileId,
@@ -112,7 +115,7 @@ fn link_key(tenant: TenantId) -> String {
 }
 
 fn unknown() -> Problem {
-    Problem::not_found("unknown_file", "there is no such file")
+    Problem::not_found("unknown_file", "file not found")
 }
 
 async fn find(state: &AppState, tenant: TenantId, file: FileId) -> Result<FileState, Problem> {
@@ -129,7 +132,7 @@ fn number(headers: &HeaderMap, name: &HeaderName) -> Option<u64> {
     headers.get(name)?.to_str().ok()?.trim().parse().ok()
 }
 
-/// The name in the metadata of tus: `filename <Base64>`, among others.
+/// Returns the file name in the tus `Upload-Metadata` header, which contains pairs such as `filename <Base64>`.
 fn metadata_filename(headers: &HeaderMap) -> Option<String> {
     let all = headers.get(UPLOAD_METADATA)?.to_str().ok()?;
     let words = all.split(',').filter_map(|pair| pair.trim().split_once(' '));
@@ -137,7 +140,8 @@ fn metadata_filename(headers: &HeaderMap) -> Option<String> {
     String::from_utf8(STANDARD.decode(name.trim()).ok()?).ok()
 }
 
-/// So that it has room: the end, where its kind is, stays.
+/// Removes control characters and path separators from a file name. A long name is truncated from the front to preserve
+/// its extension.
 fn truncate_name(name: &str) -> String {
     let name: String = name
         .chars()
@@ -166,13 +170,24 @@ fn with_tus_headers(status: StatusCode, headers: impl IntoIterator<Item = (Heade
     response
 }
 
-/// Sends a file into a conversation. The body is the file, with its `Content-Length`. With `Tus-Resumable: 1.0.0` and `Upload-Length` it only
-/// begins: the answer's `Location` takes the bytes.
+/// Uploads a file to a conversation.
+///
+/// Send the file as the request body with a `Content-Length`. To start a resumable upload instead, send
+/// `Tus-Resumable: 1.0.0` and `Upload-Length`, and then send the contents to the URL in the response's `Location`
+/// header.
+///
+/// # Errors
+///
+/// - 400 `body_unreadable` if the body is shorter than its declared length.
+/// - 411 `length_required` if the length header is missing.
+/// - 413 `body_too_large` if the file exceeds 10 MiB.
+/// - 422 `file_infected` if the virus scanner detects malware.
+/// - 503 `scanner_unavailable` if the file cannot be scanned.
 #[utoipa::path(
     post, path = "/v1/conversations/{conversation}/files", tag = "files",
     params(("conversation" = String, Path, description = "`conv_…`"), UploadParams),
     request_body(content = Vec<u8>, content_type = "application/octet-stream"),
-    responses((status = 201, description = "All of it is there, or the upload has begun", body = UploadResponse, headers(("Location" = String))))
+    responses((status = 201, description = "The file was uploaded, or a resumable upload was started", body = UploadResponse, headers(("Location" = String))))
 )]
 pub async fn create_upload(
     State(state): State<AppState>,
@@ -186,11 +201,11 @@ pub async fn create_upload(
     let is_tus = headers.contains_key(TUS_RESUMABLE);
     let length = if is_tus { UPLOAD_LENGTH } else { header::CONTENT_LENGTH };
     let Some(bytes) = number(headers, &length) else {
-        let detail = format!("say how long the file is, in `{length}`");
+        let detail = format!("the `{length}` header must specify the file size in bytes");
         return Err(Problem::new(StatusCode::LENGTH_REQUIRED, "length_required", detail));
     };
     if bytes > FILE_MAX_BYTES {
-        let detail = format!("a file has at most {FILE_MAX_BYTES} bytes");
+        let detail = format!("the file exceeds the size limit of {FILE_MAX_BYTES} bytes");
         return Err(Problem::new(StatusCode::PAYLOAD_TOO_LARGE, "body_too_large", detail));
     }
     let file = FileId(clock::new_id());
@@ -209,7 +224,10 @@ pub async fn create_upload(
     let received = append_body(&state, &identity, (file, bytes, 0), request.into_body()).await?;
     if received != bytes {
         abort_upload(&state, &identity, file).await;
-        return Err(Problem::bad_request("body_unreadable", "the body ended early"));
+        return Err(Problem::bad_request(
+            "body_unreadable",
+            "the request body is shorter than its declared length",
+        ));
     }
     let sent = finish(&state, &identity, file).await;
     let is_undone = |problem: &Problem| [SCANNER_UNAVAILABLE, "overloaded"].contains(&problem.code);
@@ -219,7 +237,13 @@ pub async fn create_upload(
     Ok((StatusCode::CREATED, [location], axum::Json(sent?)).into_response())
 }
 
-/// Has a file said in a conversation that is here as a whole.
+/// Stores `content` as a file named `name`, and posts it to the conversation on behalf of `identity`.
+///
+/// # Errors
+///
+/// Returns `too_large` if `content` is empty or exceeds 10 MiB, `file_infected` if the virus scanner detects malware,
+/// or `scanner_unavailable` if the file cannot be scanned. Also fails if the cluster rejects the file or is
+/// unavailable.
 pub async fn store_attachment(
     state: &AppState,
     identity: &Identity,
@@ -231,7 +255,7 @@ pub async fn store_attachment(
     if !(1..=FILE_MAX_BYTES).contains(&bytes) {
         return Err(Problem::unprocessable(
             "too_large",
-            format!("a file has 1 to {FILE_MAX_BYTES} bytes"),
+            format!("the file size must be between 1 and {FILE_MAX_BYTES} bytes"),
         ));
     }
     let command = Command::BeginFile {
@@ -250,15 +274,15 @@ pub async fn store_attachment(
     sent.map(drop)
 }
 
-/// Removes an upload that nobody is to finish: it is refused, or its sender was not told which file it is and will send it anew.
+/// Deletes an upload that will never be finished, because it was rejected or the client does not know its ID.
 async fn abort_upload(state: &AppState, identity: &Identity, file: FileId) {
     let command = Command::RemoveFile { file, bytes: 0 };
     if let Err(problem) = state.submit(identity, RequestKey::own(), command).await {
-        tracing::debug!(%file, why = problem.detail, "an upload that nobody is to finish stays for a day");
+        tracing::debug!(%file, why = problem.detail, "failed to delete an aborted upload; it expires after a day");
     }
 }
 
-/// Appends what comes, from `offset` on; so many bytes are there at the end.
+/// Appends `body` at `offset` to an upload whose total size is `bytes`. Returns the new offset.
 async fn append_body(
     state: &AppState,
     identity: &Identity,
@@ -282,13 +306,14 @@ async fn append_body(
         }
         match timeout(UPLOAD_IDLE_TIMEOUT, body.next()).await {
             Ok(Some(Ok(some))) => part.extend_from_slice(&some),
-            // What is whole is kept: the rest may come with another request.
+            // Complete parts stay stored, so that another request can resume the upload.
             Ok(Some(Err(_)) | None) | Err(_) => return Ok(received),
         }
     }
 }
 
-/// Looks at a file that has come, brings it to where it is to be, and has it said in its conversation. May be done again.
+/// Scans a fully received upload, copies it to the object store if there is one, and posts it to its conversation. Safe
+/// to retry after a failure.
 async fn finish(state: &AppState, identity: &Identity, file: FileId) -> Result<UploadResponse, Problem> {
     let FileState::Uploading(upload) = find(state, identity.tenant, file).await? else {
         return Err(unknown());
@@ -328,7 +353,7 @@ async fn finish(state: &AppState, identity: &Identity, file: FileId) -> Result<U
     })
 }
 
-/// Refuses what must not come to anybody. It is gone then.
+/// Scans an upload if a virus scanner is configured. An infected upload is deleted and rejected.
 async fn scan(state: &AppState, identity: &Identity, whose: &FileRef, parts: &[Blob]) -> Result<(), Problem> {
     let Some(scanner) = &state.extension::<Arc<FileService>>().scanner else {
         return Ok(());
@@ -337,22 +362,22 @@ async fn scan(state: &AppState, identity: &Identity, whose: &FileRef, parts: &[B
     match scanner.scan(parts).await {
         ScanResult::Clean => Ok(()),
         ScanResult::Infected(found) => {
-            tracing::warn!(%tenant, conversation = %whose.conversation, %file, found, "a file was refused: the scanner has found something");
+            tracing::warn!(%tenant, conversation = %whose.conversation, %file, found, "rejected an infected file");
             abort_upload(state, identity, *file).await;
-            let detail = format!("the file is not safe: the scanner has found {found}");
+            let detail = format!("the file was rejected because the virus scanner detected {found}");
             Err(Problem::unprocessable("file_infected", detail))
         }
         ScanResult::Unavailable(why) => {
             let taken = scanner.clamd_fail_open;
-            tracing::warn!(%tenant, %file, why, taken, "a file was not scanned");
-            let detail = "files cannot be scanned at the moment: try again";
+            tracing::warn!(%tenant, %file, why, taken, "virus scan failed");
+            let detail = "the virus scanner is unavailable; try again later";
             let refusal = Problem::new(StatusCode::SERVICE_UNAVAILABLE, SCANNER_UNAVAILABLE, detail);
             if taken { Ok(()) } else { Err(refusal) }
         }
     }
 }
 
-/// What the bytes are: nobody is believed who says it.
+/// Detects a file's media type from its first part. The type that the client declares is not trusted.
 fn media_type(first: &[u8]) -> &'static str {
     match infer::get(first) {
         Some(known) => known.mime_type(),
@@ -361,7 +386,7 @@ fn media_type(first: &[u8]) -> &'static str {
     }
 }
 
-/// FileRef upload it is, as far as it has come.
+/// Returns the unfinished upload `file`, or `unknown_file` unless `identity` started it.
 async fn own_upload(state: &AppState, identity: &Identity, file: FileId) -> Result<Upload, Problem> {
     match find(state, identity.tenant, file).await? {
         FileState::Uploading(upload) if upload.by == identity.principal() => Ok(upload),
@@ -369,11 +394,18 @@ async fn own_upload(state: &AppState, identity: &Identity, file: FileId) -> Resu
     }
 }
 
-/// How much of an upload has come, by tus 1.0.
+/// Returns the offset of a resumable upload (tus 1.0).
+///
+/// If all bytes have been received but the upload is not finished, this request finishes it.
+///
+/// # Errors
+///
+/// Returns 404 if the upload does not exist or belongs to another caller. Finishing the upload fails with 422 if the
+/// file is infected, or 503 if it cannot be scanned.
 #[utoipa::path(
     head, path = "/v1/files/{file}", tag = "files",
     params(("file" = String, Path, description = "`file_…`")),
-    responses((status = 200, description = "In `Upload-Offset`", headers(("Upload-Offset" = u64), ("Upload-Length" = u64))))
+    responses((status = 200, description = "`Upload-Offset` is the number of bytes stored", headers(("Upload-Offset" = u64), ("Upload-Length" = u64))))
 )]
 pub async fn upload_state(
     State(state): State<AppState>,
@@ -385,12 +417,12 @@ pub async fn upload_state(
         && upload.by == identity.principal()
         && upload.received == upload.bytes
     {
-        // Whoever was to look at it has died before.
+        // An earlier request stored the last part but failed before finishing the upload.
         finish(&state, &identity, file).await?;
     }
     let (received, bytes) = match found {
         FileState::Uploading(upload) if upload.by == identity.principal() => (upload.received, upload.bytes),
-        // The answer to the last part may have been lost.
+        // The response to the last part may have been lost.
         FileState::Whole(head) if head.by == identity.principal() => (head.bytes, head.bytes),
         _ => return Err(unknown()),
     };
@@ -402,12 +434,21 @@ pub async fn upload_state(
     Ok(with_tus_headers(StatusCode::OK, headers))
 }
 
-/// The next bytes of an upload, by tus 1.0. With the last of them the file is in its conversation.
+/// Appends data to a resumable upload (tus 1.0).
+///
+/// When the last byte arrives, the file is posted to its conversation.
+///
+/// # Errors
+///
+/// - 404 `unknown_file` if the upload does not exist or belongs to another caller.
+/// - 409 `wrong_offset` if `Upload-Offset` differs from the number of bytes stored.
+/// - 422 `file_infected` if the virus scanner detects malware.
+/// - 503 `scanner_unavailable` if the file cannot be scanned.
 #[utoipa::path(
     patch, path = "/v1/files/{file}", tag = "files",
-    params(("file" = String, Path, description = "`file_…`"), ("Upload-Offset" = u64, Header, description = "Where they begin")),
+    params(("file" = String, Path, description = "`file_…`"), ("Upload-Offset" = u64, Header, description = "The byte offset at which the body starts")),
     request_body(content = Vec<u8>, content_type = "application/offset+octet-stream"),
-    responses((status = 204, description = "So many are there: `Upload-Offset`", headers(("Upload-Offset" = u64))))
+    responses((status = 204, description = "`Upload-Offset` is the number of bytes stored", headers(("Upload-Offset" = u64))))
 )]
 pub async fn resume_upload(
     State(state): State<AppState>,
@@ -419,7 +460,7 @@ pub async fn resume_upload(
     let upload = own_upload(&state, &identity, file).await?;
     if offset != Some(upload.received) {
         let detail = format!(
-            "the file has {} bytes so far: go on there, in `Upload-Offset`",
+            "`Upload-Offset` must be {}, the number of bytes stored so far",
             upload.received
         );
         return Err(Problem::new(StatusCode::CONFLICT, "wrong_offset", detail));
@@ -435,7 +476,11 @@ pub async fn resume_upload(
     ))
 }
 
-/// An address of a file for a browser, for an hour.
+/// Returns a signed download link that is valid for one hour.
+///
+/// # Errors
+///
+/// Returns 404 `unknown_file` if the file does not exist or the caller cannot see its conversation.
 #[utoipa::path(
     get, path = "/v1/files/{file}/link", tag = "files",
     params(("file" = String, Path, description = "`file_…`")),
@@ -457,12 +502,22 @@ pub async fn link(
     }))
 }
 
-/// Before somebody is written to by a channel: it tells them where files are ([`signed_url`]), and makes no keys.
+/// Creates the tenant's key for signing download links, unless it already exists.
+///
+/// Call this before messaging a recipient through a channel. Channels send files as links from [`signed_url`], which
+/// cannot create the key.
+///
+/// # Errors
+///
+/// Returns an error if the key cannot be stored in the cluster metadata.
 pub async fn require_public_url(state: &AppState, tenant: TenantId) -> Result<(), Problem> {
     state.signing_key(tenant, link_key(tenant)).await.map(drop)
 }
 
-/// Where anybody can have a file for so many seconds, from this node if it has a public address; `None`: the tenant has no key for it yet, or no node has one.
+/// Returns an absolute download URL for `file` that works without a token for `for_s` seconds.
+///
+/// The URL points to the node with the ID `near` if possible, and otherwise to the first node that is not draining.
+/// Returns `None` if the tenant has no signing key yet or no such node has a public address.
 pub fn signed_url(
     (directory, near): (&ClusterMetadata, u64),
     tenant: TenantId,
@@ -479,7 +534,7 @@ pub fn signed_url(
     Some(format!("{}/v1/files/{file}?link={signed}", node.trim_end_matches('/')))
 }
 
-/// The file, if they may see its conversation.
+/// Returns the metadata of a finished file, or `unknown_file` if `identity` may not read its conversation.
 async fn visible_file(state: &AppState, identity: &Identity, file: FileId) -> Result<FileHead, Problem> {
     let FileState::Whole(head) = find(state, identity.tenant, file).await? else {
         return Err(unknown());
@@ -489,13 +544,22 @@ async fn visible_file(state: &AppState, identity: &Identity, file: FileId) -> Re
     Ok(head)
 }
 
-/// A file, or a part of it (`Range`). What browsers can show without harm is shown; everything else is saved.
+/// Downloads a file or a byte range of it.
+///
+/// Audio, video, and PNG, JPEG, GIF and WebP images are served inline. All other types are served as attachments.
+///
+/// # Errors
+///
+/// - 401 `link_invalid` if the signed link is invalid or expired.
+/// - 404 `unknown_file` if the file does not exist or the caller cannot see its conversation.
+/// - 416 `bad_range` if `Range` is outside the file.
+/// - 503 `file_store_unavailable` if the object store is unavailable.
 #[utoipa::path(
     get, path = "/v1/files/{file}", tag = "files",
     params(("file" = String, Path, description = "`file_…`"), DownloadParams),
     responses(
-        (status = 200, description = "All of it", content_type = "application/octet-stream", body = Vec<u8>),
-        (status = 206, description = "What `Range` asks for", content_type = "application/octet-stream", body = Vec<u8>)
+        (status = 200, description = "The whole file", content_type = "application/octet-stream", body = Vec<u8>),
+        (status = 206, description = "The requested byte range", content_type = "application/octet-stream", body = Vec<u8>)
     )
 )]
 pub async fn download(
@@ -510,7 +574,7 @@ pub async fn download(
             let wrong = || {
                 Problem::unauthenticated(
                     "link_invalid",
-                    "this link is over, or not of this file: ask for another",
+                    "the download link has expired or is not valid for this file; request a new link",
                 )
             };
             let (tenant, signed) = tenant_of(&link).ok_or_else(wrong)?;
@@ -540,7 +604,10 @@ pub async fn download(
     let wanted = parts.headers.get(header::RANGE).filter(|_| same(header::IF_RANGE));
     let range = wanted.and_then(|value| range(value.to_str().ok()?, head.bytes));
     let Some((from, until)) = range.unwrap_or(Some((0, head.bytes))) else {
-        let detail = format!("the file has {} bytes", head.bytes);
+        let detail = format!(
+            "the requested range is outside the file, which has {} bytes",
+            head.bytes
+        );
         return Err(Problem::new(StatusCode::RANGE_NOT_SATISFIABLE, "bad_range", detail));
     };
     let stored = match head.elsewhere {
@@ -574,7 +641,10 @@ pub async fn download(
     Ok(response)
 }
 
-/// `Some(None)`: nothing of it is there. `None`: all of it is sent, as for whoever asks in a way that is not known here.
+/// Parses a `Range` header into a half-open range within a file of size `bytes`.
+///
+/// Returns `Some(None)` if the range is unsatisfiable, or `None` if the header is unsupported and the whole file should
+/// be sent.
 fn range(wanted: &str, bytes: u64) -> Option<Option<(u64, u64)>> {
     let (from, last) = wanted.strip_prefix("bytes=")?.split_once('-')?;
     let range = match (from.is_empty(), last.is_empty()) {
@@ -588,7 +658,8 @@ fn range(wanted: &str, bytes: u64) -> Option<Option<(u64, u64)>> {
     Some(Some(range).filter(|(from, until)| from < until))
 }
 
-/// Whatever may hold a program is saved, and not shown in our name.
+/// Returns the `Content-Disposition` header. Types that may contain scripts are downloaded instead of being rendered on
+/// this origin.
 fn disposition(head: &FileHead) -> String {
     const INLINE_MEDIA_TYPES: [&str; 4] = ["image/png", "image/jpeg", "image/gif", "image/webp"];
     let kind = head.media_type.as_str();
@@ -605,7 +676,8 @@ fn disposition(head: &FileHead) -> String {
     format!("{how}; filename*=UTF-8''{name}")
 }
 
-/// Bytes as they are read; it ends early when the node cannot go on, and whoever reads asks another for the rest.
+/// Streams the bytes `from..until` of a file. If a read fails, the stream ends with an error, and the client can
+/// request the rest from another node.
 fn stream(
     state: AppState,
     tenant: TenantId,
@@ -633,16 +705,16 @@ fn stream(
 }
 
 fn store_unavailable(why: &str) -> Problem {
-    tracing::warn!(why, "the store of files does not serve");
-    let detail = "the store that has this file does not answer at the moment: try again";
+    tracing::warn!(why, "object store is unavailable");
+    let detail = "the object store that holds this file is unavailable; try again later";
     Problem::new(StatusCode::SERVICE_UNAVAILABLE, "file_store_unavailable", detail)
 }
 
 fn no_store() -> Problem {
-    store_unavailable("a file is in a store, and none is configured here")
+    store_unavailable("the file is in an object store, but this node has none configured")
 }
 
-/// The bytes of a file that are not in the cluster.
+/// Opens a byte range of a file that is in the object store.
 async fn open(
     state: &AppState,
     tenant: TenantId,
@@ -659,12 +731,12 @@ async fn open(
     let opened = store.open((whose, key), range, head.bytes).await;
     let opened = opened.map_err(|error| store_unavailable(&format!("{error:#}")))?;
     opened.ok_or_else(|| {
-        tracing::error!(%tenant, file = %head.file, "the store does not have this file");
+        tracing::error!(%tenant, file = %head.file, "file is missing from the object store");
         unknown()
     })
 }
 
-/// With which its bytes in the store are sealed.
+/// Returns the conversation's cipher, which encrypts the file in the object store.
 async fn key(state: &AppState, whose: &FileRef) -> Result<Cipher, Problem> {
     let key = query::ConversationKey(whose.conversation);
     let key = state.query(whose.tenant, key).await?.ok_or_else(unknown)?;
@@ -679,12 +751,20 @@ fn file_owner(tenant: TenantId, head: &FileHead) -> FileRef {
     }
 }
 
-/// Removes a file from wherever it is, which supervisors may; that there was one stays in its conversation. Or gives up an upload of one's
-/// own, by tus 1.0.
+/// Deletes a file or cancels an upload.
+///
+/// Supervisors can delete a file's contents. Its entry remains in the transcript. Any caller can cancel their own
+/// unfinished upload (tus 1.0 termination).
+///
+/// # Errors
+///
+/// - 403 `forbidden` if the file is finished and the caller is not a supervisor.
+/// - 404 `unknown_file` if the file does not exist or is not visible to the caller.
+/// - 503 `file_store_unavailable` if the object store is unavailable.
 #[utoipa::path(
     delete, path = "/v1/files/{file}", tag = "files",
     params(("file" = String, Path, description = "`file_…`")),
-    responses((status = 204, description = "Nobody gets it any more"))
+    responses((status = 204, description = "The file or upload was deleted"))
 )]
 pub async fn remove(
     State(state): State<AppState>,
@@ -698,25 +778,25 @@ pub async fn remove(
                 conversation: upload.conversation,
                 file,
             };
-            // Only what is whole may have been brought to the store.
+            // Only a fully received upload can have been copied to the object store.
             ((upload.received == upload.bytes).then_some(whose), 0)
         }
         FileState::Uploading(_) => return Err(unknown()),
         FileState::Whole(_) => {
             let head = visible_file(&state, &identity, file).await?;
             if !identity.oversees() {
-                return Err(Problem::forbidden("only supervisors remove files"));
+                return Err(Problem::forbidden("only supervisors can delete files"));
             }
             if head.elsewhere && state.extension::<Arc<FileService>>().store.is_none() {
                 return Err(no_store());
             }
-            // What is elsewhere takes no room here.
+            // A file in the object store does not count toward the cluster's storage quota.
             let bytes = if head.elsewhere { 0 } else { head.bytes };
             (Some(file_owner(identity.tenant, &head)), bytes)
         }
     };
-    // The store comes first: should it fail, the file is still known, and this can be done again. It may also have a copy of what the cluster
-    // keeps, if it was slow to answer when that was sent.
+    // Delete the object first, so that the request can be retried if that fails. The store may also hold a copy of a
+    // file that stayed in the cluster because the write timed out.
     if let (Some(store), Some(whose)) = (&state.extension::<Arc<FileService>>().store, whose) {
         let removed = store.remove(&whose).await;
         removed.map_err(|error| store_unavailable(&format!("{error:#}")))?;
@@ -731,7 +811,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ranges_are_read_as_browsers_write_them() {
+    fn range_header_is_parsed() {
         assert_eq!(range("bytes=0-", 10), Some(Some((0, 10))));
         assert_eq!(range("bytes=3-4", 10), Some(Some((3, 5))));
         assert_eq!(range("bytes=-4", 10), Some(Some((6, 10))));
@@ -741,7 +821,7 @@ mod tests {
     }
 
     #[test]
-    fn bytes_say_what_they_are_and_names_have_room() {
+    fn media_type_is_detected_and_file_name_is_sanitized() {
         assert_eq!(media_type(b"\x89PNG\r\n\x1a\n0000"), "image/png");
         assert_eq!(media_type("grüezi".as_bytes()), "text/plain");
         assert_eq!(media_type(&[0, 1, 2, 255]), "application/octet-stream");

@@ -1,4 +1,5 @@
-//! clamd, by its command INSTREAM: each piece comes after its length, and one of no length ends them.
+//! Virus scanning with clamd's `INSTREAM` command. Each chunk is prefixed with its length, and a zero-length chunk ends
+//! the stream.
 
 use std::io;
 use std::time::Duration;
@@ -10,26 +11,26 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpStream, UnixStream};
 use tokio::time::timeout;
 
-/// A file of the largest size, full of archives, takes seconds.
+/// The timeout for one scan. A maximum-size file of nested archives takes several seconds.
 const SCAN_TIMEOUT: Duration = Duration::from_secs(60);
-/// An answer is one line.
+/// The size limit for clamd's response, which is a single line.
 const RESPONSE_MAX_BYTES: u64 = 4 << 10;
 
-/// What comes of a scan.
+/// The result of a virus scan.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ScanResult {
-    /// Nothing is known against it.
+    /// The scanner detected no malware.
     Clean,
-    /// What was found.
+    /// The scanner detected malware. Contains the name of the signature that matched.
     Infected(String),
-    /// There was no scan: why.
+    /// The file could not be scanned. Contains the reason.
     Unavailable(String),
 }
 
-/// Where clamd is.
+/// A client for the ClamAV daemon (clamd), over TCP or a Unix socket.
 pub struct Scanner {
     at: String,
-    /// Files are taken while it does not answer.
+    /// Whether files are accepted without a scan when clamd is unavailable.
     pub clamd_fail_open: bool,
 }
 
@@ -41,12 +42,12 @@ impl Scanner {
         })
     }
 
-    /// Has a whole file looked at.
+    /// Scans the file that consists of `parts`. Errors and timeouts are reported as [`ScanResult::Unavailable`].
     pub async fn scan(&self, parts: &[Blob]) -> ScanResult {
         let verdict = match timeout(SCAN_TIMEOUT, self.ask(parts)).await {
             Ok(Ok(answer)) => parse_response(&answer),
             Ok(Err(error)) => ScanResult::Unavailable(error.to_string()),
-            Err(_) => ScanResult::Unavailable(format!("no answer within {} s", SCAN_TIMEOUT.as_secs())),
+            Err(_) => ScanResult::Unavailable(format!("no response within {} s", SCAN_TIMEOUT.as_secs())),
         };
         metrics::file_scanned(match verdict {
             ScanResult::Clean => "clean",
@@ -68,7 +69,8 @@ async fn exchange(mut clamd: impl AsyncRead + AsyncWrite + Unpin, parts: &[Blob]
     let sent = send(&mut clamd, parts).await;
     let mut answer = String::new();
     let read = clamd.take(RESPONSE_MAX_BYTES).read_to_string(&mut answer).await;
-    // It may answer before it has everything, and take no more: then the answer says why.
+    // clamd may respond and close the connection before it has read everything. Its response then explains the write
+    // error.
     match answer.is_empty() {
         true => sent.and(read).and(Err(io::ErrorKind::UnexpectedEof.into())),
         false => Ok(answer),
@@ -85,7 +87,7 @@ async fn send(clamd: &mut (impl AsyncWrite + Unpin), parts: &[Blob]) -> io::Resu
     clamd.flush().await
 }
 
-/// `stream: OK`, `stream: Eicar-Test-Signature FOUND`, or what is wrong.
+/// Parses a clamd response: `stream: OK`, `stream: Eicar-Test-Signature FOUND`, or an error message.
 fn parse_response(answer: &str) -> ScanResult {
     let answer = answer.trim_end_matches(['\0', '\n']);
     let said = answer.strip_prefix("stream: ").unwrap_or(answer);
@@ -101,7 +103,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_clear_answer_lets_a_file_in() {
+    fn only_an_exact_ok_response_is_clean() {
         assert_eq!(parse_response("stream: OK\0"), ScanResult::Clean);
         let found = ScanResult::Infected("Eicar-Test-Signature".to_owned());
         assert_eq!(parse_response("stream: Eicar-Test-Signature FOUND\0"), found);

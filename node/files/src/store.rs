@@ -1,4 +1,7 @@
-//! Bytes of files in an S3 compatible store: one object for each, `<tenant>/<file>`, of the same parts that the cluster has.
+//! File storage in an S3-compatible object store.
+//!
+//! Each file is one object named `<tenant>/<file>`. The object is the concatenation of the file's parts, each encrypted
+//! separately.
 
 use std::io;
 use std::time::{Duration, Instant};
@@ -15,38 +18,40 @@ use runtime::metrics;
 use runtime::s3::{Credentials, S3, S3Timeouts};
 use tokio::time::timeout;
 
-/// People wait for it.
+/// The timeouts and attempt limit for S3 requests. They are short because a client is waiting.
 const REQUEST_TIMEOUT: S3Timeouts = S3Timeouts {
     tries: 2,
     connect: Duration::from_secs(3),
     answer: Duration::from_secs(15),
 };
-/// A file that is not there by then stays in the cluster.
+/// The time limit for writing an object. After a timeout, the file stays in the cluster.
 const UPLOAD_TIMEOUT: Duration = Duration::from_secs(20);
-/// A store that has not taken a file is left alone for so long: not everybody who sends one is to wait for it.
+/// The period after a failed write during which the store is skipped, so that later uploads do not also wait for a
+/// timeout.
 const FAILURE_COOLDOWN: Duration = Duration::from_secs(30);
 
 const PART_BYTES: u64 = FILE_PART_MAX_BYTES as u64;
 
-/// How many bytes longer a part is in the store. The same for all, so that a range of a file is one of its object.
+/// The number of bytes that encryption adds to each part. It is constant, so a range of a file maps to a range of its
+/// object.
 const PART_OVERHEAD_BYTES: u64 = TAG_BYTES as u64;
 
-/// A part as the store is to have it, sealed with the key of its conversation; `offset` is where it begins in the file.
+/// Encrypts the part that starts at `offset` in the file with the conversation's key.
 fn encode(key: &Cipher, offset: u64, part: &[u8]) -> Bytes {
     key.encrypt(&offset.to_be_bytes(), part.into(), 0)
 }
 
-/// The part again.
+/// Decrypts a part that [`encode`] encrypted with the same key and offset.
 fn decode(key: &Cipher, offset: u64, stored: &[u8]) -> io::Result<Bytes> {
     key.open(&offset.to_be_bytes(), stored).map(Bytes::from)
 }
 
-/// Where a part begins in the object, or, given the file's length, where it ends.
+/// Converts a file offset to an object offset. `offset` must be the start of a part or the length of the file.
 fn part_offset(offset: u64) -> u64 {
     offset + offset.div_ceil(PART_BYTES) * PART_OVERHEAD_BYTES
 }
 
-/// The store.
+/// A client for the S3-compatible object store that holds encrypted file contents.
 pub struct FileStore {
     s3: S3,
     cooldown_until: Mutex<Option<Instant>>,
@@ -66,7 +71,10 @@ impl FileStore {
         }))
     }
 
-    /// Brings a whole file there. `false`: it is not there, and the cluster has to keep it.
+    /// Encrypts a file's parts with `key` and writes them as one object.
+    ///
+    /// Returns `false` if the write failed, or was skipped because another one failed in the last 30 seconds. The file
+    /// must then stay in the cluster.
     pub async fn put(&self, whose: &FileRef, key: &Cipher, parts: &[Blob]) -> bool {
         if (*self.cooldown_until.lock()).is_some_and(|until| Instant::now() < until) {
             return false;
@@ -84,15 +92,18 @@ impl FileStore {
         if let Err(error) = &put {
             *self.cooldown_until.lock() = Some(Instant::now() + FAILURE_COOLDOWN);
             let why = format!("{error:#}");
-            tracing::warn!(tenant = %whose.tenant, file = %whose.file, why, "the store has not taken a file: the cluster keeps it");
+            tracing::warn!(tenant = %whose.tenant, file = %whose.file, why, "object store write failed; the file stays in the cluster");
         }
         put.is_ok()
     }
 
-    /// A file of so many bytes, to be read from the part that has `from` to the one that has the byte before `until`. `None`: it is not there.
+    /// Opens a reader for the parts that overlap the byte range `from..until` of a file whose size is `bytes`.
+    ///
+    /// Returns `None` if the object does not exist.
     ///
     /// # Errors
-    /// The store does not answer, or refuses.
+    ///
+    /// Returns an error if the store is unreachable, rejects the request, or does not respond with a partial range.
     pub async fn open(
         &self,
         (whose, key): (FileRef, Cipher),
@@ -112,7 +123,7 @@ impl FileStore {
         let status = answer.status();
         ensure!(
             status == StatusCode::PARTIAL_CONTENT,
-            "asked for a range, the store answers {status}"
+            "the object store responded to a range request with {status} instead of 206"
         );
         Ok(Some(StoredFileReader {
             key,
@@ -123,10 +134,11 @@ impl FileStore {
         }))
     }
 
-    /// Removes a file; also when it is not there.
+    /// Deletes a file's object. Succeeds if the object does not exist.
     ///
     /// # Errors
-    /// The store does not answer, or refuses.
+    ///
+    /// Returns an error if the store is unreachable or rejects the request.
     pub async fn remove(&self, whose: &FileRef) -> Result<()> {
         let removed = self.s3.remove(&name(whose)).await;
         metrics::file_store_call("delete", removed.is_ok());
@@ -138,28 +150,29 @@ fn name(whose: &FileRef) -> String {
     format!("{}/{}", whose.tenant, whose.file)
 }
 
-/// A file on its way from the store.
+/// A reader that downloads a file from the object store and decrypts it one part at a time.
 pub struct StoredFileReader {
     key: Cipher,
-    /// Where its next part begins.
+    /// The file offset of the next part.
     at: u64,
-    /// All of it.
+    /// The total size of the file.
     bytes: u64,
     answer: Response,
-    /// Of the next part.
+    /// Encrypted bytes that have been received but not yet returned.
     read: BytesMut,
 }
 
 impl StoredFileReader {
-    /// The next part.
+    /// Reads and decrypts the next part of the file.
     ///
     /// # Errors
-    /// The answer has ended early, or is not what was brought there.
+    ///
+    /// Returns an error if the download fails or ends early, or if the part cannot be decrypted.
     pub async fn next(&mut self) -> io::Result<Bytes> {
         let end = (self.at + PART_BYTES).min(self.bytes);
         let wanted = (part_offset(end) - part_offset(self.at)) as usize;
         while self.read.len() < wanted {
-            // Its address is signed, and no business of the log.
+            // Strip the URL from errors, because it is presigned and must not be logged.
             let some = self
                 .answer
                 .chunk()
@@ -178,7 +191,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn parts_come_back_as_they_were_brought() {
+    fn part_encryption_round_trips() {
         let key = Cipher::new(&[7; 16]);
         let part = [7; 100];
         let stored = encode(&key, PART_BYTES, &part);

@@ -1,4 +1,4 @@
-//! Connects this crate to a node.
+//! Registers this crate's state, routes and sink with a node.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use utoipa_axum::router::OpenApiRouter;
 use crate::pages::FeedCaches;
 use crate::{WebhookSink, routes};
 
-/// Webhook delivery. It also installs the feed cache that outbound channels use.
+/// The node feature that delivers webhooks. It also installs the feed cache that outbound channels use.
 pub struct WebhooksFeature;
 
 impl Feature for WebhooksFeature {

@@ -1,10 +1,42 @@
-//! Webhooks send a tenant's events to its operators' endpoints, as CloudEvents signed according to Standard Webhooks.
+//! Delivery of a tenant's events to HTTP endpoints, as CloudEvents signed according to Standard Webhooks.
 //!
-//! Each webhook is a subscription on the shard's leader. It records its [`progress`] in a checkpoint in the log, and the next
-//! leader continues from there. Every event therefore arrives at least once, always with the same `webhook-id`.
+//! Each webhook is a subscription on the shard's leader. It records its [`progress`] in a replicated checkpoint, from
+//! which a new leader continues. Delivery is therefore at least once, and every attempt for an event has the same
+//! `webhook-id`.
 //!
-//! Outbound channels use the same delivery loop. Some of their messages must not be sent twice. For those, the checkpoint lists
-//! each message before it is sent, and a message that was in flight when the leader failed is reported to the agent.
+//! Outbound channels use the same loop, [`deliver`]. Some of their messages must not be sent twice. For those, the
+//! checkpoint lists each message before it is sent, and a message that was in flight when the leader failed is reported
+//! to the agent.
+//!
+//! # Example
+//!
+//! The delivery queue sends the events of one conversation in order:
+//!
+//! ```
+//! use std::sync::Arc;
+//!
+//! use webhooks::progress::{DeliveryProgress, DeliveryQueue};
+//! use webhooks::{DeliveryOutcome, OutboundEvent};
+//!
+//! let mut queue = DeliveryQueue::new(DeliveryProgress::default());
+//! for number in [1, 2] {
+//!     let subject = "conv_1".to_owned();
+//!     let event = OutboundEvent { number, subject, ..OutboundEvent::default() };
+//!     queue.push_event(number, Some(Arc::new(event)));
+//! }
+//!
+//! let now_ms = 0;
+//! assert_eq!(queue.next(now_ms).unwrap().number, 1);
+//! assert!(queue.next(now_ms).is_none());
+//!
+//! queue.record_outcome(1, DeliveryOutcome::Delivered, now_ms);
+//! assert_eq!(queue.next(now_ms).unwrap().number, 2);
+//! ```
+//!
+//! # Scope
+//!
+//! This crate does not guarantee exactly-once delivery or ordering across subjects. The `engine` crate defines the
+//! events, and the `channels` crate receives inbound webhooks from messaging providers.
 
 mod feature;
 pub mod pages;
@@ -38,48 +70,50 @@ use crate::pages::FeedCache;
 use crate::progress::{DeliveryProgress, DeliveryQueue};
 use crate::sending::WebhookEndpoint;
 
-/// Between two notes of how far one has come: so much is sent again after a leader has died.
+/// The interval between checkpoint writes. Events that were delivered since the last write are sent again after a
+/// failover.
 const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(2);
-/// How long a note may take; it is written again later.
+/// The timeout for one checkpoint write.
 const CHECKPOINT_TIMEOUT: Duration = Duration::from_secs(10);
 /// The interval between updates of the lag metric while events are undelivered.
 const LAG_REPORT_INTERVAL: Duration = Duration::from_secs(5);
-/// The log says that a receiver takes nothing when this try has failed, some seconds after the first.
+/// The number of consecutive failed attempts after which an outage is logged, a few seconds after it began.
 const OUTAGE_LOG_ATTEMPT: u32 = 3;
-/// For so long after a message in a chat its customer may turn out to have left before they saw it.
+/// The period after a chat message during which its customer may turn out to have left without reading it.
 const DEPARTURE_WINDOW_MS: Millis = 15_000;
-/// The shortest interval between two checks whether they have.
+/// The minimum interval between checks for customers who have left.
 const DEPARTURE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// Of such messages, so many are looked after.
+/// The maximum number of recent chat messages that are tracked for those checks.
 const RECENT_MESSAGES_MAX: usize = 10_000;
 
-/// An event, ready to be sent.
+/// An event from a tenant's feed, serialized for delivery to a webhook or channel.
 #[derive(Debug, Default)]
 pub struct OutboundEvent {
-    /// Its number in the feed.
+    /// The event's sequence number in the tenant's feed.
     pub number: u64,
-    /// As outsiders know it.
+    /// The event's public ID, which is sent in the `webhook-id` header.
     pub id: String,
-    /// Its type.
+    /// The event type, such as `conversation.started`.
     pub kind: String,
-    /// What it is about: those about one thing arrive in order.
+    /// The entity that the event concerns, such as a conversation. Events with the same subject are delivered in order.
     pub subject: String,
-    /// When it happened.
+    /// The time of the event, in Unix milliseconds.
     pub at_ms: Millis,
-    /// The CloudEvent.
+    /// The event as CloudEvents JSON.
     pub body: Bytes,
 }
 
-/// What came of sending an event.
+/// The result of one attempt to deliver an event.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DeliveryOutcome {
-    /// 2xx.
+    /// The receiver accepted the event.
     Delivered,
-    /// The receiver does not take this event: why.
+    /// The receiver rejected this event. Contains the reason.
     Rejected(String),
-    /// It does not answer, or says that it cannot cope now: why, and how long it asks to be left alone, in milliseconds.
+    /// The receiver is unreachable or overloaded. Contains the reason and the requested retry delay in milliseconds (0
+    /// if none).
     Unavailable(String, u64),
-    /// It wants nothing more.
+    /// The receiver asked for no further events (HTTP 410), so delivery stops.
     Gone,
 }
 
@@ -95,28 +129,31 @@ impl DeliveryOutcome {
     }
 }
 
-/// Where [`deliver`] sends events.
+/// A target to which [`deliver`] sends events, such as a webhook endpoint or a channel account.
 #[async_trait]
 pub trait Destination: Send + Sync {
-    /// Returns whether the event is to be sent here.
+    /// Returns whether `event` should be sent to this destination.
     fn wants(&self, event: &OutboundEvent) -> bool;
 
-    /// Returns whether a chat message becomes wanted if its customer leaves without reading it.
+    /// Returns whether a chat message should be sent to this destination if its customer leaves without reading it.
     fn wants_if_customer_leaves(&self, _event: &OutboundEvent) -> bool {
         false
     }
 
-    /// Returns whether an event may be sent twice.
+    /// Returns whether it is safe to send an event to this destination more than once.
     fn is_idempotent(&self) -> bool {
         true
     }
 
-    /// Makes one attempt. `may_have_left` means that an earlier attempt has an unknown outcome. A destination that is not
-    /// idempotent then settles the event without sending it.
+    /// Makes one attempt to deliver `event`.
+    ///
+    /// `may_have_left` is `true` if the outcome of an earlier attempt is unknown. A destination that is not idempotent
+    /// must then record a final status for the event without sending it.
     async fn send(&self, event: Arc<OutboundEvent>, may_have_left: bool) -> DeliveryOutcome;
 }
 
-/// The sink for webhooks. Their events need not belong to a conversation, so they do not pass through conversation actors.
+/// The event sink that delivers webhooks. It bypasses conversation actors, because some events belong to no
+/// conversation.
 pub struct WebhookSink {
     /// The feed cache, shared with outbound channels.
     pub pages: Arc<PerTenant<FeedCache>>,
@@ -203,7 +240,7 @@ impl RecentMessages {
         wanted
     }
 
-    /// Removes and returns the messages of the same conversation, which go first.
+    /// Removes and returns the tracked messages in the same conversation as `event`, which must be sent before it.
     fn before(&mut self, event: &OutboundEvent) -> VecDeque<Arc<OutboundEvent>> {
         let (same, others) = self.events.drain(..).partition(|other| other.subject == event.subject);
         self.events = others;
@@ -211,10 +248,11 @@ impl RecentMessages {
     }
 }
 
-/// Sends the tenant's feed to `destination`, in order per subject, until the subscription stops.
+/// Sends the tenant's event feed to `destination`, in order per subject, until the subscription stops.
 ///
 /// # Errors
-/// The feed cannot be read, or the checkpoint cannot be written.
+///
+/// Returns an error if the feed cannot be read or the checkpoint cannot be written.
 pub async fn deliver(
     subscription: &mut Subscription,
     pages: &FeedCache,
@@ -258,7 +296,7 @@ async fn attempt(destination: &dyn Destination, event: Arc<OutboundEvent>) -> (u
     (event.number, destination.send(event, false).await)
 }
 
-/// The delivery loop, from one reading of the checkpoint.
+/// One run of the delivery loop. A new run starts whenever another writer changes the checkpoint.
 struct DeliveryLoop<'a> {
     subscription: &'a mut Subscription,
     pages: &'a FeedCache,
@@ -272,7 +310,7 @@ struct DeliveryLoop<'a> {
 }
 
 impl DeliveryLoop<'_> {
-    /// Loads the events that the checkpoint lists as undelivered, and settles those that must not be sent again.
+    /// Loads the events that the checkpoint lists as undelivered, and finalizes those that must not be sent again.
     async fn recover(&mut self) -> anyhow::Result<()> {
         let open: Vec<u64> = self.deliveries.checkpoint().open.keys().copied().collect();
         for number in open {
@@ -289,7 +327,7 @@ impl DeliveryLoop<'_> {
         Ok(())
     }
 
-    /// Runs until the subscription stops or somebody else writes the checkpoint, as a replay does.
+    /// Delivers events until the subscription stops or another writer, such as a replay, changes the checkpoint.
     async fn run(&mut self) -> anyhow::Result<()> {
         let mut sending = FuturesUnordered::new();
         loop {
@@ -301,7 +339,7 @@ impl DeliveryLoop<'_> {
                 self.read_feed().await?;
                 let due: Vec<_> = std::iter::from_fn(|| self.deliveries.next(now_ms())).collect();
                 if !due.is_empty() && !self.destination.is_idempotent() {
-                    // The next leader has to know that these may have been sent.
+                    // Record these as in flight first, so that a new leader knows that they may have been sent.
                     self.deliveries.mark_in_flight(&due);
                     self.write_checkpoint().await?;
                 }
@@ -325,7 +363,7 @@ impl DeliveryLoop<'_> {
         }
     }
 
-    /// Reads new events for as long as there is room for them.
+    /// Reads new events from the feed while the delivery queue has capacity.
     async fn read_feed(&mut self) -> anyhow::Result<()> {
         let (destination, deliveries, recent) = (self.destination, &mut self.deliveries, &mut self.recent);
         for event in recent.take_departed(destination) {
@@ -355,7 +393,7 @@ impl DeliveryLoop<'_> {
         Ok(())
     }
 
-    /// Returns the time until there is work even if no event arrives.
+    /// Returns the time until the next retry, checkpoint write, lag report or departure check, if any is pending.
     fn next_deadline(&self) -> Option<Duration> {
         let due_ms = self.deliveries.due_ms();
         let retry = due_ms.map(|due_ms| Duration::from_millis(due_ms.saturating_sub(now_ms())));
@@ -377,14 +415,14 @@ impl DeliveryLoop<'_> {
             .as_ref()
             .map_or(0, |down| down.attempts);
         self.deliveries.record_outcome(number, outcome, now_ms());
-        // Once per outage, and not for each failed call.
+        // Log once per outage instead of once per failed attempt.
         if let Some(down) = &self.deliveries.checkpoint().down
             && before < down.attempts
             && down.attempts == OUTAGE_LOG_ATTEMPT
         {
             let (tenant, resource) = (self.subscription.tenant, &self.subscription.resource);
             let (kind, name) = (&resource.kind, &resource.name);
-            tracing::warn!(%tenant, kind, name, why = down.answer, "it takes nothing, and is tried again");
+            tracing::warn!(%tenant, kind, name, why = down.answer, "delivery destination is unavailable, retrying with backoff");
         }
     }
 
@@ -401,7 +439,7 @@ impl DeliveryLoop<'_> {
         }
     }
 
-    /// Writes the checkpoint.
+    /// Commits the current progress. Fails if another writer has changed the checkpoint.
     async fn write_checkpoint(&mut self) -> anyhow::Result<()> {
         (self.deliveries.changed, self.checkpointed_at) = (false, Instant::now());
         let command = Command::Checkpoint {

@@ -1,4 +1,4 @@
-//! The newest part of a tenant's feed, read once for all of its webhooks.
+//! A cache of the most recent events in a tenant's feed, shared by all of its webhooks and channel accounts.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -22,9 +22,9 @@ use routing::state::State;
 
 use crate::OutboundEvent;
 
-/// Events of a page: it begins behind a multiple of this.
+/// The number of events in a page. Each page starts after a multiple of this number.
 const PAGE_SIZE: u64 = 64;
-/// Pages that are kept.
+/// The maximum number of cached pages per tenant.
 const PAGES_MAX: usize = 32;
 
 type CachedPage = Arc<[Arc<OutboundEvent>]>;
@@ -60,7 +60,8 @@ impl RecentPages {
     }
 }
 
-/// Recent pages of one tenant's feed, rendered once for all of its destinations.
+/// A cache of one tenant's recent feed events, which are serialized once and shared by all of its delivery
+/// destinations.
 pub struct FeedCache {
     state: SharedState,
     rows: Arc<dyn RowStore>,
@@ -91,7 +92,12 @@ impl FeedCache {
             .map_err(io::Error::other)
     }
 
-    /// What a resource says now.
+    /// Returns the current version of the tenant's resource `name`, or `None` if it does not exist.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the local replica cannot be read, the resource cannot be parsed, or a change to it is still
+    /// being applied.
     pub fn resource<T: Resource>(&self, name: &str) -> io::Result<Option<T>> {
         let resource = id_of::<T>(name);
         let found = self.ask(query::Resource {
@@ -99,10 +105,11 @@ impl FeedCache {
             version: None,
         })?;
         let said = found.and_then(|version| version.body);
-        // The state is ahead of the rows while an entry is applied. A secret must not seem to be missing then.
+        // While an entry is being applied, the state is ahead of the stored rows. A secret must not appear to be
+        // missing then.
         let exists = |state: &State| state.tenant(self.feed.tenant)?.resource(&id_of::<T>(name));
         if said.is_none() && exists(&self.state.read()).is_some() {
-            return Err(io::Error::other(format!("`{name}` is being changed")));
+            return Err(io::Error::other(format!("resource `{name}` is being updated")));
         }
         Ok(said.map(|said| serde_json::from_str(&said)).transpose()?)
     }
@@ -116,7 +123,11 @@ impl FeedCache {
         all.values().fold(at_ms, |oldest, (at_ms, _)| oldest.min(*at_ms))
     }
 
-    /// All of a file, if it is kept in the cluster.
+    /// Returns the contents of a file, or `None` if it is missing, unfinished or in the object store.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the local replica cannot be read.
     pub fn file(&self, file: FileId) -> io::Result<Option<Vec<u8>>> {
         let Some(FileState::Whole(head)) = self.ask(query::File(file))? else {
             return Ok(None);
@@ -131,7 +142,14 @@ impl FeedCache {
         Ok(Some(content))
     }
 
-    /// The first number that is kept, and events after this number, as many as are read at once; none: there are none yet.
+    /// Returns the number of the oldest retained event, and up to one page of the events that follow the number
+    /// `after`.
+    ///
+    /// The list is empty if there are no newer events.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the local replica cannot be read.
     pub async fn after(&self, after: u64) -> io::Result<(u64, Vec<Arc<OutboundEvent>>)> {
         let (first, page) = self.page(after / PAGE_SIZE * PAGE_SIZE).await?;
         let mut later: Vec<_> = page.iter().filter(|event| event.number > after).cloned().collect();
@@ -142,7 +160,11 @@ impl FeedCache {
         Ok((first, later))
     }
 
-    /// One event, if it is still kept.
+    /// Returns the event with the given number, or `None` if the feed does not contain it. Numbers start at 1.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the local replica cannot be read.
     pub async fn at(&self, number: u64) -> io::Result<Option<Arc<OutboundEvent>>> {
         let (_, events) = self.after(number - 1).await?;
         Ok(events.into_iter().find(|event| event.number == number))

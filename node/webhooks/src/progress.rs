@@ -1,8 +1,10 @@
-//! How far the deliveries of a webhook have come. Pure: events and answers in, what to send next out; what it says is kept in the log as the
-//! checkpoint of the webhook's resource, so that another leader goes on from there.
+//! Delivery scheduling for one webhook or channel account, without I/O.
 //!
-//! Events with one subject, a conversation for one, are sent one after another; others pass them. So an event that the receiver refuses
-//! holds up its own conversation, and a receiver that does not answer holds up itself.
+//! [`DeliveryQueue`] receives events and outcomes, and decides which event to send next. Its [`DeliveryProgress`] is
+//! stored as the resource's checkpoint, from which a new leader continues.
+//!
+//! Events with the same subject, such as a conversation, are sent one at a time and in order. A rejected event
+//! therefore delays only its own subject, and an unavailable receiver delays only its own deliveries.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
@@ -15,59 +17,62 @@ use serde::{Deserialize, Serialize};
 
 use crate::{DeliveryOutcome, OutboundEvent};
 
-/// Between tries; the last one goes on.
+/// The delays between successive attempts. The last delay repeats.
 const BACKOFF_MS: [u64; 9] = [
     1_000, 5_000, 30_000, 120_000, 600_000, 1_800_000, 3_600_000, 7_200_000, 14_400_000,
 ];
-/// Between tries of a receiver that answers nothing at all, one call at a time: it should not wait long once it is back, and customers wait for answers.
+/// The maximum delay between attempts during an outage. It is short so that delivery resumes soon after the receiver
+/// recovers.
 const OUTAGE_BACKOFF_MAX_MS: u64 = 30_000;
-/// Of an answer, so much is kept.
+/// The maximum number of characters of an error message that are stored.
 const RESPONSE_EXCERPT_MAX: usize = 80;
 
-/// What went wrong, and when it is tried again.
+/// The retry state of a failing event or receiver.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DeliveryFailure {
-    /// Since when.
+    /// The time of the first failure, in Unix milliseconds.
     pub since_ms: Millis,
-    /// How often it was tried.
+    /// The number of failed attempts.
     pub attempts: u32,
-    /// When it is tried next.
+    /// The time of the next attempt, in Unix milliseconds.
     pub next_ms: Millis,
-    /// What came of the last try.
+    /// The error from the last attempt, truncated to 80 characters.
     pub answer: String,
 }
 
-/// Given up, until somebody asks for it again.
+/// A record of when and why the delivery of an event, or to a whole destination, was abandoned. A replay resumes it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DeadLetter {
-    /// When.
+    /// The time at which delivery was abandoned, in Unix milliseconds.
     pub at_ms: Millis,
-    /// What came of the last try.
+    /// The error from the last delivery attempt.
     pub answer: String,
 }
 
-/// As the log has it.
+/// The delivery state of a webhook or channel account, as stored in its replicated checkpoint.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct DeliveryProgress {
-    /// All events up to this number have been looked at; what is in none of the lists was delivered, or not wanted.
+    /// The number of the last event that was read from the feed. Events up to this number are done unless they are in
+    /// `open` or `parked`.
     pub read: u64,
-    /// Those that are still to be delivered.
+    /// The undelivered events by number, each with its retry state if an attempt has failed.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub open: BTreeMap<u64, Option<DeliveryFailure>>,
-    /// Those that were given up; the oldest make room.
+    /// The dead-lettered events by number. The oldest are discarded when the limit is reached.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub parked: BTreeMap<u64, DeadLetter>,
-    /// The receiver answers nothing, whatever is sent.
+    /// The retry state of the receiver during an outage, or `None` if the receiver is available.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub down: Option<DeliveryFailure>,
-    /// Nothing is sent until somebody says so, and this is why.
+    /// The time and reason if delivery has stopped. No events are sent until a replay is requested.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stopped: Option<DeadLetter>,
-    /// Events that were no longer kept when their turn came.
+    /// The number of events that expired from the feed before they were read.
     #[serde(skip_serializing_if = "is_none")]
     pub missed: u64,
-    /// Of the open ones, those that may have left: for who cannot send twice.
+    /// The numbers of undelivered events that may already have been sent. Used only for destinations that are not
+    /// idempotent.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub leaving: BTreeSet<u64>,
 }
@@ -77,7 +82,8 @@ fn is_none(count: &u64) -> bool {
 }
 
 impl DeliveryProgress {
-    /// Of a checkpoint; one that begins after an item of the feed, if there is none yet.
+    /// Parses the JSON content of a checkpoint. If it is empty or invalid, delivery starts after the event number
+    /// `begins_after`.
     pub fn read(content: &str, begins_after: u64) -> Self {
         serde_json::from_str(content).unwrap_or_else(|_| Self {
             read: begins_after,
@@ -85,18 +91,20 @@ impl DeliveryProgress {
         })
     }
 
-    /// For the log.
+    /// Serializes the progress as JSON for a checkpoint.
     pub fn write(&self) -> Arc<str> {
         serde_json::to_string(self).unwrap_or_default().into()
     }
 
-    /// Does not wait any longer with what is to be tried again.
+    /// Resets all backoff, so that failed deliveries are retried immediately.
     pub fn retry_now(&mut self) {
         let all = self.open.values_mut().flatten().chain(&mut self.down);
         all.for_each(|trouble| (trouble.next_ms, trouble.attempts) = (0, 0));
     }
 
-    /// Sends again what was given up, and, with `after`, all that came after that; and goes on if it had stopped.
+    /// Requeues the dead-lettered events, clears all failures, and resumes delivery if it had stopped.
+    ///
+    /// If `after` is given, all events after that number are also delivered again.
     pub fn requeue(&mut self, after: Option<u64>) {
         let parked = std::mem::take(&mut self.parked);
         self.open.extend(parked.into_keys().map(|number| (number, None)));
@@ -109,19 +117,20 @@ impl DeliveryProgress {
     }
 }
 
-/// What is kept, and what is known beside it as long as this node delivers.
+/// An in-memory queue that schedules deliveries and retries for one destination, and tracks the progress to checkpoint.
 pub struct DeliveryQueue {
     kept: DeliveryProgress,
     events: HashMap<u64, Arc<OutboundEvent>>,
-    /// Numbers by subject, in order: the first of each may be sent.
+    /// The undelivered event numbers of each subject, in order. Only the first of each may be sent.
     lines: HashMap<String, VecDeque<u64>>,
     sending: BTreeSet<u64>,
-    /// Something to be kept has changed.
+    /// Whether the progress has changed since the last checkpoint was written.
     pub changed: bool,
 }
 
 impl DeliveryQueue {
-    /// From what is kept; the open ones still have to come.
+    /// Creates a queue from stored progress. The caller must then reload each undelivered event with
+    /// [`Self::push_event`].
     pub fn new(kept: DeliveryProgress) -> Self {
         Self {
             kept,
@@ -132,24 +141,26 @@ impl DeliveryQueue {
         }
     }
 
-    /// As it is to be kept. What is being sent counts as not delivered.
+    /// Returns the progress to store in a checkpoint. Events in flight count as undelivered.
     pub fn checkpoint(&self) -> &DeliveryProgress {
         &self.kept
     }
 
-    /// When the oldest event happened that is not delivered; 0: there is none.
+    /// Returns the time of the oldest undelivered event in Unix milliseconds, or 0 if there is none.
     pub fn oldest_ms(&self) -> Millis {
         let oldest = self.kept.open.keys().next();
         let oldest = oldest.and_then(|number| self.events.get(number));
         oldest.map_or(0, |event| event.at_ms)
     }
 
-    /// Whether to read on.
+    /// Returns whether the queue can accept more events, which it cannot if it is full or delivery has stopped.
     pub fn has_capacity(&self) -> bool {
         self.kept.stopped.is_none() && self.kept.open.len() < WEBHOOK_OPEN_MAX
     }
 
-    /// The next event of the feed; `None`: one that is not wanted. Also one that is open, after a start.
+    /// Queues the feed event `number` for delivery, or skips that number if `event` is `None`.
+    ///
+    /// This also reloads the undelivered events of a checkpoint after [`Self::new`].
     pub fn push_event(&mut self, number: u64, event: Option<Arc<OutboundEvent>>) {
         self.changed |= number > self.kept.read && event.is_some();
         self.kept.read = self.kept.read.max(number);
@@ -163,7 +174,8 @@ impl DeliveryQueue {
         }
     }
 
-    /// The feed is kept from `first` on: what came before is lost to this webhook.
+    /// Advances to `first`, the number of the oldest event that the feed retains. Unread events before it are counted
+    /// as missed.
     pub fn skip_to(&mut self, first: u64) {
         if first > self.kept.read + 1 {
             self.kept.missed += first - 1 - self.kept.read;
@@ -172,7 +184,7 @@ impl DeliveryQueue {
         }
     }
 
-    /// Those that may be sent: of each subject the first, unless it is on its way. With when.
+    /// Returns the due time and number of each subject's first event, unless that event is in flight.
     fn heads(&self) -> impl Iterator<Item = (Millis, u64)> {
         let lines = self.lines.values().filter_map(|line| line.front().copied());
         let waiting = lines.filter(|number| !self.sending.contains(number));
@@ -183,7 +195,7 @@ impl DeliveryQueue {
         waiting.map(next_ms)
     }
 
-    /// How many may be on their way, and when the next may follow.
+    /// Returns the maximum number of events in flight, and the earliest time for the next attempt.
     fn send_limits(&self) -> (usize, Millis) {
         match &self.kept.down {
             _ if self.kept.stopped.is_some() => (0, 0),
@@ -192,14 +204,15 @@ impl DeliveryQueue {
         }
     }
 
-    /// Something to send now.
+    /// Returns the next event to send at `now_ms`, or `None` if none can be sent yet. The caller must report the result
+    /// with [`Self::record_outcome`].
     pub fn next(&mut self, now_ms: Millis) -> Option<Arc<OutboundEvent>> {
         let (most, from_ms) = self.send_limits();
         if self.sending.len() >= most || from_ms > now_ms {
             return None;
         }
         let (_, number) = match self.kept.down {
-            // One after another: it may be an event that the receiver cannot cope with.
+            // Rotate through the subjects during an outage, because one particular event may be causing it.
             Some(_) => self.heads().min(),
             None => self
                 .heads()
@@ -210,19 +223,23 @@ impl DeliveryQueue {
         self.events.get(&number).cloned()
     }
 
-    /// These are about to be sent.
+    /// Records in the progress that `events` are about to be sent, so that a new leader knows that their outcome is
+    /// uncertain.
     pub fn mark_in_flight(&mut self, events: &[Arc<OutboundEvent>]) {
         self.kept.leaving.extend(events.iter().map(|event| event.number));
     }
 
-    /// When there will be something to send, after [`Self::next`] had nothing, if nothing else happens until then.
+    /// Returns the time of the next scheduled attempt in Unix milliseconds, for use after [`Self::next`] has returned
+    /// `None`.
+    ///
+    /// Returns `None` if delivery has stopped, or if nothing can be sent until a new event or outcome arrives.
     pub fn due_ms(&self) -> Option<Millis> {
         let (most, from_ms) = self.send_limits();
         let (first_ms, _) = self.heads().min().filter(|_| self.sending.len() < most)?;
         Some(if self.kept.down.is_some() { from_ms } else { first_ms })
     }
 
-    /// What came of sending an event.
+    /// Records the outcome of an attempt to deliver event `number`, and schedules a retry if it failed.
     pub fn record_outcome(&mut self, number: u64, outcome: DeliveryOutcome, now_ms: Millis) {
         self.sending.remove(&number);
         self.kept.leaving.remove(&number);
@@ -241,7 +258,7 @@ impl DeliveryQueue {
             }
             DeliveryOutcome::Unavailable(answer, retry_after_ms) => {
                 let down = self.kept.down.take();
-                // Those that were on their way together fail together, and count once.
+                // Concurrent attempts fail together, so they count as one failure of the receiver.
                 let again_already = down.as_ref().is_some_and(|down| down.next_ms > now_ms);
                 let mut down = match down {
                     Some(down) if again_already => down,
@@ -259,7 +276,8 @@ impl DeliveryQueue {
         }
     }
 
-    /// To be tried again, unless it was for too long. A receiver that has answered nothing in that time has stopped, and loses nothing.
+    /// Schedules a retry, or dead-letters the event if the retry window has passed. Events stay queued if delivery has
+    /// stopped.
     fn schedule_retry(&mut self, number: u64, trouble: DeliveryFailure, now_ms: Millis) {
         let too_long = trouble.since_ms + WEBHOOK_RETRY_WINDOW_MS <= now_ms;
         match too_long && self.kept.stopped.is_none() {
@@ -292,10 +310,11 @@ impl DeliveryQueue {
         }
     }
 
-    /// Who refuses much and takes the rest does not get the rest later for it.
+    /// Dead-letters the oldest failing events above the limit, so that they cannot fill the queue and block other
+    /// events.
     fn make_room(&mut self, now_ms: Millis) {
         while self.kept.open.values().flatten().count() > WEBHOOK_HELD_MAX {
-            // What is on its way may yet be delivered, and its answer has to find it in its line.
+            // Skip events in flight. They may still succeed, and their outcome needs their queue entry.
             let mut waiting = self
                 .kept
                 .open
@@ -314,7 +333,7 @@ fn next_failure(before: Option<DeliveryFailure>, answer: String, now_ms: Millis,
         ..DeliveryFailure::default()
     });
     let pause_ms = BACKOFF_MS[(attempts as usize).min(BACKOFF_MS.len() - 1)].min(pause_max_ms);
-    // Those who failed together do not all come back together.
+    // Add jitter, so that events that failed together are not all retried together.
     let spread_ms = rand::random_range(0..=pause_ms / 10);
     DeliveryFailure {
         since_ms,
@@ -356,7 +375,7 @@ mod tests {
     }
 
     #[test]
-    fn each_conversation_in_order_and_none_for_another() {
+    fn events_are_ordered_per_subject_without_blocking_other_subjects() {
         let mut all = with(&[(1, "a"), (2, "a"), (3, "b"), (4, "a")]);
         assert_eq!(due(&mut all, 0), [1, 3]);
         all.record_outcome(3, DeliveryOutcome::Delivered, 0);
@@ -373,7 +392,7 @@ mod tests {
     }
 
     #[test]
-    fn another_leader_sends_what_was_not_answered_and_nothing_else() {
+    fn new_leader_resends_only_unacknowledged_events() {
         let mut all = with(&[(1, "a"), (2, "b"), (3, "b")]);
         all.push_event(4, None);
         due(&mut all, 0);
@@ -388,12 +407,12 @@ mod tests {
         assert_eq!(
             DeliveryProgress::read("", 7).read,
             7,
-            "a new one begins when it was made"
+            "a new webhook starts at the feed position of its creation"
         );
     }
 
     #[test]
-    fn a_silent_receiver_is_asked_less_and_less_and_one_event_at_a_time() {
+    fn unavailable_receiver_is_retried_with_backoff_one_event_at_a_time() {
         let mut all = with(&[(1, "a"), (2, "b"), (3, "c")]);
         assert_eq!(due(&mut all, 0), [1, 2, 3]);
         for number in 1..=3 {
@@ -402,20 +421,23 @@ mod tests {
         assert_eq!(
             all.checkpoint().down.as_ref().map(|down| down.attempts),
             Some(1),
-            "all at once is once"
+            "concurrent failures count as one attempt"
         );
         assert_eq!(due(&mut all, 0), [0; 0]);
         let mut now_ms = 0;
         let mut tries = 0;
         while all.checkpoint().stopped.is_none() {
-            now_ms = all.due_ms().expect("it is tried again");
+            now_ms = all.due_ms().expect("a retry is scheduled");
             let sent = due(&mut all, now_ms);
             assert_eq!(sent.len(), 1, "at {now_ms}");
             all.record_outcome(sent[0], DeliveryOutcome::Unavailable("refused".to_owned(), 0), now_ms);
             tries += 1;
         }
         assert!((72 * HOUR_MS..73 * HOUR_MS).contains(&now_ms), "{now_ms}");
-        assert!((7_000..9_000).contains(&tries), "each half minute: {tries}");
+        assert!(
+            (7_000..9_000).contains(&tries),
+            "expected one attempt every 30 s: {tries}"
+        );
         assert_eq!((due(&mut all, now_ms * 2), all.due_ms()), (vec![], None));
 
         let mut kept = all.checkpoint().clone();
@@ -428,7 +450,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_refused_for_three_days_is_parked_and_the_next_has_its_turn() {
+    fn event_rejected_for_three_days_is_dead_lettered_and_unblocks_its_subject() {
         let mut all = with(&[(1, "a"), (2, "a")]);
         let mut now_ms = 0;
         while all.checkpoint().parked.is_empty() {
@@ -442,11 +464,11 @@ mod tests {
         kept.requeue(None);
         assert_eq!(kept.open.keys().copied().collect::<Vec<_>>(), [1, 2]);
         kept.requeue(Some(0));
-        assert_eq!((kept.read, kept.open.len()), (0, 0), "all of it comes again");
+        assert_eq!((kept.read, kept.open.len()), (0, 0), "all events are replayed");
     }
 
     #[test]
-    fn what_is_on_its_way_is_not_parked_to_make_room() {
+    fn event_in_flight_is_not_dead_lettered_to_free_capacity() {
         let last = WEBHOOK_HELD_MAX as u64 + 1;
         let mut all = DeliveryQueue::new(DeliveryProgress::default());
         for number in 1..=last {
@@ -460,13 +482,17 @@ mod tests {
         assert_eq!(again, (1..WEBHOOK_CONCURRENCY as u64).collect::<Vec<_>>());
         all.record_outcome(last, DeliveryOutcome::Rejected("400".to_owned()), HOUR_MS);
         let parked: Vec<_> = all.checkpoint().parked.keys().copied().collect();
-        assert_eq!(parked, [WEBHOOK_CONCURRENCY as u64], "the oldest that waits");
+        assert_eq!(
+            parked,
+            [WEBHOOK_CONCURRENCY as u64],
+            "the oldest event that is not in flight"
+        );
         all.record_outcome(1, DeliveryOutcome::Rejected("400".to_owned()), HOUR_MS);
-        assert!(due(&mut all, 2 * HOUR_MS).contains(&1), "it comes again");
+        assert!(due(&mut all, 2 * HOUR_MS).contains(&1), "the event is retried");
     }
 
     #[test]
-    fn whoever_refuses_much_gets_the_rest_in_time() {
+    fn rejected_events_do_not_fill_the_queue_or_overflow_the_checkpoint() {
         let subjects: Vec<String> = (0..WEBHOOK_HELD_MAX as u64 + 50).map(|n| n.to_string()).collect();
         let mut all = DeliveryQueue::new(DeliveryProgress::default());
         for (number, subject) in (1..).zip(&subjects) {
@@ -497,7 +523,7 @@ mod tests {
     }
 
     #[test]
-    fn who_says_gone_is_left_alone_and_what_is_not_kept_is_counted() {
+    fn gone_stops_delivery_and_expired_events_are_counted() {
         let mut all = with(&[(1, "a")]);
         due(&mut all, 0);
         all.record_outcome(1, DeliveryOutcome::Gone, 5);

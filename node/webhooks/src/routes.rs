@@ -1,4 +1,4 @@
-//! Webhooks and accounts of channels as they go: how far each is, what its other end says, and once more.
+//! Admin routes for the delivery status and replay of webhooks and channel accounts.
 
 use axum::extract::State;
 use engine::executor::list_resources;
@@ -24,7 +24,7 @@ use utoipa_axum::routes;
 
 use crate::progress::{DeliveryFailure, DeliveryProgress};
 
-/// The routes of this file.
+/// Returns the admin routes for delivery status and replay.
 pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new()
         .routes(routes!(list))
@@ -34,42 +34,44 @@ pub fn routes() -> OpenApiRouter<AppState> {
         .routes(routes!(replay))
 }
 
-/// How a webhook goes.
+/// The delivery state of a webhook or channel account.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum WebhookState {
-    /// What happens is delivered.
+    /// Events are being delivered normally.
     Running,
-    /// The receiver answers nothing; it is tried again.
+    /// The receiver is unavailable, and delivery is being retried.
     Failing,
-    /// Its resource says `paused`.
+    /// Delivery is paused by the resource's `paused` setting.
     Paused,
-    /// Nothing is sent until somebody asks for a replay: it said 410, or nothing for three days.
+    /// Delivery has stopped because the receiver returned 410 or was unavailable for three days. Request a replay to
+    /// resume it.
     Stopped,
-    /// Channels only: messages are accepted and queued, but no agent takes the channel. See `warnings`.
+    /// Channels only: messages are accepted and queued, but no agent handles the channel. See `warnings`.
     NoAgents,
 }
 
-/// A webhook, and how far it is.
+/// The delivery status of a webhook or channel account.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct WebhookStatus {
-    /// Its name.
+    /// The name of the webhook or channel account.
     pub name: String,
-    /// How it goes.
+    /// The current delivery state.
     pub state: WebhookState,
-    /// What the receiver said last, where something is wrong.
+    /// The last error from the receiver. `null` unless delivery is failing or has stopped.
     pub answer: Option<String>,
-    /// When it is tried again, where it fails.
+    /// The time of the next attempt, in Unix milliseconds. `null` unless `state` is `failing`.
     pub next_attempt_ms: Option<u64>,
-    /// All that it wants has been looked at up to here: a cursor of the feed.
+    /// The feed cursor up to which events have been read for delivery.
     pub read: String,
-    /// Events behind that.
+    /// The number of events in the feed after `read`.
     pub lag: u64,
-    /// Events up to there that are still to be delivered.
+    /// The number of events that have been read but not yet delivered.
     pub in_flight: usize,
-    /// Events that were given up after three days, or to make room; a replay sends them again.
+    /// The number of events that were abandoned after failing for three days, or because too many events were failing.
+    /// A replay sends them again.
     pub dead_lettered: usize,
-    /// Events that were no longer kept when their turn came.
+    /// The number of events that expired from the feed before they could be read for delivery.
     pub dropped: u64,
     /// Channels only: the linter's findings about the account, such as `channel_without_agents`. Omitted if there are none.
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -77,90 +79,93 @@ pub struct WebhookStatus {
     pub warnings: Vec<FindingBody>,
 }
 
-/// Webhooks.
+/// The delivery status of a tenant's webhooks.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct WebhookStatusList {
-    /// By name.
+    /// The status of each webhook, sorted by name.
     pub webhooks: Vec<WebhookStatus>,
 }
 
-/// Accounts of channels.
+/// The outbound delivery status of a tenant's channel accounts.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct ChannelStatusList {
-    /// By name. `receiver` is the messaging service or mail server that takes answers.
+    /// The status of each channel account, sorted by name. The receiver is the account's messaging provider or mail
+    /// server.
     pub channels: Vec<WebhookStatus>,
 }
 
-/// What became of an event.
+/// The delivery state of one event.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum DeliveryState {
-    /// The receiver has it.
+    /// The receiver accepted the event.
     Delivered,
-    /// It was not sent yet.
+    /// The event has not been sent yet.
     Waiting,
-    /// The receiver has refused it, or not answered.
+    /// The receiver rejected the event or did not respond. The event will be retried.
     Failing,
-    /// Given up.
+    /// Delivery was abandoned. A replay sends the event again.
     DeadLettered,
 }
 
-/// An event for a webhook.
+/// The delivery of one event to a webhook.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct Delivery {
-    /// As `webhook-id` has it; a cursor of the feed.
+    /// The event ID, which is sent in the `webhook-id` header and can be used as a feed cursor.
     pub event: String,
-    /// Its type.
+    /// The event type, such as `conversation.started`.
     #[serde(rename = "type")]
     #[schema(rename = "type")]
     pub kind: String,
-    /// What it is about.
+    /// The entity that the event concerns, such as a conversation.
     pub subject: String,
-    /// When it happened, by RFC 3339.
+    /// The time of the event, in RFC 3339 format.
     pub time: String,
-    /// What became of it.
+    /// The delivery state of the event.
     pub state: DeliveryState,
-    /// How often it was sent, where it fails.
+    /// The number of failed attempts. `null` unless `state` is `failing`.
     pub attempts: Option<u32>,
-    /// When it is sent again.
+    /// The time of the next attempt, in Unix milliseconds. `null` unless `state` is `failing`.
     pub next_attempt_ms: Option<u64>,
-    /// What the receiver said last.
+    /// The error from the last attempt. `null` unless `state` is `failing` or `dead_lettered`.
     pub answer: Option<String>,
 }
 
-/// Events for a webhook.
+/// A page of a webhook's deliveries.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct DeliveryPage {
-    /// In the order of the feed.
+    /// The deliveries, oldest event first.
     pub deliveries: Vec<Delivery>,
-    /// `after` of the next page; `null`: that was all.
+    /// The cursor to pass as `after` for the next page. `null` on the last page.
     pub next: Option<String>,
 }
 
-/// Which deliveries.
+/// The pagination parameters for listing a webhook's deliveries.
 #[derive(Debug, Default, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields, default)]
 pub struct DeliveryListParams {
-    /// `next` of the page before, or the id of an event; without it, from the oldest that is kept.
+    /// The `next` cursor of the previous page, or an event ID. If omitted, the list starts at the oldest retained
+    /// event.
     pub after: Option<String>,
-    /// Events of the feed to look at, 1–500; 100 unless given.
+    /// The number of feed events to examine, from 1 to 500. Defaults to 100. Events that the webhook does not subscribe
+    /// to count toward the limit but are not returned.
     #[param(minimum = 1, maximum = 500)]
     pub limit: Option<usize>,
 }
 
-/// What is sent again.
+/// A request to deliver events again.
 #[derive(Debug, Default, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct RedeliveryRequest {
-    /// Everything after this cursor of the feed; without it, what was parked.
+    /// A feed cursor after which all events are delivered again. If omitted, only dead-lettered events are requeued.
     pub after: Option<String>,
 }
 
-/// The webhook or the account, and how far it is.
+/// The settings and delivery progress of a webhook or channel account.
 struct DestinationState {
     is_paused: bool,
-    /// Types of events that it wants; none: all.
+    /// The subscribed event types. Empty means all types.
     types: Vec<String>,
     checkpoint: Checkpoint,
     progress: DeliveryProgress,
@@ -195,19 +200,22 @@ impl DestinationState {
 }
 
 fn unknown(name: &str) -> Problem {
-    Problem::not_found(
-        "unknown_resource",
-        format!("there is no resource `{name}` of this kind"),
-    )
+    Problem::not_found("unknown_resource", format!("resource `{name}` does not exist"))
 }
 
-/// The number in a cursor.
+/// Returns the event number in a feed cursor, or `bad_cursor` if the cursor does not belong to this feed.
 fn parse_cursor(feed: &Feed, cursor: &str) -> Result<u64, Problem> {
     let number = feed.number(cursor).ok().flatten();
-    number.ok_or_else(|| Problem::bad_request("bad_cursor", "`after` is the id of an event of this cluster's feed"))
+    number.ok_or_else(|| Problem::bad_request("bad_cursor", "`after` must be an event ID from this cluster's feed"))
 }
 
-/// Webhooks of a tenant, and how each goes. They are set as resources of the kind `webhook`.
+/// Lists a tenant's webhooks with their delivery status.
+///
+/// Webhooks are configured as resources of kind `webhook`.
+///
+/// # Errors
+///
+/// Returns 404 `unknown_tenant` if the tenant does not exist.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/webhooks", tag = "webhooks",
     params(("tenant" = String, Path, description = "`ten_…`")),
@@ -222,7 +230,13 @@ pub async fn list(
     Ok(axum::Json(WebhookStatusList { webhooks }))
 }
 
-/// Accounts of a tenant's channels, and how what agents answer goes out. They are set as resources of the kind `channel`.
+/// Lists a tenant's channel accounts with their outbound delivery status.
+///
+/// Channel accounts are configured as resources of kind `channel`.
+///
+/// # Errors
+///
+/// Returns 404 `unknown_tenant` if the tenant does not exist.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/channels", tag = "channels",
     params(("tenant" = String, Path, description = "`ten_…`")),
@@ -248,7 +262,11 @@ pub async fn channels(
     Ok(axum::Json(ChannelStatusList { channels }))
 }
 
-/// How all of a kind go, by name.
+/// Returns the delivery status of each of the tenant's resources of `kind` (`webhook` or `channel`), sorted by name.
+///
+/// # Errors
+///
+/// Returns an error if the tenant does not exist, the cluster is unavailable, or a resource is deleted during the call.
 pub async fn statuses(state: &AppState, tenant: TenantId, kind: &str) -> Result<Vec<WebhookStatus>, Problem> {
     let feed = Feed::of(tenant, state.backend.status().cluster);
     let FeedPage { last, .. } = state
@@ -290,11 +308,18 @@ pub async fn statuses(state: &AppState, tenant: TenantId, kind: &str) -> Result<
     Ok(webhooks)
 }
 
-/// What became of the events that a webhook wants. The newest two seconds may not be told yet.
+/// Lists the delivery state of each event that a webhook subscribes to.
+///
+/// The states can lag behind by about two seconds.
+///
+/// # Errors
+///
+/// Returns 404 `unknown_resource` if the webhook does not exist, 400 `bad_cursor` if `after` is invalid, or 400
+/// `bad_parameter` if `limit` is out of range.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/webhooks/{name}/deliveries", tag = "webhooks",
     params(
-        ("tenant" = String, Path, description = "`ten_…`"), ("name" = String, Path, description = "Its name"), DeliveryListParams
+        ("tenant" = String, Path, description = "`ten_…`"), ("name" = String, Path, description = "The name of the webhook"), DeliveryListParams
     ),
     responses((status = 200, body = DeliveryPage))
 )]
@@ -309,7 +334,7 @@ pub async fn deliveries(
     let (types, progress) = (found.types, found.progress);
     let feed = Feed::of(tenant, state.backend.status().cluster);
     let after = wanted.after.map_or(Ok(0), |cursor| parse_cursor(&feed, &cursor))?;
-    // What happened before there was a webhook was never for it.
+    // Events from before the webhook was created were never sent to it.
     let after = after.max(found.checkpoint.begins_after);
     let page = state.query(tenant, query::Feed { after, limit }).await?;
     let next = page
@@ -348,11 +373,16 @@ pub async fn deliveries(
     Ok(axum::Json(DeliveryPage { deliveries, next }))
 }
 
-/// Sends again what was parked, or everything after a cursor; a webhook that has stopped goes on. Events keep their ids, so that a receiver
-/// that has one already knows it.
+/// Replays a webhook's dead-lettered events, or all events after a cursor.
+///
+/// A stopped webhook resumes delivery. Events keep their IDs, so the receiver can deduplicate them.
+///
+/// # Errors
+///
+/// Returns 404 `unknown_resource` if the webhook does not exist, or 400 `bad_cursor` if `after` is invalid.
 #[utoipa::path(
     post, path = "/v1/admin/tenants/{tenant}/webhooks/{name}/replay", tag = "webhooks", request_body = RedeliveryRequest,
-    params(("tenant" = String, Path, description = "`ten_…`"), ("name" = String, Path, description = "Its name")),
+    params(("tenant" = String, Path, description = "`ten_…`"), ("name" = String, Path, description = "The name of the webhook")),
     responses((status = 200, body = ReceiptBody))
 )]
 pub async fn replay(
@@ -365,11 +395,17 @@ pub async fn replay(
     redeliver::<Webhook>(&state, (tenant, &name), admin, key, wanted).await
 }
 
-/// Lets an account go on that has stopped, because its service said nothing for three days. Messages that are still unsent are tried again.
-/// Messages that were already sent or marked as failed are not.
+/// Resumes outbound delivery for a channel account.
+///
+/// Delivery stops when the provider has been unavailable for three days. This request retries the unsent messages.
+/// Messages that were already sent or marked as failed are not sent again.
+///
+/// # Errors
+///
+/// Returns 404 `unknown_resource` if the channel account does not exist, or 400 `bad_cursor` if `after` is invalid.
 #[utoipa::path(
     post, path = "/v1/admin/tenants/{tenant}/channels/{name}/replay", tag = "channels", request_body = RedeliveryRequest,
-    params(("tenant" = String, Path, description = "`ten_…`"), ("name" = String, Path, description = "Its name")),
+    params(("tenant" = String, Path, description = "`ten_…`"), ("name" = String, Path, description = "The name of the channel account")),
     responses((status = 200, body = ReceiptBody))
 )]
 pub async fn replay_channel(
@@ -405,7 +441,7 @@ async fn redeliver<T: Resource>(
             content: progress.write(),
         };
         match state.submit(&identity, key, command).await {
-            // Its own deliveries were noted meanwhile.
+            // The delivery loop wrote the checkpoint in the meantime, so read it again.
             Err(problem) if problem.code == "stale_version" && attempt < 10 => {}
             done => return done,
         }

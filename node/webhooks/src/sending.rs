@@ -1,4 +1,4 @@
-//! One event to one receiver, by the rules of Standard Webhooks (<https://www.standardwebhooks.com>, specification 1.0.0).
+//! Signs and sends webhook requests according to Standard Webhooks 1.0.0 (<https://www.standardwebhooks.com>).
 
 use std::sync::LazyLock;
 
@@ -15,16 +15,16 @@ use crate::{DeliveryOutcome, OutboundEvent};
 
 type SigningKey = Hmac<Sha256>;
 
-/// One for all: it keeps connections open.
+/// The HTTP client that all webhooks share, so that connections are reused.
 static HTTP_CLIENT: LazyLock<Result<Client, reqwest::Error>> = LazyLock::new(|| {
     let client = Client::builder()
         .timeout(WEBHOOK_RESPONSE_TIMEOUT)
         .user_agent(concat!("kaiwa/", env!("CARGO_PKG_VERSION")));
-    // What is signed for one place is for nobody else.
+    // Never follow redirects, which would send a signed event to another URL.
     client.redirect(redirect::Policy::none()).build()
 });
 
-/// Where a webhook sends to.
+/// A webhook's URL and signing keys.
 pub(super) struct WebhookEndpoint {
     http: &'static Client,
     url: Url,
@@ -34,8 +34,8 @@ pub(super) struct WebhookEndpoint {
 impl WebhookEndpoint {
     pub(super) fn new(webhook: &Webhook, secrets: &[Secret]) -> anyhow::Result<Self> {
         let keys: Option<Vec<_>> = secrets.iter().map(Secret::bytes).collect();
-        // Never unsigned.
-        let keys = keys.ok_or_else(|| anyhow::anyhow!("a secret is not written as webhooks want it: `whsec_…`"))?;
+        // Fail instead of sending unsigned requests.
+        let keys = keys.ok_or_else(|| anyhow::anyhow!("a webhook secret is not in the `whsec_…` format"))?;
         Ok(Self {
             http: HTTP_CLIENT.as_ref().map_err(|error| anyhow::anyhow!("{error}"))?,
             url: webhook.url.parse()?,
@@ -66,7 +66,9 @@ impl WebhookEndpoint {
     }
 }
 
-/// Another call with this body, signed in the same way; `None`: the secret is no webhook's.
+/// Sets `body` on `request` and adds the Standard Webhooks ID, timestamp and signature headers.
+///
+/// Returns `None` if `secret` is not in the `whsec_…` format.
 pub fn signed(request: RequestBuilder, secret: &Secret, id: &str, body: &str) -> Option<RequestBuilder> {
     let (key, at_s) = (SigningKey::new_from_slice(&secret.bytes()?).ok()?, now_ms() / 1_000);
     let request = request.header("webhook-id", id).header("webhook-timestamp", at_s);
@@ -77,7 +79,8 @@ pub fn signed(request: RequestBuilder, secret: &Secret, id: &str, body: &str) ->
     )
 }
 
-/// `v1,…` for each key: a receiver that knows one of them is content.
+/// Returns the `webhook-signature` header, with one `v1,…` signature for each key. The receiver needs to verify only
+/// one of them.
 fn signatures(keys: &[SigningKey], id: &str, at_s: u64, body: &[u8]) -> String {
     let sign = |key: &SigningKey| {
         let mut key = key.clone();
@@ -90,7 +93,7 @@ fn signatures(keys: &[SigningKey], id: &str, at_s: u64, body: &[u8]) -> String {
 
 fn classify_response(status: StatusCode, retry_after: Option<&header::HeaderValue>) -> DeliveryOutcome {
     let asked_s = retry_after.and_then(|value| value.to_str().ok()?.trim().parse::<u64>().ok());
-    // A day at most: nobody stops a webhook by a mistake in a header.
+    // Cap the delay at one day, so that a bad header cannot stall the webhook indefinitely.
     let asked_ms = asked_s.unwrap_or(0).min(86_400) * 1_000;
     match status {
         status if status.is_success() => DeliveryOutcome::Delivered,
@@ -104,7 +107,7 @@ fn classify_response(status: StatusCode, retry_after: Option<&header::HeaderValu
     }
 }
 
-/// In the words of the last cause: those before it name the URL again.
+/// Returns the message of the innermost cause. The outer errors only repeat the URL.
 fn root_cause(error: &reqwest::Error) -> String {
     if error.is_timeout() {
         return format!("no answer within {} s", WEBHOOK_RESPONSE_TIMEOUT.as_secs());
@@ -120,9 +123,9 @@ fn root_cause(error: &reqwest::Error) -> String {
 mod tests {
     use super::*;
 
-    /// The example of the specification's own libraries.
+    /// Uses the test vector of the Standard Webhooks reference libraries.
     #[test]
-    fn signatures_are_those_of_the_standard() {
+    fn signature_matches_the_standard_webhooks_test_vector() {
         let secret = Secret {
             value: "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw".to_owned(),
         };
@@ -133,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_says_whether_to_come_again() {
+    fn response_status_determines_the_delivery_outcome() {
         let later = header::HeaderValue::from_static("120");
         assert_eq!(
             classify_response(StatusCode::NO_CONTENT, None),

@@ -1,5 +1,7 @@
-//! Runs a flow from where it waited until it waits again, hands over or ends. It changes nothing itself: the same runs for customers, and for
-//! authors who try a flow out.
+//! The flow interpreter.
+//!
+//! A run starts at the step where the flow last waited, and continues until the flow waits again, hands off or ends. It
+//! only collects actions and does not apply them, so live conversations and flow tests use the same code.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -22,15 +24,16 @@ use tokio::time::{Instant, timeout_at};
 use super::talk::BotTurn;
 use crate::knowledge_base::{self, UNANSWERED};
 
-/// Between two answers of the customer; more is a loop.
+/// The maximum number of steps in one turn. A flow that exceeds it is assumed to loop.
 const STEPS_MAX: usize = 200;
+/// The maximum number of HTTP requests in one turn.
 const LOOKUPS_MAX: usize = 8;
-/// After so many answers that do not fit, a person reads them.
+/// The number of invalid answers to a question after which the bot hands off to a human agent.
 const ATTEMPTS_MAX: u8 = 3;
-/// Of a question, so much is kept for the authors of articles.
+/// The length to which an unanswered question is truncated before it is stored.
 const QUESTION_MAX_BYTES: usize = 240;
 
-/// Why a run does not go on.
+/// An error that aborts a flow run, caused either by the cluster or by the flow itself.
 enum FlowStop {
     Cluster(Problem),
     Flow(String),
@@ -45,19 +48,23 @@ impl From<String> for FlowStop {
 struct FlowRun<'a> {
     state: &'a AppState,
     flow: &'a Flow,
-    /// Whether their queue is open, and whether anybody is there.
+    /// Whether the handoff queue is open, and whether it is staffed.
     people: (bool, bool),
     deadline: Instant,
     lookups: usize,
-    /// What the customer has said answers no question of the flow.
+    /// Whether this is the flow's first turn, in which the customer's message is not an answer to a question.
     is_first: bool,
-    /// It says no more than hello.
+    /// Whether the customer's message is only a greeting.
     is_greeting: bool,
     place: FlowState,
     talk: &'a mut BotTurn,
 }
 
-/// The outer error is the cluster's, the inner one the flow's.
+/// Runs one turn of `flow`, adds its actions to `talk`, and returns the state for the next turn.
+///
+/// `people` is whether the handoff queue is open and whether it is staffed. `place` is the state after the previous
+/// turn, and `within` limits the time for HTTP requests. The outer error is a cluster failure, and the inner error is a
+/// flow failure.
 pub(crate) async fn run(
     state: &AppState,
     flow: &Flow,
@@ -96,7 +103,7 @@ fn written(value: &Value) -> String {
 }
 
 impl FlowRun<'_> {
-    /// See [`FlowState::answers`].
+    /// Returns the digest of the customer's saved answers, for [`FlowState::answers`].
     fn answers(&self) -> String {
         let steps = self.flow.steps.iter();
         let names = steps.filter_map(|step| {
@@ -132,7 +139,7 @@ impl FlowRun<'_> {
                 Some(next) => (self.place.step, self.place.tries) = (next, 0),
                 None => return Ok(()),
             }
-            // Expressions are compiled as they come; others must not wait for two hundred of them.
+            // Each step compiles its expressions, so yield to keep a long flow from starving other tasks.
             tokio::task::yield_now().await;
         }
         self.talk.moves.messages.clear();
@@ -146,7 +153,7 @@ impl FlowRun<'_> {
         )
     }
 
-    /// In the order of [`Flow::OVER`].
+    /// Returns the values of the expression variables, in the order of [`Flow::OVER`].
     fn values(&self) -> [Value; 7] {
         let ([attributes, trusted], (open, staffed)) = (self.talk.known(), self.people);
         [
@@ -196,9 +203,9 @@ impl FlowRun<'_> {
         Ok(())
     }
 
-    /// The next step; `None`: the turn is over.
+    /// Executes `step` and returns the index of the next step, or `None` if the turn is over.
     async fn enter(&mut self, step: &FlowStep) -> Result<Option<usize>, FlowStop> {
-        // As in rules, a condition on an attribute that is not there does not hold.
+        // As in routing rules, a condition on a missing attribute is false.
         if step
             .when
             .as_ref()
@@ -210,7 +217,8 @@ impl FlowRun<'_> {
         let next = self.to(step.next.as_ref());
         if let Some(ask) = step.ask.as_ref().filter(|ask| ask.skip_if_known) {
             let [attributes, trusted] = self.talk.known();
-            // Any number or text of a first message could mean anything.
+            // Take an answer from the first message only if its format is distinctive. A plain number or text is
+            // ambiguous.
             let is_distinct = self.is_first && (ask.pattern.is_some() || ask.r#type == FlowAnswerType::Email);
             let told = || ask.answer(&self.talk.text()).filter(|_| is_distinct);
             if let Some(known) = ask.answer(&written(&attributes[&ask.save_to])).or_else(told) {
@@ -261,7 +269,10 @@ impl FlowRun<'_> {
         Ok(None)
     }
 
-    /// Takes the answer to a step's question. Of several messages, the last that fits counts.
+    /// Processes the customer's answer to the question of `step`, and returns the index of the next step if the answer
+    /// is valid.
+    ///
+    /// Several messages are first tried as one text, and then one by one, newest first.
     fn handle_answer(&mut self, step: &FlowStep) -> Result<Option<usize>, FlowStop> {
         let said: Vec<String> = [self.talk.text()]
             .into_iter()
@@ -270,7 +281,8 @@ impl FlowRun<'_> {
         if let Some(ask) = &step.ask
             && let Some(answer) = said.iter().find_map(|text| ask.answer(text))
         {
-            // Not as staff's: other systems must not take an address that anybody can type for a known one.
+            // Omit the `staff.` prefix, so that integrations do not treat an address that the customer typed as
+            // verified.
             self.talk.set(ask.save_to.clone(), answer)?;
             return Ok(self.to(step.next.as_ref()));
         }

@@ -13,18 +13,19 @@ use routing::limits::ATTRIBUTE_VALUE_MAX_BYTES;
 use routing::turn::{BotActions, BotOutcome};
 use serde_json::{Value, json};
 
-/// What a bot knows in one turn, and what it has decided so far.
+/// The inputs of one bot turn and the actions collected so far.
 pub(crate) struct BotTurn {
     pub tenant: TenantId,
     pub channel: String,
     pub language: String,
+    /// The queue for handoffs to human agents.
     pub people: QueueId,
     /// The customer's messages since the last answer.
     pub messages: Vec<String>,
-    /// As they will be.
+    /// The conversation attributes, including this turn's changes.
     pub attributes: BTreeMap<String, Kept>,
     pub moves: BotActions,
-    /// For or against an article.
+    /// The name of an article that the customer voted on, and whether they found it helpful.
     pub vote: Option<(String, bool)>,
 }
 
@@ -33,7 +34,7 @@ impl BotTurn {
         self.messages.join("\n")
     }
 
-    /// `attributes` and `trusted`, as rules have them.
+    /// Returns all attributes and the trusted attributes as two JSON objects, in the form that routing rules see.
     pub(crate) fn known(&self) -> [Value; 2] {
         <[_; 2]>::from(for_rules(&self.attributes)).map(|all| {
             all.into_iter()
@@ -42,7 +43,7 @@ impl BotTurn {
         })
     }
 
-    /// `null` removes it.
+    /// Sets the attribute `name`, or removes it if `value` is `null`.
     pub(crate) fn set(&mut self, name: String, value: Value) -> Result<(), String> {
         let value: Option<Attribute> =
             serde_json::from_value(value).map_err(|_| format!("`{name}` is given no text, number or truth value"))?;
@@ -64,7 +65,7 @@ impl BotTurn {
         });
     }
 
-    /// Hands over, and tells people why.
+    /// Replaces all actions except the messages with a handoff and an internal note that contains `why`.
     pub(crate) fn hand_off_with_error(&mut self, why: &str) {
         self.moves = BotActions {
             messages: std::mem::take(&mut self.moves.messages),
@@ -82,12 +83,14 @@ pub(crate) fn given_up(queue: QueueId, why: &str) -> BotActions {
     }
 }
 
-/// As much of a text as an attribute holds.
+/// Converts `text` to an attribute value, truncating it to the size limit.
 pub(crate) fn attribute(text: &str) -> Kept {
     Kept::Text(text[..text.floor_char_boundary(ATTRIBUTE_VALUE_MAX_BYTES)].to_owned())
 }
 
-/// Whether the customer said it, and its words; of a file, its name. Notes and greetings are none of it.
+/// Returns whether the customer wrote `entry`, and its text or file name.
+///
+/// Returns `None` for anything but messages and files, and for entries from the system or from external participants.
 pub(crate) fn message_text(entry: &Entry) -> Option<(bool, String)> {
     let (author, text) = match &entry.kind {
         EntryKind::Message { author, body } => (

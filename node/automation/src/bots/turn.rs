@@ -1,4 +1,7 @@
-//! One turn of a bot in one conversation: reads what is new, has the flow or the webhook answer, and proposes all of that as one command.
+//! One turn of a bot in one conversation.
+//!
+//! A turn reads the new messages, gets a response from the flow or webhook, and proposes the whole response as one
+//! command.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -24,9 +27,9 @@ use super::talk::{BotTurn, given_up, message_text};
 use super::{flow, webhook};
 use crate::knowledge_base;
 
-/// Entries that a bot or a model is told of, from the end.
+/// The maximum number of recent transcript entries that a bot or language model receives.
 const RECENT_ENTRIES_MAX: usize = 60;
-/// A message that is just this asks for a person: most channels have no button for it.
+/// Keywords that request a human agent when sent as a whole message. Most channels have no button for this.
 const HANDOFF_KEYWORDS: [&str; 12] = [
     "human",
     "agent",
@@ -42,7 +45,7 @@ const HANDOFF_KEYWORDS: [&str; 12] = [
     "상담원",
 ];
 
-/// What the conversation says its language is; English, if nothing.
+/// Returns the language code in the conversation's `language` attribute, or `en` if it is missing or invalid.
 pub(crate) fn language_of(attributes: &BTreeMap<String, Kept>) -> &str {
     match for_rules(attributes).0.get("language").copied() {
         Some(Kept::Text(code)) if is_code(code) => code,
@@ -50,7 +53,7 @@ pub(crate) fn language_of(attributes: &BTreeMap<String, Kept>) -> &str {
     }
 }
 
-/// The last entries, up to where the view is.
+/// Returns the most recent transcript entries up to `view.last_seq`, oldest first.
 pub(crate) async fn recent(
     core: &dyn CommandExecutor,
     tenant: TenantId,
@@ -70,7 +73,7 @@ pub(crate) async fn recent(
     Ok(all)
 }
 
-/// What the customer has said after an entry, and since anybody answered.
+/// Returns the customer's messages that follow both entry `read` and the last reply, oldest first.
 fn unanswered(entries: &[Entry], read: Seq) -> Vec<String> {
     let new = entries
         .iter()
@@ -82,15 +85,18 @@ fn unanswered(entries: &[Entry], read: Seq) -> Vec<String> {
     said
 }
 
-/// `None`: it begins, also when somebody else has had the conversation since.
+/// Returns the bot's saved state, or `None` if it has none or another agent has had the conversation since it was
+/// saved.
 fn resumed_state(view: &ConversationView, bot: AgentId, entries: &[Entry]) -> Option<BotState> {
     let saved = view.features.bot.as_ref()?;
     let by_another = |entry: &Entry| entry.seq > saved.read && entry.kind.new_owner().is_some_and(|agent| agent != bot);
     (saved.bot == bot && !entries.iter().any(by_another)).then(|| saved.clone())
 }
 
-/// Does what the conversation calls for. Returns the time after which to call it again even if nothing changes. An error is the
-/// cluster's, and the turn is retried.
+/// Performs the bot's next action in a conversation: accepting the offer, replying or finishing wrap-up.
+///
+/// Returns the delay after which to call it again even if nothing changes. An error is a cluster failure, and the
+/// caller retries the turn.
 pub(super) async fn serve(
     state: &AppState,
     tenant: TenantId,
@@ -178,7 +184,8 @@ pub(crate) fn requests_human(talk: &BotTurn) -> bool {
     talk.messages.iter().any(asks)
 }
 
-/// The inner error is the flow's.
+/// Runs one turn of the bot's flow and updates `progress`. The outer error is a cluster failure, and the inner error is
+/// a flow failure.
 async fn follow(
     state: &AppState,
     bot: &Bot,
@@ -209,7 +216,7 @@ async fn follow(
     let Some((version, flow)) = read else {
         return Ok(Err(format!("the flow `{name}` is gone")));
     };
-    // A closed queue may send newcomers to another one, which is open.
+    // A closed queue may redirect new conversations to another queue that is open.
     let open = people.prospect.open && people.prospect.queue.is_none_or(|queue| queue == bot.handoff_queue);
     let within = Duration::from_millis(bot.timeout_ms);
     let at = flow::run(state, &flow, (open, open && people.staffed), (at, within), talk).await?;
@@ -250,9 +257,10 @@ async fn propose(
     let changes = changed
         .map(|name| (name.clone(), talk.attributes.get(name).cloned()))
         .collect();
-    // Who writes again and again to a bot that is away must not put their hand-over off.
+    // A failed turn skips the check for new messages. Otherwise a customer who keeps writing would delay their own
+    // handoff.
     match take(failed.is_none().then_some(view.last_seq), changes, talk.moves).await {
-        // More was said meanwhile: all of it is answered together.
+        // New messages arrived in the meantime. The next turn answers all of them together.
         Err(EngineError::Rejected(Rejection::StaleVersion { .. })) => return Ok(()),
         Err(EngineError::Rejected(why)) => {
             let moves = given_up(talk.people, &format!("the bot's answer was refused: {why}"));
@@ -263,7 +271,7 @@ async fn propose(
     }
     metrics::bot_turn(outcome);
     if outcome == "failed" {
-        tracing::warn!(%tenant, %agent, %conversation, "a bot has failed and handed over; a note in the conversation says why");
+        tracing::warn!(%tenant, %agent, %conversation, "bot turn failed and was handed off; see the note in the conversation");
     }
     match talk.vote {
         Some((article, helped)) => knowledge_base::vote(state, tenant, &article, helped).await,

@@ -1,4 +1,4 @@
-//! A bot that is a program behind a URL: each turn is one signed POST, and its answer says what to do.
+//! Webhook bots. Each turn is a signed POST request, and the response lists the bot's actions.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -20,24 +20,24 @@ use super::talk::{BotTurn, message_text};
 use crate::knowledge_base;
 
 const RESPONSE_MAX_BYTES: usize = 96 << 10;
-/// Before the second try; twice as long each time.
+/// The delay before the first retry. It doubles with each further retry.
 const INITIAL_BACKOFF: Duration = Duration::from_millis(250);
 
 #[derive(Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 struct BotReply {
     say: Vec<String>,
-    /// To the last of those.
+    /// The reply options for the last message in `say`.
     choices: Vec<String>,
-    /// What the bot vouches for.
+    /// Attributes that the bot has verified, which are stored as trusted.
     set: BTreeMap<String, Value>,
-    /// What the customer says of themselves.
+    /// Attributes that the customer has provided, which are stored as untrusted.
     heard: BTreeMap<String, Value>,
     handoff: Option<HandoffTarget>,
     end: bool,
 }
 
-/// By their names.
+/// The names of the queue and agent that should receive a handoff.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct HandoffTarget {
@@ -45,7 +45,8 @@ struct HandoffTarget {
     agent: Option<String>,
 }
 
-/// The outer error is the cluster's, the inner one the bot's.
+/// Calls the bot's webhook and adds the actions in its response to `talk`. The outer error is a cluster failure, and
+/// the inner error is a bot failure.
 pub(super) async fn request_turn(
     state: &AppState,
     bot: &Bot,
@@ -105,13 +106,14 @@ pub(super) async fn request_turn(
 
 /// The reason that one call of a bot failed.
 enum BotCallError {
-    /// The connection timed out. This says less than any earlier failure.
+    /// The request timed out. The reason for an earlier failure is more informative, so it is not replaced.
     TimedOut,
     Transient(String),
     Permanent(String),
 }
 
-/// Retries until the bot's deadline, so that the bot can restart without the customer noticing.
+/// Calls the webhook and retries transient failures until the bot's timeout, so that customers do not notice a restart
+/// of the bot.
 async fn call(bot: &Bot, secret: Option<&Secret>, id: &str, body: &str) -> Result<BotReply, String> {
     let mut why = "it is too slow".to_owned();
     let backoff = ExponentialBuilder::new()

@@ -1,4 +1,4 @@
-//! Labels of a new conversation, before the rules see it: its language, what the customer wants, and how they feel.
+//! Labels a new conversation with its language, intent and sentiment before the routing rules run.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -26,7 +26,7 @@ use crate::bots::talk::attribute;
 pub(super) const ANGRY: &str = "angry";
 const OTHER: &str = "other";
 
-/// A label's name, what it is, and the values that it may have.
+/// A label's name, its description for the model, and its allowed values.
 pub(super) type LabelSpec<'a> = (&'a str, String, Vec<&'a str>);
 
 pub(super) fn sentiment() -> LabelSpec<'static> {
@@ -38,7 +38,10 @@ pub(super) fn sentiment() -> LabelSpec<'static> {
 }
 
 impl LlmClient<'_> {
-    /// The labels, and who gave them. Whatever a customer tells the model to say, it is one of the values or nothing.
+    /// Asks the model to classify `text`. Returns the labels by name, and a description of the model and assistant
+    /// version.
+    ///
+    /// Values that `wanted` does not list are dropped, so a prompt injection cannot produce arbitrary labels.
     pub(super) async fn labels<'w>(
         &self,
         customer: &CustomerId,
@@ -70,12 +73,13 @@ impl LlmClient<'_> {
                 schema,
             })
             .await?;
-        // Servers that know no schemas let their models write around it.
+        // A provider without schema support may return text around the JSON object.
         let object = said
             .text
             .trim_start_matches(|c| c != '{')
             .trim_end_matches(|c| c != '}');
-        let object: Value = serde_json::from_str(object).map_err(|_| llm_unavailable("it says no JSON"))?;
+        let object: Value =
+            serde_json::from_str(object).map_err(|_| llm_unavailable("the response is not valid JSON"))?;
         let given = wanted.iter().filter_map(|(name, _, values)| {
             Some((
                 *name,
@@ -88,7 +92,10 @@ impl LlmClient<'_> {
         ))
     }
 
-    /// A model is not paid for every message of a channel. The rules see each all the same, and must find the labels by which they took the first.
+    /// Adds labels to the attributes of `start`.
+    ///
+    /// A message that continues an open conversation reuses that conversation's labels. This saves a model call, and
+    /// the routing rules see the same labels as for the first message.
     pub(crate) async fn label(&self, start: &mut Start) -> Result<(), Problem> {
         match self.under_way(start).await? {
             Some(view) => {
@@ -117,7 +124,7 @@ impl LlmClient<'_> {
         }))
     }
 
-    /// Adds what is found in the first message. What staff or a token says stays.
+    /// Adds the labels detected in the first message. Attributes set by staff or by a token are not overwritten.
     async fn relabel(&self, start: &mut Start) {
         let has_room = start.attributes.len() + LABELS.len() <= ALL_ATTRIBUTES_MAX;
         let Some(text) = start
@@ -184,7 +191,7 @@ impl LlmClient<'_> {
         start.attributes.insert(LABELED.to_owned(), attribute(&record));
     }
 
-    /// After the rules.
+    /// Raises the priority that the routing rules assigned if the first message was labeled as angry.
     pub(crate) fn escalate_priority(&self, start: &mut Start, given: &mut Classification) {
         let is_angry =
             start.attributes.get(SENTIMENT) == Some(&attribute(ANGRY)) && start.attributes.contains_key(LABELED);
@@ -200,7 +207,7 @@ impl LlmClient<'_> {
     }
 }
 
-/// Labels new conversations with the tenant's language model.
+/// A [`Labeler`] that classifies new conversations with the tenant's language model.
 pub(crate) struct LlmLabeler;
 
 #[async_trait]

@@ -1,5 +1,7 @@
-//! What a model does unasked, by the tenant's feed: summaries, tags, and the sentiment of those who wait. How far it has come is in the log, so the next
-//! leader writes the summary that this one did not finish.
+//! Background language model tasks driven by the tenant's event feed: summaries, tags, and sentiment analysis for
+//! waiting customers.
+//!
+//! The feed position is stored in a replicated checkpoint, so a new leader completes any unfinished work.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -25,25 +27,26 @@ use super::{DailyUsage, LlmClient, Prompt, TEXT_MAX_BYTES, transcript};
 use crate::bots::talk::{attribute, message_text};
 use crate::bots::turn::recent;
 
-/// Beside `staff.summary`, which agents write.
+/// The attribute for the model's summary. Agents write their own summary in `staff.summary`.
 const SUMMARY: &str = "staff.model_summary";
-/// Which tags a model has given, and which model.
+/// The attribute that records which tags a model added, and the name of that model.
 const TAGGED: &str = "staff.model_tags";
-/// Below the transcript, which a small model would otherwise continue.
+/// The instruction that follows the transcript. Without it, a small model would continue the conversation.
 const REQUEST: &str = "\n\nSummarize the conversation above.";
 const PAGE_SIZE: usize = 500;
-/// Conversations of one tenant for which the model is asked at a time.
+/// The maximum number of conversations per tenant that are processed concurrently.
 const CONCURRENT_CONVERSATIONS_MAX: usize = 4;
-/// A model that cannot keep up leaves out what is older.
+/// The age after which an entry is skipped, so that a slow model can catch up.
 const AGE_MAX_MS: Millis = 10 * 60_000;
-/// How often the calls are submitted to an unavailable conversation actor. All later conversations wait meanwhile.
+/// The maximum number of submissions to an unavailable conversation actor. All later conversations wait in the
+/// meantime.
 const SUBMISSIONS_MAX: usize = 10;
 
 #[derive(Clone, Default)]
 struct PendingWork {
-    /// It was handed over, or has ended.
+    /// Whether the conversation was transferred or closed, and is therefore due for a summary and tags.
     review: bool,
-    /// Of the customer.
+    /// The customer's new messages, for sentiment analysis.
     messages: Vec<Entry>,
 }
 
@@ -59,7 +62,7 @@ impl Sink for AssistantSink {
     }
 
     fn depends_on(&self) -> &'static [&'static str] {
-        // Only the first assistant by name counts.
+        // Only the first assistant in name order is used.
         &[Assistant::KIND]
     }
 
@@ -96,7 +99,7 @@ impl AssistantSink {
                         .await;
                     has_asked = asked.contains(&true);
                 }
-                // Work that is switched on later does not apply to earlier events.
+                // A task that is enabled later does not apply to earlier events.
                 None => read = subscription.feed_end(),
             }
             if read == before {
@@ -116,7 +119,7 @@ impl AssistantSink {
         }
     }
 
-    /// Runs the model calls that are due in the conversation's actor. Returns whether the model may have been asked.
+    /// Runs the pending model calls in the conversation's actor. Returns whether the model may have been called.
     async fn attend(
         &self,
         helper: &LlmClient<'_>,
@@ -158,15 +161,17 @@ impl AssistantSink {
     }
 }
 
-/// Repeats one step for as long as the cluster says that it may work later, so that the model is not paid again for the steps before it. `None`: it
-/// will not work. The task ends when its node no longer leads.
+/// Retries `step` while it fails with a retryable error, and returns `None` after any other error.
+///
+/// Retrying a single step avoids paying again for earlier model calls. The task is stopped when the node loses
+/// leadership.
 async fn with_retries<T, F: Future<Output = Result<T, Problem>>>(step: impl Fn() -> F) -> Option<T> {
     loop {
         let problem = match step().await {
             Ok(done) => return Some(done),
             Err(problem) => problem,
         };
-        tracing::debug!(why = problem.detail, "a model's work on a conversation was not done");
+        tracing::debug!(why = problem.detail, "language model task failed");
         tokio::time::sleep(Duration::from_millis(problem.retry_after_ms?)).await;
     }
 }
@@ -176,7 +181,7 @@ impl LlmClient<'_> {
         self.settings.summaries || !self.settings.tags.is_empty()
     }
 
-    /// Returns the work that these entries call for, by conversation.
+    /// Returns the work that `entries` require, grouped by conversation.
     fn due(&self, entries: Vec<Entry>) -> BTreeMap<ConversationId, PendingWork> {
         let mut due: BTreeMap<ConversationId, PendingWork> = BTreeMap::new();
         for entry in entries {
@@ -203,7 +208,7 @@ impl LlmClient<'_> {
         due
     }
 
-    /// Whether the model may have been asked.
+    /// Runs the pending sentiment analysis, summary and tagging. Returns whether the model may have been called.
     async fn attend(&self, conversation: ConversationId, due: PendingWork) -> bool {
         let (core, tenant) = (self.core, self.tenant);
         let found = with_retries(|| async { Ok(core.query(tenant, query::Conversation(conversation)).await?) });
@@ -220,15 +225,16 @@ impl LlmClient<'_> {
         has_felt || due.review
     }
 
-    /// Whether it mattered how they feel.
+    /// Raises the conversation's priority if the customer's new messages are angry. Returns whether the model was
+    /// called.
     async fn analyze_sentiment(&self, view: &ConversationView, messages: &[Entry]) -> Result<bool, Problem> {
         let owner = view
             .agent
             .and_then(|agent| self.core.agent_settings(self.tenant, agent));
-        // With a person, a priority decides nothing.
+        // Priority has no effect once a human agent has the conversation.
         let matters = view.ended_at_ms.is_none()
             && (matches!(view.phase, Phase::Waiting | Phase::Offered) || owner.is_some_and(|owner| owner.is_bot()));
-        // The first was labelled when it came.
+        // The first message was labeled when the conversation started.
         let later: Vec<_> = messages
             .iter()
             .filter(|entry| entry.at_ms > view.started_at_ms)
@@ -282,7 +288,7 @@ impl LlmClient<'_> {
         Ok(())
     }
 
-    /// It adds tags, and takes none away.
+    /// Adds the configured tags that the model finds applicable. Existing tags are never removed.
     async fn tag(&self, view: &ConversationView, entries: &[Entry]) -> Result<(), Problem> {
         let mut wanted = Vec::new();
         for name in &self.settings.tags {
@@ -307,7 +313,7 @@ impl LlmClient<'_> {
         let names: Vec<_> = labels.into_keys().collect();
         if !names.is_empty() {
             let source = (TAGGED.to_owned(), attribute(&format!("{}: by {by}", names.join(", "))));
-            // Two commands, so that the tags are added even if there is no room for another attribute.
+            // Use two commands, so that the tags are added even if the attribute limit has been reached.
             self.record(view, vec![source], BTreeSet::new(), None).await;
             self.record(view, Vec::new(), names.into_iter().map(str::to_owned).collect(), None)
                 .await;

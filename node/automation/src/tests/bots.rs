@@ -1,4 +1,4 @@
-//! The presence of bots.
+//! Tests of bot presence.
 
 use routing::command::{Command, PresenceChange, Principal, Value};
 use routing::resources::{BOT_KIND, ResourceChange, ResourceContent, ResourceId};
@@ -37,7 +37,7 @@ async fn a_deleted_bot_is_signed_out_without_a_subscription() {
     settings.attributes.insert(BOT.to_owned(), Value::Bool(true));
     rig.run(OWN_TENANT, Command::PutAgent { agent: BERT, settings });
 
-    // Aiko is a person, so a bot resource with her name has no effect on her.
+    // Aiko is a human agent, so a bot resource with her name has no effect on her.
     for (agent, name, expected) in [(BERT, "bert", Presence::Offline), (AIKO, "aiko", Presence::Available)] {
         let presence = PresenceChange::Available;
         rig.run(OWN_TENANT, Command::SignIn { agent, presence });

@@ -1,6 +1,8 @@
-//! Surveys that are asked hours or days later. The node that leads a tenant's shard reads its feed that far behind, and has a campaign send a link
-//! for each conversation that ended. Its place in the feed is in the log, and each message has the number of its event as idempotency key: the next
-//! leader leaves nobody out, and asks nobody twice.
+//! Delayed surveys, which are sent hours or days after a conversation ends.
+//!
+//! The leader of the tenant's shard reads the event feed with that delay, and sends a survey link through a campaign
+//! for each conversation that ended. The feed position is stored in a replicated checkpoint, and each invitation uses
+//! its event's number as the idempotency key. A failover therefore neither skips nor repeats an invitation.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -38,11 +40,11 @@ const RETRY_AFTER: Duration = Duration::from_secs(2);
 const CHECKPOINT_INTERVAL_ITEMS: u64 = 1_000;
 /// The number of feed items or versions that are read at once.
 const PAGE_SIZE: usize = 100;
-/// How often an invitation is retried after an internal error or while its conversation's actor is unavailable. All later
-/// invitations wait meanwhile.
+/// The maximum number of retries after an internal error or while the conversation's actor is unavailable. All later
+/// invitations wait in the meantime.
 const RETRIES_MAX: u32 = 10;
 
-/// The sink for surveys that are sent after a delay. Each invitation is sent by the actor of the conversation that it asks about.
+/// The sink for surveys that are sent after a delay. Each invitation is sent by the actor of the surveyed conversation.
 pub(crate) struct DelayedSurveys {
     pub state: AppState,
 }
@@ -141,7 +143,7 @@ async fn invite_when_due(
             return true;
         };
         if problem.status != 429 {
-            tracing::warn!(%tenant, survey = sender.name, why = problem.detail, "a survey is not sent now");
+            tracing::warn!(%tenant, survey = sender.name, why = problem.detail, "failed to send a survey invitation, will retry");
         }
         delay = next;
     }
@@ -153,7 +155,7 @@ fn retry_delay(problem: &Problem, retries: &mut u32) -> Option<Duration> {
     let asked = problem.retry_after_ms.map_or(RETRY_AFTER, Duration::from_millis);
     match problem.status {
         429 if problem.code == "outside_hours" => Some(asked),
-        // The campaign's pace, or busy agents.
+        // The campaign is rate limited, or its agents are unavailable.
         429 => Some(asked.min(RETRY_AFTER)),
         // An internal error may be specific to this invitation, which must not hold up every later customer.
         500 => {
@@ -165,7 +167,9 @@ fn retry_delay(problem: &Problem, retries: &mut u32) -> Option<Duration> {
     }
 }
 
-/// Whose conversation ended before, while it was asked in the chat, is not written to.
+/// Returns the time since which the survey has been configured as delayed, or `Millis::MAX` if it is not delayed.
+///
+/// Conversations that ended earlier were surveyed in the chat, so they get no invitation.
 async fn sent_later_since(state: &AppState, tenant: TenantId, name: &str) -> Result<Millis, Problem> {
     let (mut since_ms, mut after) = (None, 0);
     loop {
@@ -187,7 +191,8 @@ async fn sent_later_since(state: &AppState, tenant: TenantId, name: &str) -> Res
     }
 }
 
-/// Returns the link, and the customer's name and text fields. Values become attributes of the conversation, so unused ones are left out.
+/// Returns the template values for an invitation: the link, and the customer's name and text fields. Unused values are
+/// omitted, because all values become conversation attributes.
 fn template_values(campaign: &Campaign, customer: &Value, link: String) -> BTreeMap<String, String> {
     let sources = campaign.subject.iter().chain([&campaign.text]);
     let templates: Vec<Template<'_>> = sources.filter_map(|source| Template::parse(source).ok()).collect();
@@ -213,7 +218,7 @@ struct InvitationSender {
 }
 
 impl InvitationSender {
-    /// Returns `None` if the survey is gone or is asked in the chat.
+    /// Loads the survey and its campaign. Returns `None` if the survey does not exist or is not delayed.
     async fn load(state: &AppState, tenant: TenantId, name: &str) -> Result<Option<Self>, Problem> {
         let survey: Option<Survey> = state.resource(tenant, name).await?;
         let Some((later, survey)) = survey.and_then(|survey| Some((survey.delayed.clone()?, survey))) else {
@@ -244,7 +249,8 @@ impl InvitationSender {
         }
     }
 
-    /// `None`: this customer is not asked, or cannot be reached.
+    /// Returns the invitation's recipient, or `None` if the conversation is not eligible or the customer cannot be
+    /// reached.
     async fn recipient(
         &self,
         conversation: ConversationId,
@@ -254,7 +260,7 @@ impl InvitationSender {
         let Some(view) = state.query(tenant, query::Conversation(conversation)).await? else {
             return Ok(None);
         };
-        // What was opened again has another end to come.
+        // A reopened conversation is surveyed after its next close instead.
         let is_over = matches!(view.phase, Phase::WrapUp | Phase::Closed) && view.ended_at_ms <= Some(ended_at_ms);
         let is_a_reply = view.attributes.contains_key(SURVEY_INVITATION);
         if !is_over || is_a_reply || view.answered_at_ms.is_none() || !self.survey.is_for(view.queue) {

@@ -1,5 +1,7 @@
-//! A ticket lets whoever has it answer one survey about one conversation. It is short enough for a text message, and signed with the key of the
-//! conversation: so every node makes the same, and it is worth nothing once that is forgotten.
+//! Survey tokens, which let their holder answer one survey about one conversation.
+//!
+//! A token is short enough for an SMS. It is signed with the conversation's key, so every node produces the same token,
+//! and erasing the conversation invalidates it.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -12,20 +14,24 @@ use subtle::ConstantTimeEq;
 
 const SIGNATURE_BYTES: usize = 16;
 
-/// What it is for.
+/// The claims of a survey token.
 pub(crate) struct SurveyToken {
     pub tenant: TenantId,
     pub conversation: ConversationId,
     pub survey: String,
 }
 
-/// Of a ticket that is made up, too old, or whose survey or conversation is gone.
+/// Returns the error for a token that is forged or expired, or whose survey or conversation no longer exists.
 pub(crate) fn unknown() -> Problem {
-    Problem::not_found("unknown_survey", "this survey is over, or its link is not whole")
+    Problem::not_found(
+        "unknown_survey",
+        "this survey has expired, or the link is invalid or incomplete",
+    )
 }
 
 impl SurveyToken {
-    /// In Base64 for URLs: signature, tenant, conversation, name.
+    /// Encodes the token as URL-safe Base64 of a truncated HMAC-SHA256 signature, the tenant ID, the conversation ID
+    /// and the survey name.
     pub(crate) async fn signed(&self, state: &AppState) -> Result<String, Problem> {
         let Some(key) = state
             .query(self.tenant, query::ConversationKey(self.conversation))
@@ -40,7 +46,7 @@ impl SurveyToken {
         Ok(URL_SAFE_NO_PAD.encode([&signature[..SIGNATURE_BYTES], &said].concat()))
     }
 
-    /// What [`Self::signed`] has made.
+    /// Parses a token produced by [`Self::signed`] and verifies its signature.
     pub(crate) async fn verified(state: &AppState, text: &str) -> Result<Self, Problem> {
         let is_known = |ticket: &Self| state.backend.metadata().tenants.contains_key(&ticket.tenant);
         let ticket = Self::claimed(text).filter(is_known).ok_or_else(unknown)?;

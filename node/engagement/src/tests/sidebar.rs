@@ -1,4 +1,4 @@
-//! People who take part by channels, other systems that know the customer, and messages to those who have not written first.
+//! Tests of external participants, integrations, campaigns, SMS segment counts and emailed transcripts.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use testing::{OWN_TENANT, QUEUE, agent, customer, supervisor};
 
 #[tokio::test]
-async fn a_driver_takes_part_by_a_channel() {
+async fn external_participant_joins_and_replies_through_a_channel() {
     let rig = crate::tests::rig().await;
     rig.with_pigeons().await;
     let (id, _) = rig.assigned_conversation().await;
@@ -30,7 +30,7 @@ async fn a_driver_takes_part_by_a_channel() {
     assert_eq!(
         shown.get("external_participants"),
         None,
-        "their numbers are not hers to know"
+        "customers must not see the addresses of external participants"
     );
 
     for token in [agent("aiko"), customer("ann")] {
@@ -68,7 +68,7 @@ async fn shop() -> (String, Seen) {
 }
 
 #[tokio::test]
-async fn a_shop_shows_orders_and_takes_notes() {
+async fn integration_returns_cards_and_accepts_notes() {
     let rig = crate::tests::rig().await;
     let (address, seen) = shop().await;
     let system = |address: &str| {
@@ -106,7 +106,7 @@ async fn a_shop_shows_orders_and_takes_notes() {
     let shown = rig.get(&format!("{path}?name=shop"), &agent("aiko")).await.ok();
     assert_eq!(
         shown["unconfirmed"], true,
-        "her number is known, and the address is her word"
+        "the phone number is verified, but the email address is not"
     );
     let away = rig.get(&format!("{path}?name=away"), &agent("aiko")).await;
     assert_eq!(away.problem(), (502, "integration_unavailable"));
@@ -128,7 +128,7 @@ async fn a_shop_shows_orders_and_takes_notes() {
 }
 
 #[tokio::test]
-async fn nobody_is_written_to_who_does_not_want_it() {
+async fn campaign_requires_consent_and_honors_opt_out() {
     let rig = crate::tests::rig().await;
     rig.with_pigeons().await;
     rig.resource("customer_field", "offers", json!({"type": "bool"}))
@@ -163,13 +163,13 @@ async fn nobody_is_written_to_who_does_not_want_it() {
     assert_eq!(
         (&shown["phase"], &shown["last_seq"]),
         (&json!("closed"), &json!(2)),
-        "no agent has to read it"
+        "an opt-out reply must not reopen the conversation"
     );
     assert_eq!(send(hana).await.problem(), (409, "no_consent"));
 }
 
 #[tokio::test]
-async fn a_text_message_is_counted_before_it_is_sent() {
+async fn sms_segments_are_counted() {
     let rig = crate::tests::rig().await;
     for (text, parts, room) in [
         ("x".repeat(160), 1, 0),
@@ -185,7 +185,7 @@ async fn a_text_message_is_counted_before_it_is_sent() {
 }
 
 #[tokio::test]
-async fn a_conversation_is_mailed_to_its_customer() {
+async fn transcript_is_emailed_without_internal_notes() {
     let rig = crate::tests::rig().await;
     let (id, _) = rig.assigned_conversation().await;
     let path = format!("/v1/conversations/{id}");
@@ -197,7 +197,11 @@ async fn a_conversation_is_mailed_to_its_customer() {
     let mail = json!({"channel": "web_chat", "email": {"address": "support@shop.example", "name": "The shop", "smtp": "smtp://127.0.0.1:9"}});
     rig.resource("channel", "mail", mail).await.ok();
     let sent = rig.post(&transcript, &agent("aiko"), json!({})).await;
-    assert_eq!(sent.problem(), (422, "invalid_value"), "nobody knows where to");
+    assert_eq!(
+        sent.problem(),
+        (422, "invalid_value"),
+        "the customer has no known email address"
+    );
     let to = json!({"address": "ann@example.org"});
     let sent = rig.post(&transcript, &agent("aiko"), to).await.ok();
     let mailed = sent["conversation"].as_str().unwrap();

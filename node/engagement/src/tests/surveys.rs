@@ -1,4 +1,4 @@
-//! Surveys and orders, and what reports make of them.
+//! Tests of surveys, orders and the feedback report.
 
 use std::sync::atomic::Ordering;
 
@@ -8,7 +8,8 @@ use testing::{AIKO, OWN_TENANT, QUEUE, TestNode, agent, customer, supervisor};
 
 const DAY_MS: u64 = 86_400_000;
 
-/// Ann's conversation, which aiko has answered and closed so long ago; and where its survey is answered.
+/// Creates a conversation that an agent answered and closed `ago_ms` ago. Returns the node, the conversation's ID and
+/// the survey's path.
 async fn served(ago_ms: u64) -> (TestNode, String, String) {
     let rig = crate::tests::rig().await;
     rig.node.began_ms.store(now_ms() - ago_ms, Ordering::Relaxed);
@@ -40,7 +41,7 @@ fn order(id: &str, total: f64) -> Value {
 }
 
 #[tokio::test]
-async fn the_last_answers_count_and_are_forgotten_with_their_conversation() {
+async fn latest_survey_response_counts_and_is_erased_with_its_conversation() {
     let (rig, id, survey) = served(0).await;
     let rating = json!({"rating": 4, "comment": "kind"});
     rig.post(&format!("/v1/conversations/{id}/rating"), &customer("ann"), rating)
@@ -67,7 +68,7 @@ async fn the_last_answers_count_and_are_forgotten_with_their_conversation() {
 }
 
 #[tokio::test]
-async fn wrong_answers_and_tickets_are_refused() {
+async fn invalid_answers_and_forged_tokens_are_rejected() {
     let (rig, _, survey) = served(0).await;
     for answers in [
         json!({}),
@@ -87,7 +88,7 @@ async fn wrong_answers_and_tickets_are_refused() {
 }
 
 #[tokio::test]
-async fn an_order_counts_once_for_who_was_served() {
+async fn order_counts_once_and_only_after_a_conversation() {
     let (rig, id, _) = served(0).await;
     for (who, order, counts_for) in [
         ("ann", order("A1", 99.0), json!(id)),
@@ -110,7 +111,7 @@ async fn an_order_counts_once_for_who_was_served() {
 }
 
 #[tokio::test]
-async fn orders_count_for_a_week_and_answers_for_a_month() {
+async fn orders_are_attributed_for_7_days_and_surveys_stay_open_for_30() {
     for (days, counts, status) in [(6, true, 200), (8, false, 200), (31, false, 404)] {
         let (rig, _, survey) = served(days * DAY_MS).await;
         let counted = rig.post("/v1/me/orders", &customer("ann"), order("A1", 1.0)).await.ok();

@@ -1,4 +1,4 @@
-//! Files: whole or in parts, for those who see their conversation.
+//! Tests of single-request and resumable uploads, downloads and access control.
 
 use axum::body::Body;
 use axum::http::Request;
@@ -20,7 +20,7 @@ async fn rig() -> (TestNode, String) {
 }
 
 #[tokio::test]
-async fn a_file_is_said_in_its_conversation_and_had_by_those_who_see_that() {
+async fn uploaded_file_is_posted_and_visible_only_to_readers_of_the_conversation() {
     let (rig, chat) = rig().await;
     let sent = send(
         &rig,
@@ -79,7 +79,7 @@ async fn a_file_is_said_in_its_conversation_and_had_by_those_who_see_that() {
 }
 
 #[tokio::test]
-async fn an_upload_goes_on_where_it_was_broken_off() {
+async fn interrupted_upload_resumes_at_its_offset() {
     let (rig, chat) = rig().await;
     let whole: Vec<u8> = (0..200_000_u32).map(|n| (n * 7 / 3) as u8 | 0x80).collect();
     let (tus, length) = (("tus-resumable", "1.0.0"), whole.len().to_string());
@@ -110,11 +110,15 @@ async fn an_upload_goes_on_where_it_was_broken_off() {
         &whole[..100_000],
     )
     .await;
-    assert_eq!(some.headers()["upload-offset"], "65536", "whole parts are kept");
+    assert_eq!(
+        some.headers()["upload-offset"],
+        "65536",
+        "only complete parts are stored"
+    );
     assert_eq!(
         rig.get(&file, &agent("aiko")).await.problem(),
         (404, "unknown_file"),
-        "it is not whole"
+        "an unfinished upload cannot be downloaded"
     );
     let wrong = send(
         &rig,
@@ -135,7 +139,7 @@ async fn an_upload_goes_on_where_it_was_broken_off() {
         b"x",
     )
     .await;
-    assert_eq!(theirs.status(), 404, "it is aiko's");
+    assert_eq!(theirs.status(), 404, "only the uploader can resume an upload");
     let rest = send(
         &rig,
         "PATCH",
@@ -149,7 +153,7 @@ async fn an_upload_goes_on_where_it_was_broken_off() {
         (rest.status().as_u16(), &rest.headers()["upload-offset"]),
         (204, &length.parse().unwrap())
     );
-    assert_eq!(at().await, length, "also when the last answer was lost");
+    assert_eq!(at().await, length, "a finished upload still reports its offset");
     let got = send(&rig, "GET", &file, &customer("ann"), &[], b"").await;
     assert_eq!(
         got.headers()["content-disposition"],
@@ -159,7 +163,7 @@ async fn an_upload_goes_on_where_it_was_broken_off() {
 }
 
 #[tokio::test]
-async fn what_is_too_large_or_ends_early_is_refused() {
+async fn oversized_empty_and_unsized_uploads_are_rejected() {
     let (rig, chat) = rig().await;
     let path = format!("{chat}/files");
     let large = send(
@@ -185,7 +189,7 @@ async fn what_is_too_large_or_ends_early_is_refused() {
     assert_eq!(
         send(&rig, "POST", &path, &customer("ann"), &[], b"").await.status(),
         422,
-        "an empty one"
+        "an empty file is rejected"
     );
     let entries = rig.get(&format!("{chat}/entries"), &customer("ann")).await.ok();
     assert!(

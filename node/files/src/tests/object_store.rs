@@ -1,4 +1,4 @@
-//! Files that are scanned, and kept in a store. Both are stand-ins here; the tests of the binary have the real ones.
+//! Tests of virus scanning and object storage against fakes. The binary's integration tests use the real services.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -24,7 +24,7 @@ use crate::FileService;
 use crate::orphans::OrphanedUploads;
 use testing::uploads::{PNG, send};
 
-/// Objects by path, as long as it is not away.
+/// A fake object store that holds objects by path. It responds with 503 while `is_away` is set.
 #[derive(Default)]
 struct Store {
     objects: Mutex<BTreeMap<String, Bytes>>,
@@ -69,7 +69,7 @@ async fn store() -> (Arc<Store>, FileSettings) {
     (store, files)
 }
 
-/// Finds worms.
+/// Starts a fake clamd that reports any file containing `worm` as infected. Returns its address.
 async fn clamd() -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let at = listener.local_addr().unwrap().to_string();
@@ -104,7 +104,7 @@ async fn rig(files: &FileSettings) -> (TestNode, String) {
     (rig, format!("/v1/conversations/{id}/files"))
 }
 
-/// A file of ann's, and where it is then.
+/// Uploads `content` as the customer Ann, and returns the file's path.
 async fn sent(rig: &TestNode, path: &str, content: &[u8]) -> String {
     let sent = send(rig, "POST", path, &customer("ann"), &[], content).await;
     assert_eq!(sent.status(), 201);
@@ -112,14 +112,14 @@ async fn sent(rig: &TestNode, path: &str, content: &[u8]) -> String {
 }
 
 #[tokio::test]
-async fn a_file_in_the_store_is_had_as_any_other() {
+async fn object_store_serves_encrypted_files_and_tolerates_an_outage() {
     let (store, files) = store().await;
     let (rig, path) = rig(&files).await;
     let whole: Vec<u8> = (0..200_000_u32).map(|n| (n * 7 / 3) as u8 | 0x80).collect();
     let file = sent(&rig, &path, &whole).await;
     let object = format!("/files/ours/{OWN_TENANT}/{}", file.rsplit('/').next().unwrap());
     let sealed = store.objects.lock()[&object].clone();
-    assert_eq!(sealed.len(), whole.len() + 4 * TAG_BYTES, "four parts, each sealed");
+    assert_eq!(sealed.len(), whole.len() + 4 * TAG_BYTES, "four parts, each encrypted");
     assert!(!sealed.windows(16).any(|some| some == &whole[..16]));
 
     let got = send(&rig, "GET", &file, &agent("aiko"), &[], b"").await;
@@ -140,7 +140,7 @@ async fn a_file_in_the_store_is_had_as_any_other() {
     assert_eq!(removed.status(), 503);
     let meanwhile = sent(&rig, &path, PNG).await;
     let got = send(&rig, "GET", &meanwhile, &agent("aiko"), &[], b"").await;
-    assert_eq!(bytes(got).await, PNG, "the cluster keeps it");
+    assert_eq!(bytes(got).await, PNG, "the file stays in the cluster during an outage");
 
     store.is_away.store(false, Ordering::Relaxed);
     let got = send(&rig, "GET", &file, &agent("aiko"), &[], b"").await;
@@ -152,7 +152,7 @@ async fn a_file_in_the_store_is_had_as_any_other() {
 }
 
 #[tokio::test]
-async fn what_the_scanner_finds_comes_to_nobody() {
+async fn infected_file_is_rejected_and_deleted() {
     let (store, files) = store().await;
     let clamd = Some(clamd().await);
     let (rig, path) = rig(&FileSettings { clamd, ..files }).await;
@@ -163,7 +163,7 @@ async fn what_the_scanner_finds_comes_to_nobody() {
     assert!(told.contains("file_infected") && told.contains("Test.Worm"), "{told}");
     assert_eq!(store.objects.lock().len(), 1);
 
-    // In parts, it is gone as well.
+    // An infected resumable upload is also deleted.
     let (tus, length) = (("tus-resumable", "1.0.0"), ("upload-length", "4"));
     let begun = send(&rig, "POST", &path, &customer("ann"), &[tus, length], b"").await;
     let file = begun.headers()["location"].to_str().unwrap().to_owned();
@@ -175,7 +175,7 @@ async fn what_the_scanner_finds_comes_to_nobody() {
 }
 
 #[tokio::test]
-async fn without_its_scanner_a_node_takes_files_only_if_it_is_told_to() {
+async fn unscanned_file_is_accepted_only_with_fail_open() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let nobody = listener.local_addr().unwrap().to_string();
     drop(listener);
@@ -197,7 +197,7 @@ async fn without_its_scanner_a_node_takes_files_only_if_it_is_told_to() {
 }
 
 #[tokio::test]
-async fn nothing_is_left_in_the_store_of_an_upload_that_nobody_finished() {
+async fn sweep_deletes_the_object_of_an_abandoned_upload() {
     let (store, settings) = store().await;
     let (rig, path) = rig(&settings).await;
     let files = FileService::new(&settings).unwrap();

@@ -1,4 +1,4 @@
-//! Webhooks: set as resources, whose secrets never come out, and sent again when asked.
+//! Tests of webhook configuration, secrets, delivery status and replay.
 
 use policy::resources::{Webhook, id_of};
 use routing::command::Command;
@@ -8,7 +8,7 @@ use testing::{OWN_TENANT, agent};
 const SECRET: &str = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw";
 
 #[tokio::test]
-async fn a_secret_goes_in_and_never_comes_out() {
+async fn secret_is_write_only() {
     let rig = crate::tests::rig().await;
     let resources = format!("/v1/admin/tenants/{OWN_TENANT}/resources");
     let hook = |secrets: &[&str], url: &str| json!({ "url": url, "secrets": secrets });
@@ -51,7 +51,7 @@ async fn a_secret_goes_in_and_never_comes_out() {
 }
 
 #[tokio::test]
-async fn what_was_parked_and_what_came_after_is_sent_again() {
+async fn replay_requeues_dead_letters_and_rewinds_to_a_cursor() {
     let rig = crate::tests::rig().await;
     let path = |rest: &str| format!("/v1/admin/tenants/{OWN_TENANT}/{rest}");
     rig.admin("PUT", &path("resources/secret/crm"), Some(json!({ "value": SECRET })))
@@ -92,7 +92,11 @@ async fn what_was_parked_and_what_came_after_is_sent_again() {
             .clone()
     };
     let all = deliveries().await;
-    assert_eq!(all.as_array().unwrap().len(), 1, "only what it wants: {all}");
+    assert_eq!(
+        all.as_array().unwrap().len(),
+        1,
+        "only subscribed events are listed: {all}"
+    );
     assert_eq!(
         (&all[0]["state"], &all[0]["answer"]),
         (&json!("dead_lettered"), &json!("500"))

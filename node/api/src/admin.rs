@@ -1,4 +1,5 @@
-//! Administration, on a listener of its own, by API key: the cluster, and what tenants are set to.
+//! The admin API, which manages the cluster and the configuration of tenants. It has its own listener and requires an
+//! API key.
 
 pub mod agents;
 pub mod audit;
@@ -35,7 +36,7 @@ use utoipa_axum::routes;
 
 use crate::health::NodeControl;
 
-/// The routes of administration.
+/// Returns all routes under `/v1/admin` that this crate defines.
 pub fn routes() -> OpenApiRouter<AppState> {
     let routes = OpenApiRouter::new()
         .merge(cluster::routes())
@@ -64,19 +65,25 @@ pub fn routes() -> OpenApiRouter<AppState> {
     routes
 }
 
-/// Nothing to say.
+/// A request to drain a node. It has no fields.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct DrainBody {}
 
-/// A drain that has begun.
+/// The confirmation that a node has started to drain.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct DrainResponse {
-    /// `true`.
+    /// Whether the node is draining. Always `true`.
     pub draining: bool,
 }
 
-/// Drains this node: not ready any more, leaderships handed over, clients told to go elsewhere. Returns at once.
+/// Drains the node that receives the request.
+///
+/// The node starts to fail its readiness check, transfers leadership of its shards and tells clients to reconnect to
+/// other nodes. The response does not wait for the drain to finish.
+///
+/// # Errors
+/// Returns `unauthenticated` or `api_key_invalid` if the API key is missing or invalid.
 #[utoipa::path(
     post, path = "/v1/admin/node/drain", tag = "cluster", request_body = DrainBody,
     responses((status = 202, body = DrainResponse))
@@ -90,16 +97,21 @@ pub async fn drain(
     Ok((StatusCode::ACCEPTED, axum::Json(DrainResponse { draining: true })))
 }
 
-/// How the configuration is read again.
+/// The options for reloading a node's configuration.
 #[derive(Debug, Default, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct ReloadRequest {
-    /// Only shows what has changed.
+    /// Whether to only report the changes, without applying them.
     pub dry_run: bool,
 }
 
-/// Reads this node's configuration again, as SIGHUP does, and shows what has changed. Refused (`invalid_configuration`) when anything is
-/// wrong with it: the node goes on as it was.
+/// Reloads the configuration of the node that receives the request.
+///
+/// This is equivalent to sending `SIGHUP`. The response lists the settings that changed.
+///
+/// # Errors
+/// Returns `invalid_configuration` if the new configuration is invalid. The node then continues with its current
+/// configuration.
 #[utoipa::path(
     post, path = "/v1/admin/node/reload", tag = "cluster", request_body = ReloadRequest,
     responses((status = 200, body = ReloadBody))
@@ -115,7 +127,7 @@ pub async fn reload(
     }
 }
 
-/// A name that must be there.
+/// Returns a `missing_field` error if `name` is empty.
 fn require_name(name: &str) -> Result<(), Problem> {
     if name.is_empty() {
         return Err(Problem::invalid("missing_field", "/name", "missing field `name`"));

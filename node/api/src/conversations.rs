@@ -1,4 +1,4 @@
-//! Starting, listing and reading conversations, and why they are where they are.
+//! Routes that start, list and retrieve conversations, and explain how they were routed.
 
 use axum::extract::State;
 use axum::http::{StatusCode, header};
@@ -31,7 +31,7 @@ use utoipa_axum::routes;
 use crate::model::explanation::ExplanationResponse;
 use crate::tags;
 
-/// The routes of this file.
+/// Returns the routes that start, list and retrieve conversations.
 pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new()
         .routes(routes!(start, list))
@@ -40,69 +40,81 @@ pub fn routes() -> OpenApiRouter<AppState> {
         .routes(routes!(why))
 }
 
-/// A new conversation.
+/// The parameters for starting a conversation.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct StartBody {
-    /// By which channel; `web_chat` unless given.
+    /// The channel of the conversation. Defaults to `web_chat`.
     #[schema(example = "web_chat")]
     pub channel: Option<String>,
-    /// For staff, and needed from them: on whose behalf.
+    /// The ID of the customer. Required when staff start the conversation. Customers can omit it.
     #[schema(min_length = 1, max_length = 128)]
     pub customer: Option<String>,
-    /// What the rules look at, and agents see.
+    /// Custom attributes, which routing rules can evaluate and agents can see.
     #[serde(default, deserialize_with = "without_nulls")]
     #[schema(value_type = std::collections::BTreeMap<String, AttributeOrNull>)]
     pub attributes: Attributes,
-    /// For staff: tags that it has from the start, also for the rules.
+    /// The conversation's initial tags, which routing rules can evaluate. Staff only.
     #[serde(default)]
     #[schema(max_items = 64)]
     pub tags: Vec<String>,
-    /// The first message, of whoever starts it: what staff begins with is shown as theirs.
+    /// The first message. It is attributed to the caller, whether that is the customer or a staff member.
     pub message: Option<Text>,
-    /// For staff: where messages are sent. Only needed if the channel and the customer do not determine it.
+    /// The destination of outbound messages. Required only if the channel and customer do not determine it. Staff only.
     pub to: Option<Destination>,
-    /// Skills needed, beside those of the rule that matches.
+    /// The skills that an agent must have, in addition to those of the matching routing rule.
     #[serde(default)]
     #[schema(max_items = 16)]
     pub required: Vec<Requirement>,
-    /// Skills wished, beside those of the rule that matches.
+    /// The skills that an agent should preferably have, in addition to those of the matching routing rule.
     #[serde(default)]
     #[schema(max_items = 16)]
     pub preferred: Vec<Requirement>,
-    /// For staff: instead of that of the rule; 0–9, 9 first.
+    /// The priority, from 0 (lowest) to 9 (highest). It overrides the routing rule's priority. Staff only.
     #[schema(maximum = 9)]
     pub priority: Option<u8>,
-    /// For staff: instead of those of the rule; the first that admits it takes it.
+    /// The queues to try in order, instead of the routing rule's queues. The conversation enters the first one that
+    /// admits it. Staff only.
     #[serde(default)]
     pub queues: Vec<QueueId>,
-    /// Begins to wait later.
+    /// When the conversation should enter its queue. If omitted, it enters immediately.
     pub schedule: Option<ScheduledFor>,
-    /// Where the customer can be called back; who waits for a call need not stay connected.
+    /// The phone number or address at which the customer can be called back. A customer who waits for a callback does
+    /// not need to stay connected.
     #[schema(min_length = 1, max_length = 512)]
     pub callback: Option<String>,
 }
 
-/// A conversation that has begun.
+/// The result of starting a conversation.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct StartConversationResponse {
-    /// The acknowledgement; `receipt.conversation` is the id.
+    /// The acknowledgment of the request. Its `conversation` field contains the conversation's ID.
     pub receipt: ReceiptBody,
-    /// The conversation, when it could be read and the caller may see it.
+    /// The conversation. `null` if it could not be read or is not visible to the caller.
     pub conversation: Option<Conversation>,
 }
 
-/// Starts a conversation. The tenant's rules say where it waits. A repeat with the same key gives the first one. A customer who has as
-/// many open on the channel as the tenant allows (one, unless set) goes on with the newest: it gets the message.
+/// Starts a conversation.
 ///
-/// If staff start it on a channel other than `web_chat`, its messages are sent through a channel account (see `to`). A request without a
-/// route is refused with 422 `no_channel_account`, `ambiguous_channel_account`, `no_address`, `ambiguous_address` or `invalid_address`, or
-/// with 409 `channel_paused` or `address_in_use`.
+/// The tenant's routing rules select the queue. A retry with the same `Idempotency-Key` returns the original
+/// conversation. If the customer has reached the tenant's limit of open conversations on the channel (one by default),
+/// no conversation is created and the message is added to their newest one.
+///
+/// If staff start a conversation on a channel other than `web_chat`, its messages are sent through a channel account.
+/// See the `to` field.
+///
+/// # Errors
+/// Returns `no_queue` if the rules select no queue, and `queue_full` or `queue_closed` if no queue admits the
+/// conversation. Returns `forbidden` if a customer sets a staff-only field, `missing_field` if staff omit `customer`,
+/// and `unknown_tag` if a tag is not defined.
+///
+/// If outbound messages cannot be addressed, returns `no_channel_account`, `ambiguous_channel_account`, `no_address`,
+/// `ambiguous_address` or `invalid_address` with status 422, or `channel_paused` or `address_in_use` with status 409.
 #[utoipa::path(
     post, path = "/v1/conversations", tag = "conversations", request_body = StartBody,
     responses(
         (status = 201, body = StartConversationResponse, headers(("Location" = String))),
-        (status = 200, description = "Nothing began: the customer goes on with the one that is open.", body = StartConversationResponse,
+        (status = 200, description = "No conversation was created. The customer's open conversation continues.", body = StartConversationResponse,
             headers(("Location" = String)))
     )
 )]
@@ -181,10 +193,16 @@ fn on_behalf_of(identity: &Identity, given: Option<String>) -> Result<CustomerId
     match (identity.customer(), given) {
         (Some(own), None) => Ok(own.clone()),
         (Some(own), Some(given)) if own.0 == given => Ok(own.clone()),
-        (Some(_), Some(_)) => Err(Problem::forbidden("a customer starts only their own conversations").at("/customer")),
-        (None, None) => Err(Problem::invalid("missing_field", "/customer", "on whose behalf?")),
+        (Some(_), Some(_)) => {
+            Err(Problem::forbidden("customers can start only their own conversations").at("/customer"))
+        }
+        (None, None) => Err(Problem::invalid(
+            "missing_field",
+            "/customer",
+            "`customer` is required when staff start a conversation",
+        )),
         (None, Some(given)) if given.is_empty() || given.len() > CUSTOMER_MAX_BYTES => {
-            let detail = format!("a customer's name has 1 to {CUSTOMER_MAX_BYTES} bytes");
+            let detail = format!("a customer ID must be 1 to {CUSTOMER_MAX_BYTES} bytes long");
             Err(Problem::invalid("invalid", "/customer", detail))
         }
         (None, Some(given)) => Ok(CustomerId(given)),
@@ -193,23 +211,29 @@ fn on_behalf_of(identity: &Identity, given: Option<String>) -> Result<CustomerId
 
 fn reject_staff_only_field(given: bool, pointer: &str) -> Result<(), Problem> {
     match given {
-        true => Err(Problem::forbidden("this is for staff to say").at(pointer)),
+        true => Err(Problem::forbidden("only staff can set this field").at(pointer)),
         false => Ok(()),
     }
 }
 
-/// What a customer would begin with.
+/// The properties of the conversation that a customer intends to start.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 pub struct AvailabilityParams {
-    /// By which channel; `web_chat` unless given.
+    /// The channel of the conversation. Defaults to `web_chat`.
     pub channel: Option<String>,
-    /// What the rules look at, as a JSON object: `{"language": "ja"}`.
+    /// The attributes for routing rules to evaluate, as a JSON object such as `{"language": "ja"}`.
     pub attributes: Option<String>,
 }
 
-/// Whether anybody is there for the caller, before a conversation begins.
+/// Checks agent availability before a customer starts a conversation.
+///
+/// The response says whether the queue is open and staffed, and estimates the wait.
+///
+/// # Errors
+/// Returns `forbidden` if the caller is not a customer, `bad_parameter` if `attributes` is not a valid JSON object, and
+/// `no_queue` if the routing rules select no queue.
 #[utoipa::path(
     get, path = "/v1/availability", tag = "conversations", params(AvailabilityParams),
     responses((status = 200, body = Availability))
@@ -220,34 +244,39 @@ pub async fn availability(
     QueryParams(intent): QueryParams<AvailabilityParams>,
 ) -> Reply<Availability> {
     let attributes: Attributes = match &intent.attributes {
-        Some(given) => serde_json::from_str(given)
-            .map_err(|why| Problem::bad_request("bad_parameter", format!("attributes: a JSON object, {why}")))?,
+        Some(given) => serde_json::from_str(given).map_err(|why| {
+            Problem::bad_request("bad_parameter", format!("`attributes` must be a JSON object: {why}"))
+        })?,
         None => Attributes::new(),
     };
     let channel = intent.channel.map_or_else(web_chat, Channel);
     prospect(&state, &identity, channel, attributes).await.map(axum::Json)
 }
 
-/// Which conversations.
+/// The filter and pagination parameters for listing conversations. At most one filter can be set.
 #[derive(Debug, Default, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 pub struct ConversationListParams {
-    /// Waiting or offered in this queue. For agents of the queue, and supervisors.
+    /// Returns only conversations that are waiting or offered in this queue. Available to the queue's agents and to
+    /// supervisors.
     pub queue: Option<QueueId>,
-    /// Of this agent. For supervisors.
+    /// Returns only this agent's conversations. Supervisors only.
     pub agent: Option<AgentId>,
-    /// Of this customer. For supervisors.
+    /// Returns only this customer's conversations. Supervisors only.
     pub customer: Option<String>,
-    /// `next_cursor` of the page before.
+    /// The `next_cursor` value of the previous page. Omit it to get the first page.
     pub cursor: Option<ConversationId>,
-    /// Rows, 1–500; 100 unless given.
+    /// The maximum number of results to return, from 1 to 500. Defaults to 100.
     #[param(minimum = 1, maximum = 500)]
     pub limit: Option<usize>,
 }
 
 impl ConversationListParams {
-    /// The one filter that is given.
+    /// Returns the requested filter, or `None` if there is none.
+    ///
+    /// # Errors
+    /// Returns `bad_parameter` if more than one filter is set.
     pub fn filter(&self) -> Result<Option<ConversationFilter>, Problem> {
         match (self.queue, self.agent, &self.customer) {
             (None, None, None) => Ok(None),
@@ -256,13 +285,16 @@ impl ConversationListParams {
             (None, None, Some(customer)) => Ok(Some(ConversationFilter::Customer(CustomerId(customer.clone())))),
             _ => Err(Problem::bad_request(
                 "bad_parameter",
-                "at most one of queue, agent and customer",
+                "specify at most one of `queue`, `agent` and `customer`",
             )),
         }
     }
 }
 
-/// A page of what the caller may see.
+/// Returns a page of the conversations that match `filter` and are visible to `identity`.
+///
+/// # Errors
+/// Returns `bad_parameter` if the page size is out of range, or the query's error if it fails.
 pub async fn page(
     state: &AppState,
     identity: &Identity,
@@ -281,7 +313,7 @@ pub async fn page(
     }))
 }
 
-/// Those that the caller may see, as they may see them.
+/// Renders the conversations that are visible to `identity`, omitting the fields that it may not see.
 pub fn visible_views(state: &AppState, views: &[ConversationView], identity: &Identity) -> Vec<Conversation> {
     views
         .iter()
@@ -290,7 +322,14 @@ pub fn visible_views(state: &AppState, views: &[ConversationView], identity: &Id
         .collect()
 }
 
-/// Conversations: a customer's own; an agent's desk, or what waits in one of their queues; for supervisors any.
+/// Lists conversations.
+///
+/// Customers see their own conversations. Agents see their own, or those waiting in one of their queues. Supervisors
+/// can list all of the tenant's conversations.
+///
+/// # Errors
+/// Returns `forbidden` if the caller may not use the filter, and `bad_parameter` if more than one filter is given or
+/// `limit` is out of range.
 #[utoipa::path(
     get, path = "/v1/conversations", tag = "conversations", params(ConversationListParams),
     responses((status = 200, body = ConversationPage))
@@ -303,7 +342,7 @@ pub async fn list(
     let filter = match (&identity.who, wanted.filter()?) {
         (IdentityKind::Customer(customer), None) => ConversationFilter::Customer(customer.clone()),
         (IdentityKind::Customer(_), Some(_)) => {
-            return Err(Problem::forbidden("customers list only their own conversations"));
+            return Err(Problem::forbidden("customers can list only their own conversations"));
         }
         (IdentityKind::Agent { agent, .. }, None) => ConversationFilter::Agent(*agent),
         (IdentityKind::Agent { settings, .. }, Some(ConversationFilter::Queue(queue)))
@@ -313,7 +352,7 @@ pub async fn list(
         }
         (IdentityKind::Agent { .. }, Some(_)) => {
             return Err(Problem::forbidden(
-                "an agent lists their own conversations and those of their queues",
+                "agents can list only their own conversations and those in their queues",
             ));
         }
         (_, filter) => filter.unwrap_or(ConversationFilter::All),
@@ -321,10 +360,15 @@ pub async fn list(
     page(&state, &identity, filter, &wanted).await
 }
 
-/// One conversation; as long as it waits, with its position and how long it will wait.
+/// Retrieves a conversation.
+///
+/// A waiting conversation includes its queue position and estimated wait.
+///
+/// # Errors
+/// Returns `unknown_conversation` if the conversation does not exist or is not visible to the caller.
 #[utoipa::path(
     get, path = "/v1/conversations/{conversation}", tag = "conversations",
-    params(("conversation" = String, Path, description = "`conv_…`")),
+    params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = Conversation))
 )]
 pub async fn get(
@@ -335,12 +379,15 @@ pub async fn get(
     detailed_view(&state, &identity, conversation).await
 }
 
-/// One conversation, and where it stands as long as it waits.
+/// Returns a conversation, with its queue position and estimated wait if it is waiting.
+///
+/// # Errors
+/// Returns `unknown_conversation` if the conversation does not exist or is not visible to `identity`.
 pub async fn detailed_view(state: &AppState, identity: &Identity, conversation: ConversationId) -> Reply<Conversation> {
     let view = state.authorize(identity, Action::Read, conversation).await?;
     let mut shown = state.render_conversation(identity, &view);
     if view.phase == Phase::Waiting {
-        // Not told of it is better than not told of the conversation.
+        // If the position is unavailable, return the conversation without it.
         if let Ok(place) = state
             .query(identity.tenant, query::QueuePosition { conversation })
             .await
@@ -351,19 +398,23 @@ pub async fn detailed_view(state: &AppState, identity: &Identity, conversation: 
     Ok(axum::Json(shown))
 }
 
-/// Of whom one asks.
+/// Parameters that narrow a routing explanation to one agent.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 pub struct ExplanationParams {
-    /// Why not this agent?
+    /// The ID of an agent. The response explains why the conversation was not routed to this agent.
     pub agent: Option<AgentId>,
 }
 
-/// Why it went to whom it went, or why it still waits. For staff.
+/// Explains why a conversation was routed to its agent, or why it is still waiting.
+///
+/// # Errors
+/// Returns `forbidden` if the caller is a customer. Returns `unknown_conversation` if the conversation does not exist
+/// or is not visible to the caller.
 #[utoipa::path(
     get, path = "/v1/conversations/{conversation}/explanation", tag = "conversations",
-    params(("conversation" = String, Path, description = "`conv_…`"), ExplanationParams),
+    params(("conversation" = String, Path, description = "The ID of the conversation."), ExplanationParams),
     responses((status = 200, body = ExplanationResponse))
 )]
 pub async fn why(
@@ -375,7 +426,11 @@ pub async fn why(
     explain_routing(&state, &identity, conversation, agent).await
 }
 
-/// Why, for agents and administrators.
+/// Returns the routing explanation of a conversation, optionally narrowed to one agent.
+///
+/// # Errors
+/// Returns `forbidden` if `identity` is a customer, and `unknown_conversation` if the conversation does not exist or is
+/// not visible to it.
 pub async fn explain_routing(
     state: &AppState,
     identity: &Identity,

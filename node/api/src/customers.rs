@@ -1,4 +1,4 @@
-//! Customers: what is known of them, what they have begun, and who turned out to be whom.
+//! Routes that read, update and merge contacts, and list their conversation history.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -28,7 +28,7 @@ use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-/// The routes of this file.
+/// Returns the routes that manage contacts.
 pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new()
         .routes(routes!(list))
@@ -39,99 +39,102 @@ pub fn routes() -> OpenApiRouter<AppState> {
         .routes(routes!(identify))
 }
 
-/// Where a customer is reached.
+/// An address at which a customer can be reached, such as an email address or phone number.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct CustomerAddress {
-    /// By which channel.
+    /// The channel to which the address belongs.
     #[schema(min_length = 1, max_length = 64, example = "email")]
     pub channel: String,
-    /// Theirs there. Written always in the same way, for it is compared letter by letter.
+    /// The customer's address on the channel. Use a consistent format, because addresses are matched exactly after
+    /// normalization.
     #[schema(min_length = 1, max_length = 254, example = "hana@example.org")]
     pub address: String,
 }
 
-/// What is known of a customer.
+/// The stored profile of a customer.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct Contact {
-    /// The id that stands for them.
+    /// The contact's primary customer ID.
     pub customer: String,
-    /// Other ids that have stood for the same person.
+    /// The other customer IDs that have been merged into this contact.
     pub merged_ids: Vec<String>,
-    /// By name.
+    /// The values of the contact's custom fields, keyed by field name.
     #[schema(value_type = BTreeMap<String, Attribute>)]
     pub fields: Attributes,
-    /// Where they are reached.
+    /// The addresses at which the customer can be reached.
     pub addresses: Vec<CustomerAddress>,
-    /// When something was last told of them.
+    /// The time of the last update to the contact, in Unix milliseconds. `null` if it has never been updated.
     pub changed_at_ms: Option<u64>,
 }
 
-/// Customers.
+/// A page of contacts.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct ContactPage {
-    /// By id.
+    /// The contacts, ordered by customer ID.
     pub customers: Vec<Contact>,
-    /// `cursor` of the next page, if there may be one.
+    /// The value to pass as `cursor` to get the next page, or `null` if there are no more results.
     pub next_cursor: Option<String>,
 }
 
-/// Which customers.
+/// The filter and pagination parameters for listing contacts.
 #[derive(Debug, Default, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields, default)]
 pub struct ContactListParams {
-    /// Whoever is reached at this address of `channel`.
+    /// Returns only contacts that have this address on `channel`.
     pub address: Option<String>,
-    /// Goes with `address`; `email` unless given.
+    /// The channel to which `address` belongs. Defaults to `email`.
     pub channel: Option<String>,
-    /// `next_cursor` of the page before.
+    /// The `next_cursor` value of the previous page. Omit it to get the first page.
     pub cursor: Option<String>,
-    /// Rows, 1–500; 100 unless given.
+    /// The maximum number of results to return, from 1 to 500. Defaults to 100.
     #[param(minimum = 1, maximum = 500)]
     pub limit: Option<usize>,
 }
 
-/// What else is known of a customer.
+/// The changes to apply to a contact.
 #[derive(Debug, Default, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct ContactUpdateRequest {
-    /// Fields that the tenant has set up (resources of the kind `customer_field`); `null`: not known any more. Others stay.
+    /// The custom fields to set, keyed by name. Each must be defined by a `customer_field` resource. A `null` value
+    /// clears the field, and omitted fields are unchanged.
     #[schema(value_type = BTreeMap<String, AttributeOrNull>)]
     pub fields: BTreeMap<String, Option<Attribute>>,
-    /// Where they are reached, too.
+    /// The addresses to add to the contact.
     #[schema(max_items = 64)]
     pub add_addresses: Vec<CustomerAddress>,
-    /// Where they are not any more.
+    /// The addresses to remove from the contact.
     #[schema(max_items = 64)]
     pub remove_addresses: Vec<CustomerAddress>,
 }
 
-/// Another id.
+/// A request to merge a customer ID into a contact, or to undo that merge.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct MergeContactRequest {
-    /// Which.
+    /// The customer ID to merge or separate.
     #[schema(min_length = 1, max_length = 128)]
     pub merged_id: String,
 }
 
-/// Who somebody was until now.
+/// A request to link an anonymous visitor to the signed-in customer.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct IdentifyVisitorRequest {
-    /// The token that they have had: it proves that what it began is theirs.
+    /// The token that the visitor used before signing in. It proves that the visitor's conversations belong to the
+    /// caller.
     pub visitor: String,
 }
 
-/// Which page of what a customer has begun.
+/// Pagination parameters for listing a contact's conversations.
 #[derive(Debug, Default, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields, default)]
 pub struct ContactHistoryParams {
-    /// `next_cursor` of the page before.
+    /// The `next_cursor` value of the previous page. Omit it to get the first page.
     pub cursor: Option<ConversationId>,
-    /// Rows, 1–500; 100 unless given.
+    /// The maximum number of results to return, from 1 to 500. Defaults to 100.
     #[param(minimum = 1, maximum = 500)]
     pub limit: Option<usize>,
 }
@@ -156,7 +159,7 @@ impl From<Profile> for Contact {
     }
 }
 
-/// A page of customers.
+/// Returns a page of contacts, or the contacts that have the requested address.
 pub(super) async fn page(state: &AppState, tenant: TenantId, wanted: ContactListParams) -> Reply<ContactPage> {
     let limit = page_limit(wanted.limit, PAGE_MAX)?;
     let (found, next) = match wanted.address {
@@ -182,11 +185,11 @@ pub(super) async fn page(state: &AppState, tenant: TenantId, wanted: ContactList
     }))
 }
 
-/// One customer.
+/// Returns the contact that has the given primary or merged ID, or `unknown_customer` if there is none.
 pub(super) async fn profile(state: &AppState, tenant: TenantId, customer: String) -> Result<Profile, Problem> {
     let unknown = Problem::not_found(
         "unknown_customer",
-        format!("nothing is known of a customer `{customer}`"),
+        format!("there is no contact with the ID `{customer}`"),
     );
     let found = state.query(tenant, query::Contact(CustomerId(customer))).await?;
     found.ok_or(unknown)
@@ -230,22 +233,22 @@ impl ContactValidator {
         })
     }
 
-    /// As facts; what is wrong is told with its place below `at`.
+    /// Validates a request and converts it to contact updates. Error locations are prefixed with the JSON pointer `at`.
     pub(super) fn read(&self, news: ContactUpdateRequest, at: &str) -> Result<Vec<ContactUpdate>, Problem> {
         let mut all = Vec::new();
         let mut fields = BTreeMap::new();
         for (name, value) in news.fields {
             let value: Option<Value> = value.map(Into::into);
             let wrong = match (self.fields.get(&name), &value) {
-                // What was known before its field went may be taken back.
+                // A value can still be cleared after its field definition has been deleted.
                 (None, None) => None,
                 (None, Some(_)) => {
                     let known: Vec<_> = self.fields.keys().map(String::as_str).take(20).collect();
                     let known = match known.is_empty() {
-                        true => "set up resources of the kind `customer_field` first".to_owned(),
-                        false => format!("there are {}", known.join(", ")),
+                        true => "define it as a `customer_field` resource first".to_owned(),
+                        false => format!("the available fields are {}", known.join(", ")),
                     };
-                    Some(("unknown_field", format!("customers have no field `{name}`: {known}")))
+                    Some(("unknown_field", format!("unknown contact field `{name}`; {known}")))
                 }
                 (Some(field), value) => {
                     let wrong = value.as_ref().and_then(|value| field.wrong(value));
@@ -271,7 +274,12 @@ impl ContactValidator {
     }
 }
 
-/// Customers of whom something is known, or who have begun something; or the one with an address.
+/// Lists contacts, or finds contacts by address.
+///
+/// A customer has a contact once details have been stored for them or they have started a conversation.
+///
+/// # Errors
+/// Returns `forbidden` if the caller is a customer. Returns `bad_parameter` if `limit` is out of range.
 #[utoipa::path(
     get, path = "/v1/contacts", tag = "contacts", params(ContactListParams),
     responses((status = 200, body = ContactPage))
@@ -284,10 +292,13 @@ pub async fn list(
     page(&state, identity.tenant, wanted).await
 }
 
-/// One customer, by any of their ids.
+/// Retrieves a contact by its primary ID or any merged ID.
+///
+/// # Errors
+/// Returns `forbidden` if the caller is a customer. Returns `unknown_customer` if the contact does not exist.
 #[utoipa::path(
     get, path = "/v1/contacts/{customer}", tag = "contacts",
-    params(("customer" = String, Path, description = "Their id")),
+    params(("customer" = String, Path, description = "The customer ID of the contact.")),
     responses((status = 200, body = Contact))
 )]
 pub async fn get(
@@ -299,10 +310,16 @@ pub async fn get(
     Ok(axum::Json(profile.into()))
 }
 
-/// Notes what else is known of a customer; nothing has to be known of them before.
+/// Updates a contact's custom fields and addresses.
+///
+/// The contact is created if it does not exist.
+///
+/// # Errors
+/// Returns `forbidden` if the caller is a customer. Returns `unknown_field` if a field is not defined for the tenant,
+/// and `invalid_value` if a value does not match its field's definition.
 #[utoipa::path(
     patch, path = "/v1/contacts/{customer}", tag = "contacts", request_body = ContactUpdateRequest,
-    params(("customer" = String, Path, description = "Their id")),
+    params(("customer" = String, Path, description = "The customer ID of the contact.")),
     responses((status = 200, body = ReceiptBody))
 )]
 pub async fn patch(
@@ -323,7 +340,7 @@ pub async fn patch(
     .await
 }
 
-/// Has the log note it.
+/// Commits contact updates in a single command.
 pub(super) async fn commit_updates(
     state: &AppState,
     identity: &Identity,
@@ -336,11 +353,16 @@ pub(super) async fn commit_updates(
         .await
 }
 
-/// What a customer has begun under any of their ids, the newest first: an agent sees here what there was, and reads what is
-/// theirs, and all of a customer whom they serve now.
+/// Lists a contact's conversations, newest first.
+///
+/// The list includes conversations under merged IDs. Agents see the whole list, but can read only the transcripts of
+/// their own conversations and of customers whom they are currently serving.
+///
+/// # Errors
+/// Returns `forbidden` if the caller is a customer. Returns `unknown_customer` if the contact does not exist.
 #[utoipa::path(
     get, path = "/v1/contacts/{customer}/conversations", tag = "contacts",
-    params(("customer" = String, Path, description = "Their id"), ContactHistoryParams),
+    params(("customer" = String, Path, description = "The customer ID of the contact."), ContactHistoryParams),
     responses((status = 200, body = ConversationPage))
 )]
 pub async fn history(
@@ -382,7 +404,7 @@ async fn same(
         let found = state.query(identity.tenant, query::Contact(customer.clone())).await?;
         let is_part = found.is_some_and(|profile| profile.customer == other);
         if is_part {
-            let detail = format!("`{}` is part of `{}` already", customer.0, other.0);
+            let detail = format!("`{}` is already merged into `{}`", customer.0, other.0);
             return Err(Problem::invalid("already_merged", "/merged_id", detail));
         }
     }
@@ -395,10 +417,16 @@ async fn same(
     .await
 }
 
-/// Another id has stood for the same person: what is known of it, and what it began, is this customer's from now on.
+/// Merges another customer ID into a contact.
+///
+/// The details and conversations of `merged_id` become part of this contact.
+///
+/// # Errors
+/// Returns `forbidden` if the caller is a customer. Returns `invalid` if the two IDs are the same, and `already_merged`
+/// if this contact has itself been merged into `merged_id`.
 #[utoipa::path(
     post, path = "/v1/contacts/{customer}/merge", tag = "contacts", request_body = MergeContactRequest,
-    params(("customer" = String, Path, description = "The id that stands for them from now on")),
+    params(("customer" = String, Path, description = "The customer ID that remains the primary ID after the merge.")),
     responses((status = 200, body = ReceiptBody))
 )]
 pub async fn merge(
@@ -411,10 +439,15 @@ pub async fn merge(
     same((state, identity, key), customer, other, true).await
 }
 
-/// They were two after all: each has again what was theirs.
+/// Undoes a contact merge.
+///
+/// Each customer ID gets its own details and conversations back.
+///
+/// # Errors
+/// Returns `forbidden` if the caller is a customer. Returns `invalid` if the two IDs are the same.
 #[utoipa::path(
     post, path = "/v1/contacts/{customer}/unmerge", tag = "contacts", request_body = MergeContactRequest,
-    params(("customer" = String, Path, description = "The id that stood for both")),
+    params(("customer" = String, Path, description = "The primary customer ID of the merged contact.")),
     responses((status = 200, body = ReceiptBody))
 )]
 pub async fn unmerge(
@@ -427,8 +460,14 @@ pub async fn unmerge(
     same((state, identity, key), customer, other, false).await
 }
 
-/// For a visitor who has signed in: with the token of who they are now, and in the body the one that they had until then. What they have
-/// begun, also what is still open, goes on as theirs.
+/// Links an anonymous visitor to the signed-in customer.
+///
+/// Authenticate with the customer's new token, and send the visitor's previous token in the body. The visitor's
+/// conversations, including open ones, move to the customer.
+///
+/// # Errors
+/// Returns `forbidden` if the caller is not a customer, and `token_invalid` if `visitor` is not a valid customer token
+/// for the same tenant.
 #[utoipa::path(
     post, path = "/v1/me/identify", tag = "me", request_body = IdentifyVisitorRequest,
     responses((status = 200, body = ReceiptBody))
@@ -440,13 +479,15 @@ pub async fn identify(
     JsonBody(IdentifyVisitorRequest { visitor }): JsonBody<IdentifyVisitorRequest>,
 ) -> Reply<ReceiptBody> {
     let Some(customer) = identity.customer().cloned() else {
-        return Err(Problem::forbidden("this is for customers"));
+        return Err(Problem::forbidden(
+            "only customers can link a visitor to their identity",
+        ));
     };
     let wrong = |detail: &str| Problem::invalid("token_invalid", "/visitor", detail);
     let before = verify(&*state.authority, &*state.backend, &visitor).await?;
     let before = before.map_err(|error| wrong(&error.to_string()))?;
     if before.tenant != identity.tenant || before.role != Role::Customer {
-        return Err(wrong("it is not a customer's of this tenant"));
+        return Err(wrong("the visitor token does not belong to a customer of this tenant"));
     }
     let visitor = CustomerId(before.subject);
     state

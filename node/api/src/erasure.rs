@@ -1,4 +1,4 @@
-//! Forgetting for good: a conversation, or all that a customer has said and all that is known of them.
+//! Routes that permanently erase a conversation or all of a customer's data, for example to fulfill a GDPR request.
 
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -20,28 +20,33 @@ use utoipa_axum::routes;
 
 use crate::customers::profile;
 
-/// Its routes.
+/// Returns the routes that erase contacts and conversations.
 pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new()
         .routes(routes!(erase_customer))
         .routes(routes!(erase_conversation))
 }
 
-/// What nobody can read any more.
+/// A summary of the data that was erased.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct ErasureResponse {
-    /// How many conversations.
+    /// The number of conversations that were erased.
     pub conversations: usize,
-    /// Ids that stood for the customer.
+    /// The customer IDs that were erased, including merged IDs. Empty if only a conversation was erased.
     pub customers: Vec<String>,
 }
 
-/// Forgets a customer for good: all that was said in their conversations, the files in these, and all that is known of them, under every id
-/// that stands for them. Nobody can read it from now on; what that means for disks and backups is in `docs/administrators/privacy.md`. For supervisors.
-/// Refused with `conversation_open` while they have an open conversation.
+/// Permanently erases a contact and their conversations.
+///
+/// This erases the messages, files and contact details stored under all of the contact's IDs. The data becomes
+/// unreadable immediately. See `docs/administrators/privacy.md` for the effect on disks and backups.
+///
+/// # Errors
+/// Returns `forbidden` if the caller is not a supervisor. Returns `unknown_customer` if the contact does not exist.
+/// Returns `conversation_open` if one of their conversations is not closed.
 #[utoipa::path(
     delete, path = "/v1/contacts/{customer}", tag = "contacts",
-    params(("customer" = String, Path, description = "Their id")),
+    params(("customer" = String, Path, description = "The customer ID of the contact.")),
     responses((status = 200, body = ErasureResponse))
 )]
 pub async fn erase_customer(
@@ -53,7 +58,7 @@ pub async fn erase_customer(
     erase_customer_data(&state, &identity, customer).await
 }
 
-/// With all that is theirs.
+/// Erases a contact, including all of its merged IDs and their conversations.
 pub(super) async fn erase_customer_data(
     state: &AppState,
     identity: &Identity,
@@ -66,7 +71,7 @@ pub(super) async fn erase_customer_data(
         conversations: conversations.len(),
         customers: customers.iter().map(|customer| customer.0.clone()).collect(),
     };
-    // Who they are goes last: should this end before, it can be done again.
+    // Erase the contact last, so that an interrupted request can be retried.
     for some in conversations.chunks(ERASE_BATCH_MAX) {
         erase(state, identity, some.to_vec(), Vec::new()).await?;
     }
@@ -74,10 +79,14 @@ pub(super) async fn erase_customer_data(
     Ok(axum::Json(forgotten))
 }
 
-/// Forgets for good what was said in a conversation, and its files. For supervisors, when it is closed.
+/// Permanently erases a closed conversation's transcript and files.
+///
+/// # Errors
+/// Returns `forbidden` if the caller is not a supervisor. Returns `unknown_conversation` if the conversation does not
+/// exist. Returns `conversation_open` if it is not closed.
 #[utoipa::path(
     delete, path = "/v1/conversations/{conversation}", tag = "conversations",
-    params(("conversation" = String, Path, description = "`conv_…`")),
+    params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = ErasureResponse))
 )]
 pub async fn erase_conversation(
@@ -97,7 +106,7 @@ pub async fn erase_conversation(
 fn supervisor(identity: &Identity) -> Result<(), Problem> {
     match identity.oversees() {
         true => Ok(()),
-        false => Err(Problem::forbidden("only supervisors have something forgotten")),
+        false => Err(Problem::forbidden("only supervisors can erase data")),
     }
 }
 
@@ -107,12 +116,12 @@ fn closed(view: &ConversationView) -> Result<(), Problem> {
         _ => Err(Problem::new(
             StatusCode::CONFLICT,
             "conversation_open",
-            format!("{} is not closed yet: close it first", view.conversation),
+            format!("conversation {} is still open; close it first", view.conversation),
         )),
     }
 }
 
-/// All conversations that these have begun; refused if one is open.
+/// Returns the IDs of all conversations of `customers`, or `conversation_open` if any is not closed.
 async fn conversations_of_customers(
     state: &AppState,
     tenant: TenantId,

@@ -1,4 +1,4 @@
-//! Connects this crate to a node.
+//! Registers this crate's routes and shared state with a node.
 
 use std::sync::Arc;
 

@@ -1,4 +1,5 @@
-//! What is done with a conversation: closing, pausing, transfers, offers, wrap-up, and what supervisors change.
+//! Routes that handle a conversation: offers, assignment, pausing, transfers, closing, wrap-up and supervisor
+//! overrides.
 
 use engine::http::action::ActionRequest;
 use engine::service::receipt::{Change, ReceiptBody};
@@ -12,7 +13,7 @@ use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-/// The routes of this file.
+/// Returns the routes that handle offers, transfers, closing and wrap-up.
 pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new()
         .routes(routes!(close))
@@ -29,103 +30,113 @@ pub fn routes() -> OpenApiRouter<AppState> {
         .routes(routes!(extend_wrap_up))
 }
 
-/// Nothing to say.
+/// A request body with no fields.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct EmptyRequest {}
 
-/// As whom the caller acts.
+/// An optional precondition for an action on a conversation.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ActBody {
-    /// Of an agent's assignment: refused when it is another one by now. Left out: as it is.
+    /// The conversation's `epoch` value, which identifies the current assignment. If it has changed, the request fails with
+    /// `stale_epoch`. Omit it to act on the current assignment.
     pub epoch: Option<u64>,
 }
 
-/// An agent's answer to an offer.
+/// A request to accept a conversation that was offered to an agent.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct EpochBody {
-    /// The epoch of the offer.
+    /// The `epoch` value that the agent received with the offer. It identifies the offer.
     pub epoch: u64,
 }
 
-/// How it ends.
+/// The outcome to record when closing a conversation.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct CloseBody {
-    /// Of an agent's assignment: refused when it is another one by now. Left out: as it is.
+    /// The conversation's `epoch` value, which identifies the current assignment. If it has changed, the request fails with
+    /// `stale_epoch`. Omit it to act on the current assignment.
     pub epoch: Option<u64>,
-    /// What came of it.
+    /// The disposition code that describes the outcome of the conversation.
     #[schema(min_length = 1, max_length = 64)]
     pub disposition: Option<String>,
-    /// Whether the customer was helped; unless given, whether an agent has answered.
+    /// Whether the customer's issue was resolved. By default, a conversation counts as resolved if an agent has
+    /// replied.
     pub resolved: Option<bool>,
 }
 
-/// Where to.
+/// A request to transfer a conversation.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct TransferBody {
-    /// Of the assignment: refused when it is another one by now. Left out: as it is.
+    /// The conversation's `epoch` value, which identifies the current assignment. If it has changed, the request fails with
+    /// `stale_epoch`. Omit it to act on the current assignment.
     pub epoch: Option<u64>,
-    /// Where to.
+    /// The agent or queue to which to transfer the conversation.
     pub to: Target,
 }
 
-/// What changes.
+/// A request to override the routing of a conversation.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct OverrideBody {
-    /// What.
+    /// The routing change to apply.
     pub change: Change,
 }
 
-/// To whom.
+/// A request to assign a conversation manually.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct AssignBody {
-    /// To whom.
+    /// The ID of the agent to assign.
     pub agent: AgentId,
 }
 
-/// Why not.
+/// A request to decline a conversation that was offered to an agent.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct DeclineBody {
-    /// The epoch of the offer.
+    /// The `epoch` value that the agent received with the offer. It identifies the offer.
     pub epoch: u64,
-    /// Why not.
+    /// The reason for declining the offer.
     #[serde(default)]
     #[schema(max_length = 64)]
     pub reason: String,
 }
 
-/// What came of it.
+/// A request to finish wrap-up (after-contact work).
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct FinishBody {
-    /// The epoch of the assignment.
+    /// The conversation's `epoch` value, which identifies the agent's assignment.
     pub epoch: u64,
-    /// What came of it.
+    /// The disposition code that describes the outcome of the conversation.
     #[schema(min_length = 1, max_length = 64)]
     pub disposition: Option<String>,
 }
 
-/// How much longer.
+/// A request to extend wrap-up (after-contact work).
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ExtendBody {
-    /// The epoch of the assignment.
+    /// The conversation's `epoch` value, which identifies the agent's assignment.
     pub epoch: u64,
-    /// How much longer.
+    /// The time to add to the wrap-up deadline, in milliseconds.
     pub by_ms: u64,
 }
 
-/// Ends the conversation: its customer, its agent, a supervisor.
+/// Closes a conversation.
+///
+/// The customer, the assignee or a supervisor can close it.
+///
+/// # Errors
+/// Returns `wrong_state` if the conversation is already closed, and `not_permitted` if an agent who is not the assignee
+/// tries to close it. Returns `stale_epoch` if `epoch` is not the current epoch.
 #[utoipa::path(
     post, path = "/v1/conversations/{conversation}/close", tag = "handling", request_body = CloseBody,
-    params(("conversation" = String, Path, description = "`conv_…`")),
+    params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = ReceiptBody))
 )]
 pub async fn close(ActionRequest(on, body): ActionRequest<CloseBody>) -> Reply<ReceiptBody> {
@@ -139,10 +150,17 @@ pub async fn close(ActionRequest(on, body): ActionRequest<CloseBody>) -> Reply<R
     on.execute(frame).await
 }
 
-/// Opens a closed conversation again, within its queue's window: it waits again, with its last agent preferred.
+/// Reopens a closed conversation.
+///
+/// The conversation returns to its queue, and its last assignee is preferred.
+///
+/// # Errors
+/// Returns `wrong_state` if the conversation is not closed, and `too_late_to_reopen` if the queue's reopening window
+/// has ended or the conversation is a phone call. Returns `not_permitted` if an agent other than the last assignee
+/// tries to reopen it.
 #[utoipa::path(
     post, path = "/v1/conversations/{conversation}/reopen", tag = "handling", request_body = ActBody,
-    params(("conversation" = String, Path, description = "`conv_…`")),
+    params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = ReceiptBody))
 )]
 pub async fn reopen(ActionRequest(on, body): ActionRequest<ActBody>) -> Reply<ReceiptBody> {
@@ -154,10 +172,16 @@ pub async fn reopen(ActionRequest(on, body): ActionRequest<ActBody>) -> Reply<Re
     on.execute(frame).await
 }
 
-/// Pauses it: the agent keeps it, and has room for another.
+/// Pauses a conversation.
+///
+/// The conversation stays with its assignee, but frees their capacity for another one.
+///
+/// # Errors
+/// Returns `wrong_state` if the conversation is not assigned or is already paused, and `not_permitted` if the caller is
+/// not the assignee. Returns `stale_epoch` if `epoch` is not the current epoch.
 #[utoipa::path(
     post, path = "/v1/conversations/{conversation}/pause", tag = "handling", request_body = ActBody,
-    params(("conversation" = String, Path, description = "`conv_…`")),
+    params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = ReceiptBody))
 )]
 pub async fn pause(ActionRequest(on, body): ActionRequest<ActBody>) -> Reply<ReceiptBody> {
@@ -169,10 +193,17 @@ pub async fn pause(ActionRequest(on, body): ActionRequest<ActBody>) -> Reply<Rec
     on.execute(frame).await
 }
 
-/// Resumes a paused conversation with its owner; without room it waits for them first.
+/// Resumes a paused conversation.
+///
+/// If the customer or a supervisor resumes it while the assignee is at capacity, the queue's `return_when_full` setting
+/// decides where it goes.
+///
+/// # Errors
+/// Returns `wrong_state` if the conversation is not paused, and `no_capacity` if the assignee resumes it while at
+/// capacity. Returns `stale_epoch` if `epoch` is not the current epoch.
 #[utoipa::path(
     post, path = "/v1/conversations/{conversation}/resume", tag = "handling", request_body = ActBody,
-    params(("conversation" = String, Path, description = "`conv_…`")),
+    params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = ReceiptBody))
 )]
 pub async fn resume(ActionRequest(on, body): ActionRequest<ActBody>) -> Reply<ReceiptBody> {
@@ -184,10 +215,17 @@ pub async fn resume(ActionRequest(on, body): ActionRequest<ActBody>) -> Reply<Re
     on.execute(frame).await
 }
 
-/// Hands it to an agent or a queue; its age is kept.
+/// Transfers a conversation to another agent or a queue (cold transfer).
+///
+/// The conversation keeps its age. The assignee or a supervisor can transfer it.
+///
+/// # Errors
+/// Returns `wrong_state` if the conversation is not assigned, and `not_permitted` if the caller is neither the assignee
+/// nor a supervisor. Returns `unknown_agent` or `unknown_queue` if the target does not exist, and `not_eligible` if the
+/// target is already the assignee. Returns `stale_epoch` if `epoch` is not the current epoch.
 #[utoipa::path(
     post, path = "/v1/conversations/{conversation}/transfer", tag = "handling", request_body = TransferBody,
-    params(("conversation" = String, Path, description = "`conv_…`")),
+    params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = ReceiptBody))
 )]
 pub async fn transfer(ActionRequest(on, body): ActionRequest<TransferBody>) -> Reply<ReceiptBody> {
@@ -200,10 +238,17 @@ pub async fn transfer(ActionRequest(on, body): ActionRequest<TransferBody>) -> R
     on.execute(frame).await
 }
 
-/// Changes its priority, its queue or the skills that it asks for at once, or puts it in front. For supervisors.
+/// Overrides the routing of a conversation.
+///
+/// A supervisor can change its priority, queue or skill requirements, or move it to the front of its queue.
+///
+/// # Errors
+/// Returns `forbidden` if the caller is not a supervisor. Returns `wrong_state` if the conversation is closed, or if it
+/// is not in a queue and the change is to anything but its priority. Returns `unknown_queue` if the target queue does
+/// not exist.
 #[utoipa::path(
     post, path = "/v1/conversations/{conversation}/override", tag = "handling", request_body = OverrideBody,
-    params(("conversation" = String, Path, description = "`conv_…`")),
+    params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = ReceiptBody))
 )]
 pub async fn change(ActionRequest(on, OverrideBody { change }): ActionRequest<OverrideBody>) -> Reply<ReceiptBody> {
@@ -216,10 +261,15 @@ pub async fn change(ActionRequest(on, OverrideBody { change }): ActionRequest<Ov
     on.submit(command).await
 }
 
-/// Takes a waiting conversation. For agents who may.
+/// Assigns a waiting or snoozed conversation to the calling agent.
+///
+/// # Errors
+/// Returns `forbidden` unless the caller is a supervisor or has `can_self_assign` enabled. Returns `wrong_state` if the
+/// conversation is neither waiting nor snoozed, `wrong_presence` if the agent is not connected, and `no_capacity` if
+/// they are at capacity.
 #[utoipa::path(
     post, path = "/v1/conversations/{conversation}/pull", tag = "handling", request_body = EmptyRequest,
-    params(("conversation" = String, Path, description = "`conv_…`")),
+    params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = ReceiptBody))
 )]
 pub async fn pull(ActionRequest(on, EmptyRequest {}): ActionRequest<EmptyRequest>) -> Reply<ReceiptBody> {
@@ -230,10 +280,15 @@ pub async fn pull(ActionRequest(on, EmptyRequest {}): ActionRequest<EmptyRequest
     on.execute(frame).await
 }
 
-/// Gives it to an agent by hand. For supervisors.
+/// Assigns a conversation to an agent, bypassing automatic routing.
+///
+/// # Errors
+/// Returns `forbidden` if the caller is not a supervisor. Returns `wrong_state` if the conversation is closed or
+/// already assigned to that agent. Returns `unknown_agent` if the agent does not exist, `wrong_presence` if they are
+/// not connected, and `no_capacity` if they are at capacity.
 #[utoipa::path(
     post, path = "/v1/conversations/{conversation}/assign", tag = "handling", request_body = AssignBody,
-    params(("conversation" = String, Path, description = "`conv_…`")),
+    params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = ReceiptBody))
 )]
 pub async fn assign(ActionRequest(on, AssignBody { agent }): ActionRequest<AssignBody>) -> Reply<ReceiptBody> {
@@ -246,10 +301,14 @@ pub async fn assign(ActionRequest(on, AssignBody { agent }): ActionRequest<Assig
     on.submit(command).await
 }
 
-/// Takes an offer.
+/// Accepts an offer and assigns the conversation to the calling agent.
+///
+/// # Errors
+/// Returns `offer_taken` if another agent accepted first, `offer_over` if the offer has ended for any other reason, and
+/// `nothing_outstanding` if no offer with this `epoch` has been made.
 #[utoipa::path(
     post, path = "/v1/conversations/{conversation}/offer/accept", tag = "offers", request_body = EpochBody,
-    params(("conversation" = String, Path, description = "`conv_…`")),
+    params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = ReceiptBody))
 )]
 pub async fn accept(ActionRequest(on, EpochBody { epoch }): ActionRequest<EpochBody>) -> Reply<ReceiptBody> {
@@ -261,10 +320,14 @@ pub async fn accept(ActionRequest(on, EpochBody { epoch }): ActionRequest<EpochB
     on.execute(frame).await
 }
 
-/// Turns an offer down.
+/// Declines a conversation that was offered to the calling agent.
+///
+/// # Errors
+/// Returns `offer_taken` if another agent has already accepted, `offer_over` if the offer has ended for any other
+/// reason, and `nothing_outstanding` if no offer with this `epoch` has been made.
 #[utoipa::path(
     post, path = "/v1/conversations/{conversation}/offer/decline", tag = "offers", request_body = DeclineBody,
-    params(("conversation" = String, Path, description = "`conv_…`")),
+    params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = ReceiptBody))
 )]
 pub async fn decline(
@@ -279,10 +342,14 @@ pub async fn decline(
     on.execute(frame).await
 }
 
-/// Ends wrap-up by hand.
+/// Finishes wrap-up (after-contact work) on a conversation.
+///
+/// # Errors
+/// Returns `wrong_state` if the conversation is not in wrap-up, and `not_permitted` if another agent is wrapping it up.
+/// Returns `stale_epoch` if `epoch` is not the current epoch.
 #[utoipa::path(
     post, path = "/v1/conversations/{conversation}/wrap-up/finish", tag = "handling", request_body = FinishBody,
-    params(("conversation" = String, Path, description = "`conv_…`")),
+    params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = ReceiptBody))
 )]
 pub async fn finish_wrap_up(
@@ -297,10 +364,15 @@ pub async fn finish_wrap_up(
     on.execute(frame).await
 }
 
-/// Makes wrap-up longer.
+/// Extends the wrap-up deadline of a conversation.
+///
+/// # Errors
+/// Returns `too_large` if the total extension exceeds the queue's `extension_max_ms`. Returns `wrong_state` if the
+/// conversation is not in wrap-up, and `not_permitted` if another agent is wrapping it up. Returns `stale_epoch` if
+/// `epoch` is not the current epoch.
 #[utoipa::path(
     post, path = "/v1/conversations/{conversation}/wrap-up/extend", tag = "handling", request_body = ExtendBody,
-    params(("conversation" = String, Path, description = "`conv_…`")),
+    params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = ReceiptBody))
 )]
 pub async fn extend_wrap_up(

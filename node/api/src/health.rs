@@ -1,4 +1,4 @@
-//! `/livez`, `/readyz`, `/metrics`: for those who run the node.
+//! The liveness, readiness and metrics endpoints: `/livez`, `/readyz` and `/metrics`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,42 +14,43 @@ use runtime::problem::Problem;
 use serde::Serialize;
 use utoipa::ToSchema;
 
-/// How long a shard may take to confirm that its quorum is there.
+/// How long a shard may take to confirm that it has a quorum.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
-/// How long an answer is good, so that many who ask cost no more than one.
+/// How long a readiness result is cached, so that frequent probes cost no more than one.
 const PROBE_TTL: Duration = Duration::from_millis(500);
 
 /// The operations on the node itself that the admin API exposes.
 #[derive(Clone)]
 pub struct NodeControl {
-    /// Answers `/readyz`.
+    /// The readiness check behind `/readyz`.
     pub readiness: ReadinessProbe,
-    /// Renders `/metrics`.
+    /// A function that renders the Prometheus metrics for `/metrics`.
     pub metrics: Arc<dyn Fn() -> String + Send + Sync>,
-    /// Starts draining the node and returns immediately.
+    /// A function that starts draining the node and returns immediately.
     pub drain: Arc<dyn Fn() + Send + Sync>,
-    /// Reloads the configuration.
+    /// A function that reloads the node's configuration.
     pub reload: ReloadFn,
     /// The default number of shards of a cluster that is initialized on this node.
     pub shard_count: u32,
 }
 
-/// Whether this node should receive traffic.
+/// The result of checking whether this node should receive traffic.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Readiness {
-    /// The reasons why it should not. Empty when the node is ready.
+    /// The reasons why the node is not ready. Empty if it is ready.
     pub reasons: Vec<String>,
 }
 
-/// Checks whether this node is ready. See [`probe`].
+/// A function that checks whether this node is ready for traffic. See [`probe`].
 pub type ReadinessProbe = Arc<dyn Fn() -> BoxFuture<'static, Readiness> + Send + Sync>;
-/// Rereads the configuration and returns the changes. If the argument is `true`, nothing is applied.
+/// A function that reloads the configuration and returns the changes or an error message. If the argument is `true`,
+/// nothing is applied.
 pub type ReloadFn = Arc<dyn Fn(bool) -> Result<Vec<ChangeBody>, String> + Send + Sync>;
 
-/// A node that is well.
+/// The response to a successful health check.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct Health {
-    /// `ok`.
+    /// The health status. Always `ok`.
     #[schema(example = "ok")]
     pub status: String,
 }
@@ -60,15 +61,19 @@ fn ok() -> axum::Json<Health> {
     })
 }
 
-/// Whether the process runs.
+/// Checks that the process is running (liveness probe).
 #[utoipa::path(get, path = "/livez", tag = "health", responses((status = 200, body = Health)))]
 pub async fn livez() -> axum::Json<Health> {
     ok()
 }
 
-/// Whether this node should be sent traffic: every shard with a replica here has a leader that its quorum confirms, this
-/// replica is caught up with it, there is room on the disk, no background worker keeps failing, and the node does not drain.
-/// 503 otherwise.
+/// Checks that this node is ready for traffic (readiness probe).
+///
+/// A node is ready when each of its replicas has caught up with a leader that is confirmed by a quorum. It must also
+/// have enough disk space, have no repeatedly failing background worker, and not be draining.
+///
+/// # Errors
+/// Returns `not_ready` with status 503 if the node is not ready. The error's `detail` lists the reasons.
 #[utoipa::path(get, path = "/readyz", tag = "health", responses((status = 200, body = Health)))]
 pub async fn readyz(State(state): State<AppState>) -> Result<axum::Json<Health>, Problem> {
     let Readiness { reasons } = (state.extension::<NodeControl>().readiness)().await;
@@ -79,7 +84,7 @@ pub async fn readyz(State(state): State<AppState>) -> Result<axum::Json<Health>,
     Err(Problem::new(StatusCode::SERVICE_UNAVAILABLE, "not_ready", detail))
 }
 
-/// Metrics in the text format of Prometheus.
+/// Returns this node's metrics in the Prometheus text format.
 #[utoipa::path(
     get, path = "/metrics", tag = "health",
     responses((status = 200, body = String, content_type = "text/plain"))
@@ -95,12 +100,14 @@ pub async fn metrics(State(state): State<AppState>) -> Response {
         .into_response()
 }
 
-/// Is this node ready? A read barrier on each local shard tells more than a known leader: it fails on a node that is
-/// cut off from the quorum, and on a replica that lags.
+/// Checks whether this node is ready for traffic.
+///
+/// This runs a read barrier on each local shard. Unlike a check for a known leader, the barrier fails on a node that is
+/// partitioned from the quorum and on a replica that lags.
 pub async fn probe(engine: &Engine) -> Readiness {
     let mut reasons = Vec::new();
     if engine.draining() {
-        reasons.push("the node drains".to_owned());
+        reasons.push("the node is draining".to_owned());
     }
     let failing = engine.workers().failing();
     reasons.extend(failing.iter().map(|name| format!("worker {name} keeps failing")));
@@ -116,7 +123,7 @@ pub async fn probe(engine: &Engine) -> Readiness {
     );
     let local = shards.local_shards();
     if local.is_empty() && closed.is_empty() {
-        reasons.push("the node has no shard; is the cluster initialised?".to_owned());
+        reasons.push("the node has no shards; check that the cluster is initialized".to_owned());
     }
     let asked = local.into_iter().map(|shard| async move {
         shards
@@ -129,7 +136,7 @@ pub async fn probe(engine: &Engine) -> Readiness {
     Readiness { reasons }
 }
 
-/// [`probe`] for [`NodeControl::readiness`], asked at most every half second.
+/// Returns a function for [`NodeControl::readiness`] that runs [`probe`] and caches the result for 500 ms.
 pub fn cached_readiness(engine: Engine) -> ReadinessProbe {
     let cache: Cache<(), Readiness> = Cache::builder().time_to_live(PROBE_TTL).build();
     Arc::new(move || {

@@ -1,6 +1,35 @@
-//! The REST API for conversations, agents, customers, reports and administration, and the OpenAPI document of all features.
+//! The REST API for conversations, agents, contacts, reports and administration.
 //!
-//! A handler authenticates the caller, checks access with [`protocol::access`], and runs one command or a few linearizable queries.
+//! [`ApiFeature`] provides the core routes. [`router::Routers`] mounts the routes of all features for the public and
+//! admin listeners, and [`openapi::OpenApiSpec`] generates their OpenAPI document. A typical handler authenticates the
+//! caller, checks access with [`protocol::access`], and runs one command or a few linearizable queries.
+//!
+//! This crate does not open sockets or implement the WebSocket chat protocol, which is the job of the `gateway` crate.
+//! It makes no routing decisions. Routes for channels, files, voice and other features are in their own crates.
+//!
+//! # Example
+//!
+//! Generate the OpenAPI document of a feature:
+//!
+//! ```
+//! use std::sync::Arc;
+//!
+//! use api::openapi::OpenApiSpec;
+//! use engine::{AppState, Feature};
+//! use utoipa_axum::router::OpenApiRouter;
+//!
+//! struct Search;
+//!
+//! impl Feature for Search {
+//!     fn public_routes(&self) -> OpenApiRouter<AppState> {
+//!         api::search::routes()
+//!     }
+//! }
+//!
+//! let feature: Arc<dyn Feature> = Arc::new(Search);
+//! let spec = OpenApiSpec::new(vec![feature]);
+//! assert_eq!(spec.methods_of("/v1/search"), "GET");
+//! ```
 
 pub mod admin;
 pub mod conversations;

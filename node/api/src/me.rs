@@ -1,4 +1,4 @@
-//! The caller: who they are, and an agent's presence.
+//! Routes for the authenticated caller's identity and, for agents, their presence.
 
 use axum::extract::State;
 use engine::http::caller::Caller;
@@ -18,10 +18,11 @@ use utoipa_axum::routes;
 use crate::conversations::visible_views;
 use crate::model::agent::{Agent, Me, RoleName};
 
-/// Conversations of a customer that `/v1/me` shows; `/v1/conversations` gives all, by pages.
+/// The maximum number of a customer's conversations that `/v1/me` returns. `/v1/conversations` pages through all of
+/// them.
 const CUSTOMER_CONVERSATIONS_MAX: usize = 100;
 
-/// The routes of this file.
+/// Returns the routes that serve the caller's identity and presence.
 pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new()
         .routes(routes!(me))
@@ -30,7 +31,10 @@ pub fn routes() -> OpenApiRouter<AppState> {
         .routes(routes!(set_presence))
 }
 
-/// Who the caller is: an agent with record and desk, a customer with conversations.
+/// Retrieves the authenticated caller and their current conversations.
+///
+/// # Errors
+/// Returns `unknown_agent` if the calling agent has just been deleted.
 #[utoipa::path(get, path = "/v1/me", tag = "me", responses((status = 200, body = Me)))]
 pub async fn me(State(state): State<AppState>, Caller(identity): Caller) -> Reply<Me> {
     let role = match &identity.who {
@@ -41,9 +45,9 @@ pub async fn me(State(state): State<AppState>, Caller(identity): Caller) -> Repl
     let (record, views) = match (identity.agent(), identity.customer()) {
         (Some(agent), _) => {
             let Some(record) = state.query(identity.tenant, query::Agent(agent)).await? else {
-                return Err(Problem::not_found("unknown_agent", "the agent is no more"));
+                return Err(Problem::not_found("unknown_agent", "the agent no longer exists"));
             };
-            // A cursor from the future: no items, only the desk.
+            // A cursor beyond the end of the stream returns no events, only the current conversations.
             let after = u64::MAX;
             let stream = state
                 .query(identity.tenant, query::AgentEvents { agent, after })
@@ -72,29 +76,35 @@ pub async fn me(State(state): State<AppState>, Caller(identity): Caller) -> Repl
     }))
 }
 
-/// How an agent begins.
+/// A request to sign an agent in.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SignInBody {
-    /// Available unless given.
+    /// The agent's presence after signing in. Defaults to `available`.
     #[serde(default)]
     pub presence: RequestedPresence,
 }
 
-/// A presence.
+/// A request to change an agent's presence.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SetPresenceRequest {
-    /// Which.
+    /// The agent's new presence.
     pub presence: RequestedPresence,
 }
 
-/// Nothing to say.
+/// A request to sign an agent out. It has no fields.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SignOutBody {}
 
-/// Signs the agent in. A connection does it too; by REST alone no lease is kept alive by connections.
+/// Signs the calling agent in.
+///
+/// Agents can also sign in over a WebSocket connection. Signing in through this endpoint does not create a connection
+/// that keeps the agent's presence lease alive.
+///
+/// # Errors
+/// Returns `forbidden` if the caller is a customer.
 #[utoipa::path(
     post, path = "/v1/me/sign-in", tag = "me", request_body = SignInBody,
     responses((status = 200, body = ReceiptBody))
@@ -111,7 +121,12 @@ pub async fn sign_in(
         .await
 }
 
-/// Signs the agent out: what is assigned goes back to its queue with its age and top priority.
+/// Signs the calling agent out.
+///
+/// Their assigned conversations return to their queues with top priority and keep their age.
+///
+/// # Errors
+/// Returns `forbidden` if the caller is a customer.
 #[utoipa::path(
     post, path = "/v1/me/sign-out", tag = "me", request_body = SignOutBody,
     responses((status = 200, body = ReceiptBody))
@@ -126,7 +141,10 @@ pub async fn sign_out(
     state.execute(&identity, key, ClientFrame::SignOut { number }).await
 }
 
-/// Sets the agent's presence.
+/// Sets the calling agent's presence, such as available or away.
+///
+/// # Errors
+/// Returns `forbidden` if the caller is a customer. Returns `wrong_presence` if the agent is not signed in.
 #[utoipa::path(
     put, path = "/v1/me/presence", tag = "me", request_body = SetPresenceRequest,
     responses((status = 200, body = ReceiptBody))

@@ -1,4 +1,4 @@
-//! Where colleagues ask an agent to look.
+//! Routes for an agent's notifications about mentions in notes and failed message deliveries.
 
 use axum::extract::State;
 use engine::http::caller::Caller;
@@ -19,7 +19,7 @@ use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-/// The routes of this file.
+/// Returns the routes that list mentions and mark them as seen.
 pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new().routes(routes!(list)).routes(routes!(mark_seen))
 }
@@ -27,41 +27,45 @@ pub fn routes() -> OpenApiRouter<AppState> {
 /// A note in which the caller is mentioned, or a delivery failure in one of their conversations.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct MentionResponse {
-    /// Give it as `until` when it has been seen.
+    /// The position of the mention in the agent's event stream. Pass it as `until` to mark the mention as seen.
     pub agent_seq: u64,
-    /// When.
+    /// The time of the mention, in Unix milliseconds.
     pub at_ms: Millis,
-    /// The author of the note. For a delivery failure, the caller.
+    /// The ID of the note's author. For a delivery failure, this is the caller's own ID.
     pub by: AgentId,
-    /// How they are called.
+    /// The name of the agent identified by `by`, if known.
     pub by_name: Option<String>,
-    /// The `note` or `undelivered` entry; absent: it is forgotten.
+    /// The `note` or `undelivered` transcript entry. `null` if it has been erased or is no longer visible to the
+    /// caller.
     pub entry: Option<TranscriptEntry>,
-    /// Its conversation; absent: it is forgotten.
+    /// The conversation that contains the entry. `null` if it has been erased or is no longer visible to the caller.
     pub conversation: Option<Conversation>,
 }
 
-/// Mentions that have not been seen yet.
+/// The mentions that an agent has not yet marked as seen.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct MentionList {
-    /// Oldest first; the last hundred.
+    /// The 100 most recent unseen mentions, oldest first.
     pub mentions: Vec<MentionResponse>,
 }
 
-/// Up to where they have been seen.
+/// A request to mark mentions as seen.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct MarkMentionsSeenRequest {
-    /// `agent_seq` of the last.
+    /// The `agent_seq` of the last mention to mark as seen. All earlier mentions are marked too.
     pub until: u64,
 }
 
 fn of(identity: &Identity) -> Result<AgentId, Problem> {
     let agent = identity.agent();
-    agent.ok_or_else(|| Problem::forbidden("this is for agents"))
+    agent.ok_or_else(|| Problem::forbidden("only agents have mentions"))
 }
 
-/// Notes that ask the caller to look at a conversation, until they have seen them.
+/// Lists the calling agent's unseen mentions.
+///
+/// # Errors
+/// Returns `forbidden` if the caller is a customer.
 #[utoipa::path(get, path = "/v1/me/mentions", tag = "me", responses((status = 200, body = MentionList)))]
 pub async fn list(State(state): State<AppState>, Caller(identity): Caller) -> Reply<MentionList> {
     let agent = of(&identity)?;
@@ -104,7 +108,10 @@ async fn mention_response(state: &AppState, identity: &Identity, mention: Mentio
     })
 }
 
-/// Takes those from the list that the caller has seen.
+/// Marks the calling agent's mentions as seen, which removes them from the list.
+///
+/// # Errors
+/// Returns `forbidden` if the caller is a customer.
 #[utoipa::path(
     post, path = "/v1/me/mentions/seen", tag = "me", request_body = MarkMentionsSeenRequest,
     responses((status = 200, body = ReceiptBody))

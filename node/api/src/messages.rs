@@ -1,4 +1,4 @@
-//! What is said in a conversation: transcript, messages, notes, read cursors and attributes.
+//! Routes for the contents of a conversation: its transcript, messages, notes, read cursors and attributes.
 
 use std::collections::BTreeMap;
 
@@ -21,7 +21,7 @@ use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-/// The routes of this file.
+/// Returns the routes that read and add to transcripts.
 pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new()
         .routes(routes!(entries))
@@ -31,22 +31,29 @@ pub fn routes() -> OpenApiRouter<AppState> {
         .routes(routes!(set_attributes))
 }
 
-/// Which entries.
+/// Pagination parameters for reading a transcript.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 pub struct EntryListParams {
-    /// Those after this seq; from the first unless given.
+    /// Returns only entries whose `seq` is greater than this value. If omitted, the page starts at the first entry.
     pub after: Option<u64>,
-    /// Rows, 1–500; 100 unless given.
+    /// The maximum number of results to return, from 1 to 500. Defaults to 100.
     #[param(minimum = 1, maximum = 500)]
     pub limit: Option<usize>,
 }
 
-/// The transcript, in order. Customers see neither notes nor moves; `prev` tells each caller of gaps.
+/// Lists a conversation's transcript entries, oldest first.
+///
+/// Customers do not see internal entries, such as notes and queue changes, so `seq` can skip numbers. Use each entry's
+/// `prev` field to detect missed entries.
+///
+/// # Errors
+/// Returns `unknown_conversation` if the conversation does not exist or is not visible to the caller. Returns
+/// `bad_parameter` if `limit` is out of range.
 #[utoipa::path(
     get, path = "/v1/conversations/{conversation}/entries", tag = "messages",
-    params(("conversation" = String, Path, description = "`conv_…`"), EntryListParams),
+    params(("conversation" = String, Path, description = "The ID of the conversation."), EntryListParams),
     responses((status = 200, body = EntryPage))
 )]
 pub async fn entries(
@@ -62,20 +69,29 @@ pub async fn entries(
     Ok(axum::Json(EntryPage { entries, next_after }))
 }
 
-/// A message.
+/// A message to send in a conversation.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct MessageBody {
-    /// What it says.
+    /// The content of the message.
     pub body: Text,
-    /// Of the owner's assignment: refused when it is another one by now. Left out: as it is.
+    /// The conversation's `epoch` value, which identifies the current assignment. If it has changed, the request fails with
+    /// `stale_epoch`. Omit it to act on the current assignment.
     pub epoch: Option<u64>,
 }
 
-/// Posts a message; `receipt.seq` is its place.
+/// Sends a message in a conversation.
+///
+/// The `seq` field of the response is the message's position in the transcript.
+///
+/// # Errors
+/// Returns `unknown_conversation` if the conversation does not exist or is not visible to the caller. Returns
+/// `too_large` if the message is too long. For staff, returns `wrong_state` if the conversation is closed,
+/// `not_permitted` or `not_a_participant` if the caller may not write to the customer, and `stale_epoch` if `epoch` is
+/// not the current epoch.
 #[utoipa::path(
     post, path = "/v1/conversations/{conversation}/messages", tag = "messages", request_body = MessageBody,
-    params(("conversation" = String, Path, description = "`conv_…`")),
+    params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = ReceiptBody))
 )]
 pub async fn post_message(
@@ -90,22 +106,28 @@ pub async fn post_message(
     on.execute(frame).await
 }
 
-/// A note.
+/// An internal note to add to a conversation.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct NoteBody {
-    /// What it says.
+    /// The content of the note.
     pub body: Text,
-    /// Colleagues who should look at it: they are told, and may read the conversation from then on.
+    /// The IDs of agents to mention. They are notified and gain read access to the conversation.
     #[serde(default)]
     #[schema(max_items = 16)]
     pub mentions: Vec<AgentId>,
 }
 
-/// Posts a note that customers never see. For the conversation's agent, and supervisors.
+/// Adds an internal note, which the customer cannot see.
+///
+/// The assignee, participants, mentioned agents and supervisors can add notes.
+///
+/// # Errors
+/// Returns `forbidden` if the caller may not add notes to the conversation, `unknown_agent` if a mentioned agent does
+/// not exist, and `too_large` if the note is too long.
 #[utoipa::path(
     post, path = "/v1/conversations/{conversation}/notes", tag = "messages", request_body = NoteBody,
-    params(("conversation" = String, Path, description = "`conv_…`")),
+    params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = ReceiptBody))
 )]
 pub async fn post_note(ActionRequest(on, NoteBody { body, mentions }): ActionRequest<NoteBody>) -> Reply<ReceiptBody> {
@@ -118,18 +140,24 @@ pub async fn post_note(ActionRequest(on, NoteBody { body, mentions }): ActionReq
     on.execute(frame).await
 }
 
-/// Up to where the caller has read.
+/// A request to mark transcript entries as read.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct MarkReadRequest {
-    /// The last entry read.
+    /// The `seq` of the last entry that the caller has read.
     pub seq: u64,
 }
 
-/// Moves the caller's read cursor; it never goes back.
+/// Marks a conversation as read up to a transcript entry.
+///
+/// The caller's read cursor never moves backward.
+///
+/// # Errors
+/// Returns `unknown_conversation` if the conversation does not exist or is not visible to the caller. Returns `invalid`
+/// if `seq` is beyond the last entry.
 #[utoipa::path(
     put, path = "/v1/conversations/{conversation}/read", tag = "messages", request_body = MarkReadRequest,
-    params(("conversation" = String, Path, description = "`conv_…`")),
+    params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = ReceiptBody))
 )]
 pub async fn mark_read(
@@ -139,19 +167,26 @@ pub async fn mark_read(
     on.execute(ClientFrame::Read { conversation, seq }).await
 }
 
-/// Attributes to set.
+/// The changes to apply to a conversation's attributes.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct AttributeChanges {
-    /// By key; `null` removes one. Those not named stay.
+    /// The attributes to set, keyed by name. A `null` value removes the attribute, and omitted attributes are
+    /// unchanged.
     #[schema(value_type = BTreeMap<String, AttributeOrNull>)]
     pub attributes: BTreeMap<String, Option<Attribute>>,
 }
 
-/// Sets attributes of the conversation. What staff set has `staff.` before its name: customers neither see nor change it.
+/// Updates a conversation's attributes.
+///
+/// Attributes that staff set get the prefix `staff.`, and customers can neither see nor change them.
+///
+/// # Errors
+/// Returns `wrong_state` if the conversation is closed. Returns `forbidden` if the caller may not change the
+/// conversation, if a name starts with `token.`, or if a customer uses the `staff.` prefix.
 #[utoipa::path(
     patch, path = "/v1/conversations/{conversation}/attributes", tag = "messages", request_body = AttributeChanges,
-    params(("conversation" = String, Path, description = "`conv_…`")),
+    params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = ReceiptBody))
 )]
 pub async fn set_attributes(

@@ -1,7 +1,7 @@
-//! What travels as JSON: snake_case mirrors of routing's types, with their conversions. Unknown fields are refused.
+//! The JSON representations of routing types, and their conversions. Field names use `snake_case`.
 //!
-//! Enumerations are written as routing's own serde writes them: `"none"`, or one field that names the variant
-//! (`{"timed": {"length_ms": 1}}`).
+//! Enums are serialized as in the `routing` crate, either as a string (`"none"`) or as an object with one field that
+//! names the variant (`{"timed": {"length_ms": 1}}`).
 
 pub mod agent;
 pub mod explanation;

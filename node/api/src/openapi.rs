@@ -1,4 +1,4 @@
-//! The OpenAPI document: made from the routes themselves.
+//! Generates the OpenAPI document from the route definitions.
 
 mod exact;
 
@@ -22,14 +22,23 @@ use utoipa::openapi::{
 
 use crate::admin;
 
-const API_OVERVIEW: &str = "Routing cluster for live chat. Names are snake_case; times are Unix milliseconds (`_ms`); ids are \
-texts (`conv_…`, `agt_…`, `que_…`, `ten_…`). Unknown fields are refused. Every error is a problem document (RFC 9457) with a \
-stable `code`; after any of them but `outcome_unknown` nothing has changed. Changes of the cluster itself (`/v1/admin/cluster/…`) are \
-made shard by shard, and may be half done after an error (`not_finished`, above all): asked for again, they go on where they stopped. A \
-command with an `Idempotency-Key` may be repeated on any node: the repeat gets the first answer.";
+const API_OVERVIEW: &str = "kaiwa is a contact center routing service. Use this API to manage conversations, agents, contacts, \
+    reports and the cluster.\n\n\
+    **Conventions.** Field names use `snake_case`. Fields that end in `_ms` are durations in milliseconds or timestamps in Unix \
+    milliseconds. IDs are prefixed strings, such as `conv_…`, `agt_…`, `que_…` and `ten_…`. Unknown request fields are rejected.\n\n\
+    **Errors.** Every error is a problem details object (RFC 9457) with a stable `code`. Each operation lists its most important \
+    codes. Operations can also fail with status 401 (missing or invalid credentials), 400 or 422 (invalid request), 429 (too many \
+    requests) or 503 (temporarily unavailable). A failed request changes nothing, unless the code is `outcome_unknown`. Cluster \
+    operations (`/v1/admin/cluster/…`) are the exception. They are applied shard by shard and can be incomplete after an error \
+    such as `not_finished`. Repeat the request to complete them.\n\n\
+    **Idempotency.** You can safely retry a request that has an `Idempotency-Key` header on any node. The retry returns the \
+    original response.";
 
-/// What is no single command to a tenant's log, though it looks like one: it changes the directory, or nothing, and repeats do no harm; or it
-/// brings a file, which has ways of its own to go on; or it forgets, and what is forgotten stays so. A path, or one method of it.
+/// The routes that do not take an `Idempotency-Key`, although their method suggests it. Each entry is a path, or a
+/// method and a path.
+///
+/// These routes are not a single command in a tenant's log. They are read-only, are naturally idempotent (metadata
+/// changes and erasure), or have their own way to resume (uploads).
 const WITHOUT_IDEMPOTENCY_KEY: &[&str] = &[
     "/v1/surveys/{token}",
     "/v1/me/orders",
@@ -88,7 +97,7 @@ impl OpenApiSpec {
         })
     }
 
-    /// Returns the document.
+    /// Returns the OpenAPI document as JSON, building it on the first call.
     pub fn document(&self) -> &Value {
         &self.built().0
     }
@@ -103,10 +112,10 @@ impl OpenApiSpec {
     }
 }
 
-/// This document.
+/// Retrieves the OpenAPI document of this API.
 #[utoipa::path(
     get, path = "/openapi.json", tag = "health",
-    responses((status = 200, description = "OpenAPI 3.1", body = Value))
+    responses((status = 200, description = "An OpenAPI 3.1 document.", body = Value))
 )]
 pub async fn document_json(Extension(description): Extension<Arc<OpenApiSpec>>) -> Response {
     (
@@ -118,7 +127,7 @@ pub async fn document_json(Extension(description): Extension<Arc<OpenApiSpec>>) 
 
 fn build(features: &[Arc<dyn Feature>]) -> OpenApi {
     let problem = ResponseBuilder::new()
-        .description("A problem; `code` says which.")
+        .description("The request failed. The `code` field identifies the error.")
         .content(
             MEDIA_TYPE,
             ContentBuilder::new()
@@ -163,7 +172,7 @@ fn build(features: &[Arc<dyn Feature>]) -> OpenApi {
     document
 }
 
-/// The operations of a path, by method.
+/// Returns the operations of a path, each with its HTTP method.
 fn operations(item: &mut PathItem) -> impl Iterator<Item = (&'static str, &mut Operation)> {
     [
         ("GET", item.get.as_mut()),
@@ -177,7 +186,8 @@ fn operations(item: &mut PathItem) -> impl Iterator<Item = (&'static str, &mut O
     .filter_map(|(method, operation)| Some((method, operation?)))
 }
 
-/// What is the same for all: the problem response, who may call, the idempotency key of commands.
+/// Adds the parts that operations have in common: an ID, the error response, security requirements and the idempotency
+/// key.
 fn complete(path: &str, method: &str, operation: &mut Operation) {
     operation.operation_id = Some(operation_id(path, method));
     operation
@@ -189,17 +199,17 @@ fn complete(path: &str, method: &str, operation: &mut Operation) {
             && response.description.is_empty()
         {
             let words = match status.as_str() {
-                "201" => "Made.",
-                "202" => "Begun.",
-                "204" => "Done; there is nothing to say.",
-                _ => "Done.",
+                "201" => "The object was created.",
+                "202" => "The request was accepted and is being processed.",
+                "204" => "The request succeeded. The response has no body.",
+                _ => "The request succeeded.",
             };
             response.description = words.to_owned();
         }
     }
     let admin = path.starts_with("/v1/admin/");
     let none: [&str; 0] = [];
-    // A route may say itself that it is open.
+    // Keep the security requirements of a route that declares its own, such as a public route.
     if operation.security.is_none() {
         operation.security = if admin {
             Some(vec![
@@ -223,7 +233,7 @@ fn complete(path: &str, method: &str, operation: &mut Operation) {
             .parameter_in(ParameterIn::Header)
             .required(Required::False)
             .description(Some(
-                "`<instance>-<number>`: a random number of the client's, and one that grows with each of its commands",
+                "A key that makes retries safe, in the form `<instance>-<number>`. `instance` is a random integer that identifies the client, and `number` increases with each new request.",
             ))
             .schema(Some(
                 ObjectBuilder::new()
@@ -235,7 +245,7 @@ fn complete(path: &str, method: &str, operation: &mut Operation) {
     }
 }
 
-/// `GET /v1/me` → `get_me`: unique, because paths are.
+/// Derives a unique operation ID from a route. For example, `GET /v1/me` becomes `get_me`.
 fn operation_id(path: &str, method: &str) -> String {
     let words = path
         .trim_start_matches("/v1")

@@ -1,6 +1,8 @@
-//! Who takes part beside customer and owner: invitations, roles, whispers, the warm transfer.
+//! Routes for additional participants in a conversation: invitations, supervisor monitoring, whispers and warm
+//! transfers.
 //!
-//! Agents act under the epoch of their assignment or under their own part in the conversation; the state checks both.
+//! An agent acts either under the epoch of their assignment or in their role as a participant. The state machine checks
+//! both.
 
 use engine::http::action::ActionRequest;
 use engine::service::receipt::ReceiptBody;
@@ -15,7 +17,7 @@ use utoipa_axum::routes;
 
 use crate::handling::EmptyRequest;
 
-/// The routes of this file.
+/// Returns the routes that manage the participants of a conversation.
 pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new()
         .routes(routes!(invite))
@@ -28,25 +30,25 @@ pub fn routes() -> OpenApiRouter<AppState> {
         .routes(routes!(whisper))
 }
 
-/// What an agent is asked in for.
+/// The role in which an agent is invited to a conversation.
 #[derive(Clone, Copy, Debug, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum InviteRole {
-    /// Reads all, writes to agents only; the customer does not see them.
+    /// The agent can read everything and write only to other agents. The customer does not see them.
     Consult,
-    /// Reads all, writes to everybody.
+    /// The agent can read everything and write to everyone, including the customer.
     Conference,
 }
 
-/// What a supervisor joins as.
+/// The role in which a supervisor joins a conversation.
 #[derive(Clone, Copy, Debug, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum JoinRole {
-    /// Reads all, writes nothing; the customer does not see them.
+    /// The supervisor can read everything but cannot write. The customer does not see them.
     Monitor,
-    /// Reads all, writes to agents only; the customer does not see them.
+    /// The supervisor can read everything and write only to agents. The customer does not see them.
     Whisper,
-    /// Reads all, writes to everybody.
+    /// The supervisor can read everything and write to everyone, including the customer.
     Barge,
 }
 
@@ -69,58 +71,69 @@ impl From<JoinRole> for Role {
     }
 }
 
-/// Whom to ask in.
+/// A request to invite another agent to a conversation.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct InviteBody {
-    /// Of the assignment: refused when it is another one by now. Left out: as it is.
+    /// The conversation's `epoch` value, which identifies the current assignment. If it has changed, the request fails with
+    /// `stale_epoch`. Omit it to act on the current assignment.
     pub epoch: Option<u64>,
-    /// Whom.
+    /// The ID of the agent to invite.
     pub agent: AgentId,
-    /// As what.
+    /// The role in which the invited agent participates.
     pub role: InviteRole,
 }
 
-/// As what.
+/// A supervisor's request to join a conversation.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct JoinBody {
-    /// As what.
+    /// The role in which the supervisor participates.
     pub role: JoinRole,
 }
 
-/// Who goes.
+/// A request to remove a participant from a conversation or withdraw an invitation.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RemoveBody {
-    /// Of the assignment: refused when it is another one by now. Left out: as it is.
+    /// The conversation's `epoch` value, which identifies the current assignment. If it has changed, the request fails with
+    /// `stale_epoch`. Omit it to act on the current assignment.
     pub epoch: Option<u64>,
-    /// Who takes part, or is asked in.
+    /// The ID of the participating or invited agent.
     pub agent: AgentId,
 }
 
-/// Who gets it.
+/// A request to complete a warm transfer.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct CompleteBody {
-    /// Of the assignment: refused when it is another one by now. Left out: as it is.
+    /// The conversation's `epoch` value, which identifies the current assignment. If it has changed, the request fails with
+    /// `stale_epoch`. Omit it to act on the current assignment.
     pub epoch: Option<u64>,
-    /// Who gets it: a consulted or conferring agent.
+    /// The ID of the new assignee, who must already participate in the `consult` or `conference` role.
     pub to: AgentId,
 }
 
-/// A whisper.
+/// A private message to the agents in a conversation.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct WhisperBody {
-    /// What it says.
+    /// The content of the message.
     pub body: Text,
 }
 
-/// Asks another agent in, to consult (unseen by the customer) or to confer; for as long as an offer of the queue. For the owner.
+/// Invites another agent to a consultation or conference.
+///
+/// Only the assignee can invite. The customer does not see a consulting agent. The invitation expires after the queue's
+/// offer timeout.
+///
+/// # Errors
+/// Returns `not_permitted` if the caller is not the assignee. Returns `not_eligible` if the agent is already invited or
+/// already has the role, `wrong_presence` if they are not connected, and `no_capacity` if they are at capacity. Returns
+/// `stale_epoch` if `epoch` is not the current epoch.
 #[utoipa::path(
     post, path = "/v1/conversations/{conversation}/invitations", tag = "participants", request_body = InviteBody,
-    params(("conversation" = String, Path, description = "`conv_…`")),
+    params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = ReceiptBody))
 )]
 pub async fn invite(ActionRequest(on, body): ActionRequest<InviteBody>) -> Reply<ReceiptBody> {
@@ -134,10 +147,14 @@ pub async fn invite(ActionRequest(on, body): ActionRequest<InviteBody>) -> Reply
     on.execute(frame).await
 }
 
-/// Takes an invitation.
+/// Accepts an invitation to participate in a conversation.
+///
+/// # Errors
+/// Returns `offer_over` if the caller has no pending invitation, `wrong_presence` if they are not connected, and
+/// `no_capacity` if they are at capacity.
 #[utoipa::path(
     post, path = "/v1/conversations/{conversation}/invitation/accept", tag = "participants", request_body = EmptyRequest,
-    params(("conversation" = String, Path, description = "`conv_…`")),
+    params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = ReceiptBody))
 )]
 pub async fn accept(ActionRequest(on, EmptyRequest {}): ActionRequest<EmptyRequest>) -> Reply<ReceiptBody> {
@@ -149,10 +166,13 @@ pub async fn accept(ActionRequest(on, EmptyRequest {}): ActionRequest<EmptyReque
     on.execute(frame).await
 }
 
-/// Turns an invitation down.
+/// Declines an invitation to participate in a conversation.
+///
+/// # Errors
+/// Returns `offer_over` if the caller has no pending invitation.
 #[utoipa::path(
     post, path = "/v1/conversations/{conversation}/invitation/decline", tag = "participants", request_body = EmptyRequest,
-    params(("conversation" = String, Path, description = "`conv_…`")),
+    params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = ReceiptBody))
 )]
 pub async fn decline(ActionRequest(on, EmptyRequest {}): ActionRequest<EmptyRequest>) -> Reply<ReceiptBody> {
@@ -164,10 +184,17 @@ pub async fn decline(ActionRequest(on, EmptyRequest {}): ActionRequest<EmptyRequ
     on.execute(frame).await
 }
 
-/// Comes in to monitor, whisper or barge, or changes from one to the other. For supervisors.
+/// Joins a conversation as a supervisor to monitor, whisper or barge.
+///
+/// Call this endpoint again to switch roles.
+///
+/// # Errors
+/// Returns `forbidden` if the caller is not a supervisor. Returns `wrong_presence` if they are not connected, and
+/// `wrong_state` if the conversation is closed. Returns `not_eligible` if the caller is the assignee, has a pending
+/// invitation or already participates as an invited agent.
 #[utoipa::path(
     post, path = "/v1/conversations/{conversation}/join", tag = "participants", request_body = JoinBody,
-    params(("conversation" = String, Path, description = "`conv_…`")),
+    params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = ReceiptBody))
 )]
 pub async fn join(ActionRequest(on, JoinBody { role }): ActionRequest<JoinBody>) -> Reply<ReceiptBody> {
@@ -179,10 +206,13 @@ pub async fn join(ActionRequest(on, JoinBody { role }): ActionRequest<JoinBody>)
     on.execute(frame).await
 }
 
-/// A participant goes.
+/// Leaves a conversation in which the caller is a participant.
+///
+/// # Errors
+/// Returns `not_a_participant` if the caller is not a participant, and `not_eligible` if they are the assignee.
 #[utoipa::path(
     post, path = "/v1/conversations/{conversation}/leave", tag = "participants", request_body = EmptyRequest,
-    params(("conversation" = String, Path, description = "`conv_…`")),
+    params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = ReceiptBody))
 )]
 pub async fn leave(ActionRequest(on, EmptyRequest {}): ActionRequest<EmptyRequest>) -> Reply<ReceiptBody> {
@@ -193,10 +223,15 @@ pub async fn leave(ActionRequest(on, EmptyRequest {}): ActionRequest<EmptyReques
     on.execute(frame).await
 }
 
-/// Lets a consulted or conferring agent go, or takes an invitation back. For the owner.
+/// Removes an invited agent from a conversation, or withdraws their invitation.
+///
+/// # Errors
+/// Returns `not_permitted` if the caller is not the assignee or the participant joined as a supervisor. Returns
+/// `not_a_participant` if the agent is neither participating nor invited. Returns `stale_epoch` if `epoch` is not the
+/// current epoch.
 #[utoipa::path(
     post, path = "/v1/conversations/{conversation}/participants/remove", tag = "participants", request_body = RemoveBody,
-    params(("conversation" = String, Path, description = "`conv_…`")),
+    params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = ReceiptBody))
 )]
 pub async fn remove(ActionRequest(on, RemoveBody { epoch, agent }): ActionRequest<RemoveBody>) -> Reply<ReceiptBody> {
@@ -209,10 +244,17 @@ pub async fn remove(ActionRequest(on, RemoveBody { epoch, agent }): ActionReques
     on.execute(frame).await
 }
 
-/// Warm transfer: a consulted or conferring agent becomes the owner, under a new epoch. For the owner.
+/// Completes a warm transfer to an agent who is consulting or in conference.
+///
+/// That agent becomes the assignee, and the conversation gets a new `epoch`.
+///
+/// # Errors
+/// Returns `not_permitted` if the caller is not the assignee. Returns `not_a_participant` if the target is not a
+/// participant, `not_eligible` if they joined as a supervisor, and `wrong_presence` if they are not connected. Returns
+/// `stale_epoch` if `epoch` is not the current epoch.
 #[utoipa::path(
     post, path = "/v1/conversations/{conversation}/transfer/complete", tag = "participants", request_body = CompleteBody,
-    params(("conversation" = String, Path, description = "`conv_…`")),
+    params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = ReceiptBody))
 )]
 pub async fn complete(
@@ -227,10 +269,14 @@ pub async fn complete(
     on.execute(frame).await
 }
 
-/// Says something to the agents in the conversation; the customer never sees it. For all of them but who monitors.
+/// Sends a whisper, which is a message that only the agents in a conversation can see.
+///
+/// # Errors
+/// Returns `not_a_participant` if the caller is neither the assignee nor a participant, `not_permitted` if they have
+/// the `monitor` role, and `wrong_state` if the conversation is closed.
 #[utoipa::path(
     post, path = "/v1/conversations/{conversation}/whispers", tag = "participants", request_body = WhisperBody,
-    params(("conversation" = String, Path, description = "`conv_…`")),
+    params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = ReceiptBody))
 )]
 pub async fn whisper(ActionRequest(on, WhisperBody { body }): ActionRequest<WhisperBody>) -> Reply<ReceiptBody> {

@@ -10,36 +10,37 @@ use runtime::problem::Problem;
 use serde::Serialize;
 use utoipa::ToSchema;
 
-/// A policy and its version.
+/// A tenant's active routing policy and its version number.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct PolicyView {
-    /// Give this as `expected_version` or in `If-Match` when it is changed. 0: none was ever given.
+    /// The version number, or 0 if no policy has been saved. Send it as `expected_version` or in `If-Match` to avoid
+    /// overwriting a concurrent change.
     pub version: u64,
-    /// What it says.
+    /// The contents of the routing policy.
     pub policy: PolicyBody,
 }
 
-/// A version of the policy.
+/// The metadata of one version of the routing policy.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct PolicyVersionSummary {
-    /// From 1; each change of the policy, whole or in part, is one.
+    /// The version number, starting at 1. Every change to the policy or to one of its parts creates a version.
     pub version: u64,
-    /// Index of the log at which it came into force.
+    /// The index in the shard's Raft log at which this version became active.
     pub index: u64,
-    /// When.
+    /// The time at which this version became active, in Unix milliseconds.
     pub at_ms: u64,
-    /// Who changed it, if that is known: `admin NAME`, or an agent's id.
+    /// The author of this version, if known. This is `admin` followed by the name of an API key, or an agent ID.
     pub by: Option<String>,
-    /// What for.
+    /// The reason that the author gave for the change.
     pub note: String,
-    /// Which parts.
+    /// The parts of the policy that changed, such as `queue support` or `rules`.
     pub changed: Vec<String>,
 }
 
-/// The last versions.
+/// The list of retained versions of the routing policy.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct PolicyVersionList {
-    /// Newest first.
+    /// The versions, newest first.
     pub versions: Vec<PolicyVersionSummary>,
 }
 
@@ -56,7 +57,7 @@ impl From<PolicyVersionRecord> for PolicyVersionSummary {
     }
 }
 
-/// `admin NAME`, or an agent's id.
+/// Formats the author of a change as `admin NAME`, `customer ID` or an agent ID.
 pub(crate) fn author_name(by: Principal) -> String {
     match by {
         Principal::Admin(name) => format!("admin {name}"),
@@ -69,7 +70,8 @@ pub(crate) async fn records(state: &AppState, tenant: TenantId) -> Result<Vec<Po
     state.query(tenant, query::PolicyVersions).await
 }
 
-/// The one in force, or a version, if that is kept.
+/// Returns a version number and the requested policy, which is the active one if `version` is `None`. The policy is
+/// `None` if that version is not retained.
 pub(crate) async fn policy(
     state: &AppState,
     tenant: TenantId,

@@ -1,4 +1,5 @@
-//! KPIs of a period and of this moment, for supervisors; the same for administrators in [`crate::admin::reports`].
+//! Historical and real-time reports for supervisors. [`crate::admin::reports`] serves the same reports to
+//! administrators.
 
 pub mod feedback;
 mod history;
@@ -35,7 +36,7 @@ use self::wallboard::Wallboard;
 use crate::model::report::{LiveBody, Report, ReportRow};
 use crate::policy_versions::{PolicyVersionList, PolicyView, current_policy, last_versions};
 
-/// The routes of this file.
+/// Returns the routes that serve reports to supervisors.
 pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new()
         .routes(routes!(report))
@@ -48,34 +49,38 @@ pub fn routes() -> OpenApiRouter<AppState> {
         .routes(routes!(own_versions))
 }
 
-/// Which report.
+/// The time range, grouping, filters and format of a report.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 pub struct ReportParams {
-    /// From the quarter hour (UTC) that this moment is in, Unix milliseconds.
+    /// The start of the time range, in Unix milliseconds. It is rounded down to a 15-minute interval.
     #[serde(deserialize_with = "moment")]
     pub from_ms: Millis,
-    /// Quarter hours that begin before this moment.
+    /// The end of the time range, in Unix milliseconds. The report includes every 15-minute interval that starts before
+    /// this time.
     #[serde(deserialize_with = "moment")]
     pub until_ms: Millis,
-    /// By what lines are told apart: any of `interval`, `queue`, `agent`, `channel`, with commas between them. None: one line.
+    /// A comma-separated list of dimensions to group by: `interval`, `queue`, `agent` or `channel`. If omitted, the
+    /// report has a single row.
     #[param(
         example = "queue,interval",
         pattern = "^((interval|queue|agent|channel|tenant)(,|$))*$"
     )]
     pub by: Option<String>,
-    /// With `by=interval`: so many quarter hours make one line, from the first on; 4 for hours, 96 for days.
+    /// The number of 15-minute intervals to combine into each row when grouping by `interval`. Use 4 for hours or 96
+    /// for days. Defaults to 1.
     #[param(value_type = Option<u16>, minimum = 1, maximum = 65_535)]
     pub intervals: Option<NonZeroU16>,
-    /// Of this queue only.
+    /// Limits the report to this queue.
     pub queue: Option<QueueId>,
-    /// Of this agent only. Agents and queues are two views of the same work and cannot be asked for together.
+    /// Limits the report to this agent. A report cannot group or filter by both agents and queues.
     pub agent: Option<AgentId>,
-    /// Of this channel only.
+    /// Limits the report to this channel.
     #[param(value_type = Option<String>)]
     pub channel: Option<Channel>,
-    /// `json` or `csv`; otherwise `Accept: text/csv` gives CSV.
+    /// The response format, `json` or `csv`. If omitted, the response is JSON unless the request has
+    /// `Accept: text/csv`.
     #[param(example = "csv", pattern = "^(json|csv)$")]
     pub format: Option<String>,
 }
@@ -88,10 +93,11 @@ fn grouping(by: &str) -> Result<Grouping, Problem> {
             "queue" => grouping.queue = true,
             "agent" => grouping.agent = true,
             "channel" => grouping.channel = true,
-            // Lines are the tenant's anyway.
+            // A report always covers a single tenant.
             "tenant" => {}
             other => {
-                let detail = format!("by: `{other}` is none of interval, queue, agent, channel, tenant");
+                let detail =
+                    format!("unknown dimension `{other}` in `by`; use interval, queue, agent, channel or tenant");
                 return Err(Problem::bad_request("bad_parameter", detail));
             }
         }
@@ -103,7 +109,7 @@ impl ReportParams {
     fn question(&self) -> Result<ReportQuery, Problem> {
         let no = |detail: &str| Err(Problem::bad_request("bad_parameter", detail));
         if self.from_ms >= self.until_ms {
-            return no("the period is empty: from_ms is not before until_ms");
+            return no("the time range is empty: `from_ms` must be before `until_ms`");
         }
         let question = ReportQuery {
             from_ms: self.from_ms,
@@ -114,7 +120,7 @@ impl ReportParams {
             channel: self.channel.clone(),
         };
         if question.is_of_agents() && question.is_of_queues() {
-            return no("queues and agents are two views of the same work: ask for one of them");
+            return no("a report cannot group or filter by both queues and agents; choose one");
         }
         Ok(question)
     }
@@ -125,7 +131,7 @@ impl ReportParams {
             Some("json") => Ok(false),
             Some(other) => Err(Problem::bad_request(
                 "bad_parameter",
-                format!("format: `{other}` is neither json nor csv"),
+                format!("unknown format `{other}`; use json or csv"),
             )),
             None => {
                 let accept = headers.get(header::ACCEPT).and_then(|value| value.to_str().ok());
@@ -135,7 +141,7 @@ impl ReportParams {
     }
 }
 
-/// Supervisors, and agents who ask for their own.
+/// Allows supervisors to read any report, and agents to read reports that are filtered to themselves.
 fn may_read(identity: &Identity, wanted: &ReportParams) -> Result<(), Problem> {
     match identity.agent() {
         Some(own) if wanted.agent == Some(own) => Ok(()),
@@ -143,7 +149,7 @@ fn may_read(identity: &Identity, wanted: &ReportParams) -> Result<(), Problem> {
     }
 }
 
-/// Lines of quarter hours, added up to longer steps.
+/// Sums 15-minute rows into intervals of `step_ms`, aligned to `from_ms`.
 fn aggregate_intervals(lines: Vec<ReportLine>, from_ms: Millis, step_ms: u64) -> Vec<ReportLine> {
     let mut steps = BTreeMap::new();
     for mut line in lines {
@@ -154,7 +160,7 @@ fn aggregate_intervals(lines: Vec<ReportLine>, from_ms: Millis, step_ms: u64) ->
     steps.into_values().collect()
 }
 
-/// A report of a tenant, in the form that was asked for.
+/// Builds a tenant's report as a JSON or CSV response.
 pub(crate) async fn build_report(
     state: &AppState,
     tenant: TenantId,
@@ -179,7 +185,10 @@ pub(crate) async fn build_report(
     Ok(([(header::CONTENT_TYPE, "text/csv; charset=utf-8")], text).into_response())
 }
 
-/// A header line and one line per row (RFC 4180). A heading stands also over nothing.
+/// Serializes report rows as CSV (RFC 4180). The header line is written even if there are no rows.
+///
+/// # Errors
+/// Returns an error if a row cannot be serialized.
 pub fn to_csv(rows: &[ReportRow]) -> Result<Vec<u8>, csv::Error> {
     let mut writer = csv::Writer::from_writer(Vec::new());
     if rows.is_empty() {
@@ -207,8 +216,8 @@ pub fn to_csv(rows: &[ReportRow]) -> Result<Vec<u8>, csv::Error> {
     Ok(writer.into_inner().map_err(|error| error.into_error())?)
 }
 
-/// A cell that a spreadsheet shows, and does not carry out: with an apostrophe before it, if it would begin a formula and is no number
-/// (OWASP, "CSV Injection"). Names of queues and channels are anybody's.
+/// Prefixes an apostrophe to a non-numeric cell that a spreadsheet would evaluate as a formula (OWASP, "CSV
+/// Injection"). Queue and channel names are untrusted input.
 fn escape_formula(cell: &str) -> Cow<'_, str> {
     let begins = cell.starts_with(['=', '+', '-', '@', '\t', '\r', '\n', '＝', '＋', '－', '＠']);
     match begins && !cell.parse::<f64>().is_ok_and(f64::is_finite) {
@@ -217,17 +226,24 @@ fn escape_formula(cell: &str) -> Cow<'_, str> {
     }
 }
 
-/// The tenant now.
+/// Returns a tenant's real-time metrics.
 pub(crate) async fn live_report(state: &AppState, tenant: TenantId) -> Reply<LiveBody> {
     let live = state.query(tenant, query::LiveMetrics).await?;
     Ok(axum::Json(LiveBody::from(*live)))
 }
 
-/// KPIs of a period: exact sums per quarter hour, and the formulas over them. The current quarter hour is told of as far as it has come. Agents
-/// read their own (`agent`).
+/// Retrieves KPIs for a time range, as JSON or CSV.
+///
+/// Metrics are computed from exact sums per 15-minute interval. The current interval contains the data so far. Agents
+/// can read their own metrics by setting `agent` to their ID.
+///
+/// # Errors
+/// Returns `forbidden` if the caller is not a supervisor and `agent` is not their own ID. Returns `bad_parameter` if
+/// the time range is empty, `by` or `format` is invalid, or the request combines queues and agents. Returns `too_large`
+/// if the report exceeds its row limit.
 #[utoipa::path(
     get, path = "/v1/reports", tag = "reports", params(ReportParams),
-    responses((status = 200, description = "JSON, or CSV with the same names as headings",
+    responses((status = 200, description = "The report as JSON, or as CSV with the field names as column headers.",
         content((Report = "application/json"), (String = "text/csv"))))
 )]
 pub async fn report(
@@ -240,13 +256,24 @@ pub async fn report(
     build_report(&state, identity.tenant, &wanted, &headers).await
 }
 
-/// KPIs now: the current quarter hour and the last four, who waits and for how long, and how evenly work is spread.
+/// Retrieves real-time KPIs.
+///
+/// The response covers the current 15-minute interval and the previous four. It also shows the waiting conversations
+/// and how evenly work is distributed among agents.
+///
+/// # Errors
+/// Returns `forbidden` if the caller is not a supervisor.
 #[utoipa::path(get, path = "/v1/reports/live", tag = "reports", responses((status = 200, body = LiveBody)))]
 pub async fn live(State(state): State<AppState>, Supervisor(identity): Supervisor) -> Reply<LiveBody> {
     live_report(&state, identity.tenant).await
 }
 
-/// What a wallboard shows: queues, agents, offers and the longest waits, at most a second old. Cheap to ask for every second.
+/// Retrieves the wallboard, a live overview of queues, agents, offers and the longest waits.
+///
+/// The data is cached for up to one second, so you can poll this endpoint every second.
+///
+/// # Errors
+/// Returns `forbidden` if the caller is not a supervisor.
 #[utoipa::path(
     get, path = "/v1/reports/wallboard", tag = "reports",
     responses((status = 200, body = Wallboard))
@@ -258,7 +285,14 @@ pub async fn own_wallboard(
     wallboard::wallboard_response(&state, identity.tenant).await
 }
 
-/// A day again, minute by minute: how many waited, were served, and were available; and its longest waits.
+/// Retrieves minute-by-minute activity for one day.
+///
+/// The report shows the number of waiting conversations, active conversations and available agents in each minute, and
+/// the day's longest waits.
+///
+/// # Errors
+/// Returns `forbidden` if the caller is not a supervisor. Returns `bad_parameter` if the time range is empty or longer
+/// than 25 hours, and `too_large` if it contains too many records.
 #[utoipa::path(
     get, path = "/v1/reports/intraday", tag = "reports", params(IntradayParams),
     responses((status = 200, body = IntradayReport))
@@ -271,7 +305,13 @@ pub async fn own_intraday(
     intraday::build_report(&state, identity.tenant, wanted).await
 }
 
-/// What customers said of the conversations of a period, and bought after them: satisfaction, NPS, their words, conversion.
+/// Retrieves customer satisfaction and conversion metrics for a time range.
+///
+/// The report includes CSAT, NPS, comments and orders for the conversations that started in the range.
+///
+/// # Errors
+/// Returns `forbidden` if the caller is not a supervisor. Returns `bad_parameter` if the time range is empty or longer
+/// than 400 days, and `too_large` if the report exceeds its row limit.
 #[utoipa::path(
     get, path = "/v1/reports/feedback", tag = "reports", params(FeedbackReportParams),
     responses((status = 200, body = FeedbackReport))
@@ -284,7 +324,15 @@ pub async fn own_feedback(
     feedback::build_report(&state, identity.tenant, wanted).await
 }
 
-/// Runs a period again under other policies, with the same customers and shifts. Changes nothing.
+/// Simulates past traffic under different routing policies.
+///
+/// The simulation uses the recorded conversations and agent shifts. It does not change any data.
+///
+/// # Errors
+/// Returns `forbidden` if the caller is not a supervisor. Returns `bad_parameter` if the time range is empty or longer
+/// than 32 days, and `too_large` if it contains more than 20,000 conversations. Returns `unknown_version` or `bad_rule`
+/// if a policy is unavailable or invalid, `rate_limited` if the node is busy with other simulations, and
+/// `replay_failed` if a simulation fails.
 #[utoipa::path(
     post, path = "/v1/reports/replay", tag = "reports", request_body = ReplayRequest,
     responses((status = 200, body = ReplayResponse))
@@ -297,13 +345,21 @@ pub async fn own_replay(
     replay::run_replay(&state, identity.tenant, wanted).await
 }
 
-/// The policy in force, for supervisors who want to try another.
+/// Retrieves the active routing policy.
+///
+/// Supervisors can use it as a starting point for `POST /v1/reports/replay`.
+///
+/// # Errors
+/// Returns `forbidden` if the caller is not a supervisor.
 #[utoipa::path(get, path = "/v1/policy", tag = "policy", responses((status = 200, body = PolicyView)))]
 pub async fn own_policy(State(state): State<AppState>, Supervisor(identity): Supervisor) -> Reply<PolicyView> {
     current_policy(&state, identity.tenant).await
 }
 
-/// Its last versions, newest first.
+/// Lists the retained versions of the routing policy, newest first.
+///
+/// # Errors
+/// Returns `forbidden` if the caller is not a supervisor.
 #[utoipa::path(get, path = "/v1/policy/versions", tag = "policy", responses((status = 200, body = PolicyVersionList)))]
 pub async fn own_versions(State(state): State<AppState>, Supervisor(identity): Supervisor) -> Reply<PolicyVersionList> {
     last_versions(&state, identity.tenant).await
@@ -314,26 +370,26 @@ mod tests {
     use super::*;
 
     #[test]
-    fn csv_has_one_heading_and_the_same_columns_in_every_line() {
+    fn csv_round_trips_and_always_has_a_header() {
         let mut row = ReportRow {
             name: Some("support, \"first\" line".to_owned()),
             service_level: Some(0.7778),
             ..ReportRow::default()
         };
         row.arrived = 100;
-        let text = to_csv(&[row.clone(), row]).expect("to memory");
+        let text = to_csv(&[row.clone(), row]).expect("rows serialize");
         let mut reader = csv::Reader::from_reader(text.as_slice());
         let back: Vec<ReportRow> = reader.deserialize().map(|row| row.expect("a row")).collect();
         assert_eq!(back.len(), 2);
         assert_eq!(back[0].name.as_deref(), Some("support, \"first\" line"));
         assert_eq!((back[1].arrived, back[1].service_level), (100, Some(0.7778)));
-        let nothing = String::from_utf8(to_csv(&[]).expect("to memory")).expect("text");
+        let nothing = String::from_utf8(to_csv(&[]).expect("rows serialize")).expect("text");
         assert_eq!(nothing.lines().count(), 1);
         assert!(nothing.starts_with("interval_ms,queue,agent,name,channel,service_level,"));
     }
 
     #[test]
-    fn no_cell_is_a_formula_and_numbers_stay_numbers() {
+    fn csv_escapes_formulas_but_not_numbers() {
         for formula in [
             "=1+1",
             "+cmd|' /C calc'!A0",
@@ -355,7 +411,7 @@ mod tests {
             channel: Some("@chat".to_owned()),
             ..ReportRow::default()
         };
-        let text = to_csv(&[row]).expect("to memory");
+        let text = to_csv(&[row]).expect("rows serialize");
         let mut reader = csv::Reader::from_reader(text.as_slice());
         let back: ReportRow = reader.deserialize().next().expect("a line").expect("a row");
         assert_eq!(
@@ -366,8 +422,8 @@ mod tests {
     }
 
     #[test]
-    fn lines_are_told_apart_by_known_words_only() {
-        let both = grouping("queue, interval").expect("known words");
+    fn grouping_rejects_unknown_dimensions() {
+        let both = grouping("queue, interval").expect("valid dimensions");
         assert!(both.queue && both.quarter && !both.agent);
         assert!(grouping("queue,day").is_err());
     }

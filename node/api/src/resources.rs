@@ -1,4 +1,5 @@
-//! Resources, as staff reads them: canned answers, for one. They are written by administrators ([`crate::admin::resources`]).
+//! Gives staff read access to configuration resources such as canned responses. Administrators manage them through
+//! [`crate::admin::resources`].
 
 use axum::extract::State;
 use engine::http::caller::Staff;
@@ -9,15 +10,19 @@ use utoipa_axum::routes;
 
 use crate::admin::resources::{AnyResourcePage, ResourcesAsked, known_of, page};
 
-/// The routes of this file.
+/// Returns the routes that let staff read configuration resources.
 pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new().routes(routes!(list))
 }
 
-/// Resources of a kind by name, for agents and supervisors.
+/// Lists resources of one kind that staff can read, ordered by name.
+///
+/// # Errors
+/// Returns `forbidden` if the caller is a customer. Returns `unknown_kind` if the kind does not exist or is not
+/// available to staff.
 #[utoipa::path(
     get, path = "/v1/resources/{kind}", tag = "resources",
-    params(("kind" = String, Path, description = "`canned_response`, `disposition`, …"), ResourcesAsked),
+    params(("kind" = String, Path, description = "The kind of resource, such as `canned_response` or `disposition`."), ResourcesAsked),
     responses((status = 200, body = AnyResourcePage))
 )]
 pub async fn list(

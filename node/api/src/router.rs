@@ -18,9 +18,9 @@ use crate::openapi::OpenApiSpec;
 
 /// The REST routers of a node.
 pub struct Routers {
-    /// For the public listener. Callers authenticate with tokens, which also determine the tenant.
+    /// The router of the public listener. Callers authenticate with tokens, which also determine the tenant.
     pub public: Router,
-    /// For the admin listener. Callers authenticate with API keys.
+    /// The router of the admin listener. Callers authenticate with API keys.
     pub admin: Router,
 }
 
@@ -48,15 +48,12 @@ impl Routers {
 
 async fn no_such_route(uri: Uri) -> Problem {
     let path: String = uri.path().chars().take(200).collect();
-    Problem::not_found(
-        "unknown_route",
-        format!("there is nothing at {path}; see /openapi.json"),
-    )
+    Problem::not_found("unknown_route", format!("no route matches {path}; see /openapi.json"))
 }
 
 async fn no_such_method(Extension(description): Extension<Arc<OpenApiSpec>>, method: Method, uri: Uri) -> Response {
     let allowed = description.methods_of(uri.path());
-    let detail = format!("{method} is not possible here; possible: {allowed}");
+    let detail = format!("this route does not support {method}; allowed methods: {allowed}");
     let mut response = Problem::new(StatusCode::METHOD_NOT_ALLOWED, "method_not_allowed", detail).into_response();
     if let Ok(allowed) = allowed.parse() {
         response.headers_mut().insert(header::ALLOW, allowed);

@@ -1,4 +1,4 @@
-//! Search in everything that was said.
+//! Full-text search in conversations.
 
 use axum::extract::State;
 use engine::http::caller::Staff;
@@ -18,60 +18,60 @@ use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-/// The routes of this file.
+/// Returns the routes that search conversations.
 pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new().routes(routes!(search))
 }
 
-/// What is looked for.
+/// The query and pagination parameters for searching conversations.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 pub struct SearchParams {
-    /// Words that are all in the conversation: in what was said, in names of files, in its attributes and tags. Capitals and the width of letters do not
-    /// matter. Needed, unless `mine` is given.
+    /// The search terms, all of which must occur in the conversation's messages, file names, attributes or tags.
+    /// Matching ignores case and character width. Required unless `mine` is set.
     #[serde(default)]
     #[param(max_length = 200)]
     pub text: String,
-    /// Only in what was the caller's last.
+    /// Whether to search only conversations in which the caller is the most recent assignee.
     #[serde(default)]
     pub mine: bool,
-    /// `next_cursor` of the page before.
+    /// The `next_cursor` value of the previous page. Omit it to get the first page.
     pub cursor: Option<ConversationId>,
-    /// Conversations, 1–50; 20 unless given.
+    /// The maximum number of conversations to return, from 1 to 50. Defaults to 20.
     #[param(minimum = 1, maximum = 50)]
     pub limit: Option<usize>,
 }
 
-/// A conversation in which it is.
+/// A conversation that matches a search.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct ConversationMatch {
-    /// Which.
+    /// The matching conversation.
     pub conversation: Conversation,
-    /// Where; none when only the attributes have it.
+    /// Excerpts of the matching transcript entries. Empty if only attributes or tags match.
     pub excerpts: Vec<EntryMatch>,
 }
 
-/// An entry in which it is.
+/// An excerpt of a transcript entry that matches a search.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct EntryMatch {
-    /// Its place.
+    /// The position of the entry in the transcript.
     pub seq: Seq,
-    /// When it was said.
+    /// The time at which the entry was created, in Unix milliseconds.
     pub at_ms: Millis,
-    /// The words around it.
+    /// The matching text with its surrounding context.
     pub text: String,
 }
 
-/// What was found.
+/// A page of search results.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct SearchPage {
-    /// The newest first.
+    /// The matching conversations, newest first.
     pub found: Vec<ConversationMatch>,
-    /// Give this as `cursor` to look further back; absent: that was all. A search takes at most some seconds: a page may have few rows, or none, and
-    /// more behind it.
+    /// The value to pass as `cursor` to search older conversations, or `null` if the search is complete. Each request
+    /// has a time limit, so a page can be short or empty even though more results follow.
     pub next_cursor: Option<String>,
-    /// So far back this page has looked.
+    /// How far back the search has progressed, in Unix milliseconds. `null` if the search is complete.
     pub until_ms: Option<Millis>,
 }
 
@@ -81,8 +81,14 @@ impl From<Excerpt> for EntryMatch {
     }
 }
 
-/// Looks for words in conversations, the newest first. Supervisors find all; agents what is or was theirs, and what the customers whom they serve
-/// now have begun before.
+/// Searches conversations by text, newest first.
+///
+/// Supervisors search all conversations. Agents search their current and past conversations, and the history of
+/// customers whom they are currently serving.
+///
+/// # Errors
+/// Returns `forbidden` if the caller is a customer. Returns `bad_parameter` if `text` is too long, if it contains no
+/// words and `mine` is not set, or if `limit` is out of range.
 #[utoipa::path(
     get, path = "/v1/search", tag = "conversations", params(SearchParams),
     responses((status = 200, body = SearchPage))
@@ -100,7 +106,7 @@ pub async fn search(
     } = asked;
     let limit = page_limit(limit.or(Some(20)), SEARCH_PAGE_MAX)?;
     if text.len() > SEARCH_TEXT_MAX_BYTES || !(mine || has_words(&text)) {
-        let detail = format!("text: one or more words, at most {SEARCH_TEXT_MAX_BYTES} bytes");
+        let detail = format!("`text` must contain at least one word and be at most {SEARCH_TEXT_MAX_BYTES} bytes long");
         return Err(Problem::bad_request("bad_parameter", detail));
     }
     let reach = match identity.agent().filter(|_| mine) {
@@ -123,7 +129,8 @@ pub async fn search(
             break;
         }
     }
-    // What is shown of others' conversations is a look at them.
+    // Excerpts reveal content, so record a view in the audit log for each conversation in which the caller does not
+    // take part.
     try_join_all(
         all.iter()
             .map(|found| audit_view(&*state.backend, &identity, &found.view)),

@@ -1,4 +1,4 @@
-//! Later: put off until a time or an agent's return, called back; and what the customer says of it at the end.
+//! Routes that snooze and unsnooze a conversation, request a callback or a human agent, and submit a rating.
 
 use engine::http::action::ActionRequest;
 use engine::service::receipt::ReceiptBody;
@@ -12,7 +12,7 @@ use utoipa_axum::routes;
 
 use crate::handling::EmptyRequest;
 
-/// The routes of this file.
+/// Returns the routes that handle snoozing, callbacks, handoffs and ratings.
 pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new()
         .routes(routes!(snooze))
@@ -22,41 +22,48 @@ pub fn routes() -> OpenApiRouter<AppState> {
         .routes(routes!(rate))
 }
 
-/// Until when.
+/// A request to snooze a conversation.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SnoozeRequest {
-    /// Of an agent's assignment: refused when it is another one by now. Left out: as it is.
+    /// The conversation's `epoch` value, which identifies the current assignment. If it has changed, the request fails with
+    /// `stale_epoch`. Omit it to act on the current assignment.
     pub epoch: Option<u64>,
-    /// Until when.
+    /// When the conversation should return to its queue.
     pub schedule: ScheduledFor,
 }
 
-/// Where.
+/// A request to call a waiting customer back.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct CallbackBody {
-    /// A telephone number, an address: at most 512 bytes.
+    /// The phone number or address at which to reach the customer, at most 512 bytes.
     #[schema(min_length = 1, max_length = 512, example = "+81 3 1234 5678")]
     pub contact: String,
 }
 
-/// How it was.
+/// A customer's satisfaction rating of a conversation.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RatingBody {
-    /// 1–5, 5 is best.
+    /// The rating, from 1 (worst) to 5 (best).
     #[schema(minimum = 1, maximum = 5)]
     pub rating: u8,
-    /// In the customer's words: at most 512 bytes.
+    /// The customer's comment, at most 512 bytes.
     #[schema(max_length = 512)]
     pub comment: Option<String>,
 }
 
-/// Puts an open conversation off until a time, or until an agent is available again.
+/// Snoozes a conversation until a given time, or until an agent is available again.
+///
+/// # Errors
+/// Returns `invalid` if the time is not in the future, `too_large` if it is too far ahead, and `queue_closed` if the
+/// queue is closed at that time. Returns `wrong_state` if the conversation is closed, and `not_permitted` if it is
+/// assigned and the caller is neither the assignee nor a supervisor. Returns `stale_epoch` if `epoch` is not the
+/// current epoch.
 #[utoipa::path(
     post, path = "/v1/conversations/{conversation}/snooze", tag = "scheduling", request_body = SnoozeRequest,
-    params(("conversation" = String, Path, description = "`conv_…`")),
+    params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = ReceiptBody))
 )]
 pub async fn snooze(ActionRequest(on, body): ActionRequest<SnoozeRequest>) -> Reply<ReceiptBody> {
@@ -69,10 +76,16 @@ pub async fn snooze(ActionRequest(on, body): ActionRequest<SnoozeRequest>) -> Re
     on.execute(frame).await
 }
 
-/// What was put off waits now. For its customer, the agent who had it last or is waited for, and supervisors.
+/// Returns a snoozed conversation to its queue immediately.
+///
+/// The customer, the last assignee, the agent for whom the conversation is waiting, or a supervisor can unsnooze it.
+///
+/// # Errors
+/// Returns `wrong_state` if the conversation is not snoozed, and `not_permitted` if any other agent tries to unsnooze
+/// it.
 #[utoipa::path(
     post, path = "/v1/conversations/{conversation}/unsnooze", tag = "scheduling", request_body = EmptyRequest,
-    params(("conversation" = String, Path, description = "`conv_…`")),
+    params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = ReceiptBody))
 )]
 pub async fn unsnooze(ActionRequest(on, EmptyRequest {}): ActionRequest<EmptyRequest>) -> Reply<ReceiptBody> {
@@ -83,10 +96,16 @@ pub async fn unsnooze(ActionRequest(on, EmptyRequest {}): ActionRequest<EmptyReq
     on.execute(frame).await
 }
 
-/// A waiting customer wants to be called back: keeps the place, and need not stay. For customers and supervisors.
+/// Requests a callback for a waiting customer.
+///
+/// The customer keeps their place in the queue and does not need to stay connected.
+///
+/// # Errors
+/// Returns `forbidden` if the caller is neither a customer nor a supervisor, and `wrong_state` if the conversation is
+/// neither in a queue nor snoozed.
 #[utoipa::path(
     post, path = "/v1/conversations/{conversation}/callback", tag = "scheduling", request_body = CallbackBody,
-    params(("conversation" = String, Path, description = "`conv_…`")),
+    params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = ReceiptBody))
 )]
 pub async fn request_callback(
@@ -100,10 +119,16 @@ pub async fn request_callback(
     on.execute(frame).await
 }
 
-/// The customer wants to talk to a person. If a bot has the conversation, it waits again, with its age, for people alone.
+/// Requests a handoff from a bot to a human agent.
+///
+/// If a bot is handling the conversation, it returns to the queue and keeps its age. From then on, it is routed only to
+/// human agents.
+///
+/// # Errors
+/// Returns `forbidden` if the caller is not a customer, and `wrong_state` if the conversation is closed.
 #[utoipa::path(
     post, path = "/v1/conversations/{conversation}/handoff", tag = "automation", request_body = EmptyRequest,
-    params(("conversation" = String, Path, description = "`conv_…`")),
+    params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = ReceiptBody))
 )]
 pub async fn request_human(ActionRequest(on, EmptyRequest {}): ActionRequest<EmptyRequest>) -> Reply<ReceiptBody> {
@@ -114,10 +139,14 @@ pub async fn request_human(ActionRequest(on, EmptyRequest {}): ActionRequest<Emp
     on.execute(frame).await
 }
 
-/// The customer says how it was: once, after an agent has answered.
+/// Submits the customer's satisfaction rating of a conversation.
+///
+/// # Errors
+/// Returns `forbidden` if the caller is not a customer, `wrong_state` if no agent has been assigned yet, and
+/// `already_exists` if the conversation has already been rated.
 #[utoipa::path(
     post, path = "/v1/conversations/{conversation}/rating", tag = "feedback", request_body = RatingBody,
-    params(("conversation" = String, Path, description = "`conv_…`")),
+    params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = ReceiptBody))
 )]
 pub async fn rate(ActionRequest(on, RatingBody { rating, comment }): ActionRequest<RatingBody>) -> Reply<ReceiptBody> {

@@ -1,4 +1,4 @@
-//! Tags of conversations. The tenant's `tag` resources define which tags staff may add.
+//! The route that tags conversations. The tenant's `tag` resources define which tags staff may add.
 
 use std::collections::BTreeSet;
 
@@ -17,27 +17,28 @@ use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-/// Of those that are named to who asks for one that is not there.
+/// The maximum number of available tags that an `unknown_tag` error lists.
 const SUGGESTED_TAGS_MAX: usize = 50;
 
-/// The routes of this file.
+/// Returns the routes that change the tags of a conversation.
 pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new().routes(routes!(change))
 }
 
-/// Tags that come and go.
+/// The tags to add to and remove from a conversation.
 #[derive(Debug, Default, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct TagChanges {
-    /// Resources of the kind `tag`, by name.
+    /// The names of the tags to add. Each must be a `tag` resource that is not archived.
     #[schema(max_items = 64, example = json!(["press"]))]
     pub add: Vec<String>,
-    /// Also those that are no resources any more.
+    /// The names of the tags to remove. These can include tags that have since been archived or deleted.
     #[schema(max_items = 64)]
     pub remove: Vec<String>,
 }
 
-/// Returns the tags as a set, or `unknown_tag` for the first that is undefined or retired. `pointer` locates the list in the request.
+/// Returns the tags as a set, or `unknown_tag` for the first that is undefined or archived. `pointer` locates the list
+/// in the request.
 pub(super) async fn validate_tags(
     state: &AppState,
     tenant: TenantId,
@@ -66,17 +67,22 @@ pub(super) async fn validate_tags(
             } else {
                 names + more
             };
-            let detail = format!("there is no tag `{tag}` to put on conversations; there are: {there}");
+            let detail = format!("the tag `{tag}` does not exist or is archived; available tags: {there}");
             Err(Problem::not_found("unknown_tag", detail).at(format!("{pointer}/{at}")))
         }
     };
     tags.into_iter().enumerate().map(set).collect()
 }
 
-/// Puts tags on a conversation, and takes others off. For staff, as long as it is open. A conversation has at most 64 tags (`too_large`).
+/// Adds tags to a conversation and removes tags from it.
+///
+/// # Errors
+/// Returns `forbidden` if the caller is neither the assignee nor a supervisor, and `wrong_state` if the conversation is
+/// closed. Returns `unknown_tag` if a tag to add is not defined or is archived, and `too_large` if the conversation
+/// would have more than 64 tags.
 #[utoipa::path(
     patch, path = "/v1/conversations/{conversation}/tags", tag = "messages", request_body = TagChanges,
-    params(("conversation" = String, Path, description = "`conv_…`")),
+    params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = ReceiptBody))
 )]
 pub async fn change(

@@ -1,7 +1,10 @@
-//! Telephone calls. A bridge (`kaiwa bridge`) holds the lines and decides nothing; the cluster decides and holds no line. The bridge reports how
-//! the lines of a call stand, to any node. That node has the log take what follows from it, and answers with how they should stand.
+//! Call control for phone calls.
 //!
-//! No node keeps anything of a call, so the death of one costs a repeated request, and no sound.
+//! The bridge (`kaiwa bridge`) holds the call legs, and the cluster makes all decisions. The bridge reports the state
+//! of a call's legs to any node. That node commits the resulting commands and responds with a plan, which describes the
+//! legs that should exist.
+//!
+//! Nodes hold no call sessions, so a node failure causes a retried request and does not interrupt audio.
 
 pub(crate) mod recording;
 
@@ -27,22 +30,23 @@ use runtime::error::EngineError;
 use runtime::problem::Problem;
 use text::phone;
 
-/// What rules, capacities and reports call it.
+/// The channel name of phone calls in routing rules, capacities and reports.
 const CHANNEL: &str = "voice";
-/// Attribute of a call with the caller's number, and of an agent with their phone.
+/// The attribute that holds the caller's number on a conversation, and the phone's name or extension on an agent.
 pub(crate) const PHONE: &str = "phone";
-/// Attribute of a call with the number that was dialed.
+/// The conversation attribute that holds the dialed number.
 pub(crate) const DIALED: &str = "dialed";
-/// Attribute with the epoch of the assignment that has put the caller on hold: so a hold ends with a transfer.
+/// The attribute that puts a call on hold. Its value is the assignment's epoch, so a transfer ends the hold.
 const ON_HOLD: &str = "staff.on_hold";
-/// For so long a call that a phone has transferred waits for that colleague alone.
+/// How long a call that was transferred from a phone is reserved for the target agent.
 const TRANSFER_WAIT_MS: u64 = 15_000;
-/// After a callback that the network did not put through.
+/// The delay before retrying a callback that the phone network could not connect.
 const CALLBACK_RETRY_MS: u64 = 5 * 60_000;
-/// Stands in the transcript where an agent and the caller were connected. A sign, which needs no language.
+/// The transcript message that records that the agent and caller were connected. It is a symbol, so it needs no
+/// translation.
 const ANSWERED: &str = "☎";
 
-/// An attribute that is a text.
+/// Returns a conversation attribute, or `None` if it is missing or not a string.
 pub(crate) fn string_attribute<'v>(view: &'v ConversationView, name: &str) -> Option<&'v str> {
     match view.attributes.get(name)? {
         Value::Text(text) => Some(text),
@@ -50,7 +54,8 @@ pub(crate) fn string_attribute<'v>(view: &'v ConversationView, name: &str) -> Op
     }
 }
 
-/// Who should have a line to a call, with their turn.
+/// Returns the agents who should have a leg in the call, as `(agent, turn, role)`. The turn distinguishes successive
+/// offers or invitations to the same agent.
 pub(crate) fn seats(view: &ConversationView) -> Vec<(AgentId, u64, SeatRole)> {
     let role = match view.phase {
         Phase::Offered => SeatRole::Offered,
@@ -75,7 +80,7 @@ pub(crate) fn seats(view: &ConversationView) -> Vec<(AgentId, u64, SeatRole)> {
     first.chain(invited).chain(guests).collect()
 }
 
-/// An agent's phone; `None`: the desk is.
+/// Returns the name or extension of an agent's phone, or `None` if the agent uses the browser softphone.
 pub(crate) fn phone_of(state: &AppState, tenant: TenantId, agent: AgentId) -> Option<String> {
     match state.backend.agent_settings(tenant, agent)?.attributes.get(PHONE)? {
         Value::Text(name) => Some(name.clone()),
@@ -95,13 +100,13 @@ fn stage(view: &ConversationView) -> CallStage {
     }
 }
 
-/// Changes when a bridge should report again.
+/// Returns a hash of the state that determines a call's plan. When it changes, the bridge should report again.
 pub(crate) fn change_marker(view: &ConversationView) -> String {
     let matters = cluster::codec::encode(&(stage(view), seats(view), view.customer_present));
     format!("{:x}", xxhash_rust::xxh3::xxh3_64(&matters))
 }
 
-/// A telephone line whose bridge has shown its secret.
+/// A voice line whose bridge has authenticated with the line's secret.
 pub struct AuthenticatedLine {
     pub(crate) state: AppState,
     pub(crate) tenant: TenantId,
@@ -114,7 +119,8 @@ impl AuthenticatedLine {
         string_attribute(view, TELEPHONE_LINE) == Some(&self.name)
     }
 
-    /// One of its calls: its secret is good for no other conversation.
+    /// Returns a call on this line. Any other conversation is reported as unknown, because the line's secret does not
+    /// grant access to it.
     pub(crate) async fn call(&self, conversation: ConversationId) -> Result<ConversationView, Problem> {
         let view = self.state.view(self.tenant, conversation).await?;
         self.has(&view)
@@ -122,7 +128,7 @@ impl AuthenticatedLine {
             .ok_or_else(Problem::no_such_conversation)
     }
 
-    /// Has the log take what follows from a report; the call as it should be then.
+    /// Commits the commands that follow from a bridge's report, and returns the call's new plan.
     pub(crate) async fn report(&self, report: &CallReport) -> Result<CallPlan, Problem> {
         let found = async {
             match report.conversation {
@@ -134,7 +140,7 @@ impl AuthenticatedLine {
             Ok(view) => view,
             Err(problem) if problem.retry_after_ms.is_some() || problem.status == 500 => return Err(problem),
             Err(problem) => {
-                tracing::info!(tenant = %self.tenant, telephone = self.name, why = problem.detail, "a call is turned away");
+                tracing::info!(tenant = %self.tenant, telephone = self.name, why = problem.detail, "rejected a call");
                 return Ok(CallPlan {
                     stage: CallStage::Over,
                     ..CallPlan::default()
@@ -150,7 +156,7 @@ impl AuthenticatedLine {
                 None => None,
             };
             commands.extend(target.and_then(|target| transfer(&view, leg, target)));
-            // After a transfer that was taken, this one is refused for its epoch.
+            // If the transfer succeeds, this command is rejected because its epoch is stale.
             commands.extend(of_agent(&view, report, leg));
         }
         if !commands.is_empty() {
@@ -195,7 +201,8 @@ impl AuthenticatedLine {
         })
     }
 
-    /// A refusal means that somebody else was first; the plan tells the bridge how things are.
+    /// Commits a command and ignores a rejection. A rejection means that another change came first, and the plan gives
+    /// the bridge the current state.
     async fn try_to(&self, key: Option<IdempotencyKey>, command: Command) -> Result<(), Problem> {
         match self.state.backend.command(self.tenant, key, command).await {
             Ok(_) | Err(EngineError::Rejected(_)) => Ok(()),
@@ -217,7 +224,7 @@ impl AuthenticatedLine {
         allowed.any(|prefix| number.starts_with(prefix)).then_some(number)
     }
 
-    /// Whose number it is, for calls or for text messages; it is noted as a new customer's otherwise.
+    /// Returns the customer who has this number as a voice or SMS address, creating a contact if there is none.
     async fn customer(&self, number: &str) -> Result<CustomerId, Problem> {
         for channel in [CHANNEL, "sms"] {
             let (channel, address) = (Channel(channel.to_owned()), number.to_owned());
@@ -244,7 +251,7 @@ impl AuthenticatedLine {
         let number = self.number(&report.from);
         let customer = match &number {
             Some(number) => self.customer(number).await?,
-            // Those who withhold their number are not one person.
+            // Each anonymous call gets its own customer, because such callers are unrelated.
             None => generated_customer_id(CHANNEL, &format!("anonymous-{}", report.call)),
         };
         let identity = self.identity(&report.call);
@@ -267,7 +274,7 @@ impl AuthenticatedLine {
         receipt.conversation.ok_or_else(Problem::internal)
     }
 
-    /// One for each call: the state remembers only a few idempotency keys of each.
+    /// Returns a separate identity for each call, because the state stores only a few idempotency keys per identity.
     fn identity(&self, call: &str) -> Identity {
         Identity {
             tenant: self.tenant,
@@ -276,7 +283,9 @@ impl AuthenticatedLine {
         }
     }
 
-    /// An assignment does not say that two have spoken: a phone may ring in vain, above all that of who is called back.
+    /// Records in the transcript that the assignee and caller are connected, and returns the epoch of the last answered
+    /// assignment. An assignment alone is not an answer, because a phone may ring unanswered, especially during a
+    /// callback.
     async fn note_answer(&self, view: &ConversationView, report: &CallReport) -> Result<Option<u64>, Problem> {
         let (conversation, epoch) = (view.conversation, view.epoch);
         let is_due = view.phase == Phase::Assigned && report.caller == LegState::Up && report.answered != Some(epoch.0);
@@ -330,7 +339,7 @@ fn close(view: &ConversationView, by: Author) -> Command {
     }
 }
 
-/// What follows from the caller's line.
+/// Returns the command, if any, that follows from the state of the caller's leg.
 fn of_caller(view: &ConversationView, report: &CallReport, callback: Option<&str>) -> Option<Command> {
     let (conversation, stage) = (view.conversation, stage(view));
     let is_away = report.caller == LegState::Absent || stage == CallStage::Release;
@@ -356,7 +365,7 @@ fn of_caller(view: &ConversationView, report: &CallReport, callback: Option<&str
             },
         }),
         (_, LegState::HungUp | LegState::Failed) => Some(close(view, Author::Customer)),
-        // They had a page open, too, and have closed it.
+        // The caller closed a web page that they also had open, but is still on the phone.
         (_, LegState::Up) if !view.customer_present => Some(Command::CustomerReturned { conversation }),
         _ => None,
     }
@@ -376,7 +385,8 @@ fn transfer(view: &ConversationView, leg: &LegReport, target: TransferTarget) ->
     })
 }
 
-/// What follows from an agent's line. Only an owner who hangs up on a caller with whom they speak alone ends the call.
+/// Returns the command, if any, that follows from the state of an agent's leg. The call ends only if the assignee hangs
+/// up while talking to the caller with no colleague invited or participating.
 fn of_agent(view: &ConversationView, report: &CallReport, leg: &LegReport) -> Option<Command> {
     let (conversation, agent, epoch) = (view.conversation, leg.agent, view.epoch);
     Some(match (role_of(view, leg)?, leg.state) {

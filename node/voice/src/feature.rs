@@ -1,4 +1,4 @@
-//! Connects this crate to a node.
+//! Registers this crate's routes with a node.
 
 use std::sync::Arc;
 
@@ -9,7 +9,7 @@ use utoipa_axum::router::OpenApiRouter;
 
 use crate::{routes, webrtc};
 
-/// Phone calls and WebRTC calls. Needs the files feature for recordings.
+/// The feature that adds phone calls and WebRTC calls to a node. It requires the files feature to store recordings.
 pub struct VoiceFeature;
 
 impl Feature for VoiceFeature {

@@ -1,4 +1,5 @@
-//! What the bridge of a telephone line calls ([`crate::calls`]). Its bearer token is the line's secret.
+//! The routes that a voice line's bridge calls. The bridge authenticates with the line's secret as a bearer token. See
+//! [`crate::calls`].
 
 use std::time::Duration;
 
@@ -26,14 +27,14 @@ use utoipa_axum::routes;
 
 use crate::calls::{AuthenticatedLine, DIALED, PHONE, change_marker, string_attribute};
 
-/// For so long a change is waited for.
+/// The longest time that a long poll waits for a call to change.
 const WAIT_MAX: Duration = Duration::from_secs(4);
-/// Between two looks at this node's replica.
+/// The interval at which a long poll checks this node's replica.
 const LOCAL_POLL_INTERVAL: Duration = Duration::from_millis(50);
-/// Between two questions of a node that has none.
+/// The interval at which a long poll queries the leader, if this node has no replica.
 const REMOTE_POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// The routes of this file.
+/// Returns the routes that a voice line's bridge calls.
 pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new()
         .routes(routes!(report, open))
@@ -46,7 +47,7 @@ impl FromRequestParts<AppState> for AuthenticatedLine {
 
     async fn from_request_parts(parts: &mut Parts, state: &AppState) -> Result<Self, Problem> {
         let refused = || {
-            let detail = "this tenant has no telephone of this name whose secret is the bearer token";
+            let detail = "the voice line does not exist, or the bearer token is not its secret";
             Problem::unauthenticated("unauthenticated", detail)
         };
         let given = bearer(&parts.headers).ok_or_else(refused)?.to_owned();
@@ -68,20 +69,31 @@ impl FromRequestParts<AppState> for AuthenticatedLine {
     }
 }
 
-/// For `kaiwa bridge`: tells how the lines of a call stand, and is told how they should. It may be repeated on any node.
+/// Reports the state of a call's legs and returns the desired state.
+///
+/// `kaiwa bridge` uses this endpoint. The request is idempotent and can be retried on any node. If the call is
+/// rejected, the returned plan has the stage `over`.
+///
+/// # Errors
+/// Returns `unauthenticated` if the voice line does not exist or the bearer token is not its secret.
 #[utoipa::path(
     post, path = "/v1/voice-lines/{tenant}/{line}/calls", tag = "channels", request_body = CallReport,
-    params(("tenant" = String, Path, description = "`ten_…`"), ("line" = String, Path, description = "The name of its resource")),
+    params(("tenant" = String, Path, description = "The ID of the tenant."), ("line" = String, Path, description = "The name of the voice line.")),
     responses((status = 200, body = CallPlan))
 )]
 pub async fn report(line: AuthenticatedLine, JsonBody(report): JsonBody<CallReport>) -> Reply<CallPlan> {
     line.report(&report).await.map(axum::Json)
 }
 
-/// For `kaiwa bridge`, when it starts: the calls that are open.
+/// Lists the open calls on a voice line.
+///
+/// `kaiwa bridge` uses this endpoint when it starts.
+///
+/// # Errors
+/// Returns `unauthenticated` if the voice line does not exist or the bearer token is not its secret.
 #[utoipa::path(
     get, path = "/v1/voice-lines/{tenant}/{line}/calls", tag = "channels",
-    params(("tenant" = String, Path, description = "`ten_…`"), ("line" = String, Path, description = "The name of its resource")),
+    params(("tenant" = String, Path, description = "The ID of the tenant."), ("line" = String, Path, description = "The name of the voice line.")),
     responses((status = 200, body = OpenCalls))
 )]
 pub async fn open(line: AuthenticatedLine) -> Reply<OpenCalls> {
@@ -117,22 +129,28 @@ pub async fn open(line: AuthenticatedLine) -> Reply<OpenCalls> {
     }
 }
 
-/// The plan that a bridge has.
+/// The call to watch, and the version of its plan that the bridge already has.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 pub struct PlanChangesParams {
-    /// Of which call.
+    /// The ID of the call's conversation.
     #[param(value_type = String)]
     pub conversation: ConversationId,
-    /// Its mark.
+    /// The `mark` value of the last plan that the bridge received.
     pub mark: String,
 }
 
-/// For `kaiwa bridge`: answers when the plan of a call has changed, and after a few seconds in any case.
+/// Waits until the desired state of a call changes (long polling).
+///
+/// `kaiwa bridge` uses this endpoint. It responds when the call's plan no longer matches `mark`, or after four seconds.
+///
+/// # Errors
+/// Returns `unauthenticated` if the bearer token is not the voice line's secret, and `unknown_conversation` if the
+/// conversation is not a call on this line.
 #[utoipa::path(
     get, path = "/v1/voice-lines/{tenant}/{line}/changes", tag = "channels",
-    params(("tenant" = String, Path, description = "`ten_…`"), ("line" = String, Path, description = "The name of its resource"), PlanChangesParams),
+    params(("tenant" = String, Path, description = "The ID of the tenant."), ("line" = String, Path, description = "The name of the voice line."), PlanChangesParams),
     responses((status = 204))
 )]
 pub async fn changes(
@@ -154,22 +172,30 @@ pub async fn changes(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// Which part of a recording.
+/// Parameters that identify a segment of a call recording.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 pub struct RecordingParams {
-    /// Of which call.
+    /// The ID of the call's conversation.
     #[param(value_type = String)]
     pub conversation: ConversationId,
-    /// When it began.
+    /// The time at which the segment started, in Unix milliseconds.
     pub at_ms: u64,
 }
 
-/// For `kaiwa bridge`: a part of a recording, as WAV. It is kept once, and transcribed if the line says so; after 502 `llm_unavailable` it is sent again.
+/// Uploads a segment of a call recording in WAV format.
+///
+/// `kaiwa bridge` uses this endpoint. Each segment is stored only once, and is transcribed if the voice line sets
+/// `transcribe_with`.
+///
+/// # Errors
+/// Returns `unknown_conversation` if the conversation is not a call on this line, and `forbidden` if recording is
+/// disabled for the line. Returns `llm_unavailable` with status 502 if transcription fails, in which case you can
+/// upload the segment again.
 #[utoipa::path(
     post, path = "/v1/voice-lines/{tenant}/{line}/files", tag = "channels",
-    params(("tenant" = String, Path, description = "`ten_…`"), ("line" = String, Path, description = "The name of its resource"), RecordingParams),
+    params(("tenant" = String, Path, description = "The ID of the tenant."), ("line" = String, Path, description = "The name of the voice line."), RecordingParams),
     request_body(content = Vec<u8>, content_type = "application/octet-stream"),
     responses((status = 204))
 )]

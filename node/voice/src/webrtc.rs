@@ -1,4 +1,5 @@
-//! What a browser needs for a call: a way through firewalls, and for the desk a line to a telephone's bridge. No sound goes through a node.
+//! The routes that browsers use for calls. They provide STUN and TURN servers, and connect an agent's softphone to the
+//! bridge. No live audio passes through a node.
 
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -26,58 +27,65 @@ use utoipa_axum::routes;
 
 use crate::calls::{phone_of, seats, string_attribute};
 
-/// For so long a TURN server takes a credential, in seconds.
+/// How long a TURN credential is valid, in seconds.
 const CREDENTIAL_TTL_S: u64 = 4 * 3_600;
-/// Of a bridge.
+/// The maximum size of a response from the bridge, in bytes.
 const RESPONSE_MAX_BYTES: usize = 32 << 10;
 
-/// The routes of this file.
+/// Returns the routes that set up calls in the browser.
 pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new().routes(routes!(setup)).routes(routes!(softphone))
 }
 
-/// STUN and TURN servers, as `RTCPeerConnection` takes them.
+/// A STUN or TURN server configuration, in the format that `RTCPeerConnection` accepts.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct IceServer {
-    /// Where they are.
+    /// The `stun:` and `turn:` URLs of the servers.
     pub urls: Vec<String>,
-    /// Until when, and for which conversation.
+    /// The TURN username, which consists of the expiry time in Unix seconds, a colon and the conversation ID.
     pub username: String,
-    /// Its signature.
+    /// The TURN password, which is the Base64-encoded HMAC-SHA1 of `username`. Empty if the server has no secret.
     pub credential: String,
 }
 
-/// How a browser takes part in a call.
+/// The configuration that a browser needs to join a call.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct CallSetup {
-    /// Of all resources of the kind `webrtc`.
+    /// The STUN and TURN servers from all of the tenant's `webrtc` resources. Empty if the caller cannot join a call.
     pub ice_servers: Vec<IceServer>,
-    /// Nothing goes past them.
+    /// Whether all media must be relayed through a TURN server.
     pub relay_only: bool,
-    /// It is a telephone call, and this agent has no phone but the desk.
+    /// Whether the conversation is a phone call that the calling agent takes in the browser, because they have no phone
+    /// configured.
     pub softphone: bool,
 }
 
-/// An offer or an answer of WebRTC.
+/// A WebRTC session description, which is either an offer or an answer.
 #[derive(Debug, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SessionDescription {
-    /// With its candidates.
+    /// The SDP text, including its ICE candidates.
     #[schema(min_length = 1, max_length = 16384)]
     pub sdp: String,
 }
 
-/// They and the telephone line, if the desk is their phone in this call.
+/// Returns the agent's ID and the voice line's name if `identity` is an agent who takes this call in the browser.
 fn browser_call<'v>(state: &AppState, identity: &Identity, view: &'v ConversationView) -> Option<(AgentId, &'v str)> {
     let (agent, line) = (identity.agent()?, string_attribute(view, TELEPHONE_LINE)?);
     let has_seat = seats(view).iter().any(|(seated, ..)| *seated == agent);
     (has_seat && phone_of(state, identity.tenant, agent).is_none()).then_some((agent, line))
 }
 
-/// What a browser needs for a call. Only those who can be in one get servers: the customer and the owner, and agents whose desk is their phone.
+/// Retrieves the WebRTC configuration for a call in a conversation.
+///
+/// Only the customer, the assignee and agents who use the browser softphone receive STUN and TURN servers. TURN
+/// credentials are valid for four hours.
+///
+/// # Errors
+/// Returns `unknown_conversation` if the conversation does not exist or is not visible to the caller.
 #[utoipa::path(
     get, path = "/v1/conversations/{conversation}/call", tag = "conversations",
-    params(("conversation" = String, Path, description = "`conv_…`")),
+    params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = CallSetup))
 )]
 pub async fn setup(
@@ -92,7 +100,7 @@ pub async fn setup(
         relay_only: false,
         softphone,
     };
-    // A bot accepts anybody at once, and calls nobody.
+    // Bots accept any customer immediately and never make calls, so their chats get no TURN credentials.
     let owner = view
         .agent
         .and_then(|agent| state.backend.agent_settings(identity.tenant, agent));
@@ -129,11 +137,16 @@ pub async fn setup(
     Ok(axum::Json(setup))
 }
 
-/// Connects a browser to a telephone call, for an agent who is in it and has no other phone: takes its offer, gives the answer. It takes the place of
-/// their earlier connection. After 502 `bridge_unavailable`, try again.
+/// Connects an agent's browser softphone to a phone call.
+///
+/// Send the browser's SDP offer to receive the bridge's answer. The new connection replaces the agent's previous one.
+///
+/// # Errors
+/// Returns `forbidden` if the caller is not an agent in the call or has a `phone` attribute. Returns
+/// `bridge_unavailable` with status 502 if the bridge does not accept the connection, in which case you can retry.
 #[utoipa::path(
     post, path = "/v1/conversations/{conversation}/softphone", tag = "conversations", request_body = SessionDescription,
-    params(("conversation" = String, Path, description = "`conv_…`")),
+    params(("conversation" = String, Path, description = "The ID of the conversation.")),
     responses((status = 200, body = SessionDescription))
 )]
 pub async fn softphone(
@@ -144,14 +157,14 @@ pub async fn softphone(
 ) -> Reply<SessionDescription> {
     let view = state.authorize(&identity, Action::Read, conversation).await?;
     let (agent, line) = browser_call(&state, &identity, &view).ok_or_else(|| {
-        Problem::forbidden("this is for agents who are in a telephone call and have no attribute `phone`")
+        Problem::forbidden("only agents who are in a phone call and have no `phone` attribute can use the softphone")
     })?;
     let away = |why: String| {
-        let detail = format!("the bridge of the telephone `{line}` did not connect the desk: {why}");
+        let detail = format!("failed to connect the softphone to the bridge of voice line `{line}`: {why}");
         Problem::new(StatusCode::BAD_GATEWAY, "bridge_unavailable", detail)
     };
     let said: Option<VoiceLine> = state.resource(identity.tenant, line).await?;
-    let said = said.ok_or_else(|| away("its resource was removed".to_owned()))?;
+    let said = said.ok_or_else(|| away("the voice line was deleted".to_owned()))?;
     let secret: Secret = state
         .resource(identity.tenant, &said.secret)
         .await?
@@ -169,6 +182,6 @@ pub async fn softphone(
     }
     let answer = read_limited(answer, RESPONSE_MAX_BYTES).await.map_err(away)?;
     let answer =
-        serde_json::from_slice(&answer).map_err(|_| away("its answer is no session description".to_owned()))?;
+        serde_json::from_slice(&answer).map_err(|_| away("the response is not a session description".to_owned()))?;
     Ok(axum::Json(answer))
 }

@@ -1,4 +1,4 @@
-//! A tenant's agents.
+//! Admin routes that manage a tenant's agents and their access.
 
 use axum::extract::State;
 use engine::http::caller::Administrator;
@@ -23,7 +23,7 @@ use utoipa_axum::routes;
 use super::unroutable;
 use crate::model::agent::{Agent, AgentPage};
 
-/// The routes of this file.
+/// Returns the admin routes that manage agents.
 pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new()
         .routes(routes!(list))
@@ -31,22 +31,25 @@ pub fn routes() -> OpenApiRouter<AppState> {
         .routes(routes!(get_access, put_access))
 }
 
-/// Which page.
+/// Pagination parameters for listing agents.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 pub struct AgentListParams {
-    /// `next_cursor` of the page before.
+    /// The `next_cursor` value of the previous page. Omit it to get the first page.
     pub cursor: Option<AgentId>,
-    /// Rows, 1–500; 100 unless given.
+    /// The maximum number of results to return, from 1 to 500. Defaults to 100.
     #[param(minimum = 1, maximum = 500)]
     pub limit: Option<usize>,
 }
 
-/// Agents of a tenant, by id.
+/// Lists a tenant's agents, ordered by ID.
+///
+/// # Errors
+/// Returns `unknown_tenant` if the tenant does not exist. Returns `bad_parameter` if `limit` is out of range.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/agents", tag = "settings",
-    params(("tenant" = String, Path, description = "`ten_…`"), AgentListParams),
+    params(("tenant" = String, Path, description = "The ID of the tenant."), AgentListParams),
     responses((status = 200, body = AgentPage))
 )]
 pub async fn list(
@@ -68,10 +71,13 @@ pub async fn list(
     }))
 }
 
-/// One agent.
+/// Retrieves an agent's settings, presence and current load.
+///
+/// # Errors
+/// Returns `unknown_agent` if the agent does not exist.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/agents/{agent}", tag = "settings",
-    params(("tenant" = String, Path, description = "`ten_…`"), ("agent" = String, Path, description = "`agt_…`")),
+    params(("tenant" = String, Path, description = "The ID of the tenant."), ("agent" = String, Path, description = "The ID of the agent.")),
     responses((status = 200, body = Agent))
 )]
 pub async fn get(
@@ -88,16 +94,17 @@ pub async fn get(
     }
 }
 
-/// How an agent is changed.
+/// The options for replacing or deleting an agent.
 #[derive(Debug, Default, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields, default)]
 pub struct SaveAgentParams {
-    /// Done although somebody would wait for ever.
+    /// Whether to apply the change even if it leaves waiting conversations without an eligible agent.
     pub force: bool,
 }
 
-/// Refuses (`would_be_unroutable`) to take from an agent, or to remove one, whom somebody waits for and nobody else can stand in for.
+/// Returns `would_be_unroutable` if changing the agent would leave a waiting conversation without an eligible agent.
+/// `settings` is `None` when the agent is being deleted.
 async fn check_routable(
     state: &AppState,
     tenant: TenantId,
@@ -118,12 +125,18 @@ async fn check_routable(
     unroutable::reject_if_unroutable(state, tenant, (&policy, &before), (&policy, &after)).await
 }
 
-/// Makes or replaces an agent; what is assigned stays. Refused (`would_be_unroutable`) when somebody who waits could be served by nobody any
-/// more.
+/// Creates or replaces an agent.
+///
+/// Conversations that are already assigned to the agent stay assigned.
+///
+/// # Errors
+/// Returns `would_be_unroutable` if the change would leave a waiting conversation without an eligible agent and `force`
+/// is not set. Returns `already_exists` if another agent has the same name, and `unknown_queue` or `unknown_skill` if
+/// the settings refer to a queue or skill that does not exist.
 #[utoipa::path(
     put, path = "/v1/admin/tenants/{tenant}/agents/{agent}", tag = "settings", request_body = AgentBody,
     params(
-        ("tenant" = String, Path, description = "`ten_…`"), ("agent" = String, Path, description = "`agt_…`"), SaveAgentParams
+        ("tenant" = String, Path, description = "The ID of the tenant."), ("agent" = String, Path, description = "The ID of the agent."), SaveAgentParams
     ),
     responses((status = 200, body = ReceiptBody))
 )]
@@ -145,12 +158,16 @@ pub async fn put(
         .await
 }
 
-/// Removes an agent who is offline and owns nothing. Refused (`would_be_unroutable`) when somebody who waits could be served by nobody any
-/// more.
+/// Deletes an agent.
+///
+/// # Errors
+/// Returns `unknown_agent` if the agent does not exist, `wrong_presence` if they are not offline, and `in_use` if they
+/// still have conversations. Returns `would_be_unroutable` if the deletion would leave a waiting conversation without
+/// an eligible agent and `force` is not set.
 #[utoipa::path(
     delete, path = "/v1/admin/tenants/{tenant}/agents/{agent}", tag = "settings",
     params(
-        ("tenant" = String, Path, description = "`ten_…`"), ("agent" = String, Path, description = "`agt_…`"), SaveAgentParams
+        ("tenant" = String, Path, description = "The ID of the tenant."), ("agent" = String, Path, description = "The ID of the agent."), SaveAgentParams
     ),
     responses((status = 200, body = ReceiptBody))
 )]
@@ -167,18 +184,24 @@ pub async fn remove(
     state.remove_agent(&admin.within(tenant), key, agent).await
 }
 
-/// Whether an agent may work.
+/// The access status of an agent's account.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct AccessBody {
-    /// They are refused everywhere, and their connections end at once; what they had goes on as if they had lost them.
+    /// Whether the account is disabled. Disabling it closes the agent's connections immediately and rejects all of
+    /// their requests. Their conversations are handled as if the agent had lost their connection.
     pub disabled: bool,
 }
 
-/// Whether an agent may work, as this node's copy of the directory has it.
+/// Retrieves whether an agent's account is disabled.
+///
+/// The value comes from this node's copy of the cluster metadata, which can lag slightly.
+///
+/// # Errors
+/// Returns `unknown_agent` if the agent does not exist.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/agents/{agent}/access", tag = "settings",
-    params(("tenant" = String, Path, description = "`ten_…`"), ("agent" = String, Path, description = "`agt_…`")),
+    params(("tenant" = String, Path, description = "The ID of the tenant."), ("agent" = String, Path, description = "The ID of the agent.")),
     responses((status = 200, body = AccessBody))
 )]
 pub async fn get_access(
@@ -191,10 +214,16 @@ pub async fn get_access(
     Ok(axum::Json(AccessBody { disabled }))
 }
 
-/// Takes everything from an agent at once, or gives it back. The company's directory may do the same (`docs/administrators/sso.md`).
+/// Disables or re-enables an agent's account.
+///
+/// Disabling takes effect immediately. An identity provider can make the same change through SCIM (see
+/// `docs/administrators/sso.md`).
+///
+/// # Errors
+/// Returns `unknown_agent` if the agent does not exist.
 #[utoipa::path(
     put, path = "/v1/admin/tenants/{tenant}/agents/{agent}/access", tag = "settings", request_body = AccessBody,
-    params(("tenant" = String, Path, description = "`ten_…`"), ("agent" = String, Path, description = "`agt_…`")),
+    params(("tenant" = String, Path, description = "The ID of the tenant."), ("agent" = String, Path, description = "The ID of the agent.")),
     responses((status = 200, body = AccessBody))
 )]
 pub async fn put_access(
@@ -204,7 +233,7 @@ pub async fn put_access(
     JsonBody(access): JsonBody<AccessBody>,
 ) -> Reply<AccessBody> {
     let by = Administrator(admin.0.clone()).within(tenant);
-    // There must be one.
+    // Fail if the agent does not exist.
     let _known = get(State(state.clone()), admin, PathParams((tenant, agent))).await?;
     state.audit_agent_access(&by, agent, access.disabled).await?;
     state

@@ -1,4 +1,4 @@
-//! The audit log of a tenant, as anybody can verify it. What is in it: [`routing::audit`].
+//! Exports a tenant's audit log in a form whose hash chain can be verified. [`routing::audit`] defines the records.
 
 use axum::extract::State;
 use axum::http::header;
@@ -14,30 +14,37 @@ use utoipa::IntoParams;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-/// The routes of this file.
+/// Returns the admin routes that export the audit log.
 pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new().routes(routes!(audit))
 }
 
-/// Which records.
+/// Pagination parameters for reading the audit log.
 #[derive(Clone, Debug, Default, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields, default)]
 pub struct AuditLogParams {
-    /// The `number` of the last record that is known; without it, from the oldest that is kept.
+    /// Returns only records whose `number` is greater than this value. If omitted, the page starts at the oldest
+    /// retained record.
     #[serde(default, deserialize_with = "engine::http::input::optional_integer")]
     pub after: Option<u64>,
-    /// Records of one page, 1–500; 100 unless given.
+    /// The maximum number of records to return, from 1 to 500. Defaults to 100.
     #[param(minimum = 1, maximum = 500)]
     pub limit: Option<usize>,
 }
 
-/// Who changed what is set, and who of the staff looked at conversations that were not theirs. A record a line, each with the hash of the one
-/// before: the lines are exactly what was hashed. An empty page is the end.
+/// Lists a tenant's audit log records.
+///
+/// The log records configuration changes, and staff access to conversations in which they do not take part. The
+/// response has one JSON record per line, and each record contains the hash of the previous one. The lines are exactly
+/// the bytes that were hashed, so you can verify the chain. An empty page marks the end of the log.
+///
+/// # Errors
+/// Returns `unknown_tenant` if the tenant does not exist. Returns `bad_parameter` if `limit` is out of range.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/audit", tag = "tenants",
-    params(("tenant" = String, Path, description = "`ten_…`"), AuditLogParams),
-    responses((status = 200, description = "JSON, a record a line", content_type = "application/jsonl", body = String))
+    params(("tenant" = String, Path, description = "The ID of the tenant."), AuditLogParams),
+    responses((status = 200, description = "JSON Lines, with one audit record per line.", content_type = "application/jsonl", body = String))
 )]
 pub async fn audit(
     State(state): State<AppState>,

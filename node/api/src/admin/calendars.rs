@@ -1,4 +1,4 @@
-//! A tenant's calendars, and what holds for all its queues.
+//! Admin routes that manage a tenant's business-hours calendars and its tenant-wide routing settings.
 
 use axum::extract::State;
 use engine::http::caller::Administrator;
@@ -19,7 +19,7 @@ use utoipa_axum::routes;
 
 use super::policy_edit::{self, PolicyEdit, PolicyEditParams, PolicyEditResponse};
 
-/// The routes of this file.
+/// Returns the admin routes that manage calendars and tenant-wide routing settings.
 pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new()
         .routes(routes!(list))
@@ -27,14 +27,15 @@ pub fn routes() -> OpenApiRouter<AppState> {
         .routes(routes!(get_routing, put_routing))
 }
 
-/// A calendar.
+/// A calendar that defines business hours for queues.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct CalendarView {
-    /// Which.
+    /// The ID of the calendar.
     pub id: CalendarId,
-    /// As set.
+    /// The calendar's settings.
     pub settings: CalendarBody,
-    /// Its hours are made until then; more are made in time.
+    /// The time up to which opening hours have been computed, in Unix milliseconds. This horizon is extended
+    /// automatically.
     pub covered_until_ms: u64,
 }
 
@@ -48,17 +49,20 @@ impl From<(CalendarId, &Calendar)> for CalendarView {
     }
 }
 
-/// All calendars of a tenant.
+/// The list of a tenant's business-hours calendars.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct CalendarList {
-    /// By id.
+    /// The calendars, ordered by ID.
     pub calendars: Vec<CalendarView>,
 }
 
-/// All calendars of a tenant.
+/// Lists a tenant's business-hours calendars.
+///
+/// # Errors
+/// Returns `unknown_tenant` if the tenant does not exist.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/calendars", tag = "settings",
-    params(("tenant" = String, Path, description = "`ten_…`")),
+    params(("tenant" = String, Path, description = "The ID of the tenant.")),
     responses((status = 200, body = CalendarList))
 )]
 pub async fn list(
@@ -73,10 +77,13 @@ pub async fn list(
     }))
 }
 
-/// One calendar.
+/// Retrieves a business-hours calendar.
+///
+/// # Errors
+/// Returns `unknown_calendar` if the calendar does not exist.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/calendars/{calendar}", tag = "settings",
-    params(("tenant" = String, Path, description = "`ten_…`"), ("calendar" = String, Path, description = "`cal_…`")),
+    params(("tenant" = String, Path, description = "The ID of the tenant."), ("calendar" = String, Path, description = "The ID of the calendar.")),
     responses((status = 200, body = CalendarView))
 )]
 pub async fn get(
@@ -90,12 +97,17 @@ pub async fn get(
     Ok(axum::Json((calendar, found.ok_or_else(unknown)?).into()))
 }
 
-/// Makes or replaces a calendar; its hours are made for more than a year, and kept ahead. Refused when the linter finds an error
-/// in it (`policy_rejected`).
+/// Creates or replaces a business-hours calendar.
+///
+/// Opening hours are computed more than a year in advance and are extended automatically.
+///
+/// # Errors
+/// Returns `policy_rejected` if the linter finds an error in the calendar and `force` is not set, or if its opening
+/// hours cannot be computed. Returns `already_exists` if another calendar has the same name.
 #[utoipa::path(
     put, path = "/v1/admin/tenants/{tenant}/calendars/{calendar}", tag = "settings", request_body = CalendarBody,
     params(
-        ("tenant" = String, Path, description = "`ten_…`"), ("calendar" = String, Path, description = "`cal_…`"), PolicyEditParams
+        ("tenant" = String, Path, description = "The ID of the tenant."), ("calendar" = String, Path, description = "The ID of the calendar."), PolicyEditParams
     ),
     responses((status = 200, body = PolicyEditResponse))
 )]
@@ -111,10 +123,13 @@ pub async fn put(
     policy_edit::save(&state, &admin.within(tenant), key, saving, part).await
 }
 
-/// Removes a calendar that no queue has.
+/// Deletes a business-hours calendar.
+///
+/// # Errors
+/// Returns `unknown_calendar` if the calendar does not exist, and `in_use` if a queue uses it.
 #[utoipa::path(
     delete, path = "/v1/admin/tenants/{tenant}/calendars/{calendar}", tag = "settings",
-    params(("tenant" = String, Path, description = "`ten_…`"), ("calendar" = String, Path, description = "`cal_…`")),
+    params(("tenant" = String, Path, description = "The ID of the tenant."), ("calendar" = String, Path, description = "The ID of the calendar.")),
     responses((status = 200, body = ReceiptBody))
 )]
 pub async fn remove(
@@ -128,10 +143,13 @@ pub async fn remove(
         .await
 }
 
-/// What holds for the whole tenant.
+/// Retrieves the routing settings that apply to all of a tenant's queues.
+///
+/// # Errors
+/// Returns `unknown_tenant` if the tenant does not exist.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/routing", tag = "settings",
-    params(("tenant" = String, Path, description = "`ten_…`")),
+    params(("tenant" = String, Path, description = "The ID of the tenant.")),
     responses((status = 200, body = RoutingBody))
 )]
 pub async fn get_routing(
@@ -143,11 +161,16 @@ pub async fn get_routing(
     Ok(axum::Json((&policy.routing).into()))
 }
 
-/// Replaces what holds for the whole tenant; what is left out has its default. Refused when the linter finds an error in it
-/// (`policy_rejected`).
+/// Replaces the routing settings that apply to all of a tenant's queues.
+///
+/// Omitted fields are reset to their defaults.
+///
+/// # Errors
+/// Returns `policy_rejected` if the linter finds an error in the settings and `force` is not set, or if the time zone
+/// is unknown.
 #[utoipa::path(
     put, path = "/v1/admin/tenants/{tenant}/routing", tag = "settings", request_body = RoutingBody,
-    params(("tenant" = String, Path, description = "`ten_…`"), PolicyEditParams),
+    params(("tenant" = String, Path, description = "The ID of the tenant."), PolicyEditParams),
     responses((status = 200, body = PolicyEditResponse))
 )]
 pub async fn put_routing(

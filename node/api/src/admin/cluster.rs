@@ -1,4 +1,4 @@
-//! The cluster: making it, its nodes, its leaders.
+//! Admin routes that initialize the cluster and manage its nodes, replicas, leaders, backups and upgrades.
 
 use std::collections::BTreeMap;
 
@@ -24,12 +24,12 @@ use utoipa_axum::routes;
 
 use crate::health::NodeControl;
 
-/// Shards of one cluster.
+/// The maximum number of tenant shards in a cluster.
 const SHARDS_MAX: u32 = 1_024;
-/// Of a shard.
+/// The lowest replication factor that can be set.
 const REPLICAS_MIN: u16 = 3;
 
-/// The routes of this file.
+/// Returns the admin routes that manage the cluster.
 pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new()
         .routes(routes!(init))
@@ -42,38 +42,46 @@ pub fn routes() -> OpenApiRouter<AppState> {
         .routes(routes!(backup))
 }
 
-/// A node and where the others reach it.
+/// A cluster node and the address at which its peers reach it.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct NodeBody {
-    /// Its number, unique for ever.
+    /// The ID of the node. It must be unique, and it cannot be reused after the node is removed.
     pub id: u64,
-    /// Cluster address, `host:port`, as the other nodes reach it. A host name is looked up at each connect.
+    /// The `host:port` address at which other nodes reach this node. A host name is resolved again for each connection.
     #[schema(example = "kaiwa-1.example:7000")]
     pub address: String,
 }
 
-/// A cluster to be made.
+/// The initial membership and shard count of a new cluster.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct InitBody {
-    /// Its nodes, the one that is asked included.
+    /// The nodes of the cluster, including the node that receives the request.
     pub nodes: Vec<NodeBody>,
-    /// Shards for tenants, beside the directory; as the node that is asked has it in `cluster.shard_count`, unless given.
+    /// The number of tenant shards, not counting the metadata shard. Defaults to the `cluster.shard_count` setting of
+    /// the node that receives the request.
     #[schema(minimum = 1, maximum = 1024)]
     pub shards: Option<u32>,
 }
 
-/// A cluster that was made.
+/// A newly initialized cluster.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct InitClusterResponse {
-    /// The cluster's number.
+    /// The ID of the cluster.
     pub cluster: String,
-    /// Its shards for tenants.
+    /// The number of tenant shards, not counting the metadata shard.
     pub shards: u32,
 }
 
-/// Makes the cluster, once. May be repeated with the same nodes when it was cut short.
+/// Initializes a new cluster.
+///
+/// A cluster is initialized only once. If the request is interrupted, repeat it with the same nodes.
+///
+/// # Errors
+/// Returns `invalid` or `invalid_value` if the node list or shard count is invalid, and `node_not_listed` if the list
+/// omits the node that receives the request. Returns `already_in_cluster`, `node_unreachable` or `incompatible_format`
+/// if a node already belongs to a cluster, cannot be reached or uses a different data format.
 #[utoipa::path(
     post, path = "/v1/admin/cluster/init", tag = "cluster", request_body = InitBody,
     responses((status = 200, body = InitClusterResponse))
@@ -84,11 +92,19 @@ pub async fn init(
     JsonBody(InitBody { nodes, shards }): JsonBody<InitBody>,
 ) -> Reply<InitClusterResponse> {
     if nodes.is_empty() {
-        return Err(Problem::invalid("invalid", "/nodes", "a cluster has at least one node"));
+        return Err(Problem::invalid(
+            "invalid",
+            "/nodes",
+            "a cluster needs at least one node",
+        ));
     }
     let shards = shards.unwrap_or(state.extension::<NodeControl>().shard_count);
     if !(1..=SHARDS_MAX).contains(&shards) {
-        return Err(Problem::invalid("invalid", "/shards", format!("1 to {SHARDS_MAX}")));
+        return Err(Problem::invalid(
+            "invalid",
+            "/shards",
+            format!("the shard count must be from 1 to {SHARDS_MAX}"),
+        ));
     }
     let mut peers = BTreeMap::new();
     for (index, NodeBody { id, address }) in nodes.into_iter().enumerate() {
@@ -97,7 +113,7 @@ pub async fn init(
             return Err(Problem::invalid(
                 "invalid",
                 format!("/nodes/{index}/id"),
-                format!("node {id} is there twice"),
+                format!("node {id} is listed more than once"),
             ));
         }
     }
@@ -150,7 +166,13 @@ fn replica(from: &ShardStatus) -> ShardBody {
     }
 }
 
-/// What this node knows of nodes, shards, leaders, indexes, lag. Answered locally, also without a quorum.
+/// Retrieves this node's view of the cluster.
+///
+/// The status includes nodes, shards, leaders, log indexes and replication lag. The node answers from its local state,
+/// so this endpoint works without a quorum.
+///
+/// # Errors
+/// Returns `unauthenticated` or `api_key_invalid` if the API key is missing or invalid.
 #[utoipa::path(
     get, path = "/v1/admin/cluster/status", tag = "cluster",
     responses((status = 200, body = StatusBody))
@@ -207,7 +229,15 @@ pub async fn status(State(state): State<AppState>, _: Administrator) -> Reply<St
     }))
 }
 
-/// Adds a node that runs with an empty disk: learner, caught up, voter, shard by shard. Repeat it when it was cut short.
+/// Adds a node to the cluster.
+///
+/// The node must be running with an empty data directory. For each shard, it joins as a learner, catches up and is
+/// promoted to voter. If the request is interrupted, repeat it.
+///
+/// # Errors
+/// Returns `node_id_in_use` if the ID belonged to a removed node, `node_unreachable` if the node cannot be reached, and
+/// `cluster_mismatch` if it belongs to another cluster. Returns `incompatible_format` or `build_too_old` if its build
+/// is incompatible, and `not_finished` if the change timed out.
 #[utoipa::path(
     post, path = "/v1/admin/cluster/nodes", tag = "cluster", request_body = NodeBody,
     responses((status = 204))
@@ -219,17 +249,21 @@ pub async fn add_node(
 ) -> Result<StatusCode, Problem> {
     let address = parse_node_address(&address, "/address")?;
     if state.backend.metadata().retired.contains(&id) {
-        let why = format!("node {id} was removed, and its number is never used again: give the new one another");
+        let why = format!("node {id} was removed and its ID cannot be reused; give the new node a different ID");
         return Err(Problem::new(StatusCode::CONFLICT, "node_id_in_use", why));
     }
     state.backend.add_node(NodeId(id), address).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// Takes a node out of every shard. Refused when a quorum would be at risk.
+/// Removes a node from every shard of the cluster.
+///
+/// # Errors
+/// Returns `quorum_at_risk` if the removal would endanger a shard's quorum. Returns `not_finished` if the change timed
+/// out, in which case you can repeat the request.
 #[utoipa::path(
     delete, path = "/v1/admin/cluster/nodes/{node}", tag = "cluster",
-    params(("node" = u64, Path, description = "The node's number")),
+    params(("node" = u64, Path, description = "The ID of the node.")),
     responses((status = 204))
 )]
 pub async fn remove_node(
@@ -241,17 +275,22 @@ pub async fn remove_node(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// On how many nodes.
+/// The replication factor of tenant shards.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ReplicasBody {
-    /// So many hold each shard; absent: all of them.
+    /// The number of nodes that store each tenant shard. If omitted, every node stores every shard.
     #[schema(minimum = 3, maximum = 65_535)]
     pub replicas: Option<u16>,
 }
 
-/// Says how many nodes hold each shard. Replicas then move by themselves, one at a time, so that each node holds as much as the others and
-/// the replicas of a shard are spread over zones. The directory is on every node.
+/// Sets the replication factor of tenant shards.
+///
+/// Replicas then move automatically, one at a time, until they are spread evenly over nodes and zones. The metadata
+/// shard stays on every node.
+///
+/// # Errors
+/// Returns `invalid` if `replicas` is less than 3.
 #[utoipa::path(
     put, path = "/v1/admin/cluster/replicas", tag = "cluster", request_body = ReplicasBody,
     responses((status = 204))
@@ -263,7 +302,7 @@ pub async fn set_replicas(
 ) -> Result<StatusCode, Problem> {
     let replicas = replicas.unwrap_or(u16::MAX);
     if replicas < REPLICAS_MIN {
-        let why = format!("{REPLICAS_MIN} or more: fewer survive the loss of none");
+        let why = format!("at least {REPLICAS_MIN} replicas are required to tolerate the loss of a node");
         return Err(Problem::invalid("invalid", "/replicas", why));
     }
     let command = MetadataCommand::SetReplicas { replicas };
@@ -271,18 +310,22 @@ pub async fn set_replicas(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// Who shall lead.
+/// The target of a leadership transfer.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct LeaderBody {
-    /// A voter of the shard.
+    /// The ID of the node that should become the leader. It must be a voter of the shard.
     pub node: u64,
 }
 
-/// Hands a shard's leadership to another node.
+/// Transfers leadership of a shard to another node.
+///
+/// # Errors
+/// Returns `unknown_node` if the node is not a voter of the shard, `no_leader` if the shard has no leader, and
+/// `not_finished` if the transfer timed out.
 #[utoipa::path(
     post, path = "/v1/admin/cluster/shards/{shard}/leader", tag = "cluster", request_body = LeaderBody,
-    params(("shard" = u32, Path, description = "The shard; 0 is the directory")),
+    params(("shard" = u32, Path, description = "The ID of the shard. Shard 0 holds the cluster metadata.")),
     responses((status = 204))
 )]
 pub async fn transfer_leader(
@@ -295,21 +338,29 @@ pub async fn transfer_leader(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// What of it.
+/// Parameters that select a full or incremental backup.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 pub struct BackupParams {
-    /// Rows written after this entry of the log; 0, the default: all.
+    /// For an incremental backup, the log index after which stored rows are included. The default, 0, includes all
+    /// rows.
     #[serde(default)]
     #[param(value_type = Option<u64>)]
     pub after: u64,
 }
 
-/// A backup of a shard, with everything that was acknowledged before: for `kaiwa backup create`. The cluster goes on meanwhile.
+/// Streams a backup of a shard.
+///
+/// The backup contains every write that was acknowledged before the request. The cluster continues to serve requests in
+/// the meantime. `kaiwa backup create` uses this endpoint.
+///
+/// # Errors
+/// Returns `unknown_shard` if this node has no replica of the shard, and `no_leader` if it cannot take an up-to-date
+/// snapshot.
 #[utoipa::path(
     get, path = "/v1/admin/cluster/shards/{shard}/backup", tag = "cluster",
-    params(("shard" = u32, Path, description = "The shard; 0 is the directory"), BackupParams),
+    params(("shard" = u32, Path, description = "The ID of the shard. Shard 0 holds the cluster metadata."), BackupParams),
     responses((status = 200, content_type = "application/octet-stream", body = Vec<u8>))
 )]
 pub async fn backup(
@@ -324,24 +375,29 @@ pub async fn backup(
     Ok((kind, Body::from_stream(stream)).into_response())
 }
 
-/// Which version.
+/// A request to finalize a rolling upgrade.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct EnableVersionRequest {
-    /// The version; absent: the newest that the node which is asked reads.
+    /// The log version to enable. Defaults to the newest version supported by the node that receives the request.
     #[schema(maximum = 250)]
     pub to: Option<u16>,
 }
 
-/// What is on.
+/// The result of finalizing a rolling upgrade.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct EnableVersionResponse {
-    /// The version.
+    /// The log version that is now enabled.
     pub version: u16,
 }
 
-/// Switches a version on in every shard. Refused when a node runs a build that does not read it. There is no way back: until then
-/// every node may return to the build before.
+/// Finalizes a rolling upgrade by enabling a log version in every shard.
+///
+/// This cannot be undone. Until the version is enabled, any node can be rolled back to its previous build.
+///
+/// # Errors
+/// Returns `build_too_old` if a node runs a build that does not support the version. Returns `not_finished` if the
+/// change timed out, in which case you can repeat the request.
 #[utoipa::path(
     post, path = "/v1/admin/cluster/version", tag = "cluster", request_body = EnableVersionRequest,
     responses((status = 200, body = EnableVersionResponse))

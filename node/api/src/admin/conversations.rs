@@ -1,4 +1,4 @@
-//! Conversations of a tenant, from above: to look, and to set right.
+//! Admin routes that inspect a tenant's conversations and override their routing.
 
 use axum::extract::State;
 use engine::http::caller::Administrator;
@@ -19,7 +19,7 @@ use crate::conversations::{ConversationListParams, ExplanationParams, detailed_v
 use crate::handling::{AssignBody, OverrideBody};
 use crate::model::explanation::ExplanationResponse;
 
-/// The routes of this file.
+/// Returns the admin routes that inspect and manage conversations.
 pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new()
         .routes(routes!(list))
@@ -30,10 +30,15 @@ pub fn routes() -> OpenApiRouter<AppState> {
         .routes(routes!(close))
 }
 
-/// Conversations of a tenant.
+/// Lists a tenant's conversations.
+///
+/// You can filter by queue, agent or customer.
+///
+/// # Errors
+/// Returns `bad_parameter` if more than one filter is given or `limit` is out of range.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/conversations", tag = "supervision",
-    params(("tenant" = String, Path, description = "`ten_…`"), ConversationListParams),
+    params(("tenant" = String, Path, description = "The ID of the tenant."), ConversationListParams),
     responses((status = 200, body = ConversationPage))
 )]
 pub async fn list(
@@ -46,12 +51,17 @@ pub async fn list(
     page(&state, &admin.within(tenant), filter, &wanted).await
 }
 
-/// One conversation.
+/// Retrieves a conversation.
+///
+/// A waiting conversation includes its queue position and estimated wait.
+///
+/// # Errors
+/// Returns `unknown_conversation` if the conversation does not exist.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/conversations/{conversation}", tag = "supervision",
     params(
-        ("tenant" = String, Path, description = "`ten_…`"),
-        ("conversation" = String, Path, description = "`conv_…`"),
+        ("tenant" = String, Path, description = "The ID of the tenant."),
+        ("conversation" = String, Path, description = "The ID of the conversation."),
     ),
     responses((status = 200, body = Conversation))
 )]
@@ -63,12 +73,15 @@ pub async fn get(
     detailed_view(&state, &admin.within(tenant), conversation).await
 }
 
-/// Why it went to whom it went, or why it still waits.
+/// Explains why a conversation was routed to its agent, or why it is still waiting.
+///
+/// # Errors
+/// Returns `unknown_conversation` if the conversation does not exist.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/conversations/{conversation}/explanation", tag = "supervision",
     params(
-        ("tenant" = String, Path, description = "`ten_…`"),
-        ("conversation" = String, Path, description = "`conv_…`"),
+        ("tenant" = String, Path, description = "The ID of the tenant."),
+        ("conversation" = String, Path, description = "The ID of the conversation."),
         ExplanationParams,
     ),
     responses((status = 200, body = ExplanationResponse))
@@ -82,13 +95,20 @@ pub async fn why(
     explain_routing(&state, &admin.within(tenant), conversation, agent).await
 }
 
-/// Changes its priority, its queue or the skills that it asks for at once, or puts it in front.
+/// Overrides the routing of a conversation.
+///
+/// You can change its priority, queue or skill requirements, or move it to the front of its queue.
+///
+/// # Errors
+/// Returns `unknown_conversation` if the conversation does not exist. Returns `wrong_state` if it is closed, or if it
+/// is not in a queue and the change is to anything but its priority. Returns `unknown_queue` if the target queue does
+/// not exist.
 #[utoipa::path(
     post, path = "/v1/admin/tenants/{tenant}/conversations/{conversation}/override", tag = "supervision",
     request_body = OverrideBody,
     params(
-        ("tenant" = String, Path, description = "`ten_…`"),
-        ("conversation" = String, Path, description = "`conv_…`"),
+        ("tenant" = String, Path, description = "The ID of the tenant."),
+        ("conversation" = String, Path, description = "The ID of the conversation."),
     ),
     responses((status = 200, body = ReceiptBody))
 )]
@@ -108,13 +128,18 @@ pub async fn change(
     state.submit(&identity, key, command).await
 }
 
-/// Gives it to an agent by hand.
+/// Assigns a conversation to an agent, bypassing automatic routing.
+///
+/// # Errors
+/// Returns `unknown_conversation` or `unknown_agent` if the conversation or agent does not exist. Returns `wrong_state`
+/// if the conversation is closed or already assigned to that agent, `wrong_presence` if the agent is not connected, and
+/// `no_capacity` if they are at capacity.
 #[utoipa::path(
     post, path = "/v1/admin/tenants/{tenant}/conversations/{conversation}/assign", tag = "supervision",
     request_body = AssignBody,
     params(
-        ("tenant" = String, Path, description = "`ten_…`"),
-        ("conversation" = String, Path, description = "`conv_…`"),
+        ("tenant" = String, Path, description = "The ID of the tenant."),
+        ("conversation" = String, Path, description = "The ID of the conversation."),
     ),
     responses((status = 200, body = ReceiptBody))
 )]
@@ -134,24 +159,28 @@ pub async fn assign(
     state.submit(&identity, key, command).await
 }
 
-/// How it ends.
+/// The outcome to record when an administrator closes a conversation.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct AdminCloseRequest {
-    /// What came of it.
+    /// The disposition code that describes the outcome of the conversation.
     #[schema(min_length = 1, max_length = 64)]
     pub disposition: Option<String>,
-    /// Whether the customer was helped; unless given, whether an agent has answered.
+    /// Whether the customer's issue was resolved. By default, a conversation counts as resolved if an agent has
+    /// replied.
     pub resolved: Option<bool>,
 }
 
-/// Ends it.
+/// Closes a conversation.
+///
+/// # Errors
+/// Returns `unknown_conversation` if the conversation does not exist. Returns `wrong_state` if it is already closed.
 #[utoipa::path(
     post, path = "/v1/admin/tenants/{tenant}/conversations/{conversation}/close", tag = "supervision",
     request_body = AdminCloseRequest,
     params(
-        ("tenant" = String, Path, description = "`ten_…`"),
-        ("conversation" = String, Path, description = "`conv_…`"),
+        ("tenant" = String, Path, description = "The ID of the tenant."),
+        ("conversation" = String, Path, description = "The ID of the conversation."),
     ),
     responses((status = 200, body = ReceiptBody))
 )]

@@ -1,4 +1,4 @@
-//! Customers, for the shop's own systems: many at a time.
+//! Admin routes for contacts, including batch updates from external systems such as a CRM.
 
 use axum::extract::State;
 use engine::http::caller::Administrator;
@@ -17,37 +17,42 @@ use crate::customers::{
 };
 use crate::erasure::{ErasureResponse, erase_customer_data};
 
-/// The routes of this file.
+/// Returns the admin routes that manage contacts.
 pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new()
         .routes(routes!(list, update_batch))
         .routes(routes!(get, erase))
 }
 
-/// What is known of one of several customers.
+/// An update to one contact in a batch.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ContactBatchItem {
-    /// Their id.
+    /// The customer ID of the contact.
     #[schema(min_length = 1, max_length = 128)]
     pub customer: String,
-    /// What else is known of them.
+    /// The changes to apply to the contact.
     pub update: ContactUpdateRequest,
 }
 
-/// What is known of several customers.
+/// A batch of contact updates.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ContactBatchRequest {
-    /// All of it is noted, or nothing.
+    /// The updates to apply. Either all of them are applied or none is.
     #[schema(min_items = 1, max_items = 500)]
     pub customers: Vec<ContactBatchItem>,
 }
 
-/// Customers of whom something is known, or who have begun something; or the one with an address.
+/// Lists a tenant's contacts, or finds contacts by address.
+///
+/// A customer has a contact once details have been stored for them or they have started a conversation.
+///
+/// # Errors
+/// Returns `unknown_tenant` if the tenant does not exist. Returns `bad_parameter` if `limit` is out of range.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/contacts", tag = "contacts",
-    params(("tenant" = String, Path, description = "`ten_…`"), ContactListParams),
+    params(("tenant" = String, Path, description = "The ID of the tenant."), ContactListParams),
     responses((status = 200, body = ContactPage))
 )]
 pub async fn list(
@@ -59,10 +64,13 @@ pub async fn list(
     page(&state, tenant, wanted).await
 }
 
-/// One customer, by any of their ids.
+/// Retrieves a contact by its primary ID or any merged ID.
+///
+/// # Errors
+/// Returns `unknown_customer` if the contact does not exist.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/contacts/{customer}", tag = "contacts",
-    params(("tenant" = String, Path, description = "`ten_…`"), ("customer" = String, Path, description = "Their id")),
+    params(("tenant" = String, Path, description = "The ID of the tenant."), ("customer" = String, Path, description = "The customer ID of the contact.")),
     responses((status = 200, body = Contact))
 )]
 pub async fn get(
@@ -73,10 +81,16 @@ pub async fn get(
     Ok(axum::Json(profile(&state, tenant, customer).await?.into()))
 }
 
-/// Forgets a customer for good, as `DELETE /v1/contacts/{customer}` does.
+/// Permanently erases a contact and their conversations.
+///
+/// This is the admin equivalent of `DELETE /v1/contacts/{customer}`.
+///
+/// # Errors
+/// Returns `unknown_customer` if the contact does not exist. Returns `conversation_open` if one of their conversations
+/// is not closed.
 #[utoipa::path(
     delete, path = "/v1/admin/tenants/{tenant}/contacts/{customer}", tag = "contacts",
-    params(("tenant" = String, Path, description = "`ten_…`"), ("customer" = String, Path, description = "Their id")),
+    params(("tenant" = String, Path, description = "The ID of the tenant."), ("customer" = String, Path, description = "The customer ID of the contact.")),
     responses((status = 200, body = ErasureResponse))
 )]
 pub async fn erase(
@@ -87,10 +101,14 @@ pub async fn erase(
     erase_customer_data(&state, &admin.within(tenant), customer).await
 }
 
-/// Notes what else is known of customers, many at a time.
+/// Creates or updates several contacts atomically.
+///
+/// # Errors
+/// Returns `unknown_field` if a field is not defined for the tenant, `invalid_value` if a value does not match its
+/// field's definition, and `too_large` if the batch exceeds a size limit.
 #[utoipa::path(
     post, path = "/v1/admin/tenants/{tenant}/contacts", tag = "contacts", request_body = ContactBatchRequest,
-    params(("tenant" = String, Path, description = "`ten_…`")),
+    params(("tenant" = String, Path, description = "The ID of the tenant.")),
     responses((status = 200, body = ReceiptBody))
 )]
 pub async fn update_batch(

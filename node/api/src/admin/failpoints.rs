@@ -1,4 +1,5 @@
-//! Faults that tests put in while a node runs. Only builds for tests have this route: those with the feature `failpoints` of the crate `fail`.
+//! Lets tests inject faults into a running node. The route exists only in builds that enable the `failpoints` feature
+//! of the `fail` crate.
 
 use axum::extract::Path;
 use engine::http::caller::Administrator;
@@ -11,24 +12,29 @@ use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-/// The routes.
+/// Returns the route that configures failpoints.
 pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new().routes(routes!(put))
 }
 
-/// What happens at a fail point.
+/// The behavior of a failpoint.
 #[derive(Debug, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct FailpointBody {
-    /// In the language of the crate `fail`: `1*panic`, `50%sleep(100)`, `off`, …
+    /// The actions to run, in the syntax of the `fail` crate, such as `1*panic`, `50%sleep(100)` or `off`.
     #[schema(example = "1*panic")]
     pub actions: String,
 }
 
-/// Sets what happens at a fail point of this node, until it is set again.
+/// Configures a failpoint on the node that receives the request.
+///
+/// The setting lasts until it is replaced. This endpoint exists only in test builds.
+///
+/// # Errors
+/// Returns `invalid_failpoint` if `actions` cannot be parsed.
 #[utoipa::path(
     put, path = "/v1/admin/failpoints/{name}", tag = "cluster", request_body = FailpointBody,
-    params(("name" = String, Path, description = "for example `actors::queue_manager`")),
+    params(("name" = String, Path, description = "The name of the failpoint, such as `actors::queue_manager`.")),
     responses((status = 200, body = FailpointBody))
 )]
 pub async fn put(
@@ -38,6 +44,6 @@ pub async fn put(
 ) -> Reply<FailpointBody> {
     fail::cfg(name.as_str(), &body.actions).map_err(|why| Problem::invalid("invalid_failpoint", "/actions", why))?;
     failpoints_changed();
-    tracing::warn!(name, actions = body.actions, "a fail point is set");
+    tracing::warn!(name, actions = body.actions, "configured a failpoint");
     Ok(axum::Json(body))
 }

@@ -1,5 +1,5 @@
-//! The feed of a tenant: what happened in it, once, in order, and to be read again. By long polling, as server-sent events or over a
-//! WebSocket, from any node, with one kind of cursor.
+//! Serves a tenant's event feed, an ordered log of events that can be replayed. Clients read it from any node by long
+//! polling, server-sent events or WebSocket. All three use the same cursors.
 
 use std::convert::Infallible;
 use std::time::Duration;
@@ -30,48 +30,51 @@ use utoipa_axum::routes;
 
 /// The delay before the next read after a wait has failed, for example during a failover.
 const RETRY_DELAY: Duration = Duration::from_millis(200);
-/// The longest wait without a read. The read fails on a node that is cut off, which sends the client to another node.
+/// The longest wait between reads of the feed. A read fails on a partitioned node, which sends the client to another
+/// node.
 const LIVENESS_INTERVAL: Duration = Duration::from_secs(5);
-/// The longest that a request waits for something new.
+/// The longest time that a request can wait for new events, in seconds.
 const WAIT_MAX_S: u64 = 60;
-/// A request that finds nothing of what it wants reads on for so long.
+/// How long a request continues to scan the feed while no event matches its type filter.
 const SEARCH_MAX: Duration = Duration::from_secs(10);
-/// Where somebody went on who lost the connection to server-sent events.
+/// The header with which a reconnecting server-sent events client identifies the last event that it received.
 const LAST_EVENT_ID: HeaderName = HeaderName::from_static("last-event-id");
 
-/// The routes of this file.
+/// Returns the admin routes that serve the event feed.
 pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new().routes(routes!(feed))
 }
 
-/// What is read of a feed.
+/// The position, page size and filter for reading the event feed.
 #[derive(Clone, Debug, Default, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields, default)]
 pub struct FeedParams {
-    /// `next` of the page before, or the `id` of an event; `latest`: only what comes from now on. Without it, from the oldest that is kept.
+    /// The cursor after which to start. Use the `next` value of the previous page, the `id` of an event, or `latest` to
+    /// receive only new events. If omitted, reading starts at the oldest retained event.
     pub after: Option<String>,
-    /// Events of one page, 1–500; 100 unless given.
+    /// The maximum number of events to return, from 1 to 500. Defaults to 100.
     #[param(minimum = 1, maximum = 500)]
     pub limit: Option<usize>,
-    /// Waits so long for something new when there is nothing, in seconds.
+    /// How long to wait for new events if there are none, in seconds. Defaults to 0.
     #[param(minimum = 0, maximum = 60)]
     pub wait_s: u64,
-    /// Only these types, with commas between them. `conversation` means all that begin so.
+    /// A comma-separated list of event types to return. A prefix such as `conversation` matches all types in that
+    /// group.
     #[param(example = "conversation.message,resource")]
     pub types: Option<String>,
 }
 
-/// A page of the feed.
+/// A page of events from a tenant's event feed.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct FeedPageBody {
-    /// In order.
+    /// The events, oldest first.
     pub events: Vec<FeedEvent>,
-    /// Go on after this.
+    /// The cursor to pass as `after` to read the next page.
     pub next: String,
 }
 
-/// Whose feed is read, and how.
+/// One client's position in a tenant's feed, with its type filter and page size.
 struct FeedReader {
     state: AppState,
     types: Vec<String>,
@@ -96,19 +99,26 @@ impl FeedReader {
             Some("latest") => last,
             Some(cursor) => {
                 let number = reader.feed.number(cursor);
-                let number = number
-                    .map_err(|_| Problem::bad_request("bad_cursor", "`after` is the `next` of a page, or `latest`"))?;
+                let number = number.map_err(|_| {
+                    Problem::bad_request(
+                        "bad_cursor",
+                        "`after` must be a page's `next` cursor, an event ID or `latest`",
+                    )
+                })?;
                 let Some(number) = number else {
-                    return Err(reader.gone(first, "this cluster was restored from a backup since"));
+                    return Err(reader.gone(first, "the cursor predates a restore of this cluster from a backup"));
                 };
                 if number > last {
                     return Err(Problem::bad_request(
                         "bad_cursor",
-                        format!("the feed has come to {last}"),
+                        format!("the cursor is beyond the end of the feed, whose last event is number {last}"),
                     ));
                 }
                 if number + 1 < first {
-                    return Err(reader.gone(first, "the feed is kept for seven days"));
+                    return Err(reader.gone(
+                        first,
+                        "the cursor is older than the feed's retention period of seven days",
+                    ));
                 }
                 number
             }
@@ -118,7 +128,7 @@ impl FeedReader {
 
     fn gone(&self, first: u64, why: &str) -> Problem {
         let detail = format!(
-            "{why}: read the conversations as they are (`/v1/admin/tenants/{}/conversations`), and go on after `{}`",
+            "{why}; fetch the current conversations from `/v1/admin/tenants/{}/conversations`, then resume after `{}`",
             self.feed.tenant,
             self.feed.cursor(first - 1)
         );
@@ -137,13 +147,17 @@ impl FeedReader {
             .await
     }
 
-    /// The next events, and the place behind them. Empty: there are none by `until`, or none in what was read.
+    /// Returns the next matching events and advances the position. The result is empty if no event arrives by `until`,
+    /// or if none of the scanned events matches the filter.
     async fn next(&mut self, until: Instant) -> Result<Vec<FeedEvent>, Problem> {
         let latest = until.max(Instant::now() + SEARCH_MAX);
         loop {
             let page = self.read(self.after).await?;
             if let Some(first) = page.items.first().filter(|item| item.number != self.after + 1) {
-                return Err(self.gone(first.number, "the feed is kept for seven days"));
+                return Err(self.gone(
+                    first.number,
+                    "the cursor is older than the feed's retention period of seven days",
+                ));
             }
             let was_empty = page.items.is_empty();
             self.after = page.items.last().map_or(self.after, |last| last.number);
@@ -163,13 +177,22 @@ impl FeedReader {
     }
 }
 
-/// What happened in a tenant, in order and without gap, as CloudEvents; the same from every node, and after any of them has died. With
-/// `Accept: text/event-stream` as server-sent events, and over a WebSocket as one text each, for as long as the connection lasts. A cursor that is too old is refused
-/// (`cursor_expired`), with the place to begin anew.
+/// Reads a tenant's event feed.
+///
+/// Events use the CloudEvents format and are delivered in order, without gaps. Every node returns the same sequence,
+/// even after a failover.
+///
+/// By default, the response is one page of events. To stream events instead, send `Accept: text/event-stream` for
+/// server-sent events, or upgrade to a WebSocket to receive one text message per event.
+///
+/// # Errors
+/// Returns `cursor_expired` if the cursor is older than the retained events or predates a restore from backup. The
+/// error's `detail` contains the cursor from which to resume. Returns `bad_cursor` if the cursor is malformed or beyond
+/// the end of the feed, and `bad_parameter` if `limit` or `wait_s` is out of range.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/feed", tag = "feed",
-    params(("tenant" = String, Path, description = "`ten_…`"), FeedParams),
-    responses((status = 200, description = "A page, or a stream without end",
+    params(("tenant" = String, Path, description = "The ID of the tenant."), FeedParams),
+    responses((status = 200, description = "A page of events, or a continuous event stream.",
         content((FeedPageBody = "application/json"), (String = "text/event-stream"))))
 )]
 pub async fn feed(
@@ -184,7 +207,7 @@ pub async fn feed(
     if asked.wait_s > WAIT_MAX_S {
         return Err(Problem::bad_request(
             "bad_parameter",
-            format!("wait_s: at most {WAIT_MAX_S}"),
+            format!("`wait_s` must be at most {WAIT_MAX_S}"),
         ));
     }
     let text = |name: HeaderName| headers.get(name).and_then(|value| value.to_str().ok());
@@ -204,7 +227,8 @@ pub async fn feed(
     Ok(axum::Json(FeedPageBody { events, next }).into_response())
 }
 
-/// Ends when the node cannot say what comes next: whoever reads connects again, here or elsewhere, and names the last that they have.
+/// Returns the feed as server-sent events. The stream ends when a read fails, and the client then reconnects to any
+/// node with `Last-Event-ID`.
 fn events(reader: FeedReader) -> impl stream::Stream<Item = Result<Event, Infallible>> {
     let pages = stream::unfold(reader, |mut reader| async {
         let until = Instant::now() + Duration::from_secs(WAIT_MAX_S);
@@ -213,7 +237,7 @@ fn events(reader: FeedReader) -> impl stream::Stream<Item = Result<Event, Infall
     });
     let event = |event: FeedEvent| {
         let made = Event::default().id(&event.id).json_data(&event);
-        // No text in it can be wrong: it is JSON, in one line.
+        // Serialization cannot fail, because the data is a single line of JSON.
         Ok(made.unwrap_or_default())
     };
     stream::StreamExt::flat_map(pages, move |events| stream::iter(events.into_iter().map(event)))
@@ -250,7 +274,7 @@ async fn send_events(socket: &mut WebSocket, mut reader: FeedReader) -> Option<(
             Err(problem) if problem.status < 500 => return Some((close::POLICY, problem.code)),
             Err(_) => return Some((close::TRY_AGAIN, "unavailable")),
         };
-        // Whoever is gone without a word is noticed by a write.
+        // Send a ping when there are no events, because only a write detects a client that has silently gone away.
         let sign = events.is_empty().then(|| Message::Ping(Default::default()));
         let texts = events.iter().filter_map(|event| serde_json::to_string(event).ok());
         for message in texts.map(|text| Message::Text(text.into())).chain(sign) {

@@ -1,4 +1,4 @@
-//! What a replay needs of a period: conversations as they went, who was there, and what was set.
+//! Admin routes that export the input of a routing simulation: closed conversations, agent presence and settings.
 
 use axum::extract::State;
 use engine::http::caller::Administrator;
@@ -15,7 +15,7 @@ use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-/// The routes of this file.
+/// Returns the admin routes that export history for simulations.
 pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new()
         .routes(routes!(conversations))
@@ -23,37 +23,42 @@ pub fn routes() -> OpenApiRouter<AppState> {
         .routes(routes!(setting))
 }
 
-/// Which period and page.
+/// The time range and pagination parameters for exporting conversations.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 pub struct HistoryExportParams {
-    /// First millisecond since the Unix epoch.
+    /// The start of the time range (inclusive), in Unix milliseconds.
     #[serde(deserialize_with = "moment")]
     pub from_ms: Millis,
-    /// First millisecond after it.
+    /// The end of the time range (exclusive), in Unix milliseconds.
     #[serde(deserialize_with = "moment")]
     pub until_ms: Millis,
-    /// `next_cursor` of the page before.
+    /// The `next_cursor` value of the previous page. Omit it to get the first page.
     pub cursor: Option<ConversationId>,
-    /// Rows, 1–500; 100 unless given.
+    /// The maximum number of results to return, from 1 to 500. Defaults to 100.
     #[param(minimum = 1, maximum = 500)]
     pub limit: Option<usize>,
 }
 
-/// A page of a trace.
+/// A page of exported conversations.
 #[derive(Debug, Serialize, Deserialize, ToSchema)]
 pub struct HistoryExportPage {
-    /// Those that began in the period and have ended, in the order of their ids.
+    /// The closed conversations that started in the time range, ordered by ID.
     pub conversations: Vec<HistoryConversation>,
-    /// Give this as `cursor` to get more; absent: there are no more.
+    /// The value to pass as `cursor` to get the next page, or `null` if there are no more results.
     pub next_cursor: Option<String>,
 }
 
-/// Conversations of a period that have ended: arrivals, waits, service, and how they ended. Without what was said.
+/// Exports the closed conversations that started in a time range.
+///
+/// Each conversation includes its arrival, waits, handling and outcome. Message content is not included.
+///
+/// # Errors
+/// Returns `unknown_tenant` if the tenant does not exist. Returns `bad_parameter` if `limit` is out of range.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/history/conversations", tag = "reports",
-    params(("tenant" = String, Path, description = "`ten_…`"), HistoryExportParams),
+    params(("tenant" = String, Path, description = "The ID of the tenant."), HistoryExportParams),
     responses((status = 200, body = HistoryExportPage))
 )]
 pub async fn conversations(
@@ -84,18 +89,18 @@ pub async fn conversations(
     }))
 }
 
-/// Which period of presences.
+/// The time range and page size for exporting presence changes.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 pub struct PresenceHistoryParams {
-    /// First millisecond since the Unix epoch.
+    /// The start of the time range (inclusive), in Unix milliseconds.
     #[serde(deserialize_with = "moment")]
     pub from_ms: Millis,
-    /// First millisecond after it.
+    /// The end of the time range (exclusive), in Unix milliseconds.
     #[serde(deserialize_with = "moment")]
     pub until_ms: Millis,
-    /// Rows, 1–500; 100 unless given.
+    /// The maximum number of results to return, from 1 to 500. Defaults to 100.
     #[param(minimum = 1, maximum = 500)]
     pub limit: Option<usize>,
 }
@@ -103,27 +108,33 @@ pub struct PresenceHistoryParams {
 /// A change of an agent's presence.
 #[derive(Debug, Serialize, Deserialize, ToSchema)]
 pub struct PresenceChanged {
-    /// Who.
+    /// The ID of the agent.
     pub agent: AgentId,
-    /// When.
+    /// The time of the change, in Unix milliseconds.
     pub at_ms: Millis,
-    /// What they became.
+    /// The agent's new presence.
     pub presence: Presence,
 }
 
-/// Changes of presence, in order of time. A full page may end within a millisecond: go on from the last `at_ms`.
+/// A page of agent presence changes.
+///
+/// A full page can end between changes that share a timestamp. To continue, pass the last `at_ms` as `from_ms` and skip
+/// the duplicates.
 #[derive(Debug, Serialize, Deserialize, ToSchema)]
 pub struct PresencePage {
-    /// In order of time.
+    /// The presence changes, oldest first.
     pub presences: Vec<PresenceChanged>,
-    /// There may be more.
+    /// Whether the page is full, so that more changes may follow.
     pub more: bool,
 }
 
-/// Who became what, when.
+/// Exports the presence changes of a tenant's agents in a time range.
+///
+/// # Errors
+/// Returns `unknown_tenant` if the tenant does not exist. Returns `bad_parameter` if `limit` is out of range.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/history/presences", tag = "reports",
-    params(("tenant" = String, Path, description = "`ten_…`"), PresenceHistoryParams),
+    params(("tenant" = String, Path, description = "The ID of the tenant."), PresenceHistoryParams),
     responses((status = 200, body = PresencePage))
 )]
 pub async fn presences(
@@ -146,10 +157,13 @@ pub async fn presences(
     }))
 }
 
-/// What is set now: the policy, and the agents.
+/// Exports a tenant's current routing policy and agent settings.
+///
+/// # Errors
+/// Returns `unknown_tenant` if the tenant does not exist.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/history/settings", tag = "reports",
-    params(("tenant" = String, Path, description = "`ten_…`")),
+    params(("tenant" = String, Path, description = "The ID of the tenant.")),
     responses((status = 200, body = Setting))
 )]
 pub async fn setting(

@@ -1,4 +1,4 @@
-//! Keys that verify a tenant's tokens. Their material goes in and never comes out.
+//! Admin routes that manage the keys with which a tenant's tokens are verified. Key material is write-only.
 
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -13,42 +13,48 @@ use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-/// The routes of this file.
+/// Returns the admin routes that manage token signing keys.
 pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new().routes(routes!(list)).routes(routes!(put, remove))
 }
 
-/// How tokens are signed.
+/// The algorithm with which tokens are signed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub enum SigningAlgorithm {
     /// HMAC with SHA-256 and a shared secret of at least 32 bytes.
     #[serde(rename = "HS256")]
     Hs256,
-    /// Ed25519; the public key in PEM.
+    /// Ed25519 signatures, verified with a PEM-encoded public key.
     #[serde(rename = "EdDSA")]
     EdDsa,
 }
 
-/// A key, without its material.
+/// A token signing key, without its key material.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct SigningKeyInfo {
-    /// Key id, unique in the cluster.
+    /// The key ID, which is unique in the cluster.
     pub kid: String,
-    /// Its only algorithm.
+    /// The only algorithm that is accepted for tokens signed with this key.
     pub algorithm: SigningAlgorithm,
 }
 
-/// A tenant's keys.
+/// The list of a tenant's token signing keys.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct SigningKeyList {
-    /// By kid.
+    /// The keys, ordered by `kid`.
     pub keys: Vec<SigningKeyInfo>,
 }
 
-/// A tenant's keys, as this node's copy of the directory has them.
+/// Lists a tenant's token signing keys.
+///
+/// Key material is never returned. The list comes from this node's copy of the cluster metadata, which can lag
+/// slightly.
+///
+/// # Errors
+/// Returns `unknown_tenant` if the tenant does not exist.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/keys", tag = "tenants",
-    params(("tenant" = String, Path, description = "`ten_…`")),
+    params(("tenant" = String, Path, description = "The ID of the tenant.")),
     responses((status = 200, body = SigningKeyList))
 )]
 pub async fn list(
@@ -74,20 +80,24 @@ pub async fn list(
     Ok(axum::Json(SigningKeyList { keys: keys.collect() }))
 }
 
-/// A key.
+/// A token signing key to store.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SigningKeyRequest {
-    /// Its only algorithm.
+    /// The only algorithm to accept for tokens signed with this key.
     pub algorithm: SigningAlgorithm,
-    /// The secret (HS256), or the public key in PEM (EdDSA).
+    /// The shared secret for `HS256`, or the PEM-encoded public key for `EdDSA`.
     pub material: String,
 }
 
-/// Makes or replaces a key of a tenant.
+/// Creates or replaces a token signing key.
+///
+/// # Errors
+/// Returns `unknown_tenant` if the tenant does not exist. Returns `already_exists` if another tenant uses the key ID,
+/// `bad_id` if the key ID is malformed, and `invalid` if the key material is not valid for the algorithm.
 #[utoipa::path(
     put, path = "/v1/admin/tenants/{tenant}/keys/{kid}", tag = "tenants", request_body = SigningKeyRequest,
-    params(("tenant" = String, Path, description = "`ten_…`"), ("kid" = String, Path, description = "Key id")),
+    params(("tenant" = String, Path, description = "The ID of the tenant."), ("kid" = String, Path, description = "The key ID.")),
     responses((status = 204))
 )]
 pub async fn put(
@@ -104,7 +114,7 @@ pub async fn put(
         return Err(Problem::new(
             StatusCode::CONFLICT,
             "already_exists",
-            "this kid is taken; choose another",
+            "this key ID is already in use; choose a different `kid`",
         ));
     }
     let algorithm = match algorithm {
@@ -125,10 +135,15 @@ pub async fn put(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// Removes a key: tokens that it signed are refused from now on.
+/// Deletes a token signing key.
+///
+/// Tokens that were signed with the key are no longer accepted.
+///
+/// # Errors
+/// Returns `unknown_key` if the tenant has no key with this ID.
 #[utoipa::path(
     delete, path = "/v1/admin/tenants/{tenant}/keys/{kid}", tag = "tenants",
-    params(("tenant" = String, Path, description = "`ten_…`"), ("kid" = String, Path, description = "Key id")),
+    params(("tenant" = String, Path, description = "The ID of the tenant."), ("kid" = String, Path, description = "The key ID.")),
     responses((status = 204))
 )]
 pub async fn remove(

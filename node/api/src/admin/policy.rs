@@ -1,4 +1,5 @@
-//! A tenant's policy as a whole: all that decides routing but the agents; its versions, what differs, what the linter says.
+//! Admin routes that read, replace, lint and compare versions of a tenant's routing policy. The policy contains all
+//! routing configuration except agents.
 
 use std::collections::BTreeMap;
 
@@ -33,7 +34,7 @@ use crate::policy_versions::{
     PolicyVersionList, PolicyVersionSummary, PolicyView, current_policy, last_versions, policy, records,
 };
 
-/// The routes of this file.
+/// Returns the admin routes that manage the routing policy.
 pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new()
         .routes(routes!(get, put))
@@ -42,63 +43,67 @@ pub fn routes() -> OpenApiRouter<AppState> {
         .routes(routes!(version))
 }
 
-/// How a policy is saved.
+/// The options for replacing a routing policy.
 #[derive(Debug, Default, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields, default)]
 pub struct SavePolicyParams {
-    /// Says what the linter finds and what would differ, and changes nothing.
+    /// Whether to only return the lint findings and changes, without saving the policy.
     pub dry_run: bool,
-    /// Refused (`stale_version`) when another version is in force. `If-Match` says the same.
+    /// The version that you expect to be active. If a different version is active, the request fails with
+    /// `stale_version`. You can use the `If-Match` header instead.
     pub expected_version: Option<u64>,
-    /// Saved although the linter finds errors, or somebody would wait for ever.
+    /// Whether to save the policy even if the linter finds errors or waiting conversations would be left without an
+    /// eligible agent.
     pub force: bool,
-    /// What the change is for, at most 512 bytes.
+    /// The reason for the change, at most 512 bytes. It is shown in the version history.
     pub note: String,
 }
 
-/// A policy that was saved, or would be.
+/// The result of saving a routing policy, or of a dry run.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct SavePolicyResponse {
-    /// The version in force now; `null` when it was saved, and nobody could be asked for its number any more.
+    /// The version that is now active. `null` if the policy was saved but its version number could not be read
+    /// afterward.
     pub version: Option<u64>,
-    /// Nothing was changed: it was asked only.
+    /// Whether this was a dry run, in which case nothing was saved.
     pub dry_run: bool,
-    /// What differs from the version before.
+    /// The differences from the previously active policy.
     pub changes: Vec<Change>,
-    /// What the linter says.
+    /// The linter's findings for the submitted policy.
     pub findings: Vec<FindingBody>,
 }
 
-/// What the linter says.
+/// The result of linting a routing policy.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct LintResponse {
-    /// A policy with errors is refused when it is saved.
+    /// The number of errors. A policy with errors is rejected when you save it, unless you set `force`.
     pub errors: usize,
-    /// What may be meant.
+    /// The number of warnings. A warning points out a setting that may be unintended, and does not prevent saving.
     pub warnings: usize,
-    /// Errors first.
+    /// The findings, with errors before warnings.
     pub findings: Vec<FindingBody>,
 }
 
-/// One version, whole.
+/// A version of the routing policy, with its full contents and changes.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct PolicyVersionView {
-    /// Of the version.
+    /// The version's number, author and other metadata.
     #[serde(flatten)]
     pub header: PolicyVersionSummary,
-    /// What it says.
+    /// The contents of the policy at this version.
     pub policy: PolicyBody,
-    /// What differs from `since`, if that is kept.
+    /// The differences from the version given by `since`, or from the previous version. Empty if the previous version
+    /// is no longer retained.
     pub changes: Vec<Change>,
 }
 
-/// Since which version.
+/// Parameters that select the baseline for comparing policy versions.
 #[derive(Debug, Default, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields, default)]
 pub struct PolicyDiffParams {
-    /// Changes are told from this one; the one before, unless given.
+    /// The version to compare against. Defaults to the previous version.
     pub since: Option<u64>,
 }
 
@@ -114,7 +119,8 @@ async fn all_findings(
     Ok(findings)
 }
 
-/// What differs, by names.
+/// Returns the differences between two policies. Queues and calendars are identified by name where the name is
+/// unambiguous.
 pub fn diff(before: &Policy, after: &Policy) -> Vec<Change> {
     let tree = |policy: &Policy| serde_json::to_value(PolicyBody::from(policy)).unwrap_or(Value::Null);
     let mut names: BTreeMap<String, String> = BTreeMap::new();
@@ -128,7 +134,7 @@ pub fn diff(before: &Policy, after: &Policy) -> Vec<Change> {
         let calendars = policy.calendars.iter();
         names.extend(calendars.map(|(id, calendar)| (id.to_string(), calendar.settings.name.clone())));
     }
-    // Two things may have had one name in turn: then ids tell them apart.
+    // A name may belong to different objects in the two policies. Those objects keep their IDs.
     let mut holders: BTreeMap<&String, usize> = BTreeMap::new();
     names.values().for_each(|name| *holders.entry(name).or_default() += 1);
     let alone: BTreeMap<String, String> = names
@@ -152,7 +158,8 @@ fn count_findings(findings: &[Finding]) -> LintResponse {
     }
 }
 
-/// Errors of the policy itself: an agent's capacity is none of it.
+/// Returns a `policy_rejected` error if `findings` contains errors. Errors about agents are ignored, because agents are
+/// not part of the policy.
 fn lint_problem(findings: &[Finding]) -> Option<Problem> {
     let of_policy =
         |one: &&Finding| one.severity == Severity::Error && !matches!(one.spot.thing, FindingSubject::Agent(_));
@@ -168,10 +175,13 @@ fn lint_problem(findings: &[Finding]) -> Option<Problem> {
     Some(problem)
 }
 
-/// The policy in force.
+/// Retrieves a tenant's active routing policy.
+///
+/// # Errors
+/// Returns `unknown_tenant` if the tenant does not exist.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/policy", tag = "policy",
-    params(("tenant" = String, Path, description = "`ten_…`")),
+    params(("tenant" = String, Path, description = "The ID of the tenant.")),
     responses((status = 200, body = PolicyView))
 )]
 pub async fn get(
@@ -182,13 +192,18 @@ pub async fn get(
     current_policy(&state, tenant).await
 }
 
-/// Replaces the whole policy at one index of the log. What is out meanwhile (offers) ends under the version it was made with.
-/// Refused when the linter finds an error (`policy_rejected`), when somebody who waits could be served by nobody any more
-/// (`would_be_unroutable`), when something that vanishes is in use, when another version
-/// is in force than was expected (`stale_version`), or when it is too large for one command of the log (`too_large`).
+/// Replaces a tenant's entire routing policy atomically.
+///
+/// Outstanding offers complete under the version with which they were made.
+///
+/// # Errors
+/// Unless `force` is set, returns `policy_rejected` if the linter finds an error, and `would_be_unroutable` if a
+/// waiting conversation would be left without an eligible agent. Returns `in_use` if the policy omits a queue, skill or
+/// calendar that is still in use, `stale_version` if the expected version is not the active one, and `too_large` if the
+/// policy exceeds the size limit.
 #[utoipa::path(
     put, path = "/v1/admin/tenants/{tenant}/policy", tag = "policy", request_body = PolicyBody,
-    params(("tenant" = String, Path, description = "`ten_…`"), SavePolicyParams),
+    params(("tenant" = String, Path, description = "The ID of the tenant."), SavePolicyParams),
     responses((status = 200, body = SavePolicyResponse))
 )]
 pub async fn put(
@@ -203,7 +218,7 @@ pub async fn put(
     if saving.note.len() > REMARK_MAX_BYTES {
         return Err(Problem::bad_request(
             "invalid",
-            format!("a note has at most {REMARK_MAX_BYTES} bytes"),
+            format!("`note` must be at most {REMARK_MAX_BYTES} bytes"),
         ));
     }
     let expected = if_match(&headers)?.or(saving.expected_version);
@@ -249,7 +264,7 @@ pub async fn put(
         )
     })?;
     let axum::Json(_) = state.submit(&identity, key, command).await?;
-    // It is saved, whatever becomes of this question.
+    // The policy is already saved, so a failure to read its version must not fail the request.
     let records = records(&state, tenant).await.ok();
     let version = records.map(|records| records.last().map_or(0, |last| last.version));
     Ok(axum::Json(SavePolicyResponse {
@@ -260,10 +275,13 @@ pub async fn put(
     }))
 }
 
-/// What the linter says of the policy in force.
+/// Lints a tenant's active routing policy.
+///
+/// # Errors
+/// Returns `unknown_tenant` if the tenant does not exist.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/policy/lint", tag = "policy",
-    params(("tenant" = String, Path, description = "`ten_…`")),
+    params(("tenant" = String, Path, description = "The ID of the tenant.")),
     responses((status = 200, body = LintResponse))
 )]
 pub async fn lint_current(
@@ -276,10 +294,16 @@ pub async fn lint_current(
     Ok(axum::Json(count_findings(&findings)))
 }
 
-/// What the linter says of a policy that is given, with the tenant's agents. Changes nothing.
+/// Lints a routing policy without saving it.
+///
+/// The policy is checked against the tenant's current agents and channel accounts.
+///
+/// # Errors
+/// Returns `unknown_tenant` if the tenant does not exist. Lint errors are reported in the response and do not fail the
+/// request.
 #[utoipa::path(
     post, path = "/v1/admin/tenants/{tenant}/policy/lint", tag = "policy", request_body = PolicyBody,
-    params(("tenant" = String, Path, description = "`ten_…`")),
+    params(("tenant" = String, Path, description = "The ID of the tenant.")),
     responses((status = 200, body = LintResponse))
 )]
 pub async fn lint_submitted(
@@ -293,10 +317,13 @@ pub async fn lint_submitted(
     Ok(axum::Json(count_findings(&findings)))
 }
 
-/// The last versions of the policy, newest first.
+/// Lists the retained versions of a tenant's routing policy, newest first.
+///
+/// # Errors
+/// Returns `unknown_tenant` if the tenant does not exist.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/policy/versions", tag = "policy",
-    params(("tenant" = String, Path, description = "`ten_…`")),
+    params(("tenant" = String, Path, description = "The ID of the tenant.")),
     responses((status = 200, body = PolicyVersionList))
 )]
 pub async fn versions(
@@ -307,11 +334,16 @@ pub async fn versions(
     last_versions(&state, tenant).await
 }
 
-/// One of the last versions, whole, and what it changed. To go back to it, put it again.
+/// Retrieves a version of the routing policy and its changes.
+///
+/// To roll back, save the returned policy again.
+///
+/// # Errors
+/// Returns `unknown_version` if `version` or `since` does not exist or is no longer retained.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/policy/versions/{version}", tag = "policy",
     params(
-        ("tenant" = String, Path, description = "`ten_…`"), ("version" = u64, Path, description = "From 1"), PolicyDiffParams
+        ("tenant" = String, Path, description = "The ID of the tenant."), ("version" = u64, Path, description = "The version number, starting at 1."), PolicyDiffParams
     ),
     responses((status = 200, body = PolicyVersionView))
 )]
@@ -321,7 +353,12 @@ pub async fn version(
     PathParams((tenant, version)): PathParams<(TenantId, u64)>,
     QueryParams(PolicyDiffParams { since }): QueryParams<PolicyDiffParams>,
 ) -> Reply<PolicyVersionView> {
-    let unknown = |version| Problem::not_found("unknown_version", format!("version {version} is not kept"));
+    let unknown = |version| {
+        Problem::not_found(
+            "unknown_version",
+            format!("policy version {version} does not exist or is no longer retained"),
+        )
+    };
     let records = records(&state, tenant).await?;
     let record = records.into_iter().find(|record| record.version == version);
     let header = record.ok_or_else(|| unknown(version))?.into();

@@ -1,9 +1,12 @@
-//! The linter for a part of the policy that is saved alone: the linter looks at the settings as they would be after it.
+//! Lints and saves a single part of the routing policy, such as one queue.
 //!
-//! What is wrong elsewhere does not keep a part from being saved, or no tenant could be built piece by piece: only an error of the
-//! part itself refuses it, and a circle of queues that it closes. Agents may come after the rules that ask for them, so errors that
-//! lean on who they are refuse nothing here. Names that lead nowhere are left to the state, which refuses those that must be
-//! known by then, each with a code of its own. All of it is told.
+//! The linter checks the policy as it would be after the edit. Errors in other parts do not block the edit, so that a
+//! tenant can be configured step by step. An edit is rejected only for an error in the edited part, or for a cycle of
+//! queues that it creates.
+//!
+//! Errors that depend on agents never block an edit, because agents may be added after the rules that need them.
+//! Unknown references are left to the state machine, which rejects them with specific error codes where they must
+//! already resolve. The response still reports all of these findings.
 
 use axum::http::StatusCode;
 use engine::service::reads::routing_config;
@@ -24,26 +27,27 @@ use utoipa::{IntoParams, ToSchema};
 use super::policy::render_findings;
 use super::unroutable;
 
-/// How a part of the policy is saved.
+/// The options for saving one part of the routing policy.
 #[derive(Clone, Copy, Debug, Default, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields, default)]
 pub struct PolicyEditParams {
-    /// Saved although the linter finds errors, or somebody would wait for ever.
+    /// Whether to save the change even if the linter finds errors or waiting conversations would be left without an
+    /// eligible agent.
     pub force: bool,
 }
 
-/// A part of the policy that was saved.
+/// The result of saving one part of the routing policy.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct PolicyEditResponse {
-    /// The acknowledgement.
+    /// The acknowledgment that the change was committed.
     #[serde(flatten)]
     pub receipt: ReceiptBody,
-    /// What the linter says of it, and of the rest what it did not say before.
+    /// The linter's findings for the saved part, and any new findings that the change caused in other parts.
     pub findings: Vec<FindingBody>,
 }
 
-/// What is saved.
+/// A replacement for one part of the policy.
 pub(super) enum PolicyEdit {
     Skill(SkillName, String),
     Queue(QueueId, Box<QueueSettings>),
@@ -64,7 +68,8 @@ impl PolicyEdit {
         }
     }
 
-    /// The policy with it. Hours and days are as they were: the linter makes its own.
+    /// Applies the edit to `policy`. Opening hours and day boundaries are not recomputed, because the linter computes
+    /// its own.
     fn apply_to(&self, policy: &mut Policy) {
         match self {
             Self::Skill(skill, text) => _ = policy.skills.insert(skill.clone(), text.clone()),
@@ -80,7 +85,7 @@ impl PolicyEdit {
         }
     }
 
-    /// With its hours or days, where they are not those in force.
+    /// Converts the edit to a command. Opening hours and day boundaries are recomputed only if their settings changed.
     fn command(self, before: &Policy, now_ms: Millis) -> Result<Command, CalendarError> {
         Ok(match self {
             Self::Skill(skill, description) => Command::PutSkill { skill, description },
@@ -98,7 +103,7 @@ impl PolicyEdit {
                 Command::PutCalendar { calendar, given }
             }
             Self::Routing(mut settings) => {
-                // Days that are the same keep what the state knows of them.
+                // Reuse the stored day boundaries if the time zone is unchanged.
                 settings.day_starts_ms = if settings.time_zone == before.routing.time_zone {
                     before.routing.day_starts_ms.clone()
                 } else {
@@ -109,12 +114,13 @@ impl PolicyEdit {
         })
     }
 
-    /// How long people wait, and for what, is the queue's.
+    /// Returns whether the edit can make waiting conversations unroutable. Only queue settings can.
     fn may_make_unroutable(&self) -> bool {
         matches!(self, Self::Queue(..))
     }
 
-    /// Where a finding is in the body of the request.
+    /// Returns the JSON pointer of a finding in the request body, or an empty string if the finding concerns another
+    /// part.
     fn pointer(&self, spot: &FindingLocation) -> String {
         if !self.is(&spot.thing) {
             return String::new();
@@ -138,7 +144,8 @@ impl PolicyEdit {
             && (self.is(&finding.spot.thing) || (closes_circle && !known.contains(finding)))
     }
 
-    /// `alone`: what the linter says of the policy whoever its agents are.
+    /// Returns a `policy_rejected` error if any finding blocks the edit. `alone` contains the findings for the edited
+    /// policy without agents, and `known` contains the findings from before the edit.
     fn refusal(&self, alone: &[Finding], known: &[Finding]) -> Option<Problem> {
         let errors: Vec<&Finding> = alone.iter().filter(|finding| self.refused_by(finding, known)).collect();
         let first = errors.first()?;
@@ -156,7 +163,7 @@ fn refused(detail: String) -> Problem {
     Problem::new(StatusCode::UNPROCESSABLE_ENTITY, "policy_rejected", detail)
 }
 
-/// Looks at the settings with it, and saves it.
+/// Lints the policy with the edit applied, then saves the edit.
 pub(super) async fn save(
     state: &AppState,
     identity: &Identity,

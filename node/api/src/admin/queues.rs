@@ -1,4 +1,4 @@
-//! A tenant's queues.
+//! Admin routes that manage a tenant's queues.
 
 use axum::extract::State;
 use engine::http::caller::Administrator;
@@ -18,23 +18,24 @@ use utoipa_axum::routes;
 
 use super::policy_edit::{self, PolicyEdit, PolicyEditParams, PolicyEditResponse};
 
-/// The routes of this file.
+/// Returns the admin routes that manage queues.
 pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new()
         .routes(routes!(list))
         .routes(routes!(get, put, remove))
 }
 
-/// A queue.
+/// A queue, with its settings and current backlog.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct Queue {
-    /// Which.
+    /// The ID of the queue.
     pub id: QueueId,
-    /// As set.
+    /// The queue's settings.
     pub settings: QueueSettings,
-    /// Conversations that wait.
+    /// The number of conversations that are waiting in the queue.
     pub waiting: u64,
-    /// Since when the oldest waits.
+    /// The time at which the oldest waiting conversation started to wait, in Unix milliseconds. `null` if the queue is
+    /// empty.
     pub oldest_since_ms: Option<u64>,
 }
 
@@ -49,10 +50,10 @@ impl From<&QueueRecord> for Queue {
     }
 }
 
-/// All queues of a tenant.
+/// The list of a tenant's queues.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct QueueList {
-    /// By id.
+    /// The queues, ordered by ID.
     pub queues: Vec<Queue>,
 }
 
@@ -60,10 +61,13 @@ async fn records(state: &AppState, tenant: TenantId) -> Result<Vec<QueueRecord>,
     state.query(tenant, query::Queues).await
 }
 
-/// All queues of a tenant.
+/// Lists a tenant's queues.
+///
+/// # Errors
+/// Returns `unknown_tenant` if the tenant does not exist.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/queues", tag = "settings",
-    params(("tenant" = String, Path, description = "`ten_…`")),
+    params(("tenant" = String, Path, description = "The ID of the tenant.")),
     responses((status = 200, body = QueueList))
 )]
 pub async fn list(
@@ -75,10 +79,13 @@ pub async fn list(
     Ok(axum::Json(QueueList { queues }))
 }
 
-/// One queue.
+/// Retrieves a queue's settings and current backlog.
+///
+/// # Errors
+/// Returns `unknown_queue` if the queue does not exist.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/queues/{queue}", tag = "settings",
-    params(("tenant" = String, Path, description = "`ten_…`"), ("queue" = String, Path, description = "`que_…`")),
+    params(("tenant" = String, Path, description = "The ID of the tenant."), ("queue" = String, Path, description = "The ID of the queue.")),
     responses((status = 200, body = Queue))
 )]
 pub async fn get(
@@ -92,11 +99,18 @@ pub async fn get(
     Ok(axum::Json(record.into()))
 }
 
-/// Makes or replaces a queue. What is left out has its default. Refused when the linter finds an error in it (`policy_rejected`).
+/// Creates or replaces a queue.
+///
+/// Omitted fields are reset to their defaults.
+///
+/// # Errors
+/// Unless `force` is set, returns `policy_rejected` if the linter finds an error in the queue, and
+/// `would_be_unroutable` if a waiting conversation would be left without an eligible agent. Returns `already_exists` if
+/// another queue has the same name.
 #[utoipa::path(
     put, path = "/v1/admin/tenants/{tenant}/queues/{queue}", tag = "settings", request_body = QueueSettings,
     params(
-        ("tenant" = String, Path, description = "`ten_…`"), ("queue" = String, Path, description = "`que_…`"), PolicyEditParams
+        ("tenant" = String, Path, description = "The ID of the tenant."), ("queue" = String, Path, description = "The ID of the queue."), PolicyEditParams
     ),
     responses((status = 200, body = PolicyEditResponse))
 )]
@@ -113,10 +127,14 @@ pub async fn put(
     policy_edit::save(&state, &admin.within(tenant), key, saving, part).await
 }
 
-/// Removes a queue that nothing waits in and nobody serves.
+/// Deletes a queue.
+///
+/// # Errors
+/// Returns `unknown_queue` if the queue does not exist. Returns `in_use` if it has open conversations or agents, or if
+/// a routing rule, a resource or another queue refers to it.
 #[utoipa::path(
     delete, path = "/v1/admin/tenants/{tenant}/queues/{queue}", tag = "settings",
-    params(("tenant" = String, Path, description = "`ten_…`"), ("queue" = String, Path, description = "`que_…`")),
+    params(("tenant" = String, Path, description = "The ID of the tenant."), ("queue" = String, Path, description = "The ID of the queue.")),
     responses((status = 200, body = ReceiptBody))
 )]
 pub async fn remove(

@@ -1,4 +1,4 @@
-//! KPIs of any tenant; see [`crate::reports`].
+//! Admin routes that return the reports of any tenant. [`crate::reports`] builds the reports.
 
 use axum::extract::State;
 use axum::http::HeaderMap;
@@ -19,7 +19,7 @@ use crate::reports::replay::{self, ReplayRequest, ReplayResponse};
 use crate::reports::wallboard::{self, Wallboard};
 use crate::reports::{ReportParams, build_report, live_report};
 
-/// The routes of this file.
+/// Returns the admin routes that serve reports.
 pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new()
         .routes(routes!(tenant_report))
@@ -30,11 +30,17 @@ pub fn routes() -> OpenApiRouter<AppState> {
         .routes(routes!(tenant_replay))
 }
 
-/// KPIs of a tenant's period, as `/v1/reports` gives them to its supervisors.
+/// Retrieves a tenant's KPIs for a time range.
+///
+/// This is the admin equivalent of `GET /v1/reports`.
+///
+/// # Errors
+/// Returns `bad_parameter` if the time range is empty, `by` or `format` is invalid, or the request combines queues and
+/// agents. Returns `too_large` if the report exceeds its row limit.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/reports", tag = "reports",
-    params(("tenant" = String, Path, description = "`ten_…`"), ReportParams),
-    responses((status = 200, description = "JSON, or CSV with the same names as headings",
+    params(("tenant" = String, Path, description = "The ID of the tenant."), ReportParams),
+    responses((status = 200, description = "The report as JSON, or as CSV with the field names as column headers.",
         content((Report = "application/json"), (String = "text/csv"))))
 )]
 pub async fn tenant_report(
@@ -47,10 +53,15 @@ pub async fn tenant_report(
     build_report(&state, tenant, &wanted, &headers).await
 }
 
-/// KPIs of a tenant now, as `/v1/reports/live` gives them to its supervisors.
+/// Retrieves a tenant's real-time KPIs.
+///
+/// This is the admin equivalent of `GET /v1/reports/live`.
+///
+/// # Errors
+/// Returns `unknown_tenant` if the tenant does not exist.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/reports/live", tag = "reports",
-    params(("tenant" = String, Path, description = "`ten_…`")),
+    params(("tenant" = String, Path, description = "The ID of the tenant.")),
     responses((status = 200, body = LiveBody))
 )]
 pub async fn tenant_live(
@@ -61,10 +72,15 @@ pub async fn tenant_live(
     live_report(&state, tenant).await
 }
 
-/// What `/v1/reports/wallboard` gives a tenant's supervisors.
+/// Retrieves a tenant's wallboard, a live overview of its queues and agents.
+///
+/// This is the admin equivalent of `GET /v1/reports/wallboard`.
+///
+/// # Errors
+/// Returns `unknown_tenant` if the tenant does not exist.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/reports/wallboard", tag = "reports",
-    params(("tenant" = String, Path, description = "`ten_…`")),
+    params(("tenant" = String, Path, description = "The ID of the tenant.")),
     responses((status = 200, body = Wallboard))
 )]
 pub async fn tenant_wallboard(
@@ -75,10 +91,16 @@ pub async fn tenant_wallboard(
     wallboard::wallboard_response(&state, tenant).await
 }
 
-/// What `/v1/reports/intraday` gives a tenant's supervisors.
+/// Retrieves a tenant's minute-by-minute activity for one day.
+///
+/// This is the admin equivalent of `GET /v1/reports/intraday`.
+///
+/// # Errors
+/// Returns `bad_parameter` if the time range is empty or longer than 25 hours, and `too_large` if it contains too many
+/// records.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/reports/intraday", tag = "reports",
-    params(("tenant" = String, Path, description = "`ten_…`"), IntradayParams),
+    params(("tenant" = String, Path, description = "The ID of the tenant."), IntradayParams),
     responses((status = 200, body = IntradayReport))
 )]
 pub async fn tenant_intraday(
@@ -90,10 +112,16 @@ pub async fn tenant_intraday(
     intraday::build_report(&state, tenant, wanted).await
 }
 
-/// What `/v1/reports/feedback` gives a tenant's supervisors.
+/// Retrieves a tenant's customer satisfaction and conversion metrics.
+///
+/// This is the admin equivalent of `GET /v1/reports/feedback`.
+///
+/// # Errors
+/// Returns `bad_parameter` if the time range is empty or longer than 400 days, and `too_large` if the report exceeds
+/// its row limit.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/reports/feedback", tag = "reports",
-    params(("tenant" = String, Path, description = "`ten_…`"), FeedbackReportParams),
+    params(("tenant" = String, Path, description = "The ID of the tenant."), FeedbackReportParams),
     responses((status = 200, body = FeedbackReport))
 )]
 pub async fn tenant_feedback(
@@ -105,10 +133,17 @@ pub async fn tenant_feedback(
     feedback::build_report(&state, tenant, wanted).await
 }
 
-/// What `/v1/reports/replay` gives a tenant's supervisors.
+/// Simulates a tenant's past traffic under different routing policies.
+///
+/// This is the admin equivalent of `POST /v1/reports/replay`.
+///
+/// # Errors
+/// Returns `bad_parameter` if the time range is empty or longer than 32 days, and `too_large` if it contains more than
+/// 20,000 conversations. Returns `unknown_version` or `bad_rule` if a policy is unavailable or invalid, `rate_limited`
+/// if the node is busy with other simulations, and `replay_failed` if a simulation fails.
 #[utoipa::path(
     post, path = "/v1/admin/tenants/{tenant}/reports/replay", tag = "reports", request_body = ReplayRequest,
-    params(("tenant" = String, Path, description = "`ten_…`")),
+    params(("tenant" = String, Path, description = "The ID of the tenant.")),
     responses((status = 200, body = ReplayResponse))
 )]
 pub async fn tenant_replay(

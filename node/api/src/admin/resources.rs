@@ -1,5 +1,7 @@
-//! Resources: what a tenant sets beside its routing. The routes are the same for all kinds (`node/policy/src/resources`); the API's
-//! description has them once for each, with its own type ([`per_kind`]).
+//! Admin routes that manage configuration resources, such as canned responses and webhooks.
+//!
+//! All kinds in `policy::resources` share the same handlers. In the OpenAPI document, `per_kind` expands them into
+//! typed routes for each kind.
 
 use axum::extract::State;
 use axum::http::{HeaderMap, HeaderName, header};
@@ -26,7 +28,7 @@ use utoipa_axum::routes;
 
 use crate::policy_versions::author_name;
 
-/// The routes of this file.
+/// Returns the admin routes that manage configuration resources.
 pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new()
         .routes(routes!(change))
@@ -35,115 +37,117 @@ pub fn routes() -> OpenApiRouter<AppState> {
         .routes(routes!(versions))
 }
 
-/// What a resource says, by the schema of its kind.
+/// The contents of a configuration resource. The schema depends on the resource's kind.
 #[derive(Debug, Serialize, Deserialize, ToSchema)]
 #[serde(transparent)]
 #[schema(value_type = Object)]
 pub struct AnyResource(pub Value);
 
-/// A resource in one of its versions.
+/// A version of a configuration resource.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct AnyResourceVersion {
-    /// Its name.
+    /// The name of the resource, which is unique within its kind.
     pub name: String,
-    /// Give this in `If-Match` when it is changed. It grows with each change of any resource of the tenant.
+    /// The version number. Send it in `If-Match` to avoid overwriting a concurrent change. All of a tenant's resources
+    /// share one counter, so the versions of one resource need not be consecutive.
     pub version: u64,
-    /// Since when.
+    /// The time at which this version was saved, in Unix milliseconds.
     pub at_ms: u64,
-    /// Who changed it: `admin NAME`, or an agent's id.
+    /// The author of this version. This is `admin` followed by the name of an API key, or an agent ID.
     pub by: String,
-    /// What for.
+    /// The reason that the author gave for the change.
     pub note: String,
-    /// What it says; `null`: it was removed.
+    /// The contents of the resource, or `null` if this version deleted it.
     pub resource: Option<AnyResource>,
 }
 
-/// Resources of one kind.
+/// A page of configuration resources of one kind.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct AnyResourcePage {
-    /// By name.
+    /// The resources, ordered by name.
     pub resources: Vec<AnyResourceVersion>,
-    /// `cursor` of the next page, if there may be one.
+    /// The value to pass as `cursor` to get the next page, or `null` if there are no more results.
     pub next_cursor: Option<String>,
 }
 
-/// All that a resource has said.
+/// A page of a configuration resource's version history.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct AnyResourceHistory {
-    /// Oldest first.
+    /// The versions, oldest first.
     pub versions: Vec<AnyResourceVersion>,
-    /// `cursor` of the next page, if there may be one.
+    /// The value to pass as `cursor` to get the next page, or `null` if there are no more results.
     pub next_cursor: Option<u64>,
 }
 
-/// Which page.
+/// Pagination parameters for listing configuration resources.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 pub struct ResourcesAsked {
-    /// `next_cursor` of the page before.
+    /// The `next_cursor` value of the previous page. Omit it to get the first page.
     pub cursor: Option<String>,
-    /// Rows, 1–500; 100 unless given.
+    /// The maximum number of results to return, from 1 to 500. Defaults to 100.
     #[param(minimum = 1, maximum = 500)]
     pub limit: Option<usize>,
 }
 
-/// Which versions.
+/// Pagination parameters for listing the versions of a configuration resource.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 pub struct VersionListParams {
-    /// `next_cursor` of the page before.
+    /// The `next_cursor` value of the previous page. Omit it to get the first page.
     #[serde(default, deserialize_with = "engine::http::input::optional_integer")]
     pub cursor: Option<u64>,
-    /// Rows, 1–500; 100 unless given.
+    /// The maximum number of results to return, from 1 to 500. Defaults to 100.
     #[param(minimum = 1, maximum = 500)]
     pub limit: Option<usize>,
 }
 
-/// Which version.
+/// Parameters that select a version of a configuration resource.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 pub struct VersionParams {
-    /// As it was then; as it is, unless given.
+    /// The version to retrieve. Defaults to the current version.
     #[serde(default, deserialize_with = "engine::http::input::optional_integer")]
     pub version: Option<u64>,
 }
 
-/// How a resource is changed.
+/// Parameters that annotate a change to a configuration resource.
 #[derive(Debug, Default, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields, default)]
 pub struct ChangeNoteParams {
-    /// What the change is for, at most 512 bytes.
+    /// The reason for the change, at most 512 bytes. It is shown in the version history.
     pub note: String,
 }
 
-/// A change of one resource among several.
+/// A change to one configuration resource in a batch.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ResourceChangeBody {
-    /// Its kind.
+    /// The kind of the resource to change.
     #[schema(example = "canned_response")]
     pub kind: String,
-    /// Its name.
+    /// The name of the resource to change.
     #[schema(min_length = 1, max_length = 64)]
     pub name: String,
-    /// Refused (`stale_version`) when it has another version; 0: when it is there.
+    /// The version that you expect the resource to have, or 0 if it must not exist yet. A mismatch fails the request
+    /// with `stale_version`.
     pub expected_version: Option<u64>,
-    /// What it says from now on, by the schema of its kind; without it, the resource is removed.
+    /// The new contents of the resource, in the schema of its kind. Omit this field to delete the resource.
     pub resource: Option<AnyResource>,
 }
 
-/// Resources that change together.
+/// A batch of changes to configuration resources.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ResourceChanges {
-    /// All of them are done, or none.
+    /// The changes to apply. Either all of them are applied or none is.
     #[schema(min_items = 1, max_items = 1000)]
     pub changes: Vec<ResourceChangeBody>,
-    /// What they are for.
+    /// The reason for the changes. It is shown in the version history.
     #[serde(default)]
     #[schema(max_length = 512)]
     pub note: String,
@@ -174,7 +178,7 @@ fn find_kind(kind: &str) -> Result<Kind, Problem> {
     known_of(kind, |_| true)
 }
 
-/// One of those kinds that `is_theirs` is true of; for the caller there are no others.
+/// Looks up a resource kind among those that `is_theirs` accepts. Other kinds are reported as `unknown_kind`.
 pub(crate) fn known_of(kind: &str, is_theirs: fn(&Kind) -> bool) -> Result<Kind, Problem> {
     Kind::named(kind).filter(is_theirs).ok_or_else(|| {
         let words: Vec<_> = KINDS
@@ -183,15 +187,12 @@ pub(crate) fn known_of(kind: &str, is_theirs: fn(&Kind) -> bool) -> Result<Kind,
             .map(|kind| kind.word)
             .collect();
         let advice = policy::renames::hint(kind, words.iter().copied());
-        let advice = advice.unwrap_or_else(|| format!("there are {}", words.join(", ")));
-        Problem::not_found(
-            "unknown_kind",
-            format!("there are no resources of the kind `{kind}`; {advice}"),
-        )
+        let advice = advice.unwrap_or_else(|| format!("the available kinds are {}", words.join(", ")));
+        Problem::not_found("unknown_kind", format!("unknown resource kind `{kind}`; {advice}"))
     })
 }
 
-/// A page of the resources of a kind.
+/// Returns a page of the resources of one kind.
 pub(crate) async fn page(
     state: &AppState,
     tenant: TenantId,
@@ -209,10 +210,13 @@ pub(crate) async fn page(
     }))
 }
 
-/// Resources of a kind, by name.
+/// Lists a tenant's resources of one kind, ordered by name.
+///
+/// # Errors
+/// Returns `unknown_kind` if the kind does not exist. Returns `bad_parameter` if `limit` is out of range.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/resources/{kind}", tag = "resources",
-    params(("tenant" = String, Path, description = "`ten_…`"), ("kind" = String, Path, description = "`canned_response`, …"), ResourcesAsked),
+    params(("tenant" = String, Path, description = "The ID of the tenant."), ("kind" = String, Path, description = "The kind of resource, such as `canned_response`."), ResourcesAsked),
     responses((status = 200, body = AnyResourcePage))
 )]
 pub async fn list(
@@ -224,12 +228,18 @@ pub async fn list(
     page(&state, tenant, kind, wanted).await
 }
 
-/// One resource. Its version is in `ETag`, too.
+/// Retrieves a resource.
+///
+/// The `ETag` header contains its version number.
+///
+/// # Errors
+/// Returns `unknown_resource` if the resource does not exist, and `unknown_version` if it never had the requested
+/// version.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/resources/{kind}/{name}", tag = "resources",
     params(
-        ("tenant" = String, Path, description = "`ten_…`"), ("kind" = String, Path, description = "`canned_response`, …"),
-        ("name" = String, Path, description = "Its name"), VersionParams
+        ("tenant" = String, Path, description = "The ID of the tenant."), ("kind" = String, Path, description = "The kind of resource, such as `canned_response`."),
+        ("name" = String, Path, description = "The name of the resource."), VersionParams
     ),
     responses((status = 200, body = AnyResourceVersion))
 )]
@@ -242,7 +252,7 @@ pub async fn get(
     find_kind(&kind)?;
     let resource = ResourceId { kind, name };
     let unknown = match version {
-        Some(version) => Problem::not_found("unknown_version", format!("{resource} has had no version {version}")),
+        Some(version) => Problem::not_found("unknown_version", format!("{resource} has no version {version}")),
         None => Problem::not_found("unknown_resource", format!("there is no {resource}")),
     };
     let found = state.query(tenant, query::Resource { id: resource, version }).await?;
@@ -251,12 +261,18 @@ pub async fn get(
     Ok(([(header::ETAG, tag)], axum::Json(shown)))
 }
 
-/// All that a resource has said, oldest first; also of one that was removed. To go back to a version, put it again.
+/// Lists the versions of a resource, oldest first.
+///
+/// The history remains available after the resource is deleted. To roll back, save the contents of an earlier version
+/// again.
+///
+/// # Errors
+/// Returns `unknown_kind` if the kind does not exist. Returns `bad_parameter` if `limit` is out of range.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/resources/{kind}/{name}/versions", tag = "resources",
     params(
-        ("tenant" = String, Path, description = "`ten_…`"), ("kind" = String, Path, description = "`canned_response`, …"),
-        ("name" = String, Path, description = "Its name"), VersionListParams
+        ("tenant" = String, Path, description = "The ID of the tenant."), ("kind" = String, Path, description = "The kind of resource, such as `canned_response`."),
+        ("name" = String, Path, description = "The name of the resource."), VersionListParams
     ),
     responses((status = 200, body = AnyResourceHistory))
 )]
@@ -281,7 +297,7 @@ pub async fn versions(
     }))
 }
 
-/// What a tree says; faults are told with their place below `at`.
+/// Validates `tree` as a resource of the given kind. Error locations are prefixed with the JSON pointer `at`.
 fn read(state: &AppState, kind: Kind, tree: &Item, at: &str) -> Result<ResourceContent, Problem> {
     let mut faults = Vec::new();
     let said = kind.read(tree, &NoNames, &mut faults);
@@ -312,13 +328,19 @@ async fn save(
         .await
 }
 
-/// Makes a resource, or replaces it. Refused (`stale_version`) when `If-Match` names another version than it has; `If-None-Match: *`
-/// only makes it.
+/// Creates or replaces a resource.
+///
+/// To avoid overwriting a concurrent change, send the expected version in `If-Match`. To create the resource only if it
+/// does not exist, send `If-None-Match: *`.
+///
+/// # Errors
+/// Returns `stale_version` if a precondition fails. Returns `missing_field`, `unknown_field` or `invalid_value` if the
+/// body is invalid, and `unknown_resource` or `unknown_queue` if it refers to a resource or queue that does not exist.
 #[utoipa::path(
     put, path = "/v1/admin/tenants/{tenant}/resources/{kind}/{name}", tag = "resources", request_body = AnyResource,
     params(
-        ("tenant" = String, Path, description = "`ten_…`"), ("kind" = String, Path, description = "`canned_response`, …"),
-        ("name" = String, Path, description = "Its name"), ChangeNoteParams
+        ("tenant" = String, Path, description = "The ID of the tenant."), ("kind" = String, Path, description = "The kind of resource, such as `canned_response`."),
+        ("name" = String, Path, description = "The name of the resource."), ChangeNoteParams
     ),
     responses((status = 200, body = ReceiptBody))
 )]
@@ -341,12 +363,18 @@ pub async fn put(
     save(&state, (admin, tenant), key, vec![change], note).await
 }
 
-/// Removes a resource that no other names. What it said stays among its versions.
+/// Deletes a resource.
+///
+/// Its earlier versions remain in the version history.
+///
+/// # Errors
+/// Returns `unknown_resource` if the resource does not exist, `in_use` if another resource refers to it, and
+/// `stale_version` if `If-Match` does not match its version.
 #[utoipa::path(
     delete, path = "/v1/admin/tenants/{tenant}/resources/{kind}/{name}", tag = "resources",
     params(
-        ("tenant" = String, Path, description = "`ten_…`"), ("kind" = String, Path, description = "`canned_response`, …"),
-        ("name" = String, Path, description = "Its name"), ChangeNoteParams
+        ("tenant" = String, Path, description = "The ID of the tenant."), ("kind" = String, Path, description = "The kind of resource, such as `canned_response`."),
+        ("name" = String, Path, description = "The name of the resource."), ChangeNoteParams
     ),
     responses((status = 200, body = ReceiptBody))
 )]
@@ -367,10 +395,17 @@ pub async fn remove(
     save(&state, (admin, tenant), key, vec![change], note).await
 }
 
-/// Changes resources of any kinds at one index of the log: all of them, or none.
+/// Creates, replaces and deletes resources of any kind atomically.
+///
+/// Either all changes are applied or none is.
+///
+/// # Errors
+/// Returns `unknown_kind` if a kind does not exist, and `stale_version` if an `expected_version` does not match.
+/// Returns `missing_field`, `unknown_field` or `invalid_value` if a resource is invalid, and `unknown_resource` or
+/// `in_use` if the changes would leave a broken reference.
 #[utoipa::path(
     post, path = "/v1/admin/tenants/{tenant}/resources", tag = "resources", request_body = ResourceChanges,
-    params(("tenant" = String, Path, description = "`ten_…`")),
+    params(("tenant" = String, Path, description = "The ID of the tenant.")),
     responses((status = 200, body = ReceiptBody))
 )]
 pub async fn change(
@@ -400,7 +435,7 @@ pub async fn change(
     save(&state, (admin, tenant), key, changes, body.note).await
 }
 
-/// Puts each kind's own routes into the API's description, in the place of those for any.
+/// Replaces the generic resource routes in an OpenAPI document with typed routes and schemas for each kind.
 pub(crate) fn per_kind(mut description: Value) -> Value {
     const ANY: &str = "#/components/schemas/AnyResource";
     let Value::Object(all) = description["paths"].take() else {

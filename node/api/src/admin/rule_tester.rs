@@ -1,4 +1,4 @@
-//! What would happen to a conversation, without beginning one.
+//! Tests the routing rules against a hypothetical conversation, without starting one.
 
 use std::collections::BTreeMap;
 
@@ -21,55 +21,64 @@ use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-/// The routes of this file.
+/// Returns the admin routes that test routing rules.
 pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new().routes(routes!(test_rules))
 }
 
-/// A conversation that is only thought of.
+/// A hypothetical conversation against which to test routing rules.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RuleTestRequest {
-    /// By which channel it comes.
+    /// The channel on which the conversation arrives.
     pub channel: Channel,
-    /// The customer's id.
+    /// The ID of the customer who starts the conversation.
     #[serde(default)]
     #[schema(max_length = 256)]
     pub customer: String,
-    /// What the customer, or their page, says.
+    /// The attributes that the customer or their web page provides.
     #[serde(default)]
     #[schema(value_type = BTreeMap<String, Attribute>)]
     pub attributes: Attributes,
-    /// What their signed token says.
+    /// The trusted attributes in the customer's signed token.
     #[serde(default)]
     #[schema(value_type = BTreeMap<String, Attribute>)]
     pub trusted: Attributes,
-    /// Whose rules decide; those in force unless given.
+    /// The policy whose rules to test. Defaults to the active policy.
     #[serde(default)]
     pub policy: Option<PolicyBody>,
 }
 
-/// What would happen to it.
+/// How a hypothetical conversation would be routed.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct RuleTestResponse {
-    /// The first rule that matches; `null`: none, and the fallback decides.
+    /// The name of the first matching rule, or `null` if no rule matches and the fallback applies.
     pub rule: Option<String>,
-    /// What it gives; of a split, one part by chance.
+    /// The queues, priority and skills that the rule assigns. If the rule splits traffic, one of its parts is chosen at
+    /// random.
     pub classification: ClassificationBody,
-    /// Rules before it that failed, by name, with what went wrong.
+    /// The errors of earlier rules that could not be evaluated, keyed by rule name.
     pub failed: BTreeMap<String, String>,
-    /// The queue that would take it now, as queues are saved; else the first that it asks for.
+    /// The queue that would admit the conversation now, based on the saved queue settings. If no queue would, this is
+    /// the first queue that the rule lists.
     pub queue: Option<QueueId>,
-    /// What it would find now; `null`: one of its queues is not saved yet.
+    /// The availability that the customer would see now. `null` if the rule refers to a queue that has not been saved
+    /// yet.
     pub availability: Option<Availability>,
-    /// Names of the agents of that queue who have the channel and all that it asks for, signed in or not.
+    /// The names of the queue's agents who handle the channel and meet all requirements, whether or not they are signed
+    /// in.
     pub agents: Vec<String>,
 }
 
-/// Says which rule would match a conversation, where it would wait, and who could take it. Changes nothing. Refused as its beginning would be (`no_queue`).
+/// Tests routing rules against a hypothetical conversation.
+///
+/// The response shows the matching rule, the queue and the eligible agents. No conversation is created.
+///
+/// # Errors
+/// Returns `bad_rule` if a rule is invalid, and `no_queue` if the rules do not select a queue.
 #[utoipa::path(
     post, path = "/v1/admin/tenants/{tenant}/policy/try", tag = "policy", request_body = RuleTestRequest,
-    params(("tenant" = String, Path, description = "`ten_…`")),
+    params(("tenant" = String, Path, description = "The ID of the tenant.")),
     responses((status = 200, body = RuleTestResponse))
 )]
 pub async fn test_rules(

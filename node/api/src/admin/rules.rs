@@ -1,4 +1,4 @@
-//! A tenant's rules.
+//! Admin routes that read and replace a tenant's routing rules.
 
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -16,15 +16,18 @@ use utoipa_axum::routes;
 
 use super::policy_edit::{self, PolicyEdit, PolicyEditParams, PolicyEditResponse};
 
-/// The routes of this file.
+/// Returns the admin routes that manage routing rules.
 pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new().routes(routes!(get, put))
 }
 
-/// The rules of a tenant, in order.
+/// Retrieves a tenant's routing rules, in evaluation order.
+///
+/// # Errors
+/// Returns `unknown_tenant` if the tenant does not exist.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/rules", tag = "settings",
-    params(("tenant" = String, Path, description = "`ten_…`")),
+    params(("tenant" = String, Path, description = "The ID of the tenant.")),
     responses((status = 200, body = RulesBody))
 )]
 pub async fn get(
@@ -39,11 +42,16 @@ pub async fn get(
     }))
 }
 
-/// Replaces all rules. Every expression is checked first; all that are wrong are named (`bad_rule`). What the linter says of them
-/// comes back: rules may be saved before the agents who satisfy them.
+/// Replaces all of a tenant's routing rules.
+///
+/// The response includes the linter's findings. You can save rules before you create the agents who satisfy them.
+///
+/// # Errors
+/// Returns `bad_rule`, with a list of all invalid rules, if any rule is invalid. Returns `policy_rejected` if the
+/// linter finds another error in the rules, and `unknown_queue` if a rule refers to a queue that does not exist.
 #[utoipa::path(
     put, path = "/v1/admin/tenants/{tenant}/rules", tag = "settings", request_body = RulesBody,
-    params(("tenant" = String, Path, description = "`ten_…`")),
+    params(("tenant" = String, Path, description = "The ID of the tenant.")),
     responses((status = 200, body = PolicyEditResponse))
 )]
 pub async fn put(

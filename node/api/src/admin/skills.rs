@@ -1,4 +1,4 @@
-//! A tenant's skills.
+//! Admin routes that manage a tenant's skills, which are used for skills-based routing.
 
 use std::collections::BTreeMap;
 
@@ -18,25 +18,25 @@ use utoipa_axum::routes;
 
 use super::policy_edit::{self, PolicyEdit, PolicyEditParams, PolicyEditResponse};
 
-/// The routes of this file.
+/// Returns the admin routes that manage skills.
 pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new()
         .routes(routes!(list))
         .routes(routes!(get, put, remove))
 }
 
-/// All skills of a tenant.
+/// The skills that a tenant has defined.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct SkillList {
-    /// Descriptions by name.
+    /// The description of each skill, keyed by skill name.
     pub skills: BTreeMap<String, String>,
 }
 
-/// A skill.
+/// A skill that agents can have and conversations can require.
 #[derive(Debug, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SkillBody {
-    /// In words.
+    /// A human-readable description of the skill.
     #[serde(default)]
     pub description: String,
 }
@@ -45,10 +45,13 @@ async fn skills(state: &AppState, tenant: TenantId) -> Result<BTreeMap<SkillName
     state.query(tenant, query::Skills).await
 }
 
-/// All skills of a tenant.
+/// Lists a tenant's skills.
+///
+/// # Errors
+/// Returns `unknown_tenant` if the tenant does not exist.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/skills", tag = "settings",
-    params(("tenant" = String, Path, description = "`ten_…`")),
+    params(("tenant" = String, Path, description = "The ID of the tenant.")),
     responses((status = 200, body = SkillList))
 )]
 pub async fn list(
@@ -64,10 +67,13 @@ pub async fn list(
     Ok(axum::Json(SkillList { skills }))
 }
 
-/// One skill.
+/// Retrieves a skill's description.
+///
+/// # Errors
+/// Returns `unknown_skill` if the skill does not exist.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/skills/{skill}", tag = "settings",
-    params(("tenant" = String, Path, description = "`ten_…`"), ("skill" = String, Path, description = "Its name")),
+    params(("tenant" = String, Path, description = "The ID of the tenant."), ("skill" = String, Path, description = "The name of the skill.")),
     responses((status = 200, body = SkillBody))
 )]
 pub async fn get(
@@ -80,10 +86,13 @@ pub async fn get(
     Ok(axum::Json(SkillBody { description }))
 }
 
-/// Makes a skill known, or describes it anew.
+/// Creates a skill or updates its description.
+///
+/// # Errors
+/// Returns `invalid` or `too_large` if the name or description is not valid.
 #[utoipa::path(
     put, path = "/v1/admin/tenants/{tenant}/skills/{skill}", tag = "settings", request_body = SkillBody,
-    params(("tenant" = String, Path, description = "`ten_…`"), ("skill" = String, Path, description = "Its name")),
+    params(("tenant" = String, Path, description = "The ID of the tenant."), ("skill" = String, Path, description = "The name of the skill.")),
     responses((status = 200, body = PolicyEditResponse))
 )]
 pub async fn put(
@@ -97,10 +106,13 @@ pub async fn put(
     policy_edit::save(&state, &admin.within(tenant), key, PolicyEditParams::default(), part).await
 }
 
-/// Forgets a skill that nobody has or asks for.
+/// Deletes a skill.
+///
+/// # Errors
+/// Returns `unknown_skill` if the skill does not exist, and `in_use` if an agent has it or a conversation requests it.
 #[utoipa::path(
     delete, path = "/v1/admin/tenants/{tenant}/skills/{skill}", tag = "settings",
-    params(("tenant" = String, Path, description = "`ten_…`"), ("skill" = String, Path, description = "Its name")),
+    params(("tenant" = String, Path, description = "The ID of the tenant."), ("skill" = String, Path, description = "The name of the skill.")),
     responses((status = 200, body = ReceiptBody))
 )]
 pub async fn remove(

@@ -1,4 +1,4 @@
-//! Tenants.
+//! Admin routes that create, rename and inspect tenants.
 
 use std::sync::Arc;
 
@@ -20,7 +20,7 @@ use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-/// The routes of this file.
+/// Returns the admin routes that manage tenants.
 pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new()
         .routes(routes!(list))
@@ -28,14 +28,14 @@ pub fn routes() -> OpenApiRouter<AppState> {
         .routes(routes!(disk))
 }
 
-/// A tenant.
+/// A tenant, which is an isolated workspace with its own agents, queues and conversations.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct Tenant {
-    /// Which.
+    /// The ID of the tenant.
     pub id: TenantId,
-    /// Its name.
+    /// The tenant's display name.
     pub name: String,
-    /// The shard that holds it.
+    /// The ID of the shard that stores the tenant's data.
     pub shard: u32,
 }
 
@@ -49,14 +49,19 @@ impl From<&TenantRecord> for Tenant {
     }
 }
 
-/// All tenants.
+/// The list of all tenants in the cluster.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct TenantList {
-    /// By id.
+    /// The tenants, ordered by ID.
     pub tenants: Vec<Tenant>,
 }
 
-/// Every tenant, as this node's copy of the directory has it.
+/// Lists all tenants.
+///
+/// The list comes from this node's copy of the cluster metadata, which can lag slightly.
+///
+/// # Errors
+/// Returns `unauthenticated` or `api_key_invalid` if the API key is missing or invalid.
 #[utoipa::path(get, path = "/v1/admin/tenants", tag = "tenants", responses((status = 200, body = TenantList)))]
 pub async fn list(State(state): State<AppState>, _: Administrator) -> Reply<TenantList> {
     let directory = state.backend.metadata();
@@ -64,10 +69,15 @@ pub async fn list(State(state): State<AppState>, _: Administrator) -> Reply<Tena
     Ok(axum::Json(TenantList { tenants }))
 }
 
-/// A tenant, as this node's copy of the directory has it.
+/// Retrieves a tenant.
+///
+/// The result comes from this node's copy of the cluster metadata, which can lag slightly.
+///
+/// # Errors
+/// Returns `unknown_tenant` if the tenant does not exist.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}", tag = "tenants",
-    params(("tenant" = String, Path, description = "`ten_…`")),
+    params(("tenant" = String, Path, description = "The ID of the tenant.")),
     responses((status = 200, body = Tenant))
 )]
 pub async fn get(
@@ -80,46 +90,52 @@ pub async fn get(
     Ok(axum::Json(place.into()))
 }
 
-/// What is kept of a tenant on each node, beside logs and snapshots.
+/// The storage that a tenant uses on each node with a replica of its shard, excluding Raft logs and snapshots.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct DiskUsage {
-    /// What was said and done in conversations.
+    /// The storage used by transcript entries, such as messages and notes.
     pub entries: StorageUsage,
-    /// Closed conversations.
+    /// The storage used by the records of closed conversations.
     pub conversations: StorageUsage,
-    /// When agents were there.
+    /// The storage used by the history of agent presence.
     pub presences: StorageUsage,
-    /// Figures of reports.
+    /// The storage used by report metrics.
     pub reports: StorageUsage,
-    /// All that resources have said.
+    /// The storage used by configuration resources and their version history.
     pub resources: StorageUsage,
-    /// The feed.
+    /// The storage used by the event feed.
     pub feed: StorageUsage,
-    /// What is known of customers, and what they began.
+    /// The storage used by contacts and their lists of conversations.
     pub customers: StorageUsage,
-    /// Whose which address is.
+    /// The storage used by the index from addresses to contacts.
     pub addresses: StorageUsage,
-    /// Files, in parts.
+    /// The storage used by file contents.
     pub files: StorageUsage,
-    /// The audit log.
+    /// The storage used by the audit log.
     pub audit: StorageUsage,
-    /// Ratings, answers to surveys, orders.
+    /// The storage used by ratings, survey responses and orders.
     pub feedback: StorageUsage,
 }
 
-/// Records of one kind.
+/// The storage used by one kind of record.
 #[derive(Debug, Default, Serialize, ToSchema)]
 pub struct StorageUsage {
-    /// How many.
+    /// The number of records.
     pub records: u64,
-    /// With their keys. What they take on the disk is about as much.
+    /// The total size of the records and their keys, in bytes. This approximates their size on disk.
     pub bytes: u64,
 }
 
-/// What a tenant needs on the disk of each node. All of its rows are read for that, which may take minutes.
+/// Measures a tenant's disk usage per node.
+///
+/// This reads all of the tenant's records, which can take several minutes.
+///
+/// # Errors
+/// Returns `unknown_tenant` if the tenant does not exist. Returns `shard_not_local` if this node has no replica of the
+/// tenant's shard.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/disk-usage", tag = "tenants",
-    params(("tenant" = String, Path, description = "`ten_…`")),
+    params(("tenant" = String, Path, description = "The ID of the tenant.")),
     responses((status = 200, body = DiskUsage))
 )]
 pub async fn disk(
@@ -136,7 +152,8 @@ pub async fn disk(
         .ok_or_else(unknown_tenant)?;
     let (shard, backend) = (ShardId(place.shard), Arc::clone(&state.backend));
     if backend.status().remote_shards.contains(&shard) {
-        let why = format!("other nodes hold shard {shard}, in which this tenant is: ask one of them");
+        let why =
+            format!("this node has no replica of the tenant's shard {shard}; send the request to a node that does");
         return Err(Problem::new(StatusCode::CONFLICT, "shard_not_local", why));
     }
     let kept = async |table| {
@@ -161,7 +178,7 @@ pub async fn disk(
     }))
 }
 
-/// A tenant to be made or renamed.
+/// The settings of a tenant to create or rename.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct TenantBody {
@@ -170,10 +187,15 @@ pub struct TenantBody {
     pub name: String,
 }
 
-/// Makes a tenant, in the shard with the fewest, or renames it. Repeating it changes nothing.
+/// Creates or renames a tenant.
+///
+/// A new tenant is placed on the shard with the fewest tenants. The request is idempotent.
+///
+/// # Errors
+/// Returns `invalid` if the name is empty or longer than 64 bytes.
 #[utoipa::path(
     put, path = "/v1/admin/tenants/{tenant}", tag = "tenants", request_body = TenantBody,
-    params(("tenant" = String, Path, description = "`ten_…` and 32 hexadecimal digits of the caller's choice")),
+    params(("tenant" = String, Path, description = "The ID of the tenant: `ten_` followed by 32 hexadecimal digits of your choice.")),
     responses((status = 204))
 )]
 pub async fn put(
@@ -186,7 +208,7 @@ pub async fn put(
         return Err(Problem::invalid(
             "invalid",
             "/name",
-            format!("a name has 1 to {NAME_MAX_BYTES} bytes"),
+            format!("the name must be 1 to {NAME_MAX_BYTES} bytes long"),
         ));
     }
     let RequestKey { instance, number } = RequestKey::own();

@@ -1,4 +1,4 @@
-//! Whom a change of settings would leave waiting for ever.
+//! Detects waiting conversations that a configuration change would leave without an eligible agent.
 
 use std::collections::BTreeMap;
 
@@ -22,34 +22,39 @@ use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-/// The routes of this file.
+/// Returns the admin routes that check for unroutable conversations.
 pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new().routes(routes!(check))
 }
 
-/// Settings as they would be.
+/// A proposed configuration to check for unroutable conversations.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct UnroutableCheckRequest {
-    /// The whole policy.
+    /// The complete proposed routing policy.
     pub policy: PolicyBody,
-    /// Agents that change; the others stay.
+    /// The proposed settings of new or changed agents, keyed by agent ID. Other agents keep their current settings.
     #[serde(default)]
     pub agents: BTreeMap<AgentId, AgentBody>,
 }
 
-/// Who would wait for ever.
+/// The waiting conversations that a proposed configuration would leave without an eligible agent.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct UnroutableList {
-    /// In sentences: how many, in which queue, and what they lack.
+    /// One sentence for each affected group, giving the number of conversations, their queue and the reason.
     #[schema(example = json!(["2 conversations are waiting in queue `support`, which would have no eligible agents"]))]
     pub unroutable: Vec<String>,
 }
 
-/// Who waits now and could be served by nobody under these settings. Changes nothing.
+/// Checks whether a configuration would make waiting conversations unroutable.
+///
+/// A conversation is unroutable if no agent is eligible to handle it. The configuration is not saved.
+///
+/// # Errors
+/// Returns `unknown_tenant` if the tenant does not exist.
 #[utoipa::path(
     post, path = "/v1/admin/tenants/{tenant}/policy/unroutable", tag = "policy", request_body = UnroutableCheckRequest,
-    params(("tenant" = String, Path, description = "`ten_…`")),
+    params(("tenant" = String, Path, description = "The ID of the tenant.")),
     responses((status = 200, body = UnroutableList))
 )]
 pub async fn check(
@@ -75,7 +80,7 @@ async fn of(
     Ok(find_unroutable(before, after, &waiting(state, tenant).await?))
 }
 
-/// Refuses the change if it would strand anybody.
+/// Returns `would_be_unroutable` if the change would leave a waiting conversation without an eligible agent.
 pub(super) async fn reject_if_unroutable(
     state: &AppState,
     tenant: TenantId,
@@ -86,11 +91,11 @@ pub(super) async fn reject_if_unroutable(
     if found.is_empty() {
         return Ok(());
     }
-    let detail = format!("{}; `force=true` does it all the same", found.join("; "));
+    let detail = format!("{}; set `force=true` to apply the change anyway", found.join("; "));
     Err(Problem::new(StatusCode::CONFLICT, "would_be_unroutable", detail))
 }
 
-/// Who waits, the oldest conversations first; at most [`UNROUTABLE_SCAN_MAX`] of a queue.
+/// Returns the waiting conversations of every queue, oldest first, up to [`UNROUTABLE_SCAN_MAX`] per queue.
 async fn waiting(state: &AppState, tenant: TenantId) -> Result<Vec<ConversationView>, Problem> {
     let queues = state.query(tenant, query::Queues).await?;
     let mut waiting = Vec::new();

@@ -1,4 +1,4 @@
-//! Agents as shown, and presence.
+//! The JSON representations of agents and of the authenticated caller.
 
 use std::collections::BTreeMap;
 
@@ -10,20 +10,20 @@ use routing::view::Presence;
 use serde::Serialize;
 use utoipa::ToSchema;
 
-/// An agent.
+/// An agent, with their settings, presence and current load.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct Agent {
-    /// Which.
+    /// The ID of the agent.
     pub id: AgentId,
-    /// As set.
+    /// The agent's settings.
     pub settings: AgentBody,
-    /// Presence.
+    /// The agent's current presence, such as available or away.
     pub presence: Presence,
-    /// Conversations held, per channel.
+    /// The number of conversations that the agent is handling, keyed by channel.
     pub load: BTreeMap<String, u16>,
-    /// Units of capacity in use.
+    /// The number of the agent's capacity units that are in use.
     pub used: u32,
-    /// Last item of the agent's stream.
+    /// The sequence number of the latest event in the agent's event stream.
     pub agent_seq: u64,
 }
 
@@ -44,41 +44,45 @@ impl From<&AgentRecord> for Agent {
     }
 }
 
-/// A page of agents, by id.
+/// A page of agents.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct AgentPage {
-    /// These.
+    /// The agents, ordered by ID.
     pub agents: Vec<Agent>,
-    /// Give this as `cursor` to get more; absent: there are no more.
+    /// The value to pass as `cursor` to get the next page, or `null` if there are no more results.
     pub next_cursor: Option<String>,
 }
 
-/// As what somebody calls.
+/// The role of an authenticated caller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
-#[allow(missing_docs)]
 pub enum RoleName {
+    /// A customer, who can access only their own conversations.
     Customer,
+    /// An agent, who handles conversations from their queues.
     Agent,
+    /// An agent who can also view and manage all of the tenant's conversations.
     Supervisor,
 }
 
-/// Who the caller is, and what is before them.
+/// The authenticated caller and their current conversations.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct Me {
-    /// As what.
+    /// The caller's role.
     pub role: RoleName,
-    /// The tenant.
+    /// The ID of the caller's tenant.
     pub tenant: String,
-    /// A customer's name.
+    /// The caller's customer ID. Present only for customers.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub customer: Option<String>,
-    /// An agent's record.
+    /// The caller's agent record. Present only for agents and supervisors.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub agent: Option<Agent>,
-    /// An agent's desk (offered, assigned, paused, in wrap-up), or a customer's first conversations.
+    /// For an agent, the conversations that are offered, assigned, paused or in wrap-up. For a customer, the first page
+    /// of their conversations.
     pub conversations: Vec<Conversation>,
-    /// A customer has more: give this as `cursor` to `GET /v1/conversations`.
+    /// The `cursor` to pass to `GET /v1/conversations` for a customer's remaining conversations. Omitted if there are
+    /// no more.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub next_cursor: Option<String>,
 }

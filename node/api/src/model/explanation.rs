@@ -1,4 +1,4 @@
-//! Why it was decided so, why it still waits, and how long it will.
+//! The JSON representations of routing explanations.
 
 use engine::query::RoutingExplanation;
 use routing::command::Explanation;
@@ -6,42 +6,45 @@ use routing::ids::AgentId;
 use serde::Serialize;
 use utoipa::ToSchema;
 
-/// Why a choice was made.
+/// The recorded reasons why a conversation was routed to a particular agent.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct Decision {
-    /// Version of the tenant's policy.
+    /// The version of the routing policy under which the decision was made.
     pub policy_version: u64,
-    /// Agents that were considered.
+    /// The number of agents who were considered.
     pub considered: u32,
-    /// What removed how many of them.
+    /// The eligibility filters that excluded agents, with the number that each excluded.
     pub removed: Vec<FilteredAgents>,
-    /// The best few, best first.
+    /// The highest-scoring candidates, best first.
     pub best: Vec<Candidate>,
-    /// What decided among the best.
+    /// The criterion that decided among the best candidates, such as `longest idle`.
     pub tie_break: String,
-    /// Half, and nine of ten, were to wait at most so long when it began to wait: milliseconds.
+    /// The median and 90th-percentile wait that were estimated when the conversation entered the queue, in
+    /// milliseconds. `null` if there was no estimate.
     pub estimate_ms: Option<[u64; 2]>,
-    /// How many were matched together; 0: it was alone.
+    /// The number of conversations that were matched together in one batch, or 0 if this conversation was matched
+    /// alone.
     pub batch: u8,
-    /// Its part of how much the scores of the batch were better than one by one; the parts of a batch add up to that.
+    /// This decision's share of the score that batch matching gained over matching one conversation at a time. The
+    /// shares in a batch add up to its total gain.
     pub batch_gain: u32,
 }
 
-/// A predicate and how many agents it removed.
+/// An eligibility filter and the number of agents that it excluded from a routing decision.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct FilteredAgents {
-    /// `presence`, `skill:billing`, `capacity`, `excluded`, `preference` …
+    /// The name of the filter, such as `presence`, `skill:billing`, `capacity`, `excluded` or `preference`.
     pub predicate: String,
-    /// How many.
+    /// The number of agents that the filter excluded.
     pub agents: u32,
 }
 
-/// An agent who could have it.
+/// An agent who was eligible for a conversation, and their routing score.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct Candidate {
-    /// Who.
+    /// The ID of the agent.
     pub agent: AgentId,
-    /// Higher is better.
+    /// The agent's routing score. Higher is better.
     pub score: i64,
 }
 
@@ -72,18 +75,19 @@ impl From<&Explanation> for Decision {
     }
 }
 
-/// Why it was decided so, or why it still waits.
+/// An explanation of why a conversation was routed to its agent, or why it is still waiting.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct ExplanationResponse {
-    /// In a sentence.
+    /// A one-sentence summary of the explanation.
     pub summary: String,
-    /// The whole of it, a sentence a fact.
+    /// The full explanation, with one fact per sentence.
     pub sentences: Vec<String>,
-    /// For a decided conversation: the recorded explanation.
+    /// The recorded routing decision. `null` if no decision has been made.
     pub decided: Option<Decision>,
-    /// For a waiting one: its place in the order of its queue, from 1.
+    /// The position of a waiting conversation in its queue, starting at 1.
     pub position: Option<u64>,
-    /// For a waiting one: what removes how many agents; asked about one agent: what stands against them.
+    /// For a waiting conversation, the eligibility filters that exclude agents. If the request names an agent, only the
+    /// filters that exclude that agent.
     pub removed: Vec<FilteredAgents>,
 }
 

@@ -1,209 +1,238 @@
-//! KPIs as they are shown: one flat row, the same in JSON and as columns of CSV.
+//! The JSON and CSV representations of reports. A row is flat and has the same fields in both formats.
 
 use engine::reports::{LiveReport, ReportLine};
 use routing::report::Ratio;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-/// A line of a report. Shares are fractions of 1; what there is nothing to tell of is `null`. Visits (from `arrived` to
-/// `within_p90`, and all service levels, waits and abandonment) belong to the quarter hour in which the customer began to wait;
-/// everything else to the one in which it was done.
+/// One row of contact center metrics.
+///
+/// Ratios are fractions of 1, and a metric with no data is `null`. Queue metrics (service levels, waits, abandonment,
+/// and the fields from `arrived` to `within_p90`) count in the 15-minute interval in which the customer started to
+/// wait. All other metrics count in the interval in which the event occurred.
+///
+/// A leg is one agent's handling of a conversation, from assignment until wrap-up ends or the conversation leaves the
+/// agent.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct ReportRow {
-    /// First moment of the quarter hour, Unix milliseconds; absent: of the whole period.
+    /// The start of the row's interval, in Unix milliseconds. `null` if the row covers the whole time range.
     pub interval_ms: Option<u64>,
-    /// Queue (`que_…`); `none`: never admitted to one; absent: of all.
+    /// The ID of the row's queue, or `none` for conversations that were never admitted to a queue. `null` if the row
+    /// covers all queues.
     pub queue: Option<String>,
-    /// Agent (`agt_…`); absent: of all.
+    /// The ID of the row's agent. `null` if the row covers all agents.
     pub agent: Option<String>,
-    /// Name of the queue or agent, while it is there.
+    /// The name of the row's queue or agent, if it still exists.
     pub name: Option<String>,
-    /// Channel; absent: of all.
+    /// The row's channel. `null` if the row covers all channels.
     pub channel: Option<String>,
-    /// Service level, abandonment within the target ignored (the default): A_T / (A + B − B_T).
+    /// The default service level, which ignores abandonment within the SLA threshold:
+    /// `answered_within / (answered + abandoned - abandoned_within)`.
     pub service_level: Option<f64>,
-    /// Service level of the answered only: A_T / A.
+    /// The service level of answered conversations only: `answered_within / answered`.
     pub service_level_answered: Option<f64>,
-    /// Service level, every abandonment counted against it: A_T / (A + B).
+    /// The service level with every abandonment counted as a miss: `answered_within / (answered + abandoned)`.
     pub service_level_abandon_negative: Option<f64>,
-    /// Service level, abandonment within the target counted for it: (A_T + B_T) / (A + B).
+    /// The service level with abandonment within the SLA threshold counted as a success:
+    /// `(answered_within + abandoned_within) / (answered + abandoned)`.
     pub service_level_abandon_positive: Option<f64>,
-    /// ASA: Σ wait of the answered / A.
+    /// The average speed of answer (ASA), which is the mean wait of answered conversations, in milliseconds.
     pub average_speed_of_answer_ms: Option<u64>,
-    /// Median wait of the answered; at most an eighth too high.
+    /// The median wait of answered conversations, in milliseconds. It can be up to 12.5% too high.
     pub wait_p50_ms: Option<u64>,
-    /// Nine of ten of the answered waited no longer; at most an eighth too high.
+    /// The 90th-percentile wait of answered conversations, in milliseconds. It can be up to 12.5% too high.
     pub wait_p90_ms: Option<u64>,
-    /// Longest wait of who was answered or abandoned.
+    /// The longest wait of any answered or abandoned conversation, in milliseconds.
     pub wait_max_ms: u64,
-    /// B / offered.
+    /// The abandonment rate: `abandoned / offered`.
     pub abandonment: Option<f64>,
-    /// (B − s) / (offered − s).
+    /// The abandonment rate without short abandons: `(abandoned - short_abandoned) / (offered - short_abandoned)`.
     pub abandonment_without_short: Option<f64>,
-    /// AHT: Σ(talk + hold + wrap-up) / handled.
+    /// The average handling time (AHT), in milliseconds: `(talk_ms + hold_ms + wrap_ms) / handled`.
     pub average_handling_time_ms: Option<u64>,
-    /// Median of the handled legs; at most an eighth too high.
+    /// The median handling time per agent assignment, in milliseconds. It can be up to 12.5% too high.
     pub handling_time_p50_ms: Option<u64>,
-    /// Attention-adjusted handling time: Σ∫dt/k(t) / handled, k the conversations that the agent had at once.
+    /// The average handling time adjusted for concurrency, in milliseconds. For example, 30 minutes spent on three
+    /// simultaneous chats counts as 10 minutes for each.
     pub attention_time_ms: Option<u64>,
-    /// Mean time from a customer's coming (back) to the first human reply, without the time for which it was put off.
+    /// The mean time from a customer's arrival or return to the first human reply, in milliseconds. Snoozed time is
+    /// excluded.
     pub first_reply_ms: Option<u64>,
-    /// Its median; at most an eighth too high.
+    /// The median time to the first human reply, in milliseconds. It can be up to 12.5% too high.
     pub first_reply_p50_ms: Option<u64>,
-    /// Nine of ten; at most an eighth too high.
+    /// The 90th-percentile time to the first human reply, in milliseconds. It can be up to 12.5% too high.
     pub first_reply_p90_ms: Option<u64>,
-    /// Mean time from a conversation's start to its resolution, without the time for which it was put off or closed.
+    /// The mean time from a conversation's start to its resolution, in milliseconds. Time spent snoozed or closed is
+    /// excluded.
     pub full_resolution_ms: Option<u64>,
-    /// Its median; at most an eighth too high.
+    /// The median time from a conversation's start to its resolution, in milliseconds. It can be up to 12.5% too high.
     pub full_resolution_p50_ms: Option<u64>,
-    /// Handling time / (handling time + idle time); idle: available without a conversation.
+    /// Agent occupancy: `handling_ms / (handling_ms + idle_ms)`.
     pub occupancy: Option<f64>,
-    /// ∫used capacity / ∫offered capacity.
+    /// The share of agent capacity that was in use: `used_unit_ms / offered_unit_ms`.
     pub utilization: Option<f64>,
-    /// Conversations at once, on average over the time with at least one.
+    /// The mean number of simultaneous conversations per agent, over the time in which the agent had at least one.
     pub concurrency: Option<f64>,
-    /// Resolved with no return of the customer within the repeat window / resolved. Final once the window is over.
+    /// First contact resolution (FCR), which is the share of resolved conversations whose customer did not return
+    /// within the tenant's `fcr_window_ms`. The value is final once that window has passed.
     pub first_contact_resolution: Option<f64>,
-    /// Resolved, and an agent had answered / closed.
+    /// The share of closed conversations that were resolved after an agent replied: `resolved_by_agent / closed`.
     pub resolution_by_agent: Option<f64>,
-    /// Resolved without an agent / closed.
+    /// The share of closed conversations that were resolved without an agent: `resolved_without_agent / closed`.
     pub resolution_without_agent: Option<f64>,
-    /// CSAT: ratings of 4 and 5 / ratings.
+    /// Customer satisfaction (CSAT), which is the share of ratings that are 4 or 5.
     pub satisfaction: Option<f64>,
-    /// Offers accepted / (accepted + declined + expired).
+    /// The share of offers that agents accepted, among those that were accepted, declined or expired.
     pub offer_acceptance: Option<f64>,
-    /// Offers expired / (accepted + declined + expired).
+    /// The share of offers that expired, among those that were accepted, declined or expired.
     pub offer_timeouts: Option<f64>,
-    /// Legs that went back to the queue (no reply, agent lost or signed out, no room) / assignments.
+    /// The share of assignments that returned to the queue: `requeued / assignments`.
     pub requeues: Option<f64>,
-    /// Transfers, cold and warm / assignments.
+    /// The share of assignments that ended in a cold or warm transfer.
     pub transfers: Option<f64>,
-    /// Skill levels that the agents had / levels asked for, required and preferred.
+    /// How well agents' skill levels matched the required and preferred levels: `levels_met / levels_asked`.
     pub skill_match: Option<f64>,
-    /// Waited no longer than the estimated P50 / answered after an estimate. Good estimates give 0.5.
+    /// The share of answered conversations with a wait estimate that waited no longer than the estimated median.
+    /// Accurate estimates give 0.5.
     pub estimate_coverage_p50: Option<f64>,
-    /// The same of the P90. Good estimates give 0.9.
+    /// The share of answered conversations with a wait estimate that waited no longer than the estimated 90th
+    /// percentile. Accurate estimates give 0.9.
     pub estimate_coverage_p90: Option<f64>,
-    /// Offered: arrived + moved_in − moved_out − put_off.
+    /// The number of conversations offered to the queue: `arrived + moved_in - moved_out - snoozed`.
     pub offered: u64,
-    /// Began to wait.
+    /// The number of conversations that started to wait.
     pub arrived: u64,
-    /// Came from another queue while waiting (its quarter hour is that in which it began to wait).
+    /// The number of waiting conversations that moved in from another queue. Each counts in the interval in which it
+    /// first started to wait.
     pub moved_in: u64,
-    /// Went to another queue while waiting.
+    /// The number of waiting conversations that moved to another queue.
     pub moved_out: u64,
-    /// Put off to a later time while waiting; arrives again then.
+    /// The number of conversations that were snoozed while waiting. Each counts as a new arrival when it resumes.
     pub snoozed: u64,
-    /// A: had a first word of an agent.
+    /// The number of conversations that received a first reply from an agent.
     pub answered: u64,
-    /// A_T: met that agent after at most the queue's `sla_threshold_ms`.
+    /// The number of answered conversations that were assigned to the replying agent within the queue's
+    /// `sla_threshold_ms`.
     pub answered_within: u64,
-    /// B: the customer left before that word.
+    /// The number of conversations in which the customer left before an agent replied.
     pub abandoned: u64,
-    /// B_T: after at most the queue's `sla_threshold_ms`.
+    /// The number of conversations that were abandoned within the queue's `sla_threshold_ms`.
     pub abandoned_within: u64,
-    /// s: sooner than the queue's `short_abandon_ms`. Part of `abandoned`.
+    /// The number of conversations that were abandoned sooner than the queue's `short_abandon_ms`. These are included
+    /// in `abandoned`.
     pub short_abandoned: u64,
-    /// Had a word, and the customer had gone. Part of `answered`.
+    /// The number of conversations in which an agent replied but the customer had already gone. These are included in
+    /// `answered`.
     pub silent_abandoned: u64,
-    /// Taken at the cap or outside hours, for later. Not part of `offered`.
+    /// The number of conversations that were accepted for later handling because the queue was full or closed. These
+    /// are not included in `offered`.
     pub offline: u64,
-    /// Closed before the answer by an agent, a supervisor or a rule.
+    /// The number of conversations that an agent, a supervisor or a rule closed before they were answered.
     pub canceled: u64,
-    /// Waits of the answered, in milliseconds: until they met the agent who had the first word.
+    /// The total wait of answered conversations, in milliseconds. A wait ends when the agent who sends the first reply
+    /// is assigned.
     pub answered_wait_ms: u64,
-    /// Waits of those who abandoned, in milliseconds: until they left.
+    /// The total time that customers waited before abandoning their conversations, in milliseconds.
     pub abandoned_wait_ms: u64,
-    /// Answered, and a wait had been estimated.
+    /// The number of answered conversations that had a wait estimate.
     pub estimated: u64,
-    /// Of them, waited no longer than the estimate's P50.
+    /// The number of answered conversations that waited no longer than their estimated median wait.
     pub within_p50: u64,
-    /// No longer than its P90.
+    /// The number of answered conversations that waited no longer than their estimated 90th-percentile wait.
     pub within_p90: u64,
-    /// Offers made.
+    /// The number of times that a conversation was offered to an agent.
     pub offers_made: u64,
-    /// Accepted.
+    /// The number of offers that agents accepted.
     pub offers_accepted: u64,
-    /// Declined.
+    /// The number of offers that agents declined.
     pub offers_declined: u64,
-    /// Not answered in time.
+    /// The number of offers that expired without a response.
     pub offers_expired: u64,
-    /// Taken back.
+    /// The number of offers that were withdrawn before the agent responded.
     pub offers_withdrawn: u64,
-    /// Accepted by another agent first.
+    /// The number of offers that ended because another agent accepted first.
     pub offers_taken: u64,
-    /// Offers and assignments that were chosen in a batch.
+    /// The number of offers and assignments that were decided by batch matching.
     pub batched: u64,
-    /// By how much the scores of the batches were better than one by one.
+    /// The total routing score that batch matching gained over matching one conversation at a time.
     pub batch_gain: u64,
-    /// Conversations given to an agent: accepted, pulled, assigned, transferred to.
+    /// The number of assignments to agents, through accepted offers, self-assignment, manual assignment or transfer.
     pub assignments: u64,
-    /// Levels that the assigned conversations asked for, required and preferred.
+    /// The sum of the required and preferred skill levels of assigned conversations.
     pub levels_asked: u64,
-    /// Of them, what the agents had (at most what was asked of each skill).
+    /// The sum of the assignees' levels in the requested skills, each capped at the requested level.
     pub levels_met: u64,
-    /// Legs that ended by closing (after wrap-up) or by transfer.
+    /// The number of assignments that ended in a transfer, or in closing the conversation and finishing wrap-up.
     pub handled: u64,
-    /// Milliseconds of all ended legs: with the agent.
+    /// The total time that conversations were active with an agent, over all ended assignments, in milliseconds.
     pub talk_ms: u64,
-    /// Paused.
+    /// The total time that conversations were paused, over all ended assignments, in milliseconds.
     pub hold_ms: u64,
-    /// In wrap-up.
+    /// The total time spent in wrap-up, over all ended assignments, in milliseconds.
     pub wrap_ms: u64,
-    /// Legs that ended because the agent did not reply, was lost, signed out, or had no room: back to the queue.
+    /// The number of assignments that returned to the queue because the agent did not reply, disconnected, signed out
+    /// or had no capacity.
     pub requeued: u64,
-    /// Legs that a supervisor ended by giving the conversation to somebody else.
+    /// The number of assignments that ended because a supervisor reassigned the conversation.
     pub reassigned: u64,
-    /// Cold transfers: to an agent or a queue, through waiting.
+    /// The number of cold transfers, in which the conversation waits for the target agent or queue.
     pub transferred_cold: u64,
-    /// Warm transfers: to an agent who had been asked in.
+    /// The number of warm transfers, in which an invited agent takes over the conversation.
     pub transferred_warm: u64,
-    /// Steps of relaxation taken.
+    /// The number of times that the requirements of a waiting conversation were relaxed.
     pub relaxed: u64,
-    /// Rings opened.
+    /// The number of times that a waiting conversation was opened to a further tier (ring) of agents.
     pub rings_opened: u64,
-    /// First human replies.
+    /// The number of first replies by human agents.
     pub replied: u64,
-    /// From the customer's coming (back) to the first human reply, in milliseconds, without rest.
+    /// The total time from customers' arrival or return to the first human reply, in milliseconds. Snoozed time is
+    /// excluded.
     pub first_reply_sum_ms: u64,
-    /// Conversations that ended, whatever the outcome; again after each reopening.
+    /// The number of conversations that were closed with any outcome. A reopened conversation counts each time that it
+    /// closes.
     pub closed: u64,
-    /// Of them, helped, and an agent had answered.
+    /// The number of conversations that were resolved after an agent replied.
     pub resolved_by_agent: u64,
-    /// Helped without one.
+    /// The number of conversations that were resolved without an agent's reply.
     pub resolved_without_agent: u64,
-    /// From the conversation's start to its resolution, in milliseconds, without rest.
+    /// The total time from start to resolution of resolved conversations, in milliseconds. Time spent snoozed or closed
+    /// is excluded.
     pub resolution_ms: u64,
-    /// Resolutions (of this quarter hour) whose customer came back within the tenant's repeat window.
+    /// The number of conversations resolved in this interval whose customer returned within the tenant's
+    /// `fcr_window_ms`.
     pub repeated: u64,
-    /// Ratings given.
+    /// The number of ratings that customers submitted.
     pub ratings: u64,
-    /// Of them, 4 and 5.
+    /// The number of ratings of 4 or 5.
     pub satisfied: u64,
-    /// Sum of the ratings.
+    /// The sum of all ratings. Divide it by `ratings` for the mean rating.
     pub rating_sum: u64,
-    /// Signed in, disconnected agents included.
+    /// The total time that agents were signed in, in milliseconds. This includes time during which they were
+    /// disconnected.
     pub signed_in_ms: u64,
-    /// Available.
+    /// The total time that agents were available, in milliseconds.
     pub available_ms: u64,
-    /// With at least one conversation: assigned, in wrap-up, consulted or conferring.
+    /// The total time that agents had at least one conversation, in milliseconds. This includes wrap-up, consultations
+    /// and conferences.
     pub handling_ms: u64,
-    /// Available, without one.
+    /// The total time that agents were available without a conversation, in milliseconds.
     pub idle_ms: u64,
-    /// ∫k(t)dt of the conversations that they had at once.
+    /// The agents' handling time weighted by their number of simultaneous conversations, in milliseconds.
     pub concurrency_ms: u64,
-    /// Units of capacity in use, offers outstanding included.
+    /// The agent capacity that was in use, in capacity units multiplied by milliseconds. This includes outstanding
+    /// offers.
     pub used_unit_ms: u64,
-    /// Units of capacity offered: all of it while available, else what is still in use.
+    /// The agent capacity that was provided, in capacity units multiplied by milliseconds. Available agents provide
+    /// their full capacity, and other agents only what is still in use.
     pub offered_unit_ms: u64,
 }
 
-/// To four places.
+/// Returns the ratio rounded to four decimal places, or `None` if its denominator is 0.
 pub(crate) fn share(ratio: Ratio) -> Option<f64> {
     (ratio.all > 0).then(|| (ratio.of as f64 / ratio.all as f64 * 10_000.0).round() / 10_000.0)
 }
 
-/// Thousandths as a fraction.
+/// Converts a value in thousandths to a fraction.
 fn thousandths(of: Option<u64>) -> Option<f64> {
     of.map(|of| of as f64 / 1_000.0)
 }
@@ -312,55 +341,58 @@ impl From<&ReportLine> for ReportRow {
     }
 }
 
-/// A report.
+/// A report of contact center metrics for a time range.
 #[derive(Debug, Serialize, Deserialize, ToSchema)]
 pub struct Report {
-    /// First moment of its first quarter hour, Unix milliseconds.
+    /// The start of the report's first 15-minute interval, in Unix milliseconds.
     pub from_ms: u64,
-    /// Quarter hours that begin before it.
+    /// The end of the report's last 15-minute interval (exclusive), in Unix milliseconds.
     pub until_ms: u64,
-    /// Lines, in order of quarter hour, queue, agent, channel.
+    /// The rows, ordered by interval, queue, agent and channel.
     pub rows: Vec<ReportRow>,
 }
 
-/// Who waits with one priority.
+/// The conversations of one priority that are waiting in a queue.
 #[derive(Debug, Serialize, Deserialize, ToSchema)]
 pub struct WaitingClassBody {
-    /// 0–9.
+    /// The priority, from 0 (lowest) to 9 (highest).
     pub priority: u8,
-    /// How many wait or are offered.
+    /// The number of conversations that are waiting or being offered.
     pub waiting: u32,
-    /// How long the first of them has waited.
+    /// How long the oldest of these conversations has waited, in milliseconds.
     pub longest_wait_ms: u64,
 }
 
-/// A queue now.
+/// The real-time metrics of one queue.
 #[derive(Debug, Serialize, Deserialize, ToSchema)]
 pub struct LiveQueueBody {
-    /// Of the quarter hours that are told of. Occupancy is that of the queue's agents, whatever queues they work for.
+    /// The queue's metrics for the recent intervals. Occupancy covers all work of the queue's agents, including their
+    /// work for other queues.
     pub row: ReportRow,
-    /// Who waits, by priority (the longest wait per class).
+    /// The waiting conversations, grouped by priority.
     pub waiting: Vec<WaitingClassBody>,
-    /// Jain's index of its agents' occupancy, (Σx)² / (n Σx²): 1 when all are equally busy, 1/n when one does everything.
+    /// Jain's fairness index of the occupancy of the queue's agents. It is 1 if all `n` agents are equally busy, and
+    /// `1/n` if one agent does all the work.
     pub occupancy_jain: Option<f64>,
-    /// Observed handling time (smoothed, weight 1/16); 0: not observed.
+    /// The exponential moving average (weight 1/16) of handling time, in milliseconds. 0 if there is no data yet.
     pub observed_handle_ms: u64,
-    /// Observed patience: waiting time per abandonment (smoothed, weight 1/16); 0: not observed.
+    /// The exponential moving average (weight 1/16) of customer patience, measured as total waiting time per
+    /// abandonment, in milliseconds. 0 if there is no data yet.
     pub observed_patience_ms: u64,
 }
 
-/// Agents by presence.
+/// The number of agents in each presence state.
 #[derive(Debug, Serialize, Deserialize, ToSchema)]
 pub struct PresenceCounts {
-    /// Ready for work.
+    /// The number of agents who are available for new conversations.
     pub available: u32,
-    /// Not ready.
+    /// The number of agents who are signed in but away.
     pub away: u32,
-    /// Finishing.
+    /// The number of agents who are finishing their conversations before going away.
     pub draining: u32,
-    /// Connections lost, held.
+    /// The number of agents who lost their connection and can still reconnect.
     pub disconnected: u32,
-    /// Signed out.
+    /// The number of agents who are signed out.
     pub offline: u32,
 }
 
@@ -376,20 +408,21 @@ impl From<[u32; 5]> for PresenceCounts {
     }
 }
 
-/// The tenant now.
+/// The real-time metrics of a tenant.
 #[derive(Debug, Serialize, Deserialize, ToSchema)]
 pub struct LiveBody {
-    /// As of this moment of the log.
+    /// The time up to which the metrics are current, in Unix milliseconds.
     pub at_ms: u64,
-    /// From this quarter hour on: the current one and the last four.
+    /// The start of the reported period, in Unix milliseconds. The period covers the current 15-minute interval and the
+    /// previous four.
     pub from_ms: u64,
-    /// All queues together.
+    /// The combined metrics of all queues.
     pub all: ReportRow,
-    /// Jain's index of all agents' occupancy.
+    /// Jain's fairness index of the occupancy of all agents. It is 1 if all agents are equally busy.
     pub occupancy_jain: Option<f64>,
-    /// Agents.
+    /// The number of agents in each presence state.
     pub agents: PresenceCounts,
-    /// By id.
+    /// The metrics of each queue, ordered by queue ID.
     pub queues: Vec<LiveQueueBody>,
 }
 

@@ -1,12 +1,14 @@
-//! What the types do not say of themselves, so that the document promises what the server keeps, no more and no less; and a name for every
-//! form of an enumeration, because generators of clients have none for those without.
+//! Refines the generated OpenAPI document so that it matches the server's validation exactly.
+//!
+//! This adds constraints that the Rust types do not express. It also names the schema of every enum variant, because
+//! client generators cannot handle anonymous ones.
 
 use std::collections::BTreeSet;
 
 use policy::schema_reader::{complete, tag_of};
 use serde_json::{Map, Value, json};
 
-/// Parameters that are ids, wherever they are.
+/// The path parameters that are IDs, each with the name of its schema.
 const ID_PARAMETERS: [(&str, &str); 6] = [
     ("tenant", "TenantId"),
     ("conversation", "ConversationId"),
@@ -20,7 +22,7 @@ fn reference(name: &str) -> Value {
     json!({"$ref": format!("#/components/schemas/{name}")})
 }
 
-/// The document, made exact.
+/// Applies all refinements to the document.
 pub(super) fn refine(mut document: Value) -> Value {
     complete(&mut document);
     parameters(&mut document);
@@ -41,13 +43,14 @@ pub(super) fn refine(mut document: Value) -> Value {
     document
 }
 
-/// Each operation, by its method.
+/// Returns every operation with its HTTP method.
 fn operations(document: &mut Value) -> impl Iterator<Item = (&String, &mut Value)> {
     let paths = document["paths"].as_object_mut().into_iter().flatten();
     paths.flat_map(|(_, item)| item.as_object_mut().into_iter().flatten())
 }
 
-/// A body of which nothing is needed may be left out, but where it replaces something.
+/// Marks request bodies without required fields as optional. `PUT` bodies stay required, because they replace an
+/// object.
 fn mark_optional_bodies(document: &mut Value, schemas: &Map<String, Value>) {
     for (_, operation) in operations(document).filter(|(method, _)| *method != "put") {
         let Some(body) = operation.get_mut("requestBody") else {
@@ -89,7 +92,8 @@ fn parameters(document: &mut Value) {
     }
 }
 
-/// Forms that are objects get components of their own: `EntryContent` has `EntryContentMessage`. What only a later version would say is no form.
+/// Moves each object variant of an enum into its own component, such as `EntryContentMessage` for `EntryContent`. The
+/// `unknown` variant, which stands for values from newer versions, is dropped.
 fn extract_variant_schemas(schemas: &mut Map<String, Value>) {
     let mut made = Map::new();
     for (name, schema) in schemas.iter_mut() {
@@ -119,7 +123,7 @@ fn extract_variant_schemas(schemas: &mut Map<String, Value>) {
     schemas.extend(made);
 }
 
-/// What a form that is an object is called by: its only key, or the one value of its tag.
+/// Returns the name of an object variant, which is the value of its tag or else its only key.
 fn variant_name(form: &Value) -> Option<String> {
     let first = || form["properties"].as_object()?.keys().next().map(String::as_str);
     tag_of(form).map(|(_, word)| word).or_else(first).map(str::to_owned)
@@ -130,7 +134,7 @@ fn pascal_case(word: &str) -> String {
     word.split('_').filter(|part| !part.is_empty()).map(capital).collect()
 }
 
-/// Components that requests have, directly or within others.
+/// Returns the names of the schemas that request bodies use, directly or indirectly.
 fn request_schemas(document: &Value, schemas: &Map<String, Value>) -> BTreeSet<String> {
     let mut found = BTreeSet::new();
     let mut open = Vec::new();

@@ -1,4 +1,5 @@
-//! The voice of the customer: ratings, NPS, words and orders, of the conversations that began in a period.
+//! The customer feedback report, with ratings, NPS, comments and orders for the conversations that started in a time
+//! range.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -20,106 +21,115 @@ use crate::model::report::share;
 
 const DAY_MS: u64 = 86_400_000;
 
-/// By what lines are told apart.
+/// The dimension by which the feedback report is grouped.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
-#[allow(missing_docs)]
 pub enum FeedbackGrouping {
+    /// Groups by the conversation's last queue.
     #[default]
     Queue,
+    /// Groups by the conversation's channel.
     Channel,
+    /// Groups by the conversation's last assignee.
     Agent,
+    /// Groups by each of the conversation's tags and by its `topic` attribute.
     Topic,
 }
 
-/// Which report.
+/// The time range and grouping of a feedback report.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 pub struct FeedbackReportParams {
-    /// Of conversations that began from this moment on, Unix milliseconds.
+    /// Includes conversations that started at or after this time, in Unix milliseconds.
     #[serde(deserialize_with = "moment")]
     pub from_ms: Millis,
-    /// And before this one; at most 400 days later.
+    /// Includes conversations that started before this time, in Unix milliseconds. It can be at most 400 days after
+    /// `from_ms`.
     #[serde(deserialize_with = "moment")]
     pub until_ms: Millis,
-    /// Lines by the last queue (unless given), the channel, the last agent, or each topic: tags, and the attribute `topic`.
+    /// The dimension to group by: the last queue (default), the channel, the last assignee or the topic. A
+    /// conversation's topics are its tags and its `topic` attribute.
     #[param(inline)]
     #[param(inline)]
     pub by: Option<FeedbackGrouping>,
-    /// `trend` and `comments` are of this line alone.
+    /// Limits `trend` and `comments` to one group, identified by its key in `lines`.
     pub line: Option<String>,
-    /// Length of a step of `trend`; a day unless given.
+    /// The length of each interval in `trend`, in milliseconds. Defaults to one day.
     #[param(minimum = 1)]
     pub step_ms: Option<u64>,
 }
 
-/// What came of some conversations.
+/// The satisfaction and conversion metrics of a group of conversations.
 #[derive(Clone, Debug, Default, Serialize, ToSchema)]
 pub struct FeedbackMetrics {
-    /// Ratings from 1 to 5, in chats and in surveys.
+    /// The number of ratings on the scale from 1 to 5, from both chats and surveys.
     pub ratings: u64,
-    /// Of them, 4 and 5.
+    /// The number of ratings of 4 or 5.
     pub satisfied: u64,
-    /// CSAT: satisfied / ratings.
+    /// Customer satisfaction (CSAT): `satisfied / ratings`. `null` if there are no ratings.
     pub satisfaction: Option<f64>,
-    /// Answers from 0 to 10 to whether they would recommend you.
+    /// The number of answers to the Net Promoter Score question, which uses a scale from 0 to 10.
     pub nps_answers: u64,
-    /// Of them, 9 and 10.
+    /// The number of Net Promoter Score answers of 9 or 10.
     pub promoters: u64,
-    /// Of them, 0 to 6.
+    /// The number of Net Promoter Score answers from 0 to 6.
     pub detractors: u64,
-    /// Net Promoter Score, −100 to 100: 100 (promoters − detractors) / answers, rounded.
+    /// The Net Promoter Score, from -100 to 100: `100 * (promoters - detractors) / nps_answers`, rounded. `null` if
+    /// there are no answers.
     pub nps: Option<i64>,
-    /// Orders within seven days of a conversation.
+    /// The number of orders placed within seven days of a conversation.
     pub orders: u64,
-    /// Conversations with at least one.
+    /// The number of conversations that led to at least one order.
     pub converted: u64,
-    /// Converted / `answered` of `/v1/reports`; of a queue or an agent, converted / their `assignments`. There is none for topics and for steps.
+    /// The conversion rate, which is `converted` divided by the number of answered conversations. For a queue or agent,
+    /// the divisor is the number of assignments. `null` for topics, for trend intervals and if the report has no
+    /// orders.
     pub conversion: Option<f64>,
-    /// What the orders are worth, by currency.
+    /// The total value of the orders, keyed by currency.
     pub revenue: BTreeMap<String, f64>,
-    /// The last conversation with an order.
+    /// The last conversation that had an order, so that each conversation is counted once in `converted`.
     #[serde(skip)]
     last: Option<ConversationId>,
 }
 
-/// What a customer wrote.
+/// The comments that a customer submitted with a rating or survey response.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct FeedbackComment {
-    /// About which.
+    /// The ID of the conversation that the feedback is about.
     pub conversation: ConversationId,
-    /// When that began.
+    /// The time at which the conversation started, in Unix milliseconds.
     pub started_at_ms: u64,
-    /// Where it was last.
+    /// The ID of the conversation's last queue.
     pub queue: Option<QueueId>,
-    /// Who had it last.
+    /// The ID of the conversation's last assignee.
     pub agent: Option<AgentId>,
-    /// What came with the words.
+    /// The rating from 1 to 5 that accompanied the comments, if any.
     pub rating: Option<u8>,
-    /// The same.
+    /// The Net Promoter Score answer from 0 to 10 that accompanied the comments, if any.
     pub nps: Option<u8>,
-    /// By the name of the question; `comment` of a rating.
+    /// The text of the comments, keyed by question name. A comment on a chat rating has the key `comment`.
     pub comments: BTreeMap<String, String>,
 }
 
-/// The voice of the customer in a period.
+/// A report of customer feedback and orders for a time range.
 #[derive(Debug, Default, Serialize, ToSchema)]
 pub struct FeedbackReport {
-    /// All together.
+    /// The combined metrics of all conversations.
     pub all: FeedbackMetrics,
-    /// By the id of a queue or agent, a channel or a topic; the empty text: without one.
+    /// The metrics of each group, keyed by queue ID, agent ID, channel or topic. The empty key holds conversations that
+    /// have no value for the dimension.
     pub lines: BTreeMap<String, FeedbackMetrics>,
-    /// By the first moment of each step that has anything.
+    /// The metrics of each interval, keyed by its start time in Unix milliseconds. Intervals without data are omitted.
     #[schema(value_type = BTreeMap<String, FeedbackMetrics>)]
     pub trend: BTreeMap<Millis, FeedbackMetrics>,
-    /// Of the newest 200 who wrote something, the newest first.
+    /// The 200 most recent responses that include comments, newest first.
     #[schema(value_type = Vec<FeedbackComment>)]
     pub comments: VecDeque<FeedbackComment>,
 }
 
 impl FeedbackMetrics {
-    /// Rows of one conversation come one after another.
+    /// Adds one feedback row to the metrics. The rows of a conversation must be added consecutively.
     fn add(&mut self, heard: &FeedbackRow) {
         match &heard.feedback.kind {
             FeedbackKind::Survey { rating, nps, .. } => {
@@ -213,9 +223,13 @@ pub(crate) async fn build_report(
             body.add(heard, &wanted);
         }
         let lines = body.lines.len().max(body.trend.len());
-        within("lines of a report (ask for a shorter period)", lines, REPORT_LINES_MAX)?;
+        within(
+            "number of report rows (request a shorter time range)",
+            lines,
+            REPORT_LINES_MAX,
+        )?;
         Ok(within(
-            "rows of a report (ask for a shorter period)",
+            "number of records to scan (request a shorter time range)",
             read,
             REPORT_ROWS_READ_MAX,
         )?)
@@ -231,7 +245,7 @@ pub(crate) async fn build_report(
                 .keys()
                 .for_each(|line| _ = body.lines.entry(line.clone()).or_default());
             for (line, figures) in &mut body.lines {
-                // One that was served after the period may have begun in it.
+                // A conversation that started in the range may have been answered after it, so cap the rate at 1.
                 let served = served.get(line).copied().unwrap_or_default();
                 figures.conversion = part(figures.converted, served.max(figures.converted));
             }
@@ -240,7 +254,7 @@ pub(crate) async fn build_report(
     Ok(axum::Json(body))
 }
 
-/// How many were answered, by the lines that have any.
+/// Returns the denominator of the conversion rate for each group. Groups with a count of 0 are omitted.
 async fn answered(past: &HistoryRange<'_>, by: Option<FeedbackGrouping>) -> Result<BTreeMap<String, u64>, Problem> {
     let question = ReportQuery {
         from_ms: past.from_ms,
@@ -261,7 +275,7 @@ async fn answered(past: &HistoryRange<'_>, by: Option<FeedbackGrouping>) -> Resu
             or_empty(line.key.agent),
             or_empty(channel),
         ];
-        // An order counts for who had it last, who need not be who answered.
+        // An order is credited to the last queue and assignee, which may not be the ones that first answered.
         match by {
             Some(FeedbackGrouping::Queue | FeedbackGrouping::Agent) => (key.concat(), line.figures.work.assignments),
             _ => (key.concat(), line.figures.visits.answered),

@@ -1,4 +1,4 @@
-//! Reading a period page by page, so that nothing else waits for it.
+//! Reads a time range of a tenant's history in pages, so that a large report does not block other work.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +12,7 @@ use routing::view::Presence;
 use runtime::limits::{GATEWAY_CLOCK_SKEW_MS, PRESENCES_BEFORE_MS, REPORT_ROWS_READ_MAX};
 use runtime::problem::Problem;
 
-/// A period of a tenant.
+/// A time range of one tenant's history. The end is exclusive.
 pub(super) struct HistoryRange<'a> {
     pub state: &'a AppState,
     pub tenant: TenantId,
@@ -21,7 +21,7 @@ pub(super) struct HistoryRange<'a> {
 }
 
 impl<'a> HistoryRange<'a> {
-    /// Refused when it is empty, or longer than `hours_max`.
+    /// Creates a range, or returns `bad_parameter` if it is empty or longer than `hours_max`.
     pub(super) fn new(
         state: &'a AppState,
         tenant: TenantId,
@@ -29,7 +29,7 @@ impl<'a> HistoryRange<'a> {
         hours_max: u64,
     ) -> Result<Self, Problem> {
         if from_ms >= until_ms || (until_ms - from_ms).div_ceil(3_600_000) > hours_max {
-            let why = format!("from_ms has to be before until_ms, by {hours_max} hours at most");
+            let why = format!("`from_ms` must be before `until_ms`, by at most {hours_max} hours");
             return Err(Problem::bad_request("bad_parameter", why));
         }
         Ok(Self {
@@ -44,14 +44,14 @@ impl<'a> HistoryRange<'a> {
         (self.from_ms..self.until_ms).contains(&at_ms)
     }
 
-    /// All conversations that began in it have ids between these.
+    /// Returns bounds that enclose the IDs of all conversations that started in the range, allowing for clock skew.
     pub(super) fn ids(&self) -> (ConversationId, ConversationId) {
         let from_ms = self.from_ms.saturating_sub(GATEWAY_CLOCK_SKEW_MS);
         let until_ms = self.until_ms.saturating_add(GATEWAY_CLOCK_SKEW_MS);
         (dated_from(from_ms), dated_from(until_ms))
     }
 
-    /// The question for a page of those that have ended.
+    /// Returns the query for a page of the range's closed conversations.
     pub(super) fn closed(&self, after: Option<ConversationId>) -> query::ClosedConversations {
         let (from_ms, until_ms, limit) = (self.from_ms, self.until_ms, PAGE_MAX);
         query::ClosedConversations {
@@ -62,7 +62,8 @@ impl<'a> HistoryRange<'a> {
         }
     }
 
-    /// What is wanted of those that began in it, of all pages of a question. Refused when they are more than `most`.
+    /// Pages through a query and maps each conversation that started in the range with `wanted`. Returns `too_large` if
+    /// there are more than `most` results.
     pub(super) async fn conversations<Q: Query<Output = Vec<ConversationView>>, T>(
         &self,
         page_after: impl Fn(Option<ConversationId>) -> Q,
@@ -76,14 +77,18 @@ impl<'a> HistoryRange<'a> {
             let is_last = !is_full(&page, PAGE_MAX) || after >= Some(self.ids().1);
             let page = page.into_iter().filter(|view| self.has(view.started_at_ms));
             all.extend(page.filter_map(|view| Some((view.conversation, wanted(view)?))));
-            within("conversations (ask for a shorter period)", all.len(), most)?;
+            within(
+                "number of conversations (request a shorter time range)",
+                all.len(),
+                most,
+            )?;
             if is_last {
                 return Ok(all);
             }
         }
     }
 
-    /// Changes of presence in order of time, beginning with each agent's last one before it.
+    /// Returns the presence changes in the range, oldest first, preceded by each agent's last change before the range.
     pub(super) async fn presences(&self) -> Result<Vec<(AgentId, Millis, Presence)>, Problem> {
         let (mut before, mut during) = (BTreeMap::new(), Vec::new());
         let mut from_ms = self.from_ms.saturating_sub(PRESENCES_BEFORE_MS);
@@ -95,7 +100,7 @@ impl<'a> HistoryRange<'a> {
                 limit,
             };
             let page = self.state.query(self.tenant, question).await?;
-            // A page may end within a millisecond; the next has all of that one, if it fits.
+            // A page can end between changes that share a timestamp, so the next page reads that millisecond again.
             from_ms = page.get(PAGE_MAX - 1).map_or(until_ms, |last| last.1.max(from_ms + 1));
             for change in page.into_iter().filter(|change| change.1 < from_ms) {
                 match self.has(change.1) {
@@ -104,7 +109,7 @@ impl<'a> HistoryRange<'a> {
                 }
             }
             within(
-                "changes of presence (ask for a shorter period)",
+                "number of presence changes (request a shorter time range)",
                 during.len(),
                 REPORT_ROWS_READ_MAX,
             )?;

@@ -1,4 +1,4 @@
-//! A day as a wallboard would have shown it, minute by minute.
+//! The intraday report, which reconstructs one day's queue activity minute by minute.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,56 +19,61 @@ use super::history::HistoryRange;
 
 const MINUTE_MS: u64 = 60_000;
 
-/// Which day.
+/// The time range of an intraday report.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 pub struct IntradayParams {
-    /// Its first moment, Unix milliseconds.
+    /// The start of the day (inclusive), in Unix milliseconds.
     #[serde(deserialize_with = "moment")]
     pub from_ms: Millis,
-    /// The first after it; at most 25 hours later.
+    /// The end of the day (exclusive), in Unix milliseconds. It can be at most 25 hours after `from_ms`.
     #[serde(deserialize_with = "moment")]
     pub until_ms: Millis,
 }
 
-/// The conversations that began on a day. Each list of numbers has one for each minute so far: the most that there were at once in it.
+/// The minute-by-minute activity of the conversations that started on one day.
+///
+/// Each series has one value for every elapsed minute, which is the peak count during that minute.
 #[derive(Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct IntradayReport {
-    /// All queues together.
+    /// The combined conversation counts of all queues.
     pub all: IntradayCounts,
-    /// By the queue that a conversation first waited in (`que_…`).
+    /// The conversation counts of each queue, keyed by queue ID. A conversation counts in the first queue in which it
+    /// waited.
     #[schema(value_type = BTreeMap<String, IntradayCounts>)]
     pub queues: BTreeMap<QueueId, IntradayCounts>,
-    /// Agents who took conversations.
+    /// The peak number of available agents in each minute.
     pub available: Vec<u32>,
-    /// The fifty longest waits, the longest first.
+    /// The 50 conversations with the longest waits, longest first.
     pub longest: Vec<IntradayWait>,
 }
 
-/// Conversations, minute by minute.
+/// The peak number of conversations in each minute of a day.
 #[derive(Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct IntradayCounts {
-    /// From their beginning until they first met an agent, or ended.
+    /// The peak number of waiting conversations in each minute. A conversation waits until it first reaches an agent or
+    /// ends.
     pub waiting: Vec<u32>,
-    /// From then until their end.
+    /// The peak number of active conversations in each minute. A conversation is active from when it first reaches an
+    /// agent until it ends.
     pub serving: Vec<u32>,
 }
 
-/// How a conversation began.
+/// A conversation's initial wait for an agent.
 #[derive(Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct IntradayWait {
-    /// Which.
+    /// The ID of the conversation.
     pub conversation: ConversationId,
-    /// Whose.
+    /// The ID of the conversation's customer.
     pub customer: String,
-    /// Where it first waited.
+    /// The ID of the first queue in which the conversation waited.
     pub queue: QueueId,
-    /// When it began.
+    /// The time at which the conversation started, in Unix milliseconds.
     pub started_at_ms: u64,
-    /// When it first met an agent.
+    /// The time at which the conversation first reached an agent, in Unix milliseconds. `null` if it has not.
     pub answered_at_ms: Option<u64>,
-    /// When it ended.
+    /// The time at which the conversation ended, in Unix milliseconds. `null` if it is still open.
     pub ended_at_ms: Option<u64>,
 }
 
@@ -109,7 +114,7 @@ pub(crate) async fn build_report(state: &AppState, tenant: TenantId, wanted: Int
     Ok(axum::Json(minutes.day(all.into_values().collect(), &presences, now_ms)))
 }
 
-/// From, until.
+/// The start (inclusive) and end (exclusive) of a report, in Unix milliseconds.
 struct MinuteRange(Millis, Millis);
 
 impl MinuteRange {
@@ -158,7 +163,7 @@ impl MinuteRange {
         }
     }
 
-    /// The highest that a count was in each minute, from when it changed and by how much.
+    /// Returns the peak of a counter in each minute, given its changes as `(time, delta)` pairs.
     fn peak_per_minute(&self, mut changes: Vec<(Millis, i32)>) -> Vec<u32> {
         changes.sort_unstable();
         let (mut changes, mut count) = (changes.into_iter().peekable(), 0);
@@ -179,7 +184,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_minute_has_the_most_that_there_were_at_once() {
+    fn each_minute_reports_its_peak_count() {
         let ms = |seconds: u64| 600_000 + seconds * 1_000;
         let wait = |id, queue, began, answered: Option<u64>, ended: Option<u64>| IntradayWait {
             conversation: ConversationId(id),

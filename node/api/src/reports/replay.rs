@@ -1,5 +1,7 @@
-//! A period again, under other policies: what `kaiwa replay` does, for a browser. It takes a core of the node that is asked, so it is bounded; the
-//! command is not.
+//! Simulates past traffic under different routing policies, as `kaiwa replay` does on the command line.
+//!
+//! A simulation occupies one CPU core of the node. Unlike the command, this endpoint therefore limits its size and
+//! duration.
 
 use std::collections::BTreeMap;
 use std::time::Instant;
@@ -24,72 +26,86 @@ use utoipa::ToSchema;
 use super::history::HistoryRange;
 use crate::policy_versions::policy;
 
-/// How long agents take to answer an offer, as `kaiwa replay run` has it.
+/// How long simulated agents take to respond to an offer. This matches the default of `kaiwa replay run`.
 const ACCEPT_DELAY_MS: u64 = 2_000;
 
 static REPLAY_PERMIT: Semaphore = Semaphore::const_new(1);
 
-/// What is compared.
+/// The time range and routing policies of a simulation.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct ReplayRequest {
-    /// Conversations that began from this moment on, and have ended; 20,000 at most.
+    /// Includes closed conversations that started at or after this time, in Unix milliseconds. The range can contain at
+    /// most 20,000 of them.
     #[schema(minimum = 0, maximum = 281_474_976_710_655_u64)]
     pub from_ms: u64,
-    /// And before this one; at most 32 days later.
+    /// Includes closed conversations that started before this time, in Unix milliseconds. It can be at most 32 days
+    /// after `from_ms`.
     #[schema(minimum = 0, maximum = 281_474_976_710_655_u64)]
     pub until_ms: u64,
-    /// Each is one run, with today's agents at the times at which they were there.
+    /// The policies to compare. Each is simulated with the current agent settings and the recorded agent shifts.
     #[schema(min_items = 1, max_items = 4)]
     pub policies: Vec<ReplayPolicy>,
 }
 
-/// A policy to be tried; `{}`: the one in force.
+/// A routing policy to simulate. An empty object selects the active policy.
 #[derive(Debug, Default, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct ReplayPolicy {
-    /// A version that is kept.
+    /// The number of a retained policy version.
     pub version: Option<u64>,
-    /// Or one that is not saved.
+    /// An unsaved policy. It takes precedence over `version`.
     pub policy: Option<PolicyBody>,
 }
 
-/// How a period went, and would have gone.
+/// The actual and simulated results for a time range.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct ReplayResponse {
-    /// As it was.
+    /// The results that actually occurred.
     pub recorded: ReplayRun,
-    /// One for each policy, in their order.
+    /// The simulated results of each policy, in the order of the request.
     pub runs: Vec<ReplayRun>,
 }
 
-/// One run.
+/// The results of one simulated or recorded run.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct ReplayRun {
-    /// All queues together.
+    /// The combined metrics of all queues.
     pub all: ReplayMetrics,
-    /// By the name of the queue.
+    /// The metrics of each queue, keyed by queue name.
     pub queues: BTreeMap<String, ReplayMetrics>,
-    /// Share of their time with work, of agents who were available.
+    /// The mean share of their time that available agents spent handling conversations. `null` if unknown.
     pub occupancy: Option<f64>,
-    /// Waits of the answered: 21 of them, from the shortest to the longest by twentieths.
+    /// The distribution of waits of answered conversations, in milliseconds. It has 21 values, from the minimum to the
+    /// maximum in steps of 5 percentiles, and is empty if no conversation was answered.
     pub waits_ms: Vec<u64>,
-    /// Conversations that waited longer than is known that their customers would have.
+    /// The number of conversations whose simulated wait exceeded the time that the customer is known to have been
+    /// willing to wait.
     pub beyond_known_patience: u64,
-    /// What today's agents have that this policy has not.
+    /// Warnings about queues and skills that current agents have but the policy does not define.
     pub notes: Vec<String>,
 }
 
-/// As in `ReportRow`; but who has met an agent counts as answered, and percentiles are exact.
+/// The queue metrics of a simulated or recorded run.
+///
+/// Unlike in other reports, a conversation counts as answered as soon as it reaches an agent, and percentiles are
+/// exact.
 #[derive(Debug, Serialize, ToSchema)]
-#[allow(missing_docs)]
 pub struct ReplayMetrics {
+    /// The number of conversations that arrived.
     pub offered: u64,
+    /// The number of conversations that reached an agent.
     pub answered: u64,
+    /// The number of conversations in which the customer left before reaching an agent.
     pub abandoned: u64,
+    /// The share of conversations answered within the SLA threshold, ignoring those abandoned within it. `null` if there
+    /// is no data.
     pub service_level: Option<f64>,
+    /// The mean wait of answered conversations, in milliseconds.
     pub average_speed_of_answer_ms: u64,
+    /// The 90th-percentile wait of answered conversations, in milliseconds.
     pub wait_p90_ms: u64,
+    /// The longest wait of any conversation, in milliseconds.
     pub wait_max_ms: u64,
 }
 
@@ -135,14 +151,19 @@ pub(crate) async fn run_replay(state: &AppState, tenant: TenantId, wanted: Repla
             None => policy(state, tenant, one.version).await?.1,
         };
         let no = |code, why: String| Problem::invalid(code, format!("/policies/{at}"), why);
-        let found: Policy = found.ok_or_else(|| no("unknown_version", "this version is not kept".to_owned()))?;
+        let found: Policy = found.ok_or_else(|| {
+            no(
+                "unknown_version",
+                "this policy version does not exist or is no longer retained".to_owned(),
+            )
+        })?;
         if let Some((_, wrong)) = check_all(&found.rules, found.fallback.as_ref()).first() {
             return Err(no("bad_rule", wrong.to_string()));
         }
         policies.push(found);
     }
     let Ok(Ok(turn)) = tokio::time::timeout(REPLAY_DEADLINE, REPLAY_PERMIT.acquire()).await else {
-        let why = "this node replays for others: ask again later, or ask another";
+        let why = "this node is busy with other simulations; retry later or use another node";
         return Err(Problem::new(StatusCode::TOO_MANY_REQUESTS, "rate_limited", why));
     };
     let trace = trace(&past).await?;

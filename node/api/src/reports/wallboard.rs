@@ -1,4 +1,5 @@
-//! What a wallboard shows. A node makes it once a second for a tenant, from its own replica, however many ask.
+//! The wallboard, a live overview of a tenant's queues and agents. Each node caches it for about a second per tenant,
+//! regardless of the number of viewers.
 
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
@@ -16,58 +17,65 @@ use utoipa::ToSchema;
 
 use crate::model::report::{PresenceCounts, share};
 
-/// A tenant at this moment, in short.
+/// A live overview of a tenant's queues and agents.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct Wallboard {
-    /// When it was made; at most a second ago.
+    /// The time at which the overview was generated, in Unix milliseconds. It is at most one second old.
     pub at_ms: u64,
-    /// `recent` is of the quarter hours from this one on: the current one and the last four.
+    /// The start of the period that `recent` covers, in Unix milliseconds. The period is the current 15-minute interval
+    /// and the previous four.
     pub from_ms: u64,
-    /// All queues together.
+    /// The current counts of all queues combined.
     pub now: BoardCounts,
-    /// All queues together.
+    /// The metrics of all queues combined since `from_ms`.
     pub recent: WallboardMetrics,
-    /// By id.
+    /// The status of each queue, ordered by queue ID.
     pub queues: Vec<WallboardQueue>,
-    /// How many agents there are of each presence.
+    /// The number of agents in each presence state.
     pub presences: PresenceCounts,
-    /// At most 5,000; those who are signed out are the first to be left out.
+    /// The status of up to 5,000 agents. If there are more, signed-out agents are omitted first.
     pub agents: Vec<BoardAgent>,
-    /// The ten who have waited longest, the longest first.
+    /// The ten conversations that have waited longest, longest first.
     pub longest: Vec<BoardWaiting>,
-    /// Where else this can be asked for.
+    /// The public URLs of the cluster's nodes, to which a client can fail over.
     pub nodes: Vec<String>,
 }
 
-/// A queue on a wallboard.
+/// The status of one queue on the wallboard.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct WallboardQueue {
-    /// Which.
+    /// The ID of the queue.
     pub id: QueueId,
-    /// What it is called.
+    /// The name of the queue.
     pub name: String,
-    /// By its calendar.
+    /// Whether the queue is open according to its business hours.
     pub open: bool,
-    /// Within so long its customers are to be answered.
+    /// The queue's SLA threshold, which is the target time to answer, in milliseconds.
     pub sla_threshold_ms: u64,
-    /// Who has waited longest.
+    /// The ID of the conversation that has waited longest. `null` if none is waiting.
     pub first: Option<ConversationId>,
-    /// At this moment.
+    /// The queue's current counts.
     pub now: BoardCounts,
-    /// Since `from_ms`.
+    /// The queue's metrics since the wallboard's `from_ms`.
     pub recent: WallboardMetrics,
 }
 
-/// Some figures of `ReportRow`, which has their formulas.
+/// The recent metrics on the wallboard. They are defined as in `ReportRow`, and a metric with no data is `null`.
 #[derive(Debug, Serialize, ToSchema)]
-#[allow(missing_docs)]
 pub struct WallboardMetrics {
+    /// The number of conversations offered to the queue.
     pub offered: u64,
+    /// The number of conversations that received a first reply from an agent.
     pub answered: u64,
+    /// The number of conversations in which the customer left before an agent replied.
     pub abandoned: u64,
+    /// The share of conversations answered within the SLA threshold, ignoring those abandoned within it.
     pub service_level: Option<f64>,
+    /// The mean wait of answered conversations, in milliseconds.
     pub average_speed_of_answer_ms: Option<u64>,
+    /// The share of offers that agents accepted, among those that were accepted, declined or expired.
     pub offer_acceptance: Option<f64>,
+    /// The time that agents spent handling conversations, as a share of their handling and idle time.
     pub occupancy: Option<f64>,
 }
 

@@ -11,7 +11,7 @@ async fn staff_puts_on_conversations_what_there_is() {
     let tag = async |token: &str, changes| rig.call("PATCH", &path, token, changes).await;
     let none = tag(&agent("aiko"), json!({ "add": ["press"] })).await;
     assert_eq!(none.problem(), (404, "unknown_tag"));
-    assert!(none.text.contains("there are: none"), "{}", none.text);
+    assert!(none.text.contains("available tags: none"), "{}", none.text);
 
     for (name, said) in [
         ("press", json!({ "description": "Somebody from the press asks." })),
@@ -24,7 +24,7 @@ async fn staff_puts_on_conversations_what_there_is() {
     for unknown in ["pres", "old"] {
         let refused = tag(&agent("aiko"), json!({ "add": ["vip", unknown] })).await;
         assert_eq!(refused.problem(), (404, "unknown_tag"));
-        assert!(refused.text.contains("there are: press, vip"), "{}", refused.text);
+        assert!(refused.text.contains("available tags: press, vip"), "{}", refused.text);
     }
     assert_eq!(tag(&customer("ann"), json!({ "add": ["vip"] })).await.problem().0, 403);
 

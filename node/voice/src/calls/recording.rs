@@ -1,4 +1,5 @@
-//! Recordings of calls, and their transcripts. The bridge sends one until both are in the log, so neither may be taken twice.
+//! Stores and transcribes call recordings. The bridge resends a recording until both steps are committed, so both are
+//! idempotent.
 
 use std::time::Duration;
 
@@ -19,11 +20,12 @@ use serde::Deserialize;
 
 use super::AuthenticatedLine;
 
-/// Of what a model answers, in bytes.
+/// The maximum size of a transcription response, in bytes.
 const RESPONSE_MAX_BYTES: usize = 1 << 20;
 
 impl AuthenticatedLine {
-    /// Keeps the part of a call's recording that began at this moment.
+    /// Stores the segment of a call's recording that started at `at_ms`, and transcribes it if the line is configured
+    /// to.
     pub(crate) async fn store_recording(
         &self,
         conversation: ConversationId,
@@ -33,7 +35,7 @@ impl AuthenticatedLine {
         self.call(conversation).await?;
         if !self.settings.record {
             return Err(Problem::forbidden(
-                "this telephone does not record: its resource lacks `record = true`",
+                "recording is disabled for this voice line; set `record = true` in its resource",
             ));
         }
         let (identity, name) = (self.identity(&conversation.to_string()), format!("call-{at_ms}.wav"));
@@ -53,14 +55,16 @@ impl AuthenticatedLine {
             None => None,
         };
         let text = transcribe(&model, key, &wav).await.map_err(|error| {
-            let detail = format!("the recording is kept, but the model `{named}` wrote no transcript: {error:#}");
+            let detail =
+                format!("the recording was stored, but the LLM provider `{named}` failed to transcribe it: {error:#}");
             Problem::new(StatusCode::BAD_GATEWAY, "llm_unavailable", detail)
         })?;
         let text = text[..text.floor_char_boundary(BODY_MAX_BYTES)].trim();
         if text.is_empty() {
             return Ok(());
         }
-        // A message, and no file: masks apply to it, a search finds it, and it goes with a mailed transcript.
+        // Post the text as a message instead of a file, so that it is redacted, searchable and included in emailed
+        // transcripts.
         let command = Command::PostMessage {
             conversation,
             author: Author::System,
@@ -122,7 +126,7 @@ async fn transcribe(model: &LlmProvider, key: Option<Secret>, wav: &[u8]) -> any
         body.extend_from_slice(&more);
         ensure!(
             body.len() <= RESPONSE_MAX_BYTES,
-            "its answer has more than {RESPONSE_MAX_BYTES} bytes"
+            "the response exceeds {RESPONSE_MAX_BYTES} bytes"
         );
     }
     Ok(serde_json::from_slice::<Transcription>(&body)?.text)

@@ -1,4 +1,5 @@
-//! What follows from a bridge's reports, and who may have what for a call. With real phones: `chaos-tests/counterparts/voice.py`.
+//! Tests of bridge reports and of access control for calls. `chaos-tests/counterparts/voice.py` tests with real SIP
+//! phones.
 
 use std::sync::atomic::Ordering;
 
@@ -17,7 +18,8 @@ fn line(secret: &str) -> Value {
     json!({"secret": secret, "country": "81", "bridge_url": "http://127.0.0.1:9", "callback_prefixes": ["+8190"]})
 }
 
-/// With the lines `main` and `other`, whose secrets are their names; Aiko takes calls.
+/// Returns a node with the voice lines `main` and `other`, whose secrets equal their names. Aiko is signed in and
+/// handles calls.
 async fn rig() -> TestNode {
     let rig = crate::tests::rig().await;
     for name in ["main", "other"] {
@@ -55,7 +57,7 @@ async fn answered(rig: &TestNode) -> (String, u64) {
 }
 
 #[tokio::test]
-async fn a_line_needs_a_known_country() {
+async fn voice_line_requires_a_known_country() {
     let rig = rig().await;
     let path = format!("/v1/admin/tenants/{OWN_TENANT}/resources/voice_line/main");
     for (country, status) in [("JP", 200), ("UK", 422)] {
@@ -79,7 +81,7 @@ async fn upload(rig: &TestNode, line: &str, id: &str) -> TestResponse {
 }
 
 #[tokio::test]
-async fn a_secret_is_good_for_the_calls_of_its_line_alone() {
+async fn line_secret_grants_access_only_to_its_own_calls() {
     let rig = rig().await;
     let ((id, _), chat) = (answered(&rig).await, rig.waiting_conversation().await);
     let before = rig.node.rows_hash();
@@ -116,12 +118,12 @@ async fn a_secret_is_good_for_the_calls_of_its_line_alone() {
         assert_eq!(upload(&rig, "other", id).await.status, 404);
     }
     assert_eq!(rig.get(&others, "other").await.ok()["calls"], json!([]));
-    assert_eq!(upload(&rig, "main", &id).await.status, 403, "it does not record");
-    assert!(before == rig.node.rows_hash(), "something has changed");
+    assert_eq!(upload(&rig, "main", &id).await.status, 403, "recording is disabled");
+    assert!(before == rig.node.rows_hash(), "a rejected request changed the state");
 }
 
 #[tokio::test]
-async fn a_repeat_is_the_same_call_and_withheld_numbers_are_not_one_customer() {
+async fn reports_are_idempotent_and_anonymous_callers_are_distinct() {
     let rig = rig().await;
     for call in ["1", "1", "2"] {
         let plan = report(
@@ -139,7 +141,7 @@ async fn a_repeat_is_the_same_call_and_withheld_numbers_are_not_one_customer() {
 }
 
 #[tokio::test]
-async fn a_callback_that_the_network_refuses_is_put_off_and_not_lost() {
+async fn failed_callback_is_snoozed_if_it_can_be_retried() {
     for (try_later, phase) in [(true, "scheduled"), (false, "closed")] {
         let rig = rig().await;
         rig.node.began_ms.store(runtime::clock::now_ms(), Ordering::Relaxed);
@@ -157,7 +159,7 @@ async fn a_callback_that_the_network_refuses_is_put_off_and_not_lost() {
 }
 
 #[tokio::test]
-async fn only_hanging_up_on_a_caller_ends_their_call() {
+async fn call_ends_only_when_the_assignee_hangs_up_while_talking() {
     for (state, holds, stage) in [
         ("hung_up", false, "over"),
         ("hung_up", true, "wait"),
@@ -168,7 +170,7 @@ async fn only_hanging_up_on_a_caller_ends_their_call() {
         assert_eq!(
             leg(&rig, &id, turn - 1, state).await["stage"],
             "talk",
-            "of an earlier offer"
+            "a leg from an earlier offer is ignored"
         );
         let hold = json!({"attributes": {"on_hold": holds.then_some(turn)}});
         rig.call(
@@ -184,7 +186,7 @@ async fn only_hanging_up_on_a_caller_ends_their_call() {
 }
 
 #[tokio::test]
-async fn what_was_said_is_kept_once_after_the_end_and_goes_on_by_mail() {
+async fn recording_and_transcript_are_stored_once_and_can_be_emailed() {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
     let model = Router::new().route(
@@ -228,7 +230,7 @@ async fn what_was_said_is_kept_once_after_the_end_and_goes_on_by_mail() {
 }
 
 #[tokio::test]
-async fn relays_and_lines_are_for_those_in_the_call() {
+async fn ice_servers_and_softphone_are_limited_to_call_participants() {
     let rig = rig().await;
     set(
         &rig,

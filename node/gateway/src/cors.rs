@@ -1,7 +1,6 @@
-//! Pages of which origins may speak with this node: one rule for WebSocket and REST.
+//! The cross-origin (CORS) policy shared by the WebSocket endpoint and the REST API.
 //!
-//! A browser names the origin of the page that asks, and keeps answers from pages that the node does not allow (CORS). Whoever is no
-//! browser names none, and has nothing to ask for here: what they may do is a matter of their token.
+//! The policy only restricts browsers. Other clients send no `Origin` header and are authorized by their token alone.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,20 +10,22 @@ use engine::http::caller::{IDEMPOTENCY_KEY, bearer};
 use engine::service::auth::unverified_origin;
 use tower_http::cors::{AllowOrigin, CorsLayer};
 
-/// For so long a browser need not ask again before it sends a request.
+/// How long a browser may cache a preflight response.
 const PREFLIGHT_MAX_AGE: Duration = Duration::from_secs(3600);
 
-/// Whose pages may speak with this node.
+/// The web origins that may call this node from a browser.
 #[derive(Clone)]
 pub struct AllowedOrigins {
-    /// As the configuration has them; `*` for any.
+    /// The configured origins. `*` allows any origin.
     allowed: Arc<[String]>,
-    /// Where the nodes of the cluster are reached.
+    /// Returns the current URLs of the cluster's nodes.
     nodes: Arc<dyn Fn() -> Vec<String> + Send + Sync>,
 }
 
 impl AllowedOrigins {
-    /// Those of `allowed`, and the pages of all `nodes`: one whose node has died must reach another.
+    /// Creates a policy that allows the origins in `allowed` (`*` for any) and the node URLs returned by `nodes`.
+    ///
+    /// Node URLs are allowed so that a page served by one node can fail over to another.
     pub fn new(allowed: &[String], nodes: impl Fn() -> Vec<String> + Send + Sync + 'static) -> Self {
         Self {
             allowed: allowed.into(),
@@ -32,7 +33,7 @@ impl AllowedOrigins {
         }
     }
 
-    /// Whether the request comes from a page that may, or from no page.
+    /// Returns whether the request has no `Origin` header, is same-origin, or comes from an allowed origin.
     pub fn allow(&self, headers: &HeaderMap) -> bool {
         let Some(origin) = headers.get(header::ORIGIN) else {
             return true;
@@ -47,9 +48,14 @@ impl AllowedOrigins {
             || (self.nodes)().iter().any(|node| node.eq_ignore_ascii_case(origin))
     }
 
-    /// Lets pages of these origins call what is under it, and read the answers; and other pages, with a token that names them. Which one they
-    /// will send is not known when a browser asks before, and nothing here is done for a cookie: so everybody may ask. Widgets know themselves
-    /// whose pages they are on.
+    /// Returns a CORS middleware layer that enforces this policy.
+    ///
+    /// The layer also allows:
+    ///
+    /// - Requests whose bearer token names the request's origin.
+    /// - All preflight requests, because they carry no token. This is safe because the API does not authenticate by
+    ///   cookie.
+    /// - All requests under `/v1/widgets/`, because each widget checks its own list of origins.
     pub fn layer(&self) -> CorsLayer {
         let origins = self.clone();
         CorsLayer::new()
@@ -79,7 +85,7 @@ mod tests {
     use super::*;
 
     async fn ask(method: Method, origin: &str) -> Response {
-        // What a token of `https://named.example` says; nobody checks it here.
+        // Token claims for the origin `https://named.example`. The CORS layer does not verify the signature.
         let claims = "eyJvcmlnaW4iOiJodHRwczovL25hbWVkLmV4YW1wbGUifQ";
         let allowed = ["https://shop.example".to_owned()];
         let origins = AllowedOrigins::new(&allowed, || vec!["http://node-2.example:80".to_owned()]);
@@ -91,12 +97,16 @@ mod tests {
             .header("authorization", format!("Bearer head.{claims}.signature"))
             .header("access-control-request-method", "POST")
             .header("access-control-request-headers", "authorization,content-type");
-        let request = request.body(Body::empty()).expect("a request");
-        routes.layer(origins.layer()).oneshot(request).await.expect("an answer")
+        let request = request.body(Body::empty()).expect("valid request");
+        routes
+            .layer(origins.layer())
+            .oneshot(request)
+            .await
+            .expect("router is infallible")
     }
 
     #[tokio::test]
-    async fn pages_of_allowed_origins_may_call_and_read_errors_too() {
+    async fn allowed_origins_get_cors_headers_on_error_responses() {
         let may = |answer: &Response, origin: &str| {
             answer
                 .headers()
@@ -128,7 +138,7 @@ mod tests {
         let before = ask(Method::OPTIONS, "https://shop.example").await;
         let headers = before.headers()["access-control-allow-headers"]
             .to_str()
-            .expect("a text");
+            .expect("header is ASCII");
         assert_eq!(headers, "authorization,content-type,idempotency-key");
     }
 }

@@ -1,16 +1,19 @@
-//! Doors: how strangers come in by HTTP, and how long they may stay without saying or reading anything.
+//! An HTTP/1.1 listener with connection limits and timeouts.
 //!
 //! ```text
-//!   accept ──► a place? ──► head ──► handler ──► answer ──► idle ──► head …        each step has its deadline
-//!                 │           └────────► WebSocket: greeting ──► settled; from here on the gateway has deadlines of its own
-//!                 └── no: whoever has been silent longest goes, or the newcomer is told 429
+//!   accept ──► free slot? ──► headers ──► handler ──► response ──► idle ──► headers …
+//!                 │              └──► WebSocket upgrade ──► hello ──► authenticated
+//!                 └── no: evict an idle connection, or respond with 429
 //! ```
 //!
-//! A connection costs a descriptor from the moment it is accepted, whatever it says later. So it is counted there, and accepting
-//! stops before the descriptors that storage and the links between nodes need. Answers that nobody reads are memory: when too
-//! many wait, the one that has waited longest is given up.
+//! Reading headers, writing a response and idling each have a timeout. Once a WebSocket is authenticated, the timeouts
+//! of [`crate::websocket`] apply instead.
 //!
-//! HTTP/1.1 alone is spoken: what HTTP/2 allows on one connection would need limits of its own.
+//! Connections are counted from the moment they are accepted, and enough file descriptors are reserved for storage and
+//! for links between nodes. The total size of unread responses is also limited. Above that limit, the connection whose
+//! response has waited longest is closed.
+//!
+//! HTTP/2 is not supported, because its multiplexing would need separate limits.
 
 mod https;
 mod proxies;
@@ -59,38 +62,40 @@ pub use crate::listener::https::TlsCertificateStore;
 pub use crate::listener::proxies::TrustedProxies;
 pub use crate::listener::threads::ClientThreads;
 
-/// Pause after the system had no descriptor for a new connection.
+/// The delay after a failed `accept`, for example when the process is out of file descriptors.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(50);
-/// Proxies in front keep connections for a minute, as we do: theirs must end first, or they send a request to one that has just ended.
+/// Extra time added to the idle timeout. Reverse proxies also keep idle connections for about a minute, and they must
+/// close first to avoid sending a request on a closed connection.
 const PROXY_IDLE_MARGIN: Duration = Duration::from_secs(15);
-/// How long one who is turned away may take to hear why.
+/// The time that a rejected client has to read the error response.
 const REJECTION_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Limits of one listener.
+/// The connection limits and timeouts of an HTTP listener.
 #[derive(Clone, Debug)]
 pub struct ListenerLimits {
-    /// Label of metrics.
+    /// The listener's name in metrics and logs, such as `api` or `admin`.
     pub name: &'static str,
-    /// Connections in all.
+    /// The maximum number of open connections.
     pub connections: u64,
-    /// Connections from one address; `None`: as many as there are in all.
+    /// The maximum number of connections from one IPv4 address or IPv6 /64 network, or `None` for no limit.
     pub per_address: Option<u64>,
-    /// Their connections are those of the clients whom they name.
+    /// The trusted reverse proxies. Their WebSocket connections count toward the client address in `X-Forwarded-For`.
     pub proxies: TrustedProxies,
-    /// A connection whose descriptor has this number or a higher one is not taken.
+    /// The exclusive upper bound on file descriptor numbers. A connection with this number or higher is closed
+    /// immediately.
     pub descriptors_end: u64,
-    /// Until a request's head is there.
+    /// The timeout for receiving a request's headers. It also applies to the TLS handshake.
     pub head: Duration,
-    /// Between two requests.
+    /// The maximum idle time between two requests on a connection.
     pub idle: Duration,
-    /// Nothing of an answer could be written for so long.
+    /// The maximum time that writing a response may make no progress.
     pub write: Duration,
-    /// Bytes of answers that may wait for their readers, in all.
+    /// The maximum total size of responses that clients have not yet read, in bytes.
     pub max_buffered_response_bytes: usize,
 }
 
 impl Default for ListenerLimits {
-    /// For a page on loopback.
+    /// Returns limits suitable for a small server on the loopback interface.
     fn default() -> Self {
         Self {
             name: "page",
@@ -107,7 +112,10 @@ impl Default for ListenerLimits {
 }
 
 impl ListenerLimits {
-    /// Of the public listener: what is configured, as far as the system allows it.
+    /// Returns the limits of the public listener.
+    ///
+    /// If the process has too few file descriptors for the configured number of connections, this lowers the connection
+    /// limit and logs a warning.
     pub fn public(limits: &LimitSettings, proxies: TrustedProxies, descriptors: Descriptors) -> Self {
         let possible = descriptors.for_clients();
         if possible < limits.connections {
@@ -115,7 +123,7 @@ impl ListenerLimits {
                 connections = possible,
                 configured = limits.connections,
                 descriptors = descriptors.limit,
-                "the system allows fewer open files than `limits.connections` needs: raise its hard limit (LimitNOFILE=, \
+                "the open file limit is too low for `limits.connections`; raise the hard limit (LimitNOFILE=, \
                  --ulimit nofile=, ulimit -Hn)"
             );
         }
@@ -132,7 +140,8 @@ impl ListenerLimits {
         }
     }
 
-    /// Of the admin listener: it has places of its own, also when the public one is full.
+    /// Returns the limits of the admin listener, which has its own connection slots and stays reachable when the public
+    /// listener is full.
     pub fn admin(limits: &LimitSettings, descriptors: Descriptors) -> Self {
         Self {
             name: "admin",
@@ -144,7 +153,7 @@ impl ListenerLimits {
     }
 }
 
-/// One listener, and what is counted of it.
+/// The state shared by all connections of a listener.
 struct ListenerState {
     name: &'static str,
     slots: Arc<ConnectionSlots>,
@@ -159,14 +168,14 @@ struct ListenerState {
     tasks: TaskTracker,
 }
 
-/// Where connections come in, and whether they speak TLS.
+/// A TCP listener with optional TLS.
 pub struct Listener {
     tcp: TcpListener,
     https: Option<TlsCertificateStore>,
 }
 
 impl Listener {
-    /// With TLS if there is a certificate.
+    /// Wraps a bound TCP listener. Clients must use TLS if `https` provides a certificate.
     pub fn new(tcp: TcpListener, https: Option<TlsCertificateStore>) -> Self {
         Self { tcp, https }
     }
@@ -178,11 +187,13 @@ impl From<TcpListener> for Listener {
     }
 }
 
-/// Serves `router` until `stop`; then ends when the last request has its answer. WebSockets are left to whoever serves them.
+/// Serves HTTP requests with `router` until `stop` is canceled, then waits for in-flight requests to complete.
+///
+/// This function does not close or wait for upgraded WebSocket connections.
 pub async fn serve(listener: impl Into<Listener>, router: Router, limits: ListenerLimits, stop: CancellationToken) {
     let Listener { tcp: listener, https } = listener.into();
     let mut http = http1::Builder::new();
-    // The deadlines are ours: hyper has one for heads alone, which would also end a connection that is kept for later.
+    // Timeouts are enforced in `watch`. hyper's header timeout would also close idle keep-alive connections.
     http.header_read_timeout(None).max_buf_size(HEAD_MAX_BYTES);
     let listener_state = Arc::new(ListenerState {
         name: limits.name,
@@ -216,7 +227,7 @@ pub async fn serve(listener: impl Into<Listener>, router: Router, limits: Listen
             Err(error) if is_client_error(&error) => {}
             Err(error) => {
                 if !std::mem::replace(&mut failing, true) {
-                    tracing::warn!(listener = listener_state.name, %error, "connections cannot be accepted; it is tried again");
+                    tracing::warn!(listener = listener_state.name, %error, "failed to accept a connection; retrying");
                 }
                 listener_state.slots.evict_idle();
                 sleep(ACCEPT_RETRY_DELAY).await;
@@ -228,7 +239,7 @@ pub async fn serve(listener: impl Into<Listener>, router: Router, limits: Listen
     listener_state.tasks.wait().await;
 }
 
-/// It was gone before it was accepted.
+/// Returns whether an `accept` error affects only one connection, such as a client that has already disconnected.
 fn is_client_error(error: &io::Error) -> bool {
     use io::ErrorKind as Kind;
     matches!(
@@ -239,7 +250,7 @@ fn is_client_error(error: &io::Error) -> bool {
 
 impl ListenerState {
     fn enter(self: &Arc<Self>, tcp: TcpStream, from: SocketAddr) {
-        // The system gives the lowest free number: with this one, all below are taken.
+        // The OS assigns the lowest free descriptor, so all lower numbers are in use.
         let refused = if tcp.as_raw_fd() as u64 >= self.descriptors_end {
             self.slots.evict_idle();
             "descriptors"
@@ -254,7 +265,7 @@ impl ListenerState {
             }
         };
         metrics::rate_limited(refused);
-        // Telling them why costs a descriptor for a moment, and with TLS more than that: so only some are told.
+        // An error response briefly holds a descriptor, and TLS makes it more expensive, so only some clients get one.
         if refused == "descriptors" || self.https.is_some() {
             return;
         }
@@ -269,7 +280,7 @@ impl ListenerState {
         }
     }
 
-    /// The connection as clients speak on it; `Err`: why there is none.
+    /// Performs the TLS handshake if TLS is enabled. The error is the drop reason for metrics.
     async fn handshake(&self, tcp: TcpStream, conn_state: &ConnectionState) -> Result<Connection, &'static str> {
         let Some(https) = &self.https else {
             return Ok(Either::Left(tcp));
@@ -286,14 +297,14 @@ impl ListenerState {
                 Err("tls")
             }
             Err(error) => {
-                tracing::debug!(%error, "a client and this node do not agree on TLS");
+                tracing::debug!(%error, "TLS handshake with a client failed");
                 Err("tls")
             }
         }
     }
 
-    /// Counts a WebSocket that came through a proxy as one of the client whom the proxy names. Requests are not counted: many clients
-    /// share a connection of the proxy for them.
+    /// Counts a proxied WebSocket toward the client address that the trusted proxy reports. Ordinary requests are not
+    /// counted, because many clients share one proxy connection.
     fn count_forwarded<B>(
         &self,
         from: SocketAddr,
@@ -310,9 +321,9 @@ impl ListenerState {
     }
 
     async fn handle_connection(self: Arc<Self>, tcp: TcpStream, from: SocketAddr, slot: ConnectionSlot) {
-        // Small frames go out at once.
+        // Disable Nagle's algorithm so that small frames are sent immediately.
         if let Err(error) = tcp.set_nodelay(true) {
-            tracing::debug!(%error, "a connection keeps its delay");
+            tracing::debug!(%error, "failed to set TCP_NODELAY");
         }
         let conn_state = Arc::clone(slot.conn_state());
         let stream = match self.handshake(tcp, &conn_state).await {
@@ -349,11 +360,12 @@ impl ListenerState {
         let connection = self.http.serve_connection(stream, service).with_upgrades();
         if let Some(why) = self.watch(connection, &conn_state).await {
             metrics::connection_dropped(self.name, why);
-            tracing::debug!(%from, listener = self.name, why, "a connection is cut");
+            tracing::debug!(%from, listener = self.name, why, "connection dropped");
         }
     }
 
-    /// Drives a connection until it is over or a WebSocket, which has its place still; tells why it must be cut, if it must.
+    /// Drives a connection until it closes or is upgraded to a WebSocket, which keeps the slot. Returns the drop reason
+    /// if the connection timed out or was evicted.
     async fn watch<S>(
         &self,
         connection: http1::UpgradeableConnection<TokioIo<Stream>, S>,
@@ -378,7 +390,7 @@ impl ListenerState {
             if conn_state.is_evicted() {
                 return Poll::Ready(Some("evicted"));
             }
-            // The timer may ring too early, never too late: what happens on the way costs it nothing.
+            // The timer may fire early but never late, so a deadline that moves later needs no reset.
             while let Some((due, why)) = conn_state.due(&self.deadlines) {
                 if timer.is_elapsed() && due <= Instant::now() {
                     return Poll::Ready(Some(why));
@@ -400,7 +412,7 @@ fn overloaded_response() -> Problem {
     Problem::new(
         StatusCode::TOO_MANY_REQUESTS,
         "too_many_connections",
-        "there are too many connections",
+        "too many open connections; retry later",
     )
 }
 
@@ -408,11 +420,12 @@ fn require_https() -> Problem {
     Problem::new(
         StatusCode::BAD_REQUEST,
         "https_expected",
-        "this address speaks TLS: write https:// or wss://",
+        "this port requires TLS; use https:// or wss://",
     )
 }
 
-/// Says why, and waits until it is read: whoever closes with a request unread takes their own answer back.
+/// Writes an error response and reads until the client closes. Closing with unread input would reset the connection,
+/// and the client could lose the response.
 async fn reject(mut tcp: TcpStream, problem: Problem) -> io::Result<()> {
     let (head, body) = problem.into_response().into_parts();
     let body = to_bytes(body, HEAD_MAX_BYTES).await.unwrap_or_default();

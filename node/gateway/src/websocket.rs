@@ -1,15 +1,17 @@
-//! Connections: WebSocket, resume cursors, fan-out, limits.
+//! The WebSocket endpoint: authentication, commands, subscriptions and resumable delivery.
 //!
 //! ```text
-//!   socket ── connection ──┬── requests ── engine          one task per connection; nothing of it is shared
-//!     │           │        └── delivery (cursors) ── engine: queries
+//!   socket ── connection ──┬── commands ── engine
+//!     │           │        └── delivery (cursors) ── engine queries
 //!   outbound ─────┘                 ▲
-//!                                  hub: pushes, at most once
+//!                          engine pushes (best effort)
 //! ```
 //!
-//! The hub may lose things, a connection may not: it passes on each entry once and in order, and reads what a push did not
-//! bring. A reader who does not keep up is cut off, and comes back with its cursors. Absent on purpose: any decision, any
-//! state that would be missed when the node dies.
+//! Each connection runs in its own task. The engine's pushes can be lost, so a connection detects gaps and reads the
+//! missing entries. The client receives each entry once and in order. A client that reads too slowly is disconnected
+//! and resumes from its cursors.
+//!
+//! This module makes no routing decisions and holds no state that must survive a node failure.
 
 mod admission;
 pub mod backend;
@@ -42,22 +44,22 @@ use self::backend::GatewayBackend;
 use crate::cors::AllowedOrigins;
 use crate::listener::ClientInfo;
 
-/// What of the configuration the gateway needs.
+/// The limits and timeouts of the WebSocket endpoint.
 #[derive(Clone, Debug)]
 pub struct GatewaySettings {
-    /// Origins of pages that may connect, beside the node's own; `*` for any.
+    /// The web origins that may connect in addition to the cluster's own. `*` allows any origin.
     pub allowed_origins: Vec<String>,
-    /// Connections of one principal.
+    /// The maximum number of connections that one customer, agent or administrator may have to this node.
     pub connections_per_principal: u64,
-    /// Frames of each principal; REST has the same.
+    /// The per-principal rate limiter for incoming frames. The REST API applies the same limits.
     pub rates: RateLimiter,
-    /// Until the hello is there and good.
+    /// The time that a client has to send a `hello` frame and authenticate.
     pub handshake: Duration,
-    /// Silence of the other side (pings go out in between).
+    /// How long a client may be silent before it is disconnected. The server sends pings during this time.
     pub idle: Duration,
-    /// Nothing could be written for so long.
+    /// The maximum time that writing to a socket may make no progress.
     pub write: Duration,
-    /// Bytes that may wait for one socket.
+    /// The maximum number of bytes queued for one socket before the client is disconnected as too slow.
     pub max_buffered_socket_bytes: usize,
 }
 
@@ -90,7 +92,7 @@ impl Default for GatewaySettings {
     }
 }
 
-/// What all connections of a node share.
+/// The state shared by all WebSocket connections of a node.
 pub(crate) struct Gateway {
     backend: Arc<dyn GatewayBackend>,
     settings: GatewaySettings,
@@ -98,7 +100,7 @@ pub(crate) struct Gateway {
     origins: AllowedOrigins,
 }
 
-/// `GET /v1/ws`.
+/// Returns a router that serves the WebSocket endpoint at `GET /v1/ws`.
 pub fn router(backend: Arc<dyn GatewayBackend>, settings: GatewaySettings) -> Router {
     let nodes = Arc::clone(&backend);
     let origins = AllowedOrigins::new(&settings.allowed_origins, move || nodes.all_nodes());
@@ -115,10 +117,10 @@ async fn upgrade(State(gateway): State<Arc<Gateway>>, request: Request) -> Respo
     fail::fail_point!("gateway::upgrade");
     let (mut parts, _) = request.into_parts();
     if gateway.backend.draining() {
-        let detail = "this node drains; connect to another";
+        let detail = "this node is draining; connect to another node";
         return Problem::new(StatusCode::SERVICE_UNAVAILABLE, "draining", detail).into_response();
     }
-    // Of a page that only a token can let in.
+    // An origin that is not in the allowlist is accepted only if the token names it.
     let stranger = (!gateway.origins.allow(&parts.headers)).then(|| {
         let origin = parts
             .headers
@@ -132,11 +134,11 @@ async fn upgrade(State(gateway): State<Arc<Gateway>>, request: Request) -> Respo
     match WebSocketUpgrade::from_request_parts(&mut parts, &()).await {
         Ok(upgrade) => upgrade
             .protocols([SUBPROTOCOL])
-            // Kept as long as the socket is; what comes in bulk is read ahead by the door.
+            // This buffer lives as long as the socket, so it is small. The listener's stream reads ahead for bursts.
             .read_buffer_size(512)
             .write_buffer_size(32 << 10)
             .max_write_buffer_size(2 * FRAME_MAX_BYTES)
-            // What is a little too long is read, to be refused; see `socket`.
+            // Slightly oversized frames are read so that `socket` can answer them with an error.
             .max_message_size(2 * FRAME_MAX_BYTES)
             .max_frame_size(2 * FRAME_MAX_BYTES)
             .on_upgrade(move |socket| socket::serve(gateway, socket, token, place, stranger, shutdown)),
@@ -144,7 +146,8 @@ async fn upgrade(State(gateway): State<Arc<Gateway>>, request: Request) -> Respo
     }
 }
 
-/// `Sec-WebSocket-Protocol: kaiwa.v1, token.<jwt>`: the one header that a page can set.
+/// Extracts the token from `Sec-WebSocket-Protocol: kaiwa.v1, token.<jwt>`, the only WebSocket header that browser
+/// scripts can set.
 fn token_of(headers: &HeaderMap) -> Option<String> {
     headers
         .get_all(header::SEC_WEBSOCKET_PROTOCOL)

@@ -24,27 +24,28 @@ use protocol::status::StatusBody;
 
 use crate::scrape::Scrape;
 
-/// A healthy node answers a scrape immediately.
+/// The timeout for scraping `/metrics`. It is short because a healthy node responds immediately.
 const METRICS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Options for [`LocalCluster::start`].
 #[derive(Clone, Debug)]
 pub struct LocalOptions {
-    /// The `kaiwa` binary.
+    /// The path of the `kaiwa` executable that the nodes run.
     pub binary: PathBuf,
     /// The directory for configuration, certificates, logs and data.
     pub dir: PathBuf,
-    /// The number of nodes. Their ids start at 1.
+    /// The number of nodes. Their IDs start at 1.
     pub nodes: u64,
-    /// Node n listens on base + n, base + 100 + n and base + 200 + n. `None` picks free ports.
+    /// The base for port numbers, or `None` to pick free ports. Node n uses base + n for peers, base + 100 + n for the
+    /// public API and base + 200 + n for the admin API.
     pub port_base: Option<u16>,
-    /// Shards beside the directory.
+    /// The number of tenant shards, excluding the metadata shard.
     pub shards: u32,
-    /// `log.filter`.
+    /// The value of each node's `log.filter` setting, such as `info`.
     pub log: String,
     /// TOML that is appended to every node's configuration.
     pub more: String,
-    /// Overrides by node id, for example a network namespace or another disk.
+    /// Per-node overrides keyed by node ID, for example to use a network namespace or another disk.
     pub places: BTreeMap<u64, NodeSetup>,
 }
 
@@ -64,7 +65,7 @@ impl LocalOptions {
     }
 }
 
-/// Where a node runs, and how it is started.
+/// The address, data directory and launch settings of one node process.
 #[derive(Clone, Debug)]
 pub struct NodeSetup {
     /// The address that the node listens on.
@@ -73,7 +74,7 @@ pub struct NodeSetup {
     pub data: Option<PathBuf>,
     /// A command prefix such as `ip netns exec n1` or `valgrind`. It must `exec` its arguments, so that signals reach the node.
     pub launcher: Vec<OsString>,
-    /// Additional environment variables.
+    /// Additional environment variables for the node process.
     pub environment: BTreeMap<String, OsString>,
 }
 
@@ -89,20 +90,20 @@ impl Default for NodeSetup {
 }
 
 impl NodeSetup {
-    /// An address of its own, where all ports are free.
+    /// Returns whether the node has its own non-loopback address, where fixed ports cannot conflict.
     fn is_elsewhere(&self) -> bool {
         !self.address.is_loopback()
     }
 }
 
-/// Where one node listens.
+/// The TCP ports that one node listens on.
 #[derive(Clone, Copy, Debug)]
 pub struct Ports {
-    /// Links between nodes.
+    /// The port for connections from other nodes.
     pub cluster: u16,
-    /// Clients.
+    /// The port of the public REST and WebSocket API.
     pub api: u16,
-    /// Administration.
+    /// The port of the admin API, health checks and metrics.
     pub admin: u16,
 }
 
@@ -127,7 +128,8 @@ impl LocalCluster {
     ///
     /// Fails if a file cannot be written, or a node exits or is not ready in time. The error then quotes the node's log.
     pub async fn start(options: LocalOptions) -> Result<Self> {
-        private::create_folder(&options.dir).with_context(|| format!("{} cannot be made", options.dir.display()))?;
+        private::create_folder(&options.dir)
+            .with_context(|| format!("cannot create the directory {}", options.dir.display()))?;
         let admin_key = load_or_create_secret(&options.dir.join("admin.key"))?;
         let http = reqwest::Client::builder().timeout(Duration::from_secs(30)).build()?;
         let nodes = options.nodes;
@@ -138,20 +140,24 @@ impl LocalCluster {
             http,
         };
         if !cluster.certificates().join("ca.pem").exists() {
-            certificates::make_authority(&cluster.certificates()).context("the authority was not made")?;
+            certificates::make_authority(&cluster.certificates()).context("cannot create the certificate authority")?;
         }
         for id in 1..=nodes {
             cluster.prepare(id)?;
             cluster.start_node(id)?;
         }
-        // Under valgrind a start has taken more than half a minute.
+        // Under valgrind, startup can take more than 30 seconds.
         cluster.wait_live(Duration::from_secs(120)).await?;
         cluster.init().await?;
         cluster.wait_ready(Duration::from_secs(60)).await?;
         Ok(cluster)
     }
 
-    /// Gives a node ports, a certificate and a configuration file; does not start it.
+    /// Assigns ports to a node and writes its certificate and configuration file, without starting it.
+    ///
+    /// # Errors
+    ///
+    /// Fails if no valid ports are available, or if the certificate or configuration file cannot be written.
     pub fn prepare(&mut self, id: u64) -> Result<()> {
         let place = self.options.places.get(&id).cloned().unwrap_or_default();
         let ports = match self.options.port_base {
@@ -161,8 +167,10 @@ impl LocalCluster {
                 admin: 9_000,
             },
             Some(base) => {
-                let at =
-                    |offset: u64| u16::try_from(u64::from(base) + offset + id).context("the ports are beyond 65535");
+                let at = |offset: u64| {
+                    u16::try_from(u64::from(base) + offset + id)
+                        .context("the port base is too high: a port would exceed 65535")
+                };
                 Ports {
                     cluster: at(0)?,
                     api: at(100)?,
@@ -174,7 +182,7 @@ impl LocalCluster {
         let certificates = self.certificates();
         if !certificates.join(format!("node-{id}.pem")).exists() {
             certificates::issue_node(&certificates, NodeId(id), &[place.address.to_string()])
-                .with_context(|| format!("no certificate for node {id}"))?;
+                .with_context(|| format!("cannot issue a certificate for node {id}"))?;
         }
         fs::write(self.config_file(id), self.config(id, ports, &place))?;
         let child = None;
@@ -182,7 +190,11 @@ impl LocalCluster {
         Ok(())
     }
 
-    /// Replaces a node's certificate and key.
+    /// Replaces a node's certificate and key files with newly issued ones.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the node is unknown or the files cannot be replaced.
     pub fn renew_certificate(&self, id: u64) -> Result<()> {
         let address = self.node(id)?.place.address.to_string();
         for kind in ["pem", "key"] {
@@ -193,6 +205,10 @@ impl LocalCluster {
     }
 
     /// Changes a stopped node's cluster port without informing its peers, and returns the new address.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the node is unknown, no port is free, or the configuration file cannot be written.
     pub fn move_node(&mut self, id: u64) -> Result<SocketAddr> {
         let LocalNode { mut ports, place, .. } = self
             .nodes
@@ -208,12 +224,16 @@ impl LocalCluster {
         self.cluster_address(id)
     }
 
-    /// Sets the overrides that a later [`LocalCluster::prepare`] uses.
+    /// Sets the address, data directory and launch settings that a later [`LocalCluster::prepare`] uses for node `id`.
     pub fn set_place(&mut self, id: u64, place: NodeSetup) {
         self.options.places.insert(id, place);
     }
 
     /// Returns a node's setup. Changes apply at its next start, except for the address and the data directory.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the node is unknown.
     pub fn place_mut(&mut self, id: u64) -> Result<&mut NodeSetup> {
         Ok(&mut self.node_mut(id)?.place)
     }
@@ -230,7 +250,7 @@ impl LocalCluster {
             &self.admin_key,
         );
         format!(
-            r#"# Written for a local cluster; see `kaiwa config default` for what can be said here.
+            r#"# Generated for a local cluster. Run `kaiwa config default` to list all settings.
 [cluster]
 shard_count = {shards}
 
@@ -260,13 +280,17 @@ filter = "{log}"
         )
     }
 
-    /// Starts a node's process.
+    /// Starts a prepared node's process, without waiting for it to become ready.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the node is unknown, its log file cannot be opened, or the process cannot be spawned.
     pub fn start_node(&mut self, id: u64) -> Result<()> {
         let log = File::options().create(true).append(true).open(self.log_file(id))?;
         let place = self.node_mut(id)?.place.clone();
         let binary = &self.options.binary;
         let mut words = place.launcher.iter().cloned().chain([binary.clone().into_os_string()]);
-        let child = Command::new(words.next().context("there is always the binary")?)
+        let child = Command::new(words.next().context("the node's command line is empty")?)
             .args(words)
             .envs(&place.environment)
             .arg("serve")
@@ -276,15 +300,19 @@ filter = "{log}"
             .stdin(Stdio::piped())
             .stdout(log.try_clone()?)
             .stderr(log)
-            // Ctrl-C in the terminal is for this process, which then stops its nodes in its own time.
+            // Use a separate process group so that Ctrl-C reaches only this process, which then stops the nodes.
             .process_group(0)
             .spawn()
-            .with_context(|| format!("{} did not start", binary.display()))?;
+            .with_context(|| format!("cannot start {}", binary.display()))?;
         self.node_mut(id)?.child = Some(child);
         Ok(())
     }
 
-    /// Sends SIGKILL and waits until the process has exited.
+    /// Sends SIGKILL to a node, if it is running, and waits until the process has exited.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the node is unknown or its process cannot be killed.
     pub fn kill(&mut self, id: u64) -> Result<()> {
         if let Some(mut child) = self.node_mut(id)?.child.take() {
             child.kill()?;
@@ -294,6 +322,10 @@ filter = "{log}"
     }
 
     /// Sends SIGKILL to all nodes at once and waits until they have exited.
+    ///
+    /// # Errors
+    ///
+    /// Fails if a process cannot be killed.
     pub fn kill_all(&mut self) -> Result<()> {
         for node in self.nodes.values_mut() {
             if let Some(child) = &mut node.child {
@@ -304,7 +336,11 @@ filter = "{log}"
         ids.into_iter().try_for_each(|id| self.kill(id))
     }
 
-    /// Asks the process to stop (its standard input closes), and waits for it.
+    /// Stops a node gracefully by closing its standard input, and waits until it exits.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the node is unknown or does not exit within 30 seconds. In the latter case, it is killed.
     pub async fn stop(&mut self, id: u64) -> Result<()> {
         let Some(mut child) = self.node_mut(id)?.child.take() else {
             return Ok(());
@@ -321,7 +357,11 @@ filter = "{log}"
         Ok(())
     }
 
-    /// Asks all processes to stop at once, and waits for them; those that take longer than `within` are killed.
+    /// Stops all nodes gracefully and waits until they exit. Nodes that take longer than `within` are killed.
+    ///
+    /// # Errors
+    ///
+    /// Fails if a remaining process cannot be killed.
     pub async fn stop_all(&mut self, within: Duration) -> Result<()> {
         for node in self.nodes.values_mut() {
             if let Some(child) = &mut node.child {
@@ -335,7 +375,7 @@ filter = "{log}"
         self.kill_all()
     }
 
-    /// Nodes whose process runs.
+    /// Returns the IDs of the nodes whose processes are running.
     pub fn running(&mut self) -> Vec<u64> {
         let alive = |node: &mut LocalNode| node.child.as_mut().is_some_and(|c| matches!(c.try_wait(), Ok(None)));
         self.nodes
@@ -344,17 +384,21 @@ filter = "{log}"
             .collect()
     }
 
-    /// All nodes that were prepared.
+    /// Returns the IDs of all prepared nodes, whether or not they are running.
     pub fn ids(&self) -> Vec<u64> {
         self.nodes.keys().copied().collect()
     }
 
-    /// Where a node listens.
+    /// Returns the ports that a node listens on.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the node is unknown.
     pub fn ports(&self, id: u64) -> Result<Ports> {
         Ok(self.node(id)?.ports)
     }
 
-    /// Process id of a node.
+    /// Returns a node's process ID, or `None` if the node is unknown, not yet started, or has been stopped.
     pub fn pid(&self, id: u64) -> Option<u32> {
         self.nodes.get(&id)?.child.as_ref().map(Child::id)
     }
@@ -363,13 +407,17 @@ filter = "{log}"
         self.nodes.get(&id).with_context(|| format!("there is no node {id}"))
     }
 
-    /// URL of a node's public API.
+    /// Returns the base URL of a node's public API.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the node is unknown.
     pub fn api_url(&self, id: u64) -> Result<String> {
         let node = self.node(id)?;
         Ok(format!("http://{}:{}", node.place.address, node.ports.api))
     }
 
-    /// URLs of all nodes' public APIs.
+    /// Returns the base URLs of the public APIs of all prepared nodes.
     pub fn api_urls(&self) -> Vec<String> {
         self.nodes
             .values()
@@ -377,18 +425,26 @@ filter = "{log}"
             .collect()
     }
 
-    /// URL of a node's admin API.
+    /// Returns the base URL of a node's admin API.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the node is unknown.
     pub fn admin_url(&self, id: u64) -> Result<String> {
         let node = self.node(id)?;
         Ok(format!("http://{}:{}", node.place.address, node.ports.admin))
     }
 
-    /// The key of the admin API.
+    /// Returns the API key that every node's admin API accepts.
     pub fn admin_key(&self) -> &str {
         &self.admin_key
     }
 
-    /// Links' address of a node.
+    /// Returns the address on which a node accepts connections from other nodes.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the node is unknown.
     pub fn cluster_address(&self, id: u64) -> Result<SocketAddr> {
         let node = self.node(id)?;
         Ok((node.place.address, node.ports.cluster).into())
@@ -414,30 +470,42 @@ filter = "{log}"
         Ok(serde_json::from_str(&text).unwrap_or(Value::Null))
     }
 
-    /// A node's view of the cluster.
+    /// Returns the cluster status as reported by one node.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the node is unreachable or returns an error or an invalid response.
     pub async fn status(&self, id: u64) -> Result<StatusBody> {
         let status = self
             .admin(id, reqwest::Method::GET, "/v1/admin/cluster/status", None)
             .await?;
-        serde_json::from_value(status).context("the status is not as expected")
+        serde_json::from_value(status).context("cannot parse the cluster status")
     }
 
-    /// Scrapes a node's `/metrics`.
+    /// Fetches and parses a node's Prometheus metrics.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the node is unknown, does not respond within two seconds, or returns an error status.
     pub async fn metrics(&self, id: u64) -> Result<Scrape> {
         let url = format!("{}/metrics", self.admin_url(id)?);
         let response = self.http.get(url).timeout(METRICS_TIMEOUT).send().await?;
         Ok(Scrape::parse(&response.error_for_status()?.text().await?))
     }
 
-    /// `kaiwa tenant load`, by the first node.
+    /// Loads a tenant configuration file by running `kaiwa tenant load` against node 1.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the command cannot be run or exits with an error.
     pub fn load_tenant(&self, file: &Path, tenant: TenantId) -> Result<()> {
         let mut load = self.command(1)?;
         load.args(["tenant", "load"]).arg(file);
-        stdout_of(load.args(["--tenant", &tenant.to_string()]).output()?).context("the tenant was not loaded")?;
+        stdout_of(load.args(["--tenant", &tenant.to_string()]).output()?).context("cannot load the tenant")?;
         Ok(())
     }
 
-    /// The binary, with what it needs to reach a node's administration.
+    /// Returns a `kaiwa` command that is configured to use a node's admin API.
     fn command(&self, id: u64) -> Result<Command> {
         let mut command = Command::new(&self.options.binary);
         command.env("KAIWA_ADMIN_URL", self.admin_url(id)?);
@@ -468,14 +536,14 @@ filter = "{log}"
             .map(|id| Ok(json!({"id": id, "address": self.cluster_address(id)?.to_string()})))
             .collect::<Result<_>>()?;
         let body = json!({"nodes": nodes, "shards": self.options.shards});
-        // On a busy machine the first call may take longer than we wait for an answer; the next goes on with what it began.
+        // On a busy machine the request can time out. A retry continues the initialization.
         let until = Instant::now() + Duration::from_secs(60);
         while let Err(error) = self
             .admin(1, reqwest::Method::POST, "/v1/admin/cluster/init", Some(&body))
             .await
         {
             if Instant::now() > until {
-                return Err(error.context("the cluster was not made"));
+                return Err(error.context("cannot initialize the cluster"));
             }
             tokio::time::sleep(Duration::from_millis(200)).await;
         }
@@ -493,12 +561,20 @@ filter = "{log}"
         response.is_ok_and(|response| response.status().is_success())
     }
 
-    /// Waits until every running node's process answers.
+    /// Waits until every started node passes its `/livez` check.
+    ///
+    /// # Errors
+    ///
+    /// Fails if a node exits or the timeout `within` expires. The error quotes the node's log.
     pub async fn wait_live(&mut self, within: Duration) -> Result<()> {
         self.wait_for("/livez", within).await
     }
 
-    /// Waits until every running node says that it is ready.
+    /// Waits until every started node passes its `/readyz` check.
+    ///
+    /// # Errors
+    ///
+    /// Fails if a node exits or the timeout `within` expires. The error quotes the node's log.
     pub async fn wait_ready(&mut self, within: Duration) -> Result<()> {
         self.wait_for("/readyz", within).await
     }
@@ -515,14 +591,14 @@ filter = "{log}"
             while !self.answers(id, path).await {
                 if !self.running().contains(&id) {
                     bail!(
-                        "node {id} has ended; the end of {}:\n{}",
+                        "node {id} exited; last lines of {}:\n{}",
                         self.log_file(id).display(),
                         self.log_tail(id)
                     );
                 }
                 if Instant::now() > until {
                     bail!(
-                        "node {id} gives no {path} within {within:?}; its log ends:\n{}",
+                        "node {id} did not pass {path} within {within:?}; last lines of its log:\n{}",
                         self.log_tail(id)
                     );
                 }
@@ -532,19 +608,19 @@ filter = "{log}"
         Ok(())
     }
 
-    /// The end of a node's log.
+    /// Returns the last 30 lines of a node's log, or an empty string if the log cannot be read.
     pub fn log_tail(&self, id: u64) -> String {
         let log = fs::read_to_string(self.log_file(id)).unwrap_or_default();
         let lines: Vec<&str> = log.lines().collect();
         lines[lines.len().saturating_sub(30)..].join("\n")
     }
 
-    /// The file that a node's output goes to.
+    /// Returns the path of the file that receives a node's standard output and standard error.
     pub fn log_file(&self, id: u64) -> PathBuf {
         self.options.dir.join(format!("node-{id}.log"))
     }
 
-    /// A node's configuration.
+    /// Returns the path of a node's configuration file.
     pub fn config_file(&self, id: u64) -> PathBuf {
         self.options.dir.join(format!("node-{id}.toml"))
     }
@@ -562,12 +638,16 @@ filter = "{log}"
 
 impl Drop for LocalCluster {
     fn drop(&mut self) {
-        // They are ours, and they end: what could go wrong here is that they have ended before.
+        // Best effort. The nodes may have exited already.
         let _ = self.kill_all();
     }
 }
 
-/// Reads a secret from `file`, or generates it and creates the file.
+/// Reads a secret from `file`. If the file does not exist, generates a 256-bit hexadecimal secret and writes it there.
+///
+/// # Errors
+///
+/// Fails if the file cannot be read or created.
 pub fn load_or_create_secret(file: &Path) -> io::Result<String> {
     match fs::read_to_string(file) {
         Ok(secret) => Ok(secret.trim().to_owned()),

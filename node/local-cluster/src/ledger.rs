@@ -1,7 +1,7 @@
 //! Verifies that messages are processed exactly once.
 //!
-//! [`Ledger`] compares what clients were told with what a node has stored. [`DeliveryLedger`] checks what connected clients
-//! receive while a conversation runs.
+//! [`Ledger`] compares the responses that clients received with the messages that a node has stored. [`DeliveryLedger`]
+//! checks the messages that connected clients receive during a conversation.
 
 mod delivery;
 
@@ -52,9 +52,9 @@ pub enum ViolationKind {
 pub struct Violation<Id, Position> {
     /// The guarantee that was violated.
     pub kind: ViolationKind,
-    /// The message.
+    /// The identifier of the affected message.
     pub message: Id,
-    /// The position that the acknowledgement named. Only set for lost and misplaced messages.
+    /// The position reported in the acknowledgement. Only set for lost and misplaced messages.
     pub acknowledged_at: Option<Position>,
     /// The positions of all stored copies.
     pub stored_at: Vec<Position>,
@@ -76,7 +76,7 @@ impl<Id: Clone + Ord, Position: Copy + Ord> Ledger<Id, Position> {
         self.sent.insert(message);
     }
 
-    /// Records an acknowledgement, with the position that it named, if any.
+    /// Records that a message was acknowledged, with the position that the acknowledgement reported, if any.
     pub fn acknowledged(&mut self, message: Id, position: Option<Position>) {
         self.acknowledged.insert((message, position));
     }

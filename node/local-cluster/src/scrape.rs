@@ -1,24 +1,24 @@
-//! What a node's `/metrics` says.
+//! Parses and aggregates a node's Prometheus metrics.
 
 use std::collections::BTreeMap;
 
-/// A node's metrics at one time: full name with labels → value.
+/// A snapshot of a node's Prometheus metrics. It maps each series name, including its labels, to a value.
 #[derive(Clone, Debug, Default)]
 pub struct Scrape(BTreeMap<String, f64>);
 
-/// A histogram's change over a run.
+/// The observations that a histogram recorded between two scrapes.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Spread {
-    /// Observations.
+    /// The number of observations.
     pub count: f64,
-    /// Their sum.
+    /// The sum of the observed values.
     pub sum: f64,
-    /// (upper bound, observations up to it), ascending.
+    /// Each bucket's upper bound and cumulative count, in ascending order.
     buckets: Vec<(f64, f64)>,
 }
 
 impl Scrape {
-    /// From Prometheus' text.
+    /// Parses the Prometheus text exposition format, skipping comments and malformed lines.
     pub fn parse(text: &str) -> Self {
         let lines = text.lines().filter(|line| !line.starts_with('#'));
         let value = |line: &str| {
@@ -28,7 +28,8 @@ impl Scrape {
         Self(lines.filter_map(value).collect())
     }
 
-    /// Whether there is a sample of this metric; of a histogram, its count.
+    /// Returns whether the scrape contains a sample of the metric `name`. For a histogram, this looks for its `_count`
+    /// series.
     pub fn has(&self, name: &str) -> bool {
         let of = |series: &String| {
             let own = series.strip_prefix(name);
@@ -37,13 +38,15 @@ impl Scrape {
         self.0.keys().any(of)
     }
 
-    /// The sum of all series of `name` that have `label` (empty: all); 0 when there is none.
+    /// Returns the sum of all series of the metric `name` whose labels contain `label`, such as `shard="1"`.
+    ///
+    /// An empty `label` matches every series. The sum is 0 if no series matches.
     pub fn sum(&self, name: &str, label: &str) -> f64 {
         let of_name = self
             .0
             .iter()
             .filter_map(|(series, value)| Some((series.strip_prefix(name)?, value)))
-            // Another name may begin like this one.
+            // Exclude metrics whose name merely starts with `name`.
             .filter(|(labels, _)| labels.is_empty() || labels.starts_with('{'));
         of_name
             .filter(|(labels, _)| labels.contains(label))
@@ -51,7 +54,8 @@ impl Scrape {
             .sum()
     }
 
-    /// What a histogram counted since `earlier`; all series of `name` that have all of `labels`, together.
+    /// Returns the observations that the histogram `name` recorded since the `earlier` scrape, summed over the series
+    /// that have all of `labels`.
     pub fn spread(&self, earlier: &Self, name: &str, labels: &[&str]) -> Spread {
         let mut spread = Spread::default();
         let mut buckets: BTreeMap<String, f64> = BTreeMap::new();
@@ -86,12 +90,13 @@ impl Scrape {
 }
 
 impl Spread {
-    /// The mean; 0 of nothing.
+    /// Returns the mean of the observed values, or 0 if there are none.
     pub fn mean(&self) -> f64 {
         if self.count > 0.0 { self.sum / self.count } else { 0.0 }
     }
 
-    /// A quantile, straight between the bounds of its bucket; the last finite bound for what is beyond.
+    /// Estimates the quantile `q` (0 to 1) by linear interpolation within its bucket. A quantile in the `+Inf` bucket
+    /// returns the highest finite bound.
     pub fn quantile(&self, q: f64) -> f64 {
         let wanted = self.count * q;
         let (mut lower, mut before) = (0.0, 0.0);

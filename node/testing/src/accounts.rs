@@ -1,17 +1,17 @@
-//! Resources and a channel account.
+//! Test helpers for configuration resources and channel accounts.
 
 use serde_json::{Value, json};
 
 use crate::{OWN_TENANT, TestNode, TestResponse};
 
 impl TestNode {
-    /// Saves a resource of the first tenant.
+    /// Creates or replaces a configuration resource of [`OWN_TENANT`] through the admin API.
     pub async fn resource(&self, kind: &str, name: &str, body: Value) -> TestResponse {
         let path = format!("/v1/admin/tenants/{OWN_TENANT}/resources/{kind}/{name}");
         self.admin("PUT", &path, Some(body)).await
     }
 
-    /// Adds the HTTP channel account `pigeon`. Needs the channels feature.
+    /// Adds an HTTP channel account named `pigeon` to [`OWN_TENANT`]. The node must include the channels feature.
     pub async fn with_pigeons(&self) {
         self.resource("secret", "key", json!({"value": "ours"})).await.ok();
         let pigeon = json!({"channel": "web_chat", "http": {
@@ -23,7 +23,8 @@ impl TestNode {
         self.resource("channel", "pigeon", pigeon).await.ok();
     }
 
-    /// Delivers an inbound message to the account `pigeon`.
+    /// Delivers an inbound message to the `pigeon` channel account and asserts that it is accepted. `id` is the
+    /// provider's message ID.
     pub async fn writes(&self, id: u32, from: &str, text: &str) {
         let path = format!("/v1/channels/{OWN_TENANT}/pigeon?key=ours&id={id}&from={from}&text={text}");
         let got = Self::send(&self.public, Self::request("GET", &path, None, None)).await;

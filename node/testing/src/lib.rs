@@ -1,8 +1,23 @@
 //! An in-memory node for the tests of feature crates.
 //!
-//! [`TestNode`] serves the core API and the given features over the real routing state machine, without a cluster or actors.
-
-#![allow(missing_docs, reason = "test fixtures")]
+//! [`TestNode`] serves the core API and the given features over the real routing state machine. Requests go directly to
+//! the routers, without a network.
+//!
+//! There is no Raft, disk storage, actor or queue manager. Tests make offers with [`TestNode::offer`], and queries such
+//! as the queue position return fixed values. Most helpers panic on failure.
+//!
+//! # Examples
+//!
+//! ```no_run
+//! use testing::{TestNode, customer};
+//!
+//! # async fn run() {
+//! let node = TestNode::new(Vec::new()).await;
+//! let id = node.waiting_conversation().await;
+//! let response = node.get(&format!("/v1/conversations/{id}"), &customer("ann")).await;
+//! assert!(response.status.is_success());
+//! # }
+//! ```
 
 mod accounts;
 pub mod uploads;
@@ -54,13 +69,19 @@ use runtime::rate_limit::RateLimiter;
 use serde_json::{Value, json};
 use tower::ServiceExt;
 
+/// The tenant that the test helpers use by default.
 pub const OWN_TENANT: TenantId = TenantId(1);
+/// A second tenant with the same setup, for testing tenant isolation.
 pub const OTHER_TENANT: TenantId = TenantId(2);
-/// Of both tenants: ids say nothing of whose they are.
+/// The ID of the `support` queue. Both test tenants use the same ID for their own queue.
 pub const QUEUE: QueueId = QueueId(7);
+/// The ID of the test agent `aiko`, who is a member of [`QUEUE`].
 pub const AIKO: AgentId = AgentId(11);
+/// The ID of the test agent `bert`, who belongs to no queue.
 pub const BERT: AgentId = AgentId(12);
+/// The ID of the test supervisor `sue`, who belongs to no queue.
 pub const SUE: AgentId = AgentId(13);
+/// The key that the test node's admin API accepts.
 pub const API_KEY: &str = "an-api-key-of-the-tests-only-0001";
 
 fn secret(tenant: TenantId) -> String {
@@ -71,6 +92,7 @@ fn kid(tenant: TenantId) -> String {
     format!("key-{}", { tenant.0 })
 }
 
+/// Returns a token signed with a test tenant's key that expires at `expires_at_s`, in seconds since the Unix epoch.
 pub fn token_until(tenant: TenantId, role: Role, subject: &str, expires_at_s: u64) -> String {
     let grant = Grant {
         tenant,
@@ -86,39 +108,46 @@ pub fn token_until(tenant: TenantId, role: Role, subject: &str, expires_at_s: u6
     issue_token(&kid(tenant), &SigningKey::Hs256(secret(tenant)), &grant).unwrap()
 }
 
+/// Returns a token signed with a test tenant's key that is valid for ten minutes.
 pub fn token(tenant: TenantId, role: Role, subject: &str) -> String {
     token_until(tenant, role, subject, unix_now_s() + 600)
 }
 
+/// Returns a token for the customer `name` in [`OWN_TENANT`].
 pub fn customer(name: &str) -> String {
     token(OWN_TENANT, Role::Customer, name)
 }
 
+/// Returns a token for the agent `name` in [`OWN_TENANT`].
 pub fn agent(name: &str) -> String {
     token(OWN_TENANT, Role::Agent, name)
 }
 
+/// Returns a token for the supervisor `sue` in [`OWN_TENANT`].
 pub fn supervisor() -> String {
     token(OWN_TENANT, Role::Supervisor, "sue")
 }
 
-/// A state and its rows.
+/// A serialized routing state and a copy of the key-value store, as saved by [`InMemoryBackend::save_state`].
 pub type StoredState = (Vec<u8>, Rows);
 
-/// Rows of the one shard, by table and key.
+/// The contents of the in-memory key-value store, keyed by table number and key.
 pub type Rows = BTreeMap<(u8, Vec<u8>), Bytes>;
 
-/// The state, as if it were replicated.
+/// A test backend that applies commands directly to an in-memory routing state, without replication.
 pub struct InMemoryBackend {
+    /// The routing state of all tenants.
     pub state: SharedState,
     rows: InMemoryRowStore,
     directory: Mutex<ClusterMetadata>,
-    /// Keys that this node has not heard of yet.
+    /// Signing keys that this node receives only at its next metadata refresh.
     known_elsewhere: Mutex<BTreeMap<String, (TenantId, TenantKey)>>,
+    /// An error to inject. While it is set, commands, queries and metadata refreshes fail with it.
     pub fails_with: Mutex<Option<EngineError>>,
-    /// After the next command there is no leader any more.
+    /// Whether to simulate the loss of the leader after the next command, so that later requests fail with `NoLeader`.
     pub last_command: AtomicBool,
-    /// The time of the log, which goes on by a millisecond with each command.
+    /// The base of the simulated clock, in milliseconds. Each command is timestamped with this value plus its log
+    /// index.
     pub began_ms: AtomicU64,
     access_log_dedup: AccessLogDedup,
 }
@@ -148,29 +177,32 @@ impl InMemoryBackend {
         result.map_err(EngineError::Rejected)
     }
 
-    /// Returns a handle to the rows that commands write.
+    /// Returns a handle to the in-memory key-value store that commands write to.
     pub fn row_store(&self) -> Arc<dyn RowStore> {
         Arc::new(self.rows.clone())
     }
 
-    /// All that there is, to be put back.
+    /// Returns a copy of the routing state and key-value store for [`Self::restore_state`]. Cluster metadata is not
+    /// included.
     pub fn save_state(&self) -> StoredState {
         let mut bytes = Vec::new();
         self.state.read().capture().write(&mut bytes).unwrap();
         (bytes, self.rows.0.lock().clone())
     }
 
+    /// Replaces the routing state and key-value store with a copy from [`Self::save_state`].
     pub fn restore_state(&self, (bytes, rows): &StoredState) {
         *self.state.write() = State::read(&mut &bytes[..]).unwrap();
         *self.rows.0.lock() = rows.clone();
     }
 
-    /// The node has just started: others know every key, and it none.
+    /// Hides all signing keys until the next metadata refresh, as on a node that has just started.
     pub fn forget_keys(&self) {
         *self.known_elsewhere.lock() = std::mem::take(&mut self.directory.lock().keys);
     }
 
-    /// Over all that the commands so far have left behind.
+    /// Returns a hash of the routing state and a copy of the cluster metadata, for checking that a request changed
+    /// nothing.
     pub fn rows_hash(&self) -> (u64, ClusterMetadata) {
         (self.state.read().rows_hash(), self.directory.lock().clone())
     }
@@ -191,7 +223,7 @@ impl InMemoryRowStore {
     }
 }
 
-/// As far as questions need it.
+/// Only the operations that queries need are implemented. The others do nothing.
 impl RowStore for InMemoryRowStore {
     fn get(&self, _: ShardId, table: u8, key: &[u8]) -> io::Result<Option<Bytes>> {
         Ok(self.0.lock().get(&(table, key.to_vec())).cloned())
@@ -276,7 +308,7 @@ impl CommandExecutor for InMemoryBackend {
         if let Some(error) = self.fails_with.lock().clone() {
             return Err(error);
         }
-        // What only a queue manager knows.
+        // Return fixed values for the queries that would need a queue manager.
         let estimate = WaitEstimate {
             p50_ms: 40_000,
             p90_ms: 90_000,
@@ -356,7 +388,7 @@ impl Backend for InMemoryBackend {
 
     async fn put_tenant(&self, tenant: TenantId, key: Option<IdempotencyKey>, name: String) -> Result<(), EngineError> {
         self.apply(tenant, key, Command::PutTenant { name: name.clone() })?;
-        // As the engine does.
+        // The engine also initializes the encryption keys of a new tenant.
         self.apply(tenant, None, Command::InitializeKeys { seed: [7; 16] })?;
         let place = TenantRecord {
             tenant,
@@ -444,17 +476,22 @@ impl Authenticator for Keys {
     }
 }
 
-/// An answer.
+/// A fully buffered HTTP response from a [`TestNode`].
 #[derive(Debug)]
 pub struct TestResponse {
+    /// The HTTP status code.
     pub status: StatusCode,
+    /// The HTTP response headers.
     pub headers: HeaderMap,
+    /// The response body as text.
     pub text: String,
+    /// The response body parsed as JSON, or `Null` if it is not valid JSON.
     pub json: Value,
 }
 
 impl TestResponse {
-    /// Status and code of a problem document, whose form is checked on the way.
+    /// Asserts that the response is a well-formed `application/problem+json` error, and returns its HTTP status and
+    /// error code.
     #[track_caller]
     pub fn problem(&self) -> (u16, &str) {
         assert_eq!(
@@ -462,17 +499,19 @@ impl TestResponse {
             Some("application/problem+json"),
             "{self:?}"
         );
-        let code = self.json["code"].as_str().expect("a code");
+        let code = self.json["code"].as_str().expect("the problem has a code");
         assert_eq!(self.json["type"], format!("urn:kaiwa:problem:{code}"));
         assert_eq!(self.json["status"], self.status.as_u16());
         assert!(self.json["title"].is_string() && self.json["detail"].as_str().is_some_and(|d| !d.is_empty()));
         (self.status.as_u16(), code)
     }
 
+    /// Returns the value of a response header, or `None` if it is missing or not ASCII.
     pub fn header(&self, name: &str) -> Option<&str> {
         self.headers.get(name).and_then(|value| value.to_str().ok())
     }
 
+    /// Asserts that the status is 2xx and returns the JSON body.
     #[track_caller]
     pub fn ok(self) -> Value {
         assert!(self.status.is_success(), "{self:?}");
@@ -480,19 +519,29 @@ impl TestResponse {
     }
 }
 
-/// Both routers over one state.
+/// An in-memory node that serves the public and admin APIs for tests.
 pub struct TestNode {
+    /// The application state that all request handlers share.
     pub state: AppState,
+    /// The in-memory backend, for inspecting state and injecting failures.
     pub node: Arc<InMemoryBackend>,
+    /// The authenticator that verifies tokens and admin API keys.
     pub authority: Arc<dyn Authenticator>,
+    /// The router of the public API.
     pub public: Router,
+    /// The router of the admin API.
     pub admin: Router,
+    /// Whether the node reports itself as ready. Tests clear this to make the readiness check fail.
     pub ready: Arc<AtomicBool>,
+    /// Whether a request has asked the node to drain.
     pub drained: Arc<AtomicBool>,
 }
 
 impl TestNode {
-    /// Two tenants, each with a queue, a fallback rule, two agents (only aiko serves the queue) and a supervisor.
+    /// Creates a node that serves the core API and `features`.
+    ///
+    /// The node has two tenants. Each has a queue, a fallback rule that routes to it, the agents [`AIKO`] and [`BERT`],
+    /// and the supervisor [`SUE`].
     pub async fn new(mut features: Vec<Arc<dyn Feature>>) -> Self {
         let node = Arc::new(InMemoryBackend {
             state: SharedState::default(),
@@ -613,13 +662,16 @@ impl TestNode {
         self.run(tenant, Command::PutRules { rules, fallback });
     }
 
-    /// A command past the API: what an actor or the queue manager would do.
+    /// Applies a command directly, bypassing the API as an actor or the queue manager would.
+    ///
+    /// # Panics
+    /// Panics if the command is rejected.
     #[track_caller]
     pub fn run(&self, tenant: TenantId, command: Command) -> Receipt {
         self.node.apply(tenant, None, command).unwrap()
     }
 
-    /// Offers as the queue manager would; gives the epoch.
+    /// Offers a conversation of [`OWN_TENANT`] to an agent, as the queue manager would, and returns the offer's epoch.
     #[track_caller]
     pub fn offer(&self, conversation: &str, agent: AgentId) -> Epoch {
         let offer = Command::Offer {
@@ -630,7 +682,7 @@ impl TestNode {
         self.run(OWN_TENANT, offer).epoch.unwrap()
     }
 
-    /// Ann's conversation, waiting; its id.
+    /// Starts a web chat for the customer `ann` and returns the ID of the waiting conversation.
     pub async fn waiting_conversation(&self) -> String {
         let started = self
             .post("/v1/conversations", &customer("ann"), json!({"channel": "web_chat"}))
@@ -639,7 +691,8 @@ impl TestNode {
         started["receipt"]["conversation"].as_str().unwrap().to_owned()
     }
 
-    /// Ann's conversation, assigned to aiko; its id and epoch.
+    /// Starts a web chat for the customer `ann` and assigns it to the agent `aiko`. Returns the conversation's ID and
+    /// epoch.
     pub async fn assigned_conversation(&self) -> (String, u64) {
         let id = self.waiting_conversation().await;
         self.post("/v1/me/sign-in", &agent("aiko"), json!({})).await.ok();
@@ -649,6 +702,7 @@ impl TestNode {
         (id, receipt["epoch"].as_u64().unwrap())
     }
 
+    /// Sends a request to `router` and buffers the response, whose body must be UTF-8 and at most 4 MiB.
     pub async fn send(router: &Router, request: Request<Body>) -> TestResponse {
         let response = router.clone().oneshot(request).await.unwrap();
         let (parts, body) = response.into_parts();
@@ -662,6 +716,7 @@ impl TestNode {
         }
     }
 
+    /// Builds an HTTP request with an optional bearer token and an optional JSON body.
     pub fn request(method: &str, path: &str, token: Option<&str>, body: Option<String>) -> Request<Body> {
         let mut request = Request::builder().method(method).uri(path);
         if let Some(token) = token {
@@ -674,14 +729,17 @@ impl TestNode {
         request.body(body.map_or_else(Body::empty, Body::from)).unwrap()
     }
 
+    /// Sends a `GET` request to the public API with a bearer token.
     pub async fn get(&self, path: &str, token: &str) -> TestResponse {
         Self::send(&self.public, Self::request("GET", path, Some(token), None)).await
     }
 
+    /// Sends a `POST` request to the public API with a bearer token and a JSON body.
     pub async fn post(&self, path: &str, token: &str, body: Value) -> TestResponse {
         self.call("POST", path, token, body).await
     }
 
+    /// Sends a request with any HTTP method to the public API, with a bearer token and a JSON body.
     pub async fn call(&self, method: &str, path: &str, token: &str, body: Value) -> TestResponse {
         Self::send(
             &self.public,
@@ -690,6 +748,7 @@ impl TestNode {
         .await
     }
 
+    /// Sends a request to the admin API, authenticated with [`API_KEY`].
     pub async fn admin(&self, method: &str, path: &str, body: Option<Value>) -> TestResponse {
         let body = body.map(|body| body.to_string());
         Self::send(&self.admin, Self::request(method, path, Some(API_KEY), body)).await

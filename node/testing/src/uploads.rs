@@ -1,12 +1,14 @@
-//! File uploads.
+//! Test helpers for file uploads.
 
 use axum::body::Body;
 use axum::http::Request;
 
 use crate::TestNode;
 
+/// Test file content that starts with the PNG signature but is not a complete image.
 pub const PNG: &[u8] = b"\x89PNG\r\n\x1a\nand what follows";
 
+/// Sends a request with a binary body and extra headers to the public API, and returns the unbuffered response.
 pub async fn send(
     rig: &TestNode,
     method: &str,

@@ -1,26 +1,32 @@
-//! Text messages go in parts of 140 bytes (3GPP TS 23.038 and 23.040). Gateways that cut them do it inside a character now and then, and count
-//! otherwise than the network: so it is done here.
+//! Splits text into SMS segments of 140 bytes (3GPP TS 23.038 and 23.040).
+//!
+//! Splitting is done here because some SMS gateways split inside a character or count lengths differently from the
+//! network.
 
-/// Letters of seven bits, beside those of ASCII that are the same there.
+/// The basic character set of the GSM 7-bit alphabet.
 const GSM7_BASIC: &str = "@£$¥èéùìòÇ\nØø\rÅåΔ_ΦΓΛΩΠΨΣΘΞÆæßÉ !\"#¤%&'()*+,-./0123456789:;<=>?¡ABCDEFGHIJKLMNOPQRSTUVWXYZÄÖÑÜ§¿abcdefghijklmnopqrstuvwxyzäöñüà";
-/// Those that take two places.
+/// The GSM 7-bit extension table. Each of these characters takes two septets.
 const GSM7_EXTENDED: &str = "^{}\\[~]|€\u{c}";
 
-/// Parts that a header can count.
+/// The highest segment count that fits in the header of a concatenated SMS, whose bytes are limited to ASCII here.
 pub const PARTS_MAX: usize = 127;
 
-/// One of them.
+/// One segment of an SMS message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Part {
-    /// What it says.
+    /// The portion of the message text that this segment carries.
     pub text: String,
-    /// What puts it together with the others: a header of text messages, as characters. Empty: it is alone.
+    /// The User Data Header (UDH) that links the segments, with one character per byte. Empty for a single-segment
+    /// message.
     pub header: String,
-    /// All parts have letters of seven bits alone.
+    /// Whether the whole message fits the GSM 7-bit alphabet. Otherwise it is measured in UTF-16 code units.
     pub seven_bits: bool,
 }
 
-/// Whole characters in each. `reference` is the same for all parts, and another one for the next message.
+/// Splits `text` into SMS segments without splitting any character. Always returns at least one segment.
+///
+/// `reference` identifies the message in each segment's header and should differ between consecutive messages. Only its
+/// low seven bits are used.
 pub fn parts(text: &str, reference: u8) -> Vec<Part> {
     let places = |c: char| match GSM7_BASIC.contains(c) {
         true => Some(1),
@@ -47,7 +53,7 @@ pub fn parts(text: &str, reference: u8) -> Vec<Part> {
     let of = texts.len();
     let header = |number: usize| match of {
         1 => String::new(),
-        // Below 128, each is one byte also as a character.
+        // Values below 128 encode as a single byte in UTF-8.
         _ => ['\u{5}', '\0', '\u{3}', char::from(reference & 0x7f)]
             .into_iter()
             .chain([of, number].map(|n| char::from(n.min(PARTS_MAX) as u8)))
@@ -63,7 +69,8 @@ pub fn parts(text: &str, reference: u8) -> Vec<Part> {
         .collect()
 }
 
-/// How many parts there would be, and how many more places the last one has.
+/// Returns the number of SMS segments that `text` needs and the space left in the last one, in GSM septets or UTF-16
+/// code units.
 pub fn measure(text: &str) -> (usize, usize) {
     let parts = self::parts(text, 0);
     let (last, is_alone) = (parts.last(), parts.len() == 1);
@@ -77,7 +84,7 @@ pub fn measure(text: &str) -> (usize, usize) {
     (parts.len(), room)
 }
 
-/// Of letters of seven bits.
+/// Returns the length of GSM 7-bit text in septets.
 fn places(text: &str) -> usize {
     text.chars()
         .map(|c| if GSM7_EXTENDED.contains(c) { 2 } else { 1 })
@@ -93,9 +100,9 @@ mod tests {
     }
 
     #[test]
-    fn a_character_is_never_cut() {
+    fn characters_are_never_split() {
         let letters = "a".repeat(152);
-        // € takes two places, and there is one left.
+        // € takes two septets, and only one is left.
         assert_eq!(lengths(&format!("{letters}€{letters}")), [152, 152, 1]);
         assert_eq!(lengths(&"a".repeat(160)), [160]);
         assert_eq!(lengths(&"a".repeat(161)), [153, 8]);
@@ -105,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn parts_say_where_they_belong() {
+    fn segments_have_concatenation_headers() {
         let all = parts(&"a".repeat(200), 200);
         assert_eq!(all[1].header.as_bytes(), [5, 0, 3, 200 & 0x7f, 2, 2]);
         assert!(all[0].seven_bits);

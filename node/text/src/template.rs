@@ -28,7 +28,7 @@ const URL_COMPONENT: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').rem
 /// The reason that a template is invalid or cannot be rendered.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TemplateError {
-    /// The template has a placeholder in single braces, which would otherwise be sent as it is.
+    /// The template has a placeholder in single braces, such as `{name}`, which would otherwise be sent literally.
     #[error("`{written}` is not a placeholder: write `{replacement}`")]
     SingleBraces {
         /// The placeholder as it appears in the template.
@@ -73,15 +73,16 @@ impl From<minijinja::Error> for TemplateError {
 #[derive(Clone, Debug)]
 pub struct Template<'a> {
     source: &'a str,
-    /// Sorted.
+    /// The names of the variables that the template uses, sorted.
     variables: Vec<String>,
 }
 
 impl<'a> Template<'a> {
-    /// Validates `source`.
+    /// Parses `source` and checks that it uses only the supported subset of Jinja.
     ///
     /// # Errors
-    /// Returns [`TemplateError::SingleBraces`] or [`TemplateError::Invalid`].
+    /// Returns [`TemplateError::SingleBraces`] for a placeholder such as `{name}`, or [`TemplateError::Invalid`] for a
+    /// syntax error or an unsupported feature.
     pub fn parse(source: &'a str) -> Result<Self, TemplateError> {
         check_tokens(source)?;
         let environment = environment();
@@ -140,7 +141,8 @@ impl<'a> Template<'a> {
 /// Parses and renders a template in one step.
 ///
 /// # Errors
-/// See [`Template::parse`] and [`Template::render`].
+/// Returns an error if the template is invalid, a required value is missing, or the result is blank or too large. See
+/// [`Template::parse`] and [`Template::render`].
 pub fn render(source: &str, values: &serde_json::Value) -> Result<String, TemplateError> {
     Template::parse(source)?.render(values)
 }

@@ -1,4 +1,16 @@
-//! Serves the web pages and the widget from files that are embedded in the binary. See this crate's `README.md`.
+//! Serves kaiwa's web pages and chat widget from files that are embedded in the binary.
+//!
+//! Responses have a strict Content Security Policy and an `ETag`, and are compressed with gzip on request. The crate
+//! serves only static files. It has no authentication, API routes or server-side rendering. See its `README.md` for the
+//! layout of the assets.
+//!
+//! # Examples
+//!
+//! ```
+//! // The pages may connect to these nodes, in addition to the one that served them.
+//! let public: axum::Router = web::router(|| vec!["https://node-2.example".to_owned()]);
+//! let admin: axum::Router = web::admin_router();
+//! ```
 
 use std::io::{self, Read};
 use std::path::Path;
@@ -14,8 +26,8 @@ use flate2::Compression;
 use flate2::read::GzEncoder;
 use rust_embed::RustEmbed;
 
-/// Only what this node serves itself. No inline script, no inline style, no frames, no forms to elsewhere. Sockets and calls go to the nodes
-/// that the directory knows, and nowhere else: a page shows what it is sent as the words of people.
+/// The Content Security Policy template. It forbids inline scripts and styles, framing and form submission. Pages may
+/// connect only to the cluster's nodes, because they display what they receive as messages from real people.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:<nodes>; \
                       connect-src 'self'<sockets><nodes>; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
@@ -23,7 +35,7 @@ const HTML: &str = "text/html; charset=utf-8";
 const CSS: &str = "text/css; charset=utf-8";
 const SCRIPT: &str = "text/javascript; charset=utf-8";
 
-/// The one page of the admin listener. The public one has it not: nobody is to type an API key there.
+/// The path of the admin page. The public listener does not serve it, so that users do not enter an API key there.
 const ADMIN: &str = "/admin";
 
 #[derive(RustEmbed)]
@@ -38,7 +50,7 @@ struct Asset {
     file: String,
     media_type: &'static str,
     content: Bytes,
-    /// Compressed on first use. `None` if that failed.
+    /// The gzip-compressed content, computed on first use. `None` if compression failed.
     gzip: OnceLock<Option<Bytes>>,
     etag: HeaderValue,
 }
@@ -89,12 +101,16 @@ fn compress(content: &[u8]) -> io::Result<Bytes> {
     Ok(compressed.into())
 }
 
-/// The pages, for the public listener. `nodes`: where the nodes of the cluster are reached, as the directory has it.
+/// Returns a router that serves the web pages and the widget on the public listener.
+///
+/// `nodes` returns the current URLs of the cluster's nodes, which the Content Security Policy allows the pages to
+/// connect to.
 pub fn router(nodes: impl Fn() -> Vec<String> + Clone + Send + Sync + 'static) -> Router {
     serving(|path| path != ADMIN, nodes)
 }
 
-/// The page of the admin listener, which speaks with that alone.
+/// Returns a router that serves the admin console at `/admin` on the admin listener. The page may connect only to that
+/// listener.
 pub fn admin_router() -> Router {
     serving(|path| path == ADMIN || path.starts_with("/web/"), Vec::new).route("/", get(async || Redirect::to(ADMIN)))
 }
@@ -112,7 +128,8 @@ fn serving(is_served: fn(&str) -> bool, nodes: impl Fn() -> Vec<String> + Clone 
     router
 }
 
-/// With these nodes, and the socket of the address by which the page was asked for (some browsers' `'self'` has none).
+/// Builds the Content Security Policy for `nodes` and the request's host. The host's WebSocket URLs are listed
+/// explicitly, because `'self'` does not cover them in some browsers.
 fn policy(host: Option<&HeaderValue>, nodes: &[String]) -> HeaderValue {
     let is_address = |c: char| c.is_ascii_alphanumeric() || ".-:[]_".contains(c);
     let source = |scheme: &str, address: &str| {
@@ -160,7 +177,7 @@ fn respond(asset: &Asset, request: &HeaderMap, policy: HeaderValue) -> Response 
         (header::CACHE_CONTROL, HeaderValue::from_static("no-cache")),
         (header::ETAG, asset.etag.clone()),
         (header::VARY, HeaderValue::from_static("accept-encoding")),
-        // Pages of others have the widget; there is no secret in any of it.
+        // The widget is embedded in third-party sites, and the assets contain no secrets.
         (header::ACCESS_CONTROL_ALLOW_ORIGIN, HeaderValue::from_static("*")),
     ];
     if let Some(text) = read_from_checkout(asset) {
@@ -216,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn pages_keep_to_their_own_policy() {
+    fn pages_comply_with_content_security_policy() {
         for (path, text) in texts() {
             for banned in [
                 "innerHTML",
@@ -227,7 +244,7 @@ mod tests {
                 "http://",
                 "https://",
             ] {
-                assert!(!text.contains(banned), "{path} has {banned}");
+                assert!(!text.contains(banned), "{path} contains {banned}");
             }
             if path.starts_with("/web/") {
                 continue;
@@ -239,14 +256,14 @@ mod tests {
             for (at, _) in text.match_indices("<script") {
                 assert!(
                     text[at..].starts_with("<script type=\"module\" src=\"/web/"),
-                    "{path} has a script of its own"
+                    "{path} has a script that is not a module under /web/"
                 );
             }
         }
     }
 
     #[test]
-    fn the_office_has_its_words_in_japanese() {
+    fn console_strings_have_japanese_translations() {
         let words = text_of("/web/office/words.js");
         for (path, text) in texts().filter(|(path, _)| path.starts_with("/web/office/")) {
             let calls = text
@@ -260,7 +277,7 @@ mod tests {
 
     #[test]
     fn the_widget_is_small() {
-        // Its own files name all that it needs, but for the survey after a chat.
+        // The two entry points reference every file that the widget needs, except the post-chat survey.
         let own = ["/widget.js", "/web/widget.js"].map(text_of);
         let is_its = |path: &str| path.contains('.') && own.iter().any(|text| text.contains(path));
         let files = ASSETS.iter().filter(|asset| is_its(&asset.path));
@@ -273,7 +290,7 @@ mod tests {
     }
 
     #[test]
-    fn a_browser_gets_less_than_there_is() {
+    fn assets_support_gzip_and_etag_revalidation() {
         let talk = asset("/web/talk.js");
         let ask = |name: HeaderName, value: &str| {
             let asked = HeaderMap::from_iter([(name, HeaderValue::from_str(value).unwrap())]);
@@ -293,7 +310,7 @@ mod tests {
     }
 
     #[test]
-    fn pages_speak_with_the_nodes_of_the_directory_alone() {
+    fn pages_connect_only_to_cluster_nodes() {
         let nodes = [
             "http://10.0.0.1:80",
             "https://two.example/kaiwa",
@@ -315,18 +332,21 @@ mod tests {
             "connect-src 'self' ws://10.0.0.1:80 wss://two.example http://10.0.0.1:80 https://two.example"
         );
         for (path, text) in texts() {
-            assert!(!text.contains("\"nodes\""), "{path}: a link could name a node");
+            assert!(
+                !text.contains("\"nodes\""),
+                "{path}: the node list must not come from the page URL"
+            );
         }
     }
 
     #[test]
-    fn what_pages_ask_for_is_there() {
+    fn referenced_assets_exist() {
         for (path, text) in texts() {
             for (at, _) in text.match_indices("/web/") {
                 let asked: String = text[at..].chars().take_while(|c| !"\"'`".contains(*c)).collect();
                 assert!(
                     ASSETS.iter().any(|asset| asset.path == asked),
-                    "{path} asks for {asked}"
+                    "{path} references the missing asset {asked}"
                 );
             }
         }

@@ -1,4 +1,4 @@
-//! TLS of the public listener, where no proxy in front has the certificate.
+//! TLS termination for the public listener, for deployments without a TLS proxy.
 
 use std::io;
 use std::sync::Arc;
@@ -11,10 +11,10 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
-/// The first byte of every TLS connection: a handshake record.
+/// The content type of a TLS handshake record, which is the first byte of every TLS connection.
 const HANDSHAKE: u8 = 22;
 
-/// The certificate that clients are shown. A cheap clone.
+/// The listener's TLS certificate and private key, replaceable at run time. Clones share the same certificate.
 #[derive(Clone)]
 pub struct TlsCertificateStore {
     loaded: Arc<RwLock<Loaded>>,
@@ -26,27 +26,28 @@ struct Loaded {
 }
 
 impl TlsCertificateStore {
-    /// Reads the files.
+    /// Loads the certificate chain and private key from PEM files.
     ///
     /// # Errors
-    /// One is not there or not of its kind, or they do not fit together.
+    /// Returns an error if a file is missing or invalid, or if the key does not match the certificate.
     pub fn load(files: &HttpsFiles) -> Result<Self, TlsError> {
         Ok(Self {
             loaded: Arc::new(RwLock::new(read(files)?)),
         })
     }
 
-    /// Uses what another has read, for connections from now on.
+    /// Swaps this store's certificate with that of `other`. Existing connections are not affected.
     pub fn take(&self, other: &Self) {
         std::mem::swap(&mut *self.loaded.write(), &mut *other.loaded.write());
     }
 
-    /// When the certificate ends, seconds since 1970.
+    /// Returns the certificate's expiry time in seconds since the Unix epoch.
     pub fn not_after_unix(&self) -> i64 {
         self.loaded.read().not_after_unix
     }
 
-    /// The inner `Err` gives back who speaks no TLS; what they said still waits to be read.
+    /// Performs the TLS handshake. If the client is not using TLS, the inner `Err` returns the stream with its input
+    /// unread.
     pub(super) async fn accept(&self, tcp: TcpStream) -> io::Result<Result<TlsStream<TcpStream>, TcpStream>> {
         let mut first = [0];
         if tcp.peek(&mut first).await? == 1 && first[0] != HANDSHAKE {

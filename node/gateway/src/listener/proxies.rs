@@ -1,30 +1,31 @@
-//! Proxies in front, and whom they speak for.
+//! Resolves client addresses behind trusted reverse proxies.
 
 use std::net::{IpAddr, SocketAddr};
 
 use axum::http::HeaderMap;
 use ipnet::IpNet;
 
-/// Those whose word is believed on where a request comes from. Anybody else may write what they like.
+/// The networks of the reverse proxies whose `X-Forwarded-For` header is trusted. The header is ignored from all other
+/// peers.
 #[derive(Clone, Debug, Default)]
 pub struct TrustedProxies(Vec<IpNet>);
 
 impl TrustedProxies {
-    /// These.
+    /// Creates a list that trusts every address in `networks`.
     pub fn new(networks: &[IpNet]) -> Self {
         Self(networks.to_vec())
     }
 
-    /// Whether this is one of them.
+    /// Returns whether `address` belongs to a trusted proxy.
     pub(super) fn has(&self, address: IpAddr) -> bool {
         let address = address.to_canonical();
         self.0.iter().any(|network| network.contains(&address))
     }
 
-    /// Where a request comes from that one of them has passed on, by its `X-Forwarded-For`; `None`: it does not say.
+    /// Returns the client address from `X-Forwarded-For`, or `None` if the header is missing or malformed.
     ///
-    /// Each proxy adds at the end whom it heard. So it is read from there, up to the first who is none of ours: what stands before, they
-    /// have written themselves.
+    /// Each proxy appends the address of its peer, so the list is read from the end up to the first untrusted address.
+    /// The client could have forged any earlier entry.
     pub(super) fn client(&self, headers: &HeaderMap) -> Option<IpAddr> {
         let values = headers.get_all("x-forwarded-for").iter();
         let hops: Vec<Option<IpAddr>> = values
@@ -42,7 +43,7 @@ impl TrustedProxies {
     }
 }
 
-/// Some write the port as well.
+/// Parses one `X-Forwarded-For` entry, which may include a port.
 fn address(hop: &str) -> Option<IpAddr> {
     let hop = hop.trim();
     let with_port = || hop.parse().map(|address: SocketAddr| address.ip()).ok();
@@ -58,7 +59,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_last_stranger_is_the_client() {
+    fn client_is_last_untrusted_address() {
         let proxies = TrustedProxies::new(&["10.0.0.0/8", "2001:db8::/32"].map(|network| network.parse().unwrap()));
         let client = |lines: &[&'static str]| {
             let mut headers = HeaderMap::new();
@@ -70,7 +71,7 @@ mod tests {
         let is = |address: &str| Some(address.to_owned());
         assert_eq!(client(&[]), None);
         assert_eq!(client(&["192.0.2.7"]), is("192.0.2.7"));
-        // Through two of ours; the first address was sent by the client.
+        // Two trusted proxies. The client supplied the first address itself.
         assert_eq!(client(&["203.0.113.1, 192.0.2.7, 10.1.1.1"]), is("192.0.2.7"));
         assert_eq!(client(&["203.0.113.1", "192.0.2.7,10.1.1.1"]), is("192.0.2.7"));
         assert_eq!(client(&["10.2.2.2"]), is("10.2.2.2"));

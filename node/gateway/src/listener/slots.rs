@@ -1,4 +1,4 @@
-//! Places: how many connections there are, in all and by address, and who gives theirs up when there are too many.
+//! Counts connections, in total and per address, and evicts idle ones when the listener is full.
 
 pub(super) mod connection_state;
 
@@ -14,11 +14,11 @@ use runtime::metrics;
 use self::connection_state::ConnectionState;
 use super::ListenerLimits;
 
-/// Connections that are looked at for the one that has been silent longest. To look at all would cost most when there
-/// is least time.
+/// The number of connections sampled to choose one for eviction. A full scan would be slowest when the listener is
+/// overloaded.
 const EVICTION_CANDIDATES: usize = 16;
 
-/// Of one listener.
+/// The connection counts and response buffer accounting of one listener.
 pub(super) struct ConnectionSlots {
     name: &'static str,
     most: u64,
@@ -32,25 +32,25 @@ pub(super) struct ConnectionSlots {
 struct SlotTable {
     all: u64,
     addresses: HashMap<IpAddr, u64>,
-    /// Those who may be asked to go: HTTP, and WebSockets that have not greeted.
+    /// The connections that may be evicted: HTTP connections and WebSockets that have not authenticated.
     unauthenticated: Vec<Arc<ConnectionState>>,
-    /// Where the next look begins.
+    /// The index in `unauthenticated` at which the next eviction sample starts.
     next: usize,
 }
 
-/// Answers that wait for their readers.
+/// The responses that clients have not yet read.
 #[derive(Default)]
 struct BufferedResponses {
-    /// Of all of them.
+    /// The total unread size.
     bytes: usize,
-    /// Whose, and how much of it waits, by the order in which they began to. Who reads a little now and then keeps their place: or
-    /// they could hold what they like, at the cost of those who read.
+    /// Each connection and its unread bytes, keyed by the order in which the responses stalled. A partial read keeps
+    /// the position, so a client cannot hold memory indefinitely by reading slowly.
     answers: BTreeMap<u64, (Arc<ConnectionState>, usize)>,
-    /// How many there have been.
+    /// The last key assigned in `answers`.
     count: u64,
 }
 
-/// One connection's place; given back when dropped.
+/// A connection's share of the listener's limits, released on drop.
 pub(super) struct ConnectionSlot {
     slots: Arc<ConnectionSlots>,
     conn_state: Arc<ConnectionState>,
@@ -68,8 +68,9 @@ impl ConnectionSlots {
         })
     }
 
-    /// When all places are taken, the stranger who has been silent longest gives theirs up. `Err` names the limit. Who comes from
-    /// nowhere is counted later ([`Self::count`]), or by nobody.
+    /// Acquires a slot, evicting an idle connection if the listener is full. The error names the exceeded limit.
+    ///
+    /// If `from` is `None`, the per-address limit applies only after a call to [`Self::count`].
     pub(super) fn take(self: &Arc<Self>, from: Option<IpAddr>) -> Result<ConnectionSlot, &'static str> {
         let conn_state = Arc::new(ConnectionState::new(Arc::clone(self)));
         let mut taken = self.taken.lock();
@@ -90,22 +91,23 @@ impl ConnectionSlots {
         })
     }
 
-    /// Counts a connection among those of an address. `Err` names the limit.
+    /// Counts a connection toward the limit for `address`. The error names the exceeded limit.
     pub(super) fn count(&self, conn_state: &ConnectionState, address: IpAddr) -> Result<(), &'static str> {
         self.taken.lock().count(conn_state, address, self.per_address)
     }
 
-    /// Cuts the stranger who has been silent longest: there are too few descriptors.
+    /// Evicts an idle connection to free a file descriptor.
     pub(super) fn evict_idle(&self) {
         self.taken.lock().evict_oldest();
     }
 
-    /// Nobody asks this one to go any more.
+    /// Exempts an authenticated connection from eviction.
     pub(super) fn settle(&self, conn_state: &Arc<ConnectionState>) {
         self.taken.lock().unlist(conn_state);
     }
 
-    /// So many bytes of an answer wait for their reader. When too many do in all, those that have waited longest are given up.
+    /// Records the unread size of a connection's response. If the total exceeds the limit, evicts the connections whose
+    /// responses have waited longest.
     pub(super) fn set_buffered_bytes(&self, conn_state: &Arc<ConnectionState>, bytes: usize) {
         if conn_state.set_buffered_bytes(bytes) != bytes {
             let mut unread = self.unread.lock();
@@ -155,7 +157,7 @@ impl SlotTable {
         Ok(())
     }
 
-    /// Takes back what [`Self::count`] has counted.
+    /// Undoes [`Self::count`].
     fn release_address(&mut self, conn_state: &ConnectionState) {
         let Some(address) = conn_state.counted.lock().take() else {
             return;
@@ -183,7 +185,7 @@ impl SlotTable {
         }
     }
 
-    /// Cuts one of those who are waited for; tells whether there was one.
+    /// Evicts the longest-idle connection in a sample. Returns `false` if no sampled connection is idle.
     fn evict_oldest(&mut self) -> bool {
         let count = self.unauthenticated.len();
         let looked_at = (0..count.min(EVICTION_CANDIDATES)).map(|step| (self.next + step) % count);
@@ -205,7 +207,7 @@ impl ConnectionSlot {
         &self.conn_state
     }
 
-    /// See [`ConnectionSlots::set_buffered_bytes`].
+    /// Records the unread size of this connection's response. See [`ConnectionSlots::set_buffered_bytes`].
     pub(super) fn set_buffered_bytes(&self, bytes: usize) {
         self.slots.set_buffered_bytes(&self.conn_state, bytes);
     }
@@ -223,7 +225,8 @@ impl Drop for ConnectionSlot {
     }
 }
 
-/// One who has an IPv6 address has all of its network, 2⁶⁴ of them.
+/// Returns the key for the per-address limit. IPv6 addresses are truncated to /64, because one client usually controls
+/// the whole network.
 fn address_key(address: IpAddr) -> IpAddr {
     match address.to_canonical() {
         IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() & !u128::from(u64::MAX)).into(),
@@ -236,7 +239,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_ipv6_network_is_one_address() {
+    fn ipv6_network_counts_as_one_address() {
         let counted = |address: &str| address_key(address.parse().unwrap());
         assert_eq!(counted("2001:db8:1:2:3:4:5:6"), counted("2001:db8:1:2::1"));
         assert_ne!(counted("2001:db8:1:2::1"), counted("2001:db8:1:3::1"));

@@ -1,4 +1,4 @@
-//! A client's connection, with its place: what comes and what nobody takes is noted on the way.
+//! A client stream that reports reads and stalled writes to its connection slot.
 
 use std::io::{self, IoSlice};
 use std::mem::MaybeUninit;
@@ -13,18 +13,18 @@ use tokio_util::either::Either;
 
 use super::slots::ConnectionSlot;
 
-/// What clients speak on. What is counted is what they read and write, not what TLS makes of it.
+/// A plain or TLS stream. Buffer accounting counts plaintext bytes.
 pub(super) type Connection = Either<TcpStream, Box<TlsStream<TcpStream>>>;
 
-/// What rustls keeps of what it has taken, at most.
+/// The maximum amount of outgoing data that rustls buffers.
 const TLS_BUFFER_BYTES: usize = 64 << 10;
-/// Read of a WebSocket at a time.
+/// The maximum size of one read from an authenticated WebSocket.
 const READ_AHEAD_BYTES: usize = 16 << 10;
 
 pub(super) struct Stream {
     connection: Connection,
     slot: ConnectionSlot,
-    /// Read, and not yet asked for.
+    /// Bytes read from the socket but not yet returned to the caller.
     ahead: Bytes,
 }
 
@@ -37,8 +37,8 @@ impl Stream {
         }
     }
 
-    /// Most WebSockets are idle, and have little room to read into. What comes in bulk is still taken by one call to the system, and
-    /// takes memory only until it is asked for.
+    /// Reads through a temporary buffer. Most WebSockets are idle and keep only a small read buffer, so this lets a
+    /// burst be read with one system call.
     fn read_ahead(&mut self, context: &mut Context<'_>, buffer: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         if self.ahead.is_empty() {
             let mut room = [MaybeUninit::uninit(); READ_AHEAD_BYTES];
@@ -51,7 +51,7 @@ impl Stream {
         Poll::Ready(Ok(()))
     }
 
-    /// What became of a write of `bytes`.
+    /// Updates the connection's unread size from the result of writing `bytes` bytes.
     fn record_write(
         &self,
         context: &Context<'_>,
@@ -121,7 +121,7 @@ impl AsyncWrite for Stream {
         let result = Pin::new(&mut self.connection).poll_flush(context);
         let unread = self.slot.conn_state().unread();
         match result {
-            // TLS takes more than the other side reads, and keeps it.
+            // The TLS layer accepts and buffers more data than the client has read.
             Poll::Pending => self
                 .record_write(context, unread.max(TLS_BUFFER_BYTES), Poll::Pending)
                 .map_ok(drop),

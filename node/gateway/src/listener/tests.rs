@@ -1,4 +1,4 @@
-//! Strangers, from outside: real connections on loopback that say nothing, little, or read nothing.
+//! Tests of the listener's limits and timeouts, using slow and silent clients on loopback.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ use super::*;
 
 const PATIENCE: Duration = Duration::from_secs(20);
 const ASK: &[u8] = b"GET /small HTTP/1.1\r\nhost: here\r\n\r\n";
-/// More than the system keeps for a reader.
+/// A response size that exceeds the kernel's socket buffers.
 const LARGE: usize = 16 << 20;
 
 fn limits() -> ListenerLimits {
@@ -51,20 +51,22 @@ async fn connect(to: SocketAddr) -> TcpStream {
     TcpStream::connect(to).await.unwrap()
 }
 
-/// What comes until the connection ends, and how long that took.
+/// Reads until the connection closes. Returns the data and the elapsed time.
 async fn rest(tcp: &mut TcpStream) -> (String, Duration) {
     let (began, mut text) = (Instant::now(), Vec::new());
-    let _ = timeout(PATIENCE, tcp.read_to_end(&mut text)).await.expect("it ends");
+    let _ = timeout(PATIENCE, tcp.read_to_end(&mut text))
+        .await
+        .expect("connection closes");
     (String::from_utf8_lossy(&text).into_owned(), began.elapsed())
 }
 
-/// Asks on a connection that stays open.
+/// Sends a keep-alive request and returns the response, or `None` if the connection closes.
 async fn ask(tcp: &mut TcpStream) -> Option<String> {
     tcp.write_all(ASK).await.ok()?;
     let mut answer = Vec::new();
     while !answer.ends_with(b"here") {
         let mut some = [0; 1_024];
-        match timeout(PATIENCE, tcp.read(&mut some)).await.expect("an answer") {
+        match timeout(PATIENCE, tcp.read(&mut some)).await.expect("response arrives") {
             Ok(count) if count > 0 => answer.extend_from_slice(&some[..count]),
             _ => return None,
         }
@@ -73,7 +75,7 @@ async fn ask(tcp: &mut TcpStream) -> Option<String> {
 }
 
 #[tokio::test]
-async fn who_says_nothing_or_too_little_is_let_go() {
+async fn silent_and_slow_clients_hit_header_timeout() {
     let (address, _stop) = open(ListenerLimits {
         head: Duration::from_millis(500),
         ..limits()
@@ -84,7 +86,7 @@ async fn who_says_nothing_or_too_little_is_let_go() {
         let mut tcp = connect(address).await;
         ask(&mut tcp).await.expect("served");
         let began = Instant::now();
-        // The next head never ends, whatever keeps coming.
+        // The headers never complete, although bytes keep arriving.
         while tcp.write_all(b"G").await.is_ok() {
             assert!(began.elapsed() < PATIENCE);
             sleep(Duration::from_millis(50)).await;
@@ -96,7 +98,7 @@ async fn who_says_nothing_or_too_little_is_let_go() {
 }
 
 #[tokio::test]
-async fn a_connection_is_kept_between_requests_and_a_handler_has_its_time() {
+async fn header_timeout_does_not_apply_to_keep_alive_or_handlers() {
     let (address, _stop) = open(ListenerLimits {
         head: Duration::from_millis(300),
         idle: Duration::from_millis(1_500),
@@ -106,7 +108,7 @@ async fn a_connection_is_kept_between_requests_and_a_handler_has_its_time() {
     let mut tcp = connect(address).await;
     ask(&mut tcp).await.expect("served");
     sleep(Duration::from_millis(600)).await;
-    ask(&mut tcp).await.expect("kept for longer than a head may take");
+    ask(&mut tcp).await.expect("keep-alive outlasts the header timeout");
     let slow = b"POST /slow HTTP/1.1\r\nhost: here\r\ncontent-length: 0\r\nconnection: close\r\n\r\n";
     tcp.write_all(slow).await.unwrap();
     assert!(rest(&mut tcp).await.0.starts_with("HTTP/1.1 200"));
@@ -118,7 +120,7 @@ async fn a_connection_is_kept_between_requests_and_a_handler_has_its_time() {
 }
 
 #[tokio::test]
-async fn a_newcomer_gets_the_place_of_who_was_silent_longest() {
+async fn full_listener_evicts_longest_idle_connection() {
     let (address, _stop) = open(ListenerLimits {
         connections: 8,
         ..limits()
@@ -137,7 +139,7 @@ async fn a_newcomer_gets_the_place_of_who_was_silent_longest() {
 }
 
 #[tokio::test]
-async fn too_many_from_one_address_are_told_when_to_come_back() {
+async fn per_address_limit_returns_429_with_retry_after() {
     let (address, _stop) = open(ListenerLimits {
         per_address: Some(2),
         ..limits()
@@ -160,12 +162,12 @@ async fn too_many_from_one_address_are_told_when_to_come_back() {
         .await
         .is_none_or(|said| !said.starts_with("HTTP/1.1 200"))
     {
-        assert!(Instant::now() < until, "its place is never free");
+        assert!(Instant::now() < until, "the slot was never released");
     }
 }
 
 #[tokio::test]
-async fn an_answer_that_nobody_reads_ends() {
+async fn unread_response_hits_write_timeout() {
     let (address, _stop) = open(ListenerLimits {
         write: Duration::from_millis(500),
         ..limits()
@@ -176,8 +178,8 @@ async fn an_answer_that_nobody_reads_ends() {
         .await
         .unwrap();
     sleep(Duration::from_millis(1_500)).await;
-    assert!(rest(&mut tcp).await.0.len() < LARGE, "it was given up");
-    // Who reads slowly, but reads, gets all of it.
+    assert!(rest(&mut tcp).await.0.len() < LARGE, "the response should be truncated");
+    // A slow reader that makes progress receives the whole response.
     let mut slow = connect(address).await;
     slow.write_all(b"GET /large HTTP/1.1\r\nhost: here\r\nconnection: close\r\n\r\n")
         .await
@@ -191,14 +193,14 @@ async fn an_answer_that_nobody_reads_ends() {
 }
 
 #[tokio::test]
-async fn answers_that_wait_for_their_readers_are_bounded_in_all() {
+async fn total_size_of_unread_responses_is_limited() {
     const MOST: usize = 4;
     let (address, _stop) = open(ListenerLimits {
         max_buffered_response_bytes: MOST * LARGE,
         ..limits()
     })
     .await;
-    // However many are there who have read all of theirs.
+    // Idle connections with no unread response must not affect the limit.
     let mut idle = Vec::new();
     for _ in 0..60 {
         let mut tcp = connect(address).await;
@@ -217,15 +219,15 @@ async fn answers_that_wait_for_their_readers_are_bounded_in_all() {
     sleep(Duration::from_millis(300)).await;
     let read = join_all(deaf.iter_mut().map(rest)).await;
     let whole = read.iter().filter(|(said, _)| said.len() > LARGE).count();
-    assert!((1..=MOST + 1).contains(&whole), "{whole} were kept");
-    assert!(read[0].0.len() < LARGE, "the first has waited longest");
+    assert!((1..=MOST + 1).contains(&whole), "{whole} responses were complete");
+    assert!(read[0].0.len() < LARGE, "the oldest response should be dropped");
     for tcp in &mut idle {
-        ask(tcp).await.expect("none of them is cut");
+        ask(tcp).await.expect("idle connections stay open");
     }
 }
 
 #[tokio::test]
-async fn a_stop_waits_for_answers_and_for_nobody_who_is_silent() {
+async fn shutdown_finishes_requests_and_closes_idle_connections() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let (began, go) = (
@@ -248,15 +250,15 @@ async fn a_stop_waits_for_answers_and_for_nobody_who_is_silent() {
     assert_eq!(rest(&mut silent).await.0, "");
     assert!(
         TcpStream::connect(address).await.is_err(),
-        "nobody is accepted any more"
+        "new connections should be refused"
     );
     go.notify_one();
     assert!(asking.await.unwrap().is_some());
-    timeout(PATIENCE, serving).await.expect("it ends").unwrap();
+    timeout(PATIENCE, serving).await.expect("listener stops").unwrap();
 }
 
 #[tokio::test]
-async fn a_proxy_that_is_trusted_speaks_for_its_clients() {
+async fn per_address_limit_uses_address_from_trusted_proxy() {
     let open = async |proxy: &str| {
         let limits = ListenerLimits {
             per_address: Some(1),
@@ -273,7 +275,7 @@ async fn a_proxy_that_is_trusted_speaks_for_its_clients() {
         let mut answer = [0; 12];
         timeout(PATIENCE, tcp.read_exact(&mut answer))
             .await
-            .expect("an answer")
+            .expect("response arrives")
             .unwrap();
         (String::from_utf8_lossy(&answer).into_owned(), tcp)
     };
@@ -282,7 +284,7 @@ async fn a_proxy_that_is_trusted_speaks_for_its_clients() {
     let (bob, _bob) = from(trusting, "192.0.2.2").await;
     let (ann_again, _again) = from(trusting, "192.0.2.1").await;
     assert_eq!([ann, bob, ann_again], ["HTTP/1.1 200", "HTTP/1.1 200", "HTTP/1.1 429"]);
-    // Requests share connections of the proxy: they are nobody's.
+    // Ordinary requests share proxy connections and count toward no address.
     let (mut one, mut two) = (connect(trusting).await, connect(trusting).await);
     assert!(ask(&mut one).await.is_some() && ask(&mut two).await.is_some());
 
@@ -292,12 +294,12 @@ async fn a_proxy_that_is_trusted_speaks_for_its_clients() {
     assert_eq!(
         [one, two],
         ["HTTP/1.1 200", "HTTP/1.1 429"],
-        "anybody may write such a header"
+        "the header of an untrusted peer should be ignored"
     );
 }
 
 #[tokio::test]
-async fn with_a_certificate_it_speaks_tls_and_tells_who_does_not() {
+async fn tls_listener_serves_https_and_rejects_plain_http() {
     let folder = tempfile::tempdir().unwrap();
     make_authority(folder.path()).unwrap();
     let files = issue_node(folder.path(), NodeId(1), &["chat.example".to_owned()]).unwrap();
@@ -328,11 +330,13 @@ async fn with_a_certificate_it_speaks_tls_and_tells_who_does_not() {
     let mut tls = connector
         .connect(name, connect(address).await)
         .await
-        .expect("a handshake");
+        .expect("TLS handshake succeeds");
     let large = b"GET /large HTTP/1.1\r\nhost: here\r\nconnection: close\r\n\r\n";
     tls.write_all(large).await.unwrap();
     let mut answer = Vec::new();
-    let _ = timeout(PATIENCE, tls.read_to_end(&mut answer)).await.expect("it ends");
+    let _ = timeout(PATIENCE, tls.read_to_end(&mut answer))
+        .await
+        .expect("connection closes");
     assert!(answer.starts_with(b"HTTP/1.1 200") && answer.len() > LARGE);
 
     let mut plain = connect(address).await;
@@ -345,6 +349,6 @@ async fn with_a_certificate_it_speaks_tls_and_tells_who_does_not() {
     assert_eq!(
         rest(&mut connect(address).await).await.0,
         "",
-        "who says nothing is let go"
+        "a silent client should be disconnected"
     );
 }

@@ -1,21 +1,22 @@
-//! Threads of their own for clients.
+//! A dedicated Tokio runtime for client connections.
 //!
-//! A runtime runs its tasks in turn. Beside thousands of sockets, each step of a vote, a commit or an offer would wait until all of
-//! those had had theirs: the more customers came, the fewer would be served. Between threads the system shares the cores out.
+//! On a shared runtime, Raft and routing tasks would queue behind thousands of socket tasks, and throughput would fall
+//! as load rose. With separate threads, the OS scheduler divides the CPU between them.
 
 use std::io;
 
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::task::JoinHandle;
 
-/// A runtime with a thread for each core. Its tasks end when it is dropped, which does not wait for them.
+/// A Tokio runtime for client connections, with one thread per core. Dropping it cancels its tasks without waiting for
+/// them.
 pub struct ClientThreads(Option<Runtime>);
 
 impl ClientThreads {
-    /// Starts them.
+    /// Starts the runtime and its worker threads.
     ///
     /// # Errors
-    /// The system gives no thread or no descriptor.
+    /// Returns an error if the OS cannot provide the threads or file descriptors.
     pub fn start() -> io::Result<Self> {
         let runtime = Builder::new_multi_thread().thread_name("clients").enable_all().build();
         runtime.map(Some).map(Self)
@@ -23,10 +24,14 @@ impl ClientThreads {
 
     /// Returns a handle to the runtime.
     pub fn handle(&self) -> Handle {
-        self.0.as_ref().expect("it is there until the drop").handle().clone()
+        self.0
+            .as_ref()
+            .expect("the runtime is present until drop")
+            .handle()
+            .clone()
     }
 
-    /// Runs a listener there, and with it all that it accepts and starts.
+    /// Spawns a listener's future on this runtime. Tasks that the listener spawns also run here.
     pub fn spawn(&self, listener: impl Future<Output = ()> + Send + 'static) -> JoinHandle<()> {
         self.handle().spawn(listener)
     }
@@ -34,7 +39,7 @@ impl ClientThreads {
 
 impl Drop for ClientThreads {
     fn drop(&mut self) {
-        // The usual end of a runtime waits, which a task of another must not.
+        // Dropping a runtime blocks, which is not allowed inside another runtime's task.
         if let Some(runtime) = self.0.take() {
             runtime.shutdown_background();
         }

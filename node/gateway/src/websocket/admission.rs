@@ -1,5 +1,5 @@
-//! How many connections one principal may have. Connections in all and by address are counted where they are accepted
-//! ([`crate::listener`]).
+//! Limits the number of connections per principal. The total and per-address limits are enforced by
+//! [`crate::listener`].
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
@@ -11,13 +11,13 @@ use routing::ids::TenantId;
 
 use crate::listener::ClientInfo;
 
-/// Counts connections. A cheap clone.
+/// Counts open connections per tenant and principal. Clones share the counts.
 #[derive(Clone, Default)]
 pub(super) struct ConnectionAdmission {
     principals: Arc<Mutex<HashMap<(TenantId, Principal), u64>>>,
 }
 
-/// A place among the connections of a principal; given back when dropped.
+/// A connection's share of its principal's connection limit, released on drop.
 pub(super) struct AdmissionPermit {
     admission: ConnectionAdmission,
     visitor: Option<ClientInfo>,
@@ -25,7 +25,8 @@ pub(super) struct AdmissionPermit {
 }
 
 impl ConnectionAdmission {
-    /// For one who has not greeted yet.
+    /// Creates a permit for an unauthenticated connection. It is not counted until [`AdmissionPermit::greeted`]
+    /// succeeds.
     pub(super) fn place(&self, visitor: Option<ClientInfo>) -> AdmissionPermit {
         AdmissionPermit {
             admission: self.clone(),
@@ -36,7 +37,8 @@ impl ConnectionAdmission {
 }
 
 impl AdmissionPermit {
-    /// After the greeting.
+    /// Counts the authenticated connection toward its principal's limit and exempts it from eviction. The error names
+    /// the exceeded limit.
     pub(super) fn greeted(
         &mut self,
         tenant: TenantId,
@@ -76,7 +78,7 @@ mod tests {
     use routing::ids::AgentId;
 
     #[test]
-    fn places_are_counted_and_given_back() {
+    fn permits_are_counted_per_principal_and_released_on_drop() {
         let admission = ConnectionAdmission::default();
         let greeted = |tenant| {
             let mut place = admission.place(None);
@@ -85,7 +87,7 @@ mod tests {
         };
         let first = greeted(1).unwrap();
         assert_eq!(greeted(1).err(), Some("connections_per_principal"));
-        let _other = greeted(2).expect("another tenant's agent");
+        let _other = greeted(2).expect("each tenant is counted separately");
         drop(first);
         assert_eq!(admission.principals.lock().len(), 1);
         assert!(greeted(1).is_ok());

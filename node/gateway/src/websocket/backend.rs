@@ -1,4 +1,4 @@
-//! What a connection needs of its node: the engine and the hub, behind a trait so that tests can put a small one there.
+//! The interface between WebSocket connections and the node. Tests substitute an in-memory implementation.
 
 use async_trait::async_trait;
 use engine::executor::CommandExecutor;
@@ -14,37 +14,47 @@ use routing::settings::Classification;
 use runtime::error::EngineError;
 use runtime::problem::Problem;
 
-/// Who is at the other end.
+/// The authenticated user of a WebSocket connection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Caller {
-    /// What they may do.
+    /// The user's tenant, role and permissions.
     pub identity: Identity,
-    /// How they are called.
+    /// The agent's configured name, or the token's subject for customers and administrators.
     pub name: String,
-    /// Pages of this origin may use the token, beside those that the configuration allows.
+    /// A web origin from which the token may be used, in addition to the configured origins.
     pub origin: Option<String>,
-    /// When the token ends.
+    /// The token's expiry time in milliseconds since the Unix epoch.
     pub expires_at_ms: Millis,
-    /// By which key it was signed.
+    /// The key that signed the token.
     pub signed_by: SignedBy,
 }
 
-/// Ends what was begun when dropped.
+/// A handle that cancels a subscription when dropped.
 pub type SubscriptionGuard = Box<dyn Send + Sync>;
 
-/// A node, as a connection sees it.
+/// The node services that a WebSocket connection needs: authentication, commands, queries and subscriptions.
 #[async_trait]
 pub trait GatewayBackend: CommandExecutor {
-    /// Checks a token.
+    /// Verifies a token and returns the user that it identifies.
+    ///
+    /// # Errors
+    /// Returns an error if the token is invalid or expired, or if its user has no access. If the cluster is temporarily
+    /// unavailable, the error has `retry_after_ms` set.
     async fn identify(&self, token: &str) -> Result<Caller, Problem>;
-    /// Grows when agents or keys have changed, whoever's. Costs nothing.
+    /// Returns a counter that increases whenever any tenant's agents or signing keys change. It is cheap to call.
     fn permissions_version(&self) -> u64;
-    /// Whether what the caller may do rests on what it did when their token was checked, as far as this node knows. If not, the token
-    /// is checked again.
+    /// Returns whether the caller's signing key and agent settings are unchanged since the token was verified,
+    /// according to this node's local state. If not, the connection verifies the token again.
     fn is_authorization_current(&self, caller: &Caller) -> bool;
-    /// What the tenant's rules make of a new conversation.
+    /// Applies the tenant's routing rules to a new conversation.
+    ///
+    /// # Errors
+    /// Returns an error if the rules cannot be read or the conversation cannot be classified.
     async fn classify(&self, tenant: TenantId, start: &mut Start) -> Result<Classification, Problem>;
-    /// [`engine::Engine::query_both_any`].
+    /// Runs two queries in order and returns both outputs. See [`engine::Engine::query_both_any`].
+    ///
+    /// # Errors
+    /// Returns the error of the first query that fails.
     async fn query_both_any(
         &self,
         tenant: TenantId,
@@ -55,7 +65,7 @@ pub trait GatewayBackend: CommandExecutor {
             self.query_any(tenant, second).await?,
         ])
     }
-    /// [`engine::subscriptions::Subscriptions::follow_conversation`].
+    /// Sends a conversation's updates to the inbox `to` until the returned guard is dropped.
     fn follow_conversation(
         &self,
         tenant: TenantId,
@@ -63,25 +73,25 @@ pub trait GatewayBackend: CommandExecutor {
         listen_as: ListenAs,
         to: Inbox,
     ) -> SubscriptionGuard;
-    /// [`engine::subscriptions::Subscriptions::follow_agent`].
+    /// Sends an agent's notifications, such as offers, to the inbox `to` until the returned guard is dropped.
     fn follow_agent(&self, tenant: TenantId, agent: AgentId, to: Inbox) -> SubscriptionGuard;
-    /// [`engine::subscriptions::Subscriptions::watch_drain`].
+    /// Notifies the inbox `to` when this node starts draining, unless the returned guard has been dropped.
     fn watch_drain(&self, to: Inbox) -> SubscriptionGuard;
-    /// [`engine::subscriptions::Subscriptions::typing`].
+    /// Publishes a typing indicator from `who` to the conversation's subscribers.
     fn typing(&self, tenant: TenantId, conversation: ConversationId, who: Reader, typing: bool);
-    /// [`engine::subscriptions::Subscriptions::signal`].
+    /// Publishes a WebRTC signaling message from `who` to the conversation's subscribers.
     fn signal(&self, tenant: TenantId, conversation: ConversationId, who: Reader, signal: &str);
-    /// This node takes no new connections.
+    /// Returns whether this node is draining and therefore rejects new connections.
     fn draining(&self) -> bool;
-    /// This node's id.
+    /// Returns this node's ID.
     fn node(&self) -> u64;
-    /// Where nodes that do not drain are reached.
+    /// Returns the URLs of the nodes that are not draining.
     fn nodes(&self) -> Vec<String>;
-    /// Where all nodes are reached, those that drain included: their pages may connect here.
+    /// Returns the URLs of all nodes, including draining ones. Pages served from these origins may connect.
     fn all_nodes(&self) -> Vec<String> {
         self.nodes()
     }
-    /// Wall clock, for the greeting.
+    /// Returns the wall-clock time in milliseconds since the Unix epoch.
     fn now_ms(&self) -> Millis;
 }
 
@@ -89,7 +99,7 @@ impl dyn GatewayBackend {
     /// Runs a query and returns its output.
     ///
     /// # Errors
-    /// See [`engine::Engine::query`].
+    /// Returns an error if the query fails or the cluster is unavailable. See [`engine::Engine::query`].
     pub async fn query<Q: Query>(&self, tenant: TenantId, query: Q) -> Result<Q::Output, EngineError> {
         Q::unwrap_output(self.query_any(tenant, query.into()).await?)
     }

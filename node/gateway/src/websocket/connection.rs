@@ -1,7 +1,7 @@
-//! One greeted connection, without its socket: commands in order, what is followed, what is sent.
+//! The protocol state of an authenticated connection: its commands, subscriptions and outgoing frames.
 //!
-//! All that waits is a future in `jobs`; its result comes back as a [`JobResult`]. Commands about one conversation are a lane:
-//! the next starts when the one before is answered. [`crate::websocket::socket`] drives this and moves the bytes.
+//! Every asynchronous operation is a future in `jobs` that yields a [`JobResult`]. Commands for the same conversation
+//! form a lane and run one at a time. The `socket` module drives this state and performs the I/O.
 
 mod agent_snapshot;
 mod permissions;
@@ -36,63 +36,81 @@ use self::subscriptions::{AgentFollowed, Followed};
 use super::backend::{Caller, GatewayBackend, SubscriptionGuard};
 use super::outbound::OutboundQueue;
 
-/// A lane: commands about one conversation, or (`None`) about none.
+/// The key of a sequence of commands that run in order: their conversation, or `None` for commands without one.
 type Lane = Option<ConversationId>;
 
 /// The result of a command or read that a connection started.
-#[allow(missing_docs, reason = "opaque outside this crate")]
 pub enum JobResult {
+    /// A client's command completed.
     Command {
+        /// The ID of the client's frame, which the response repeats.
         id: u64,
+        /// The conversation that the command applies to, if any.
         lane: Lane,
+        /// Whether the command was a request to start a conversation.
         started: bool,
+        /// The command's receipt, or the error to send to the client.
         result: Result<Receipt, Problem>,
     },
-    /// May this conversation be followed, from after `cursor`?
+    /// The access check for a subscription to a conversation completed.
     Follow {
+        /// The ID of the client's `follow` frame, or `None` if the subscription is resumed from `hello`.
         id: Option<u64>,
+        /// The sequence number of the last entry that the client already has.
         cursor: Seq,
+        /// The conversation that the client wants to follow.
         conversation: ConversationId,
+        /// The conversation's current state, or the reason that it cannot be followed.
         result: Result<Arc<ConversationView>, Problem>,
     },
-    /// A page of entries, and the view where it was asked for. `round` tells a following from an earlier one of the same
-    /// conversation.
+    /// A read of a conversation's transcript completed.
     Read {
+        /// The conversation that was read.
         conversation: ConversationId,
+        /// The generation number of the subscription, used to discard results that belong to an earlier one.
         round: u64,
+        /// The page of transcript entries, or the error that causes a retry.
         result: Result<PageRead, Problem>,
     },
-    /// Whether an agent may still follow this; `None`: nobody could say.
+    /// A lookup completed that decides whether an agent may continue to follow a conversation.
     Checked {
+        /// The conversation that was looked up.
         conversation: ConversationId,
+        /// The conversation's current state, or `None` if it does not exist or the query failed.
         view: Option<Box<ConversationView>>,
     },
-    /// Where a followed conversation stands; `None`: it does not wait, or nobody could say.
+    /// A query for a conversation's queue position completed.
     Waiting {
+        /// The conversation whose queue position was requested.
         conversation: ConversationId,
+        /// The generation number of the subscription, used to discard results that belong to an earlier one.
         round: u64,
+        /// The queue position and estimated wait, or `None` if the conversation is not waiting or the query failed.
         place: Option<WaitStatus>,
     },
+    /// A read of the agent's notification stream completed.
     Stream(Result<AgentStream, Problem>),
-    /// Who the caller is now, by the same token.
+    /// The connection's token was verified again after agents or signing keys changed.
     Identified(Result<Caller, Problem>),
-    /// The customer's open conversations.
+    /// A query for the customer's open conversations completed.
     Mine(Result<Vec<ConversationView>, Problem>),
+    /// A search for the queues and agents that can receive a transfer completed.
     Targets {
+        /// The ID of the client's frame, which the response repeats.
         id: u64,
+        /// One page of matching queues and agents, or the error to send to the client.
         result: Result<Targets, Problem>,
     },
 }
 
-/// A page of a conversation.
-#[allow(missing_docs, reason = "opaque outside this crate")]
+/// A page of transcript entries, with the conversation's current state if the read requested it.
 pub struct PageRead {
     entries: Vec<Entry>,
     more: bool,
     view: Option<ConversationView>,
 }
 
-/// A greeted connection.
+/// The protocol state of an authenticated WebSocket connection. It queues outgoing frames but performs no socket I/O.
 pub struct Connection {
     backend: Arc<dyn GatewayBackend>,
     caller: Arc<Caller>,
@@ -103,9 +121,9 @@ pub struct Connection {
     lanes: HashMap<Lane, VecDeque<(u64, ClientFrame)>>,
     commands: usize,
     conversations: HashMap<ConversationId, Followed>,
-    /// Cursors of conversations that are not followed (yet, or any more).
+    /// The cursors of conversations that are not currently followed, used if they are followed later.
     remembered: HashMap<ConversationId, Seq>,
-    /// Followed conversations that want a read.
+    /// The followed conversations that are waiting for a read to start.
     wanting: VecDeque<ConversationId>,
     reads: usize,
     rounds: u64,
@@ -115,7 +133,10 @@ pub struct Connection {
 }
 
 impl Connection {
-    /// Begins to follow what its caller follows by themselves.
+    /// Creates the connection state and subscribes to the agent's notifications or the customer's open conversations.
+    ///
+    /// `instance` identifies the client instance in idempotency keys. `resume` holds the cursors from the client's
+    /// `hello` frame.
     pub fn new(
         backend: Arc<dyn GatewayBackend>,
         (caller, token): (Arc<Caller>, String),
@@ -145,8 +166,10 @@ impl Connection {
         connection
     }
 
-    /// Waits for a job or a push, and gives all there are of both: an acknowledgement and its entry go out in one write. May be dropped at
-    /// any point.
+    /// Waits until a job completes or a push arrives, then returns all that are ready. This lets an acknowledgment and
+    /// its entry be sent in one write.
+    ///
+    /// This method is cancel safe.
     pub fn news(&mut self) -> impl Future<Output = (Vec<JobResult>, Pushed)> {
         std::future::poll_fn(|context| {
             let mut done = Vec::new();
@@ -161,7 +184,7 @@ impl Connection {
         })
     }
 
-    /// Whether it takes another frame now; otherwise the socket is not read.
+    /// Returns whether another command may start. The socket is not read while this is `false`.
     pub(super) fn can_accept_frame(&self) -> bool {
         self.commands < COMMANDS_IN_FLIGHT_MAX
     }
@@ -170,7 +193,7 @@ impl Connection {
         self.caller.identity.customer().is_some()
     }
 
-    /// A frame came.
+    /// Handles a frame from the client. Immediate responses are appended to `out`, and all other work starts as a job.
     pub fn frame(&mut self, ClientEnvelope { id, frame }: ClientEnvelope, out: &mut OutboundQueue) {
         match frame {
             ClientFrame::Ping {} => out.push(&ServerFrame::Pong {
@@ -180,7 +203,7 @@ impl Connection {
             ClientFrame::Hello { .. } => {
                 fail(
                     id,
-                    Problem::bad_request("already_greeted", "hello is the first frame, and the only one"),
+                    Problem::bad_request("already_greeted", "this connection has already sent `hello`"),
                     out,
                 );
             }
@@ -256,7 +279,7 @@ impl Connection {
         }));
     }
 
-    /// A job is done.
+    /// Processes the result of a completed job and appends any resulting frames to `out`.
     pub fn done(&mut self, done: JobResult, out: &mut OutboundQueue) {
         match done {
             JobResult::Command {
@@ -312,7 +335,7 @@ impl Connection {
                 out.push(&ServerFrame::Ack(Ack::of(id, &receipt)));
             }
             Err(problem) => {
-                // Those behind it must not overtake it when it is repeated.
+                // Fail the queued commands too, so that they cannot overtake this one when the client retries it.
                 if problem.retry_after_ms.is_some() {
                     for (behind, _) in self.lanes.get_mut(&lane).map(std::mem::take).unwrap_or_default() {
                         self.commands -= 1;
@@ -339,14 +362,17 @@ impl Connection {
             (true, Some(who)) => self.backend.typing(identity.tenant, conversation, who, typing),
             _ => fail(
                 id,
-                Problem::bad_request("not_following", "typing is told to those who follow the conversation"),
+                Problem::bad_request(
+                    "not_following",
+                    "typing indicators require following the conversation and permission to type in it",
+                ),
                 out,
             ),
         }
     }
 }
 
-/// `customer`, `agent`, `supervisor`: labels of metrics, and the word in the welcome.
+/// Returns the caller's role name, as used in metric labels and the `welcome` frame.
 pub(super) fn role_of(caller: &Caller) -> &'static str {
     match &caller.identity.who {
         IdentityKind::Customer(_) => "customer",
@@ -356,7 +382,7 @@ pub(super) fn role_of(caller: &Caller) -> &'static str {
     }
 }
 
-/// Tells a problem.
+/// Queues an error response to the client frame with the given ID.
 pub(super) fn fail(id: u64, problem: Problem, out: &mut OutboundQueue) {
     out.push(&problem.frame(Some(id)));
 }
@@ -374,7 +400,7 @@ async fn start(backend: &dyn GatewayBackend, identity: &Identity, asked: Command
         return Err(Problem::internal());
     };
     let IdentityKind::Customer(customer) = &identity.who else {
-        return Err(Problem::forbidden("conversations are started by customers"));
+        return Err(Problem::forbidden("only customers can start a conversation"));
     };
     let mut start = Start {
         message,
@@ -386,7 +412,7 @@ async fn start(backend: &dyn GatewayBackend, identity: &Identity, asked: Command
     commands::submit(backend, identity, key, start.command(classification)).await
 }
 
-/// Refused before the log is troubled with it.
+/// Returns an error if the frame's message body is too large, so that it is rejected before it reaches the log.
 fn too_long(frame: &ClientFrame) -> Option<Problem> {
     let body: &Text = match frame {
         ClientFrame::Message { body, .. } | ClientFrame::Note { body, .. } | ClientFrame::Whisper { body, .. } => body,
@@ -396,8 +422,13 @@ fn too_long(frame: &ClientFrame) -> Option<Problem> {
         _ => return None,
     };
     let max = routing::limits::BODY_MAX_BYTES;
-    (body.text.len() > max).then(|| Problem::bad_request("too_large", format!("a body has at most {max} bytes")))
+    (body.text.len() > max).then(|| {
+        Problem::bad_request(
+            "too_large",
+            format!("the message body exceeds the limit of {max} bytes"),
+        )
+    })
 }
 
-/// Between a failed read and the next try.
+/// The delay before a failed read is retried.
 const READ_RETRY_DELAY: Duration = Duration::from_millis(150);

@@ -1,9 +1,8 @@
-//! What a reader gets of a conversation or of an agent's stream: each thing once and in order, whatever pushes do.
+//! Cursors that deliver transcript entries and agent notifications exactly once and in order.
 //!
-//! Pushes may be lost, doubled, or overtake each other; reads are complete. A cursor passes on what follows on the last
-//! thing that it has passed on, holds what came too early, drops what it has, and says when a read is needed. One read at
-//! a time; pushes that come meanwhile are judged like any other. Nothing here waits or does I/O: [`crate::websocket::connection`]
-//! reads.
+//! Pushes can be lost, duplicated or reordered, whereas reads are complete. A cursor emits the next item in sequence,
+//! buffers early items, drops duplicates and requests a read when it detects a gap. Each cursor has at most one read in
+//! flight. Cursors perform no I/O, so [`crate::websocket::connection`] runs the reads.
 
 #[cfg(test)]
 mod tests;
@@ -16,23 +15,24 @@ use protocol::frames::TranscriptEntry;
 use routing::event::{AgentItem, Entry, EntryKind};
 use routing::ids::{AgentId, Seq};
 
-/// Early entries that are kept; others are read again.
+/// The maximum number of out-of-order items that a cursor buffers. Further items are dropped and fetched by a read.
 pub const HELD_MAX: usize = 64;
 
-/// Reading of one conversation by one connection.
+/// A connection's position in a conversation's transcript. It turns unreliable pushes into an ordered sequence without
+/// gaps or duplicates.
 #[derive(Debug)]
 pub struct EntryCursor {
     eyes: Viewer,
-    /// Of a reader who may lose sight of it: as of which entry it was looked whether they may see it. A later one that changes hands
-    /// waits for the next look, with all that comes after it.
+    /// The last entry at which access was confirmed, or `None` if the reader cannot lose access. A later entry that
+    /// changes the assignee is held, with all that follow it, until the next access check.
     looked: Option<Seq>,
-    /// Somebody said that they may not see it any more: nothing goes out before the next look.
+    /// Whether access may have been lost. No entries are emitted until the next access check.
     in_doubt: bool,
-    /// Everything up to here has been passed on, or is not for this reader.
+    /// The sequence number up to which all entries have been emitted or skipped as hidden.
     have: Seq,
     held: BTreeMap<Seq, Arc<Entry>>,
     reading: Reading,
-    /// From where to where its end is read, for who had it until then.
+    /// The last range that `until_closed` asked to read, used to detect a read that made no progress.
     end_read: Option<(Seq, Seq)>,
 }
 
@@ -61,7 +61,8 @@ impl Reading {
 }
 
 impl EntryCursor {
-    /// From after `have` on. Wants a read at once.
+    /// Creates a cursor that starts after sequence number `have` and emits the entries visible to `eyes`. It requests
+    /// an initial read.
     pub fn new(eyes: Viewer, have: Seq) -> Self {
         Self {
             eyes,
@@ -77,7 +78,9 @@ impl EntryCursor {
         }
     }
 
-    /// The same, for staff who may lose sight of it: [`Self::set_visible_until`] says how far they may read on.
+    /// Creates a cursor that starts after sequence number `have`, for an agent who can lose access to the conversation.
+    ///
+    /// An entry that changes the assignee is held until [`Self::set_visible_until`] confirms access.
     pub fn guarded(have: Seq) -> Self {
         Self {
             looked: Some(0),
@@ -85,30 +88,33 @@ impl EntryCursor {
         }
     }
 
-    /// Whether its reader may lose sight of the conversation.
+    /// Returns whether the cursor requires access checks, that is, whether it was created by [`Self::guarded`].
     pub fn is_guarded(&self) -> bool {
         self.looked.is_some()
     }
 
-    /// The reader may see the conversation as it was at this entry: what has waited for that may go out.
+    /// Confirms that the reader had access as of entry `last`, and appends the entries that this releases to `out`.
     pub fn set_visible_until(&mut self, last: Seq, out: &mut Vec<TranscriptEntry>) {
         self.in_doubt = false;
         self.looked = self.looked.map(|looked| looked.max(last));
         self.release(out);
     }
 
-    /// Whether the reader may see the conversation must be looked at before anything else goes out.
+    /// Marks the reader's access as uncertain. No entries are emitted until [`Self::set_visible_until`] confirms it.
     pub fn invalidate_visibility(&mut self) {
         self.in_doubt = true;
     }
 
-    /// See [`Self::invalidate_visibility`].
+    /// Returns whether delivery is paused by [`Self::invalidate_visibility`] until the reader's access is checked.
     pub fn is_visibility_stale(&self) -> bool {
         self.in_doubt
     }
 
-    /// The reader (`me`) had it until it closed, and sees it close: what there is up to that, and nothing after. `false`
-    /// when the page is older than the conversation is by now (`last`): its end has to be read yet.
+    /// Appends the entries up to the conversation's close to `out`, for the agent `me` who handled it and has since
+    /// lost access. Delivery stops early at an entry that hands the conversation to another agent or queue.
+    ///
+    /// `more` indicates that `page` was full, and `last` is the conversation's latest sequence number. Returns `true`
+    /// when delivery is complete, or `false` if another read is needed.
     pub fn until_closed(
         &mut self,
         me: AgentId,
@@ -123,7 +129,8 @@ impl EntryCursor {
         let closed = |entry: &Arc<Entry>| matches!(entry.kind, EntryKind::Closed { .. });
         let end = rest.values().find(|entry| closed(entry)).map(|entry| entry.seq);
         let read = rest.last_key_value().map_or(self.have, |(seq, _)| *seq);
-        // Without an end in a page that is whole, there is nothing to pass on: it closed before, or will have in the next page.
+        // If a final page has no closing entry, emit nothing. The close happened earlier or will appear in the next
+        // read.
         let until = end.or(more.then_some(read)).unwrap_or(self.have);
         for entry in rest.range(..=until).map(|(_, entry)| entry) {
             let theirs = entry.kind.new_owner() == Some(me);
@@ -139,23 +146,23 @@ impl EntryCursor {
             return true;
         }
         self.in_doubt = true;
-        // What a second read does not find is not there: it was forgotten.
+        // If a second read of the same range finds nothing, the entries were erased.
         let wanted = Some((self.have, last));
         std::mem::replace(&mut self.end_read, wanted) == wanted
     }
 
-    /// Something waits for a look, and nothing else is missing.
+    /// Returns whether the next entry has arrived and is blocked only by a pending access check.
     pub fn needs_visibility_check(&self) -> bool {
         let first = self.held.first_key_value();
         first.is_some_and(|(_, entry)| self.eyes.prev(entry) <= self.have && self.must_check_visibility(entry))
     }
 
-    /// Where it stands.
+    /// Returns the sequence number of the last entry that was delivered or skipped.
     pub fn have(&self) -> Seq {
         self.have
     }
 
-    /// A push came; what may go out now is appended to `out`.
+    /// Accepts a pushed entry and appends all entries that are now deliverable to `out`.
     pub fn pushed(&mut self, entry: Arc<Entry>, out: &mut Vec<TranscriptEntry>) {
         if entry.seq <= self.have || !self.eyes.see(&entry) {
             return;
@@ -165,7 +172,7 @@ impl EntryCursor {
             self.emit(&entry, out);
             return self.release(out);
         }
-        // Behind one that only waits for a look nothing is missing.
+        // There is no gap if the preceding entry is only held for an access check.
         let in_line = is_next || (self.is_guarded() && self.held.contains_key(&(entry.seq - 1)));
         let has_room = self.held.len() < HELD_MAX;
         self.reading.wanted |= !(in_line && has_room);
@@ -174,12 +181,13 @@ impl EntryCursor {
         }
     }
 
-    /// Pushes may have been missed.
+    /// Requests a read, because pushes may have been lost.
     pub fn resync(&mut self) {
         self.reading.wanted = true;
     }
 
-    /// A read is needed, of what comes after the given seq; the caller makes it.
+    /// Marks a read as in flight and returns the sequence number after which the caller must read. Returns `None` if no
+    /// read is needed or one is already in flight.
     pub fn start_read(&mut self) -> Option<Seq> {
         self.reading.may_start().then(|| {
             self.reading.started();
@@ -187,12 +195,14 @@ impl EntryCursor {
         })
     }
 
-    /// Whether [`Self::start_read`] would give something.
+    /// Returns whether a read is needed and none is in flight.
     pub fn wants_read(&self) -> bool {
         self.reading.may_start()
     }
 
-    /// The read's page: entries after its seq, in order, without gap; `more` when the page was full.
+    /// Completes the current read and appends the deliverable entries to `out`.
+    ///
+    /// `page` must contain consecutive entries in order. `more` indicates that the page was full.
     pub fn read(&mut self, page: &[Entry], more: bool, out: &mut Vec<TranscriptEntry>) {
         for entry in page {
             if entry.seq > self.have && self.must_check_visibility(entry) {
@@ -207,7 +217,7 @@ impl EntryCursor {
         self.reading.ended(more || !self.held.is_empty());
     }
 
-    /// The read gave nothing: try again.
+    /// Records that the current read failed and requests another.
     pub fn read_failed(&mut self) {
         self.reading.ended(true);
     }
@@ -234,11 +244,12 @@ impl EntryCursor {
     }
 }
 
-/// Reading of an agent's own stream by one connection. While a read is under way all pushes are held, so that a desk is
-/// never older than the items before it.
+/// A connection's position in an agent's stream of notifications.
+///
+/// Pushes are buffered while a read is in flight, so a workspace snapshot is never older than the items sent before it.
 #[derive(Debug)]
 pub struct AgentCursor {
-    /// `None` until the first read is there.
+    /// The sequence number of the last delivered item, or `None` until the first read completes.
     have: Option<u64>,
     asked: u64,
     held: BTreeMap<u64, Arc<AgentItem>>,
@@ -246,19 +257,19 @@ pub struct AgentCursor {
     desk_wanted: bool,
 }
 
-/// What a read of an agent's stream changes for the reader.
+/// The data to send to an agent after a read of their notification stream.
 #[derive(Debug, PartialEq, Eq)]
 pub struct AgentRead {
-    /// Items to pass on, before the desk.
+    /// The notifications to send before the workspace snapshot.
     pub items: Vec<Arc<AgentItem>>,
-    /// Pass on the desk of this answer (the first, and after a gap).
+    /// Whether to send a workspace snapshot. This is `true` for the first read and after a gap.
     pub desk: bool,
-    /// Items to pass on after it.
+    /// The notifications to send after the workspace snapshot.
     pub later: Vec<Arc<AgentItem>>,
 }
 
 impl AgentCursor {
-    /// From after `asked` on. Wants a read at once.
+    /// Creates a cursor that starts after sequence number `asked`. It requests an initial read.
     pub fn new(asked: u64) -> Self {
         let reading = Reading {
             wanted: true,
@@ -273,7 +284,7 @@ impl AgentCursor {
         }
     }
 
-    /// A push came; gives what may go out now.
+    /// Accepts a pushed notification and returns all notifications that are now deliverable, in order.
     pub fn pushed(&mut self, item: Arc<AgentItem>) -> Vec<Arc<AgentItem>> {
         match self.have {
             Some(have) if item.agent_seq <= have => return Vec::new(),
@@ -293,12 +304,13 @@ impl AgentCursor {
         Vec::new()
     }
 
-    /// Pushes may have been missed.
+    /// Requests a read, because pushes may have been lost.
     pub fn resync(&mut self) {
         self.reading.wanted = true;
     }
 
-    /// A read is needed, of what comes after the given item; the caller makes it.
+    /// Marks a read as in flight and returns the sequence number after which the caller must read. Returns `None` if no
+    /// read is needed or one is already in flight.
     pub fn start_read(&mut self) -> Option<u64> {
         self.reading.may_start().then(|| {
             self.reading.started();
@@ -306,7 +318,10 @@ impl AgentCursor {
         })
     }
 
-    /// The read's answer: items after its cursor, or `gap`, and where the stream stands.
+    /// Completes the current read and returns the data to send to the agent.
+    ///
+    /// `gap` indicates that the requested items are unavailable, in which case `items` is ignored. `agent_seq` is the
+    /// stream's latest sequence number.
     pub fn read(&mut self, items: &[AgentItem], gap: bool, agent_seq: u64) -> AgentRead {
         let have = self.have.unwrap_or(self.asked);
         let items = if gap { &[] } else { items };
@@ -323,7 +338,7 @@ impl AgentCursor {
         AgentRead { items, desk, later }
     }
 
-    /// The read gave nothing: try again.
+    /// Records that the current read failed and requests another.
     pub fn read_failed(&mut self) {
         self.reading.ended(true);
     }

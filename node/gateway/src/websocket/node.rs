@@ -1,4 +1,4 @@
-//! The gateway's backend in a node: engine, hub, tokens, rules.
+//! The production implementation of [`GatewayBackend`].
 
 use std::sync::Arc;
 
@@ -25,17 +25,20 @@ use runtime::problem::Problem;
 
 use super::backend::{Caller, GatewayBackend, SubscriptionGuard};
 
-/// A node, as its gateway sees it.
+/// A [`GatewayBackend`] that serves WebSocket connections from a running node's engine.
 pub struct NodeBackend {
-    /// Commands, queries, the hub.
+    /// The engine that executes commands and queries and provides subscriptions.
     pub engine: Engine,
-    /// Authentication and classification.
+    /// The shared application state, used to verify tokens and apply routing rules.
     pub state: AppState,
-    /// The node's id.
+    /// The ID of this node in the cluster.
     pub node: u64,
 }
 
-/// Whose token it is, by the same rules as for REST.
+/// Verifies a token with the same rules as the REST API and returns the user that it identifies.
+///
+/// # Errors
+/// Returns an error if the token is invalid or expired, its user has no access, or the cluster is unavailable.
 pub async fn authenticate_caller(
     authority: &dyn Authenticator,
     engine: &dyn backend::Backend,
@@ -61,7 +64,7 @@ pub async fn authenticate_caller(
 
 #[async_trait]
 impl CommandExecutor for NodeBackend {
-    // Written out: an `async fn` would keep room for the command beside the engine's future, and copy both.
+    // Desugared by hand, because an `async fn` would store the command next to the engine's future and copy both.
     fn command<'a: 'b, 'b>(
         &'a self,
         tenant: TenantId,

@@ -1,4 +1,4 @@
-//! What waits to be written to one socket, bounded by count and by bytes.
+//! The queue of outgoing frames for one socket, with limits on their number and size.
 
 use std::collections::VecDeque;
 
@@ -7,13 +7,13 @@ use axum::extract::ws::{Message, Utf8Bytes};
 use protocol::frames::ServerFrame;
 use runtime::limits::{PUSHES_PENDING_MAX, READ_BUFFER_BYTES};
 
-/// Frames that wait to be written.
+/// A queue of serialized frames waiting to be written to a WebSocket.
 #[derive(Debug)]
 pub struct OutboundQueue {
-    /// Each with whether it was read for the client.
+    /// Each frame, and whether it is the result of a read.
     frames: VecDeque<(Utf8Bytes, bool)>,
     bytes: usize,
-    /// What was not read for the client: frames, and their bytes.
+    /// The number and total bytes of the frames that count toward the limits. Results of reads are excluded.
     counted: (usize, usize),
     is_read: bool,
     bytes_max: usize,
@@ -45,15 +45,17 @@ impl OutboundQueue {
         self.frames.push_back((text, self.is_read));
     }
 
-    /// What `write` writes was read for the client. Reads wait for room ([`Self::has_room`]), so that it is not cut off for their size:
-    /// it would come back, and read the same.
+    /// Exempts the frames queued by `write` from the slow-consumer limits.
+    ///
+    /// Reads are throttled by [`Self::has_room`] instead. A client disconnected for a large read would only reconnect
+    /// and repeat it.
     pub(super) fn of_read(&mut self, write: impl FnOnce(&mut Self)) {
         self.is_read = true;
         write(self);
         self.is_read = false;
     }
 
-    /// Asks the other side for a sign of life.
+    /// Schedules a WebSocket ping.
     pub(super) fn ping(&mut self) {
         self.ping = true;
     }
@@ -76,22 +78,23 @@ impl OutboundQueue {
         self.frames.is_empty() && !self.ping
     }
 
-    /// Returns the size of the queued frames.
+    /// Returns the total size of the queued frames in bytes.
     pub fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// Room for a page of a transcript.
+    /// Returns whether the queue has space for another page of a transcript.
     pub(super) fn has_room(&self) -> bool {
         self.bytes < READ_BUFFER_BYTES
     }
 
-    /// More waits than a reader who keeps up would leave.
+    /// Returns whether the client has fallen behind by more than the frame or byte limit.
     pub(super) fn is_over(&self) -> bool {
         self.counted.0 > PUSHES_PENDING_MAX || self.counted.1 > self.bytes_max
     }
 
-    /// The connection cannot do what it is for: it ends, and the client comes back with its cursors.
+    /// Requests that the connection be closed with the reason `why`, so that the client reconnects and resumes from its
+    /// cursors.
     pub fn abort(&mut self, why: &'static str) {
         self.given_up = Some(why);
     }

@@ -1,4 +1,4 @@
-//! One WebSocket: greeting, reading, writing, deadlines, and the end with its reason. One tokio task each.
+//! The task that runs one WebSocket: handshake, reads, writes, timeouts and close.
 
 use std::sync::Arc;
 use std::task::{Poll, ready};
@@ -25,16 +25,16 @@ use super::backend::Caller;
 use super::connection::{Connection, fail, role_of};
 use super::outbound::OutboundQueue;
 
-/// Label of metrics.
+/// The transport label in connection metrics.
 const TRANSPORT: &str = "websocket";
-/// Clients are told to leave a draining node within so long.
+/// The period over which the clients of a draining node are asked to reconnect, to spread the load.
 const DRAIN_SPREAD_MS: u64 = 2_000;
-/// A client that is still there so long after it should have left is disconnected.
+/// The extra time that a client has to leave a draining node before it is disconnected.
 const DRAIN_GRACE: Duration = Duration::from_secs(3);
-/// Frames past the rate in a row before the connection ends.
+/// The number of consecutive rate-limited frames allowed before the connection is closed.
 const RATE_VIOLATIONS_MAX: u32 = 256;
 
-/// Why a connection ends: label, close code, and whether what waits is still written.
+/// The reason that a connection closes: its metric label, its close code, and whether queued frames are sent first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct CloseReason {
     reason: &'static str,
@@ -48,7 +48,7 @@ impl CloseReason {
     /// The node is draining or stopping.
     const DRAINING: Self = Self::told("draining", close::GOING_AWAY);
 
-    /// With what waits, and a goodbye.
+    /// Sends the queued frames, then a close frame.
     const fn told(reason: &'static str, code: u16) -> Self {
         Self {
             reason,
@@ -57,7 +57,7 @@ impl CloseReason {
         }
     }
 
-    /// With a goodbye only.
+    /// Discards the queued frames and sends only a close frame.
     const fn cut(reason: &'static str, code: u16) -> Self {
         Self {
             reason,
@@ -66,7 +66,7 @@ impl CloseReason {
         }
     }
 
-    /// The other side is gone.
+    /// Sends nothing, because the client has disconnected.
     const fn gone(reason: &'static str) -> Self {
         Self {
             reason,
@@ -76,7 +76,7 @@ impl CloseReason {
     }
 }
 
-/// Who has greeted, and their token.
+/// An authenticated caller and their token.
 type AuthenticatedClient = (Caller, String);
 
 struct Socket {
@@ -85,21 +85,23 @@ struct Socket {
     sink: SplitSink<WebSocket, Message>,
     stream: SplitStream<WebSocket>,
     out: OutboundQueue,
-    /// Written, but not yet flushed.
+    /// Whether frames have been written but not yet flushed.
     unflushed: bool,
-    /// When something could last be written, or nothing waited.
+    /// The last time that a write made progress or the queue was empty.
     wrote_at: Instant,
     heard_at: Instant,
     ping_at: Instant,
-    /// It answers `ping`: pongs of the WebSocket, which a browser sends for a page that is frozen or left, count for nothing.
+    /// Whether the client answers protocol-level `ping` frames. If so, WebSocket pongs are ignored, because browsers
+    /// send them even for frozen or abandoned pages.
     answers: bool,
     reported_bytes: usize,
     shutdown: ShutdownSignal,
-    /// A read failed, so the rest of the input cannot be parsed.
+    /// Whether a read failed, so that the rest of the input cannot be parsed.
     unreadable: bool,
 }
 
-/// Has one socket served until it ends. `stranger`: the origin of its page, where a token has to name it.
+/// Authenticates a WebSocket and spawns the task that serves it. `stranger` is the request's origin if it is not in the
+/// allowlist, in which case the token must name it.
 pub(super) async fn serve(
     gateway: Arc<Gateway>,
     socket: WebSocket,
@@ -137,7 +139,8 @@ pub(super) async fn serve(
                 resume,
                 Inbox::default(),
             );
-            // A task keeps room for all that it ever had: that of upgrade and greeting ends here.
+            // A task's allocation is as large as its largest state. A new task frees the memory of the upgrade and
+            // handshake.
             tokio::spawn(async move {
                 let ending = socket.run_session(&mut connection, &caller).await;
                 drop(connection);
@@ -152,7 +155,8 @@ pub(super) async fn serve(
 }
 
 impl Socket {
-    /// Who greets, with their token, and what they say of themselves.
+    /// Reads the `hello` frame and authenticates the client. Returns the client, its instance number and its resume
+    /// cursors.
     async fn greeting(
         &mut self,
         token: Option<String>,
@@ -183,7 +187,7 @@ impl Socket {
                     },
             }) => (id, token, instance, resume),
             Ok(ClientEnvelope { id, .. }) => {
-                let problem = Problem::bad_request("hello_expected", "the first frame is hello");
+                let problem = Problem::bad_request("hello_expected", "the first frame must be `hello`");
                 return refuse(self, id, problem, CloseReason::told("handshake", close::POLICY));
             }
             Err(bad) => {
@@ -199,7 +203,8 @@ impl Socket {
         };
         let Some(token) = hello_token.or(token) else {
             metrics::auth_failure("missing");
-            let problem = Problem::unauthenticated("unauthenticated", "there is no token");
+            let problem =
+                Problem::unauthenticated("unauthenticated", "the token is missing; send it in the `hello` frame");
             return refuse(self, id, problem, CloseReason::told("unauthenticated", close::POLICY));
         };
         let backend = Arc::clone(&self.gateway.backend);
@@ -215,14 +220,14 @@ impl Socket {
         };
         if self.stranger.is_some() && self.stranger != caller.origin {
             metrics::auth_failure("origin");
-            let detail = "pages of this origin may not connect: neither the configuration nor the token names it";
+            let detail = "this origin is not allowed; add it to `auth.allowed_origins` or to the token";
             let problem = Problem::new(StatusCode::FORBIDDEN, "origin_not_allowed", detail);
             return refuse(self, id, problem, CloseReason::told("unauthenticated", close::POLICY));
         }
         let principals = self.gateway.settings.connections_per_principal;
         if let Err(limit) = place.greeted(caller.identity.tenant, caller.identity.principal(), principals) {
             metrics::rate_limited(limit);
-            let detail = "there are too many connections of this principal";
+            let detail = "this user has too many open connections";
             let problem = Problem::new(StatusCode::TOO_MANY_REQUESTS, "too_many_connections", detail);
             return refuse(self, id, problem, CloseReason::told("limit", close::TRY_AGAIN));
         }
@@ -262,7 +267,8 @@ impl Socket {
         let timer = sleep_until(sweep_at);
         tokio::pin!(timer);
         loop {
-            // Neither pushes nor jobs count against the time that tokio gives a task.
+            // Pushes and jobs do not consume Tokio's cooperative budget, so consume it here to avoid starving other
+            // tasks.
             tokio::task::coop::consume_budget().await;
             connection.look_at_rights();
             if connection.is_over() {
@@ -272,12 +278,12 @@ impl Socket {
             if let Some(reason) = self.out.abort_reason() {
                 return CloseReason::told(reason, close::TRY_AGAIN);
             }
-            // At once, whatever has gathered; only what the socket does not take is waited for below.
+            // Try to write without blocking. The `select!` below waits only if the socket is full.
             if self.writing() && self.write().now_or_never().is_some_and(|written| written.is_err()) {
                 return CloseReason::gone("broken");
             }
             self.report_pending();
-            // What the socket took at once is no burden, however much came together.
+            // Check the limit after writing, so that a burst that the socket accepts does not count.
             if self.out.is_over() {
                 metrics::slow_consumer_disconnect("client");
                 return CloseReason::cut("slow_consumer", close::TRY_AGAIN);
@@ -289,7 +295,7 @@ impl Socket {
             }
             tokio::select! {
                 message = self.stream.next(), if reading => {
-                    // With it what else has come, as far as it is taken.
+                    // Also handle the messages that are already buffered, while there is capacity.
                     let mut next = Some(message);
                     while let Some(message) = next {
                         if let Some(text) = match self.read(message) {
@@ -354,7 +360,7 @@ impl Socket {
         }
     }
 
-    /// Something waits to be written, or is written and not flushed.
+    /// Returns whether any frames are queued or unflushed.
     fn writing(&self) -> bool {
         !self.out.is_empty() || self.unflushed
     }
@@ -363,18 +369,18 @@ impl Socket {
         write(&mut self.sink, &mut self.out, &mut self.unflushed, &mut self.wrote_at).await
     }
 
-    /// Once a second.
+    /// Enforces the write and idle timeouts and schedules pings. Called once per second.
     fn check_deadlines(&mut self, reading: bool, now: Instant) -> Result<(), CloseReason> {
         let settings = &self.gateway.settings;
         if !self.writing() {
-            self.wrote_at = now; // nothing waits: what comes next has the whole time
+            self.wrote_at = now; // the write timeout starts when a frame is queued
         }
         if now.duration_since(self.wrote_at) >= settings.write {
             metrics::slow_consumer_disconnect("client");
             return Err(CloseReason::cut("slow_consumer", close::TRY_AGAIN));
         }
         if !reading {
-            self.heard_at = now; // it is not heard because it is not listened to
+            self.heard_at = now; // backpressure must not count as client silence
         }
         let silence = self.silence();
         if now.duration_since(self.heard_at) >= silence {
@@ -391,7 +397,7 @@ impl Socket {
         Ok(())
     }
 
-    /// How long the other side may say nothing.
+    /// Returns how long the client may be silent before it is disconnected.
     fn silence(&self) -> Duration {
         if self.answers {
             self.page_idle_timeout()
@@ -406,9 +412,9 @@ impl Socket {
 
     fn frame(&mut self, connection: &mut Connection, text: &str) {
         if text.len() > FRAME_MAX_BYTES {
-            // Told, and not cut off for it: a client repeats what has no answer.
+            // Respond with an error instead of disconnecting, because a client resends unanswered frames.
             metrics::frame_rejected("too_large");
-            let detail = format!("a frame has at most {FRAME_MAX_BYTES} bytes");
+            let detail = format!("the frame exceeds the limit of {FRAME_MAX_BYTES} bytes");
             return self.refuse(text, Problem::bad_request("too_large", detail));
         }
         match ClientEnvelope::parse(text) {
@@ -433,7 +439,11 @@ impl Socket {
     }
 
     fn reject_rate_limited(&mut self, text: &str, retry_after_ms: u64) {
-        let problem = Problem::new(StatusCode::TOO_MANY_REQUESTS, "rate_limited", "too many frames at once");
+        let problem = Problem::new(
+            StatusCode::TOO_MANY_REQUESTS,
+            "rate_limited",
+            "frame rate limit exceeded",
+        );
         let retry_after_ms = Some(retry_after_ms);
         self.refuse(
             text,
@@ -444,20 +454,21 @@ impl Socket {
         );
     }
 
-    /// Without looking at what the frame wants.
+    /// Responds to a frame with an error, without executing it.
     fn refuse(&mut self, text: &str, problem: Problem) {
         let id = ClientEnvelope::parse(text).map_or_else(|bad| bad.id, |frame| Some(frame.id));
         self.out.push(&problem.frame(id));
     }
 
-    /// Tells the client to go; gives when it is made to.
+    /// Asks the client to reconnect elsewhere after a random delay. Returns the time at which it will be disconnected.
     fn drain(&mut self, url: Option<String>) -> Instant {
         let after_ms = rand::rng().random_range(0..DRAIN_SPREAD_MS);
         self.out.push(&ServerFrame::Drain { url, after_ms });
         Instant::now() + Duration::from_millis(after_ms) + DRAIN_GRACE
     }
 
-    /// What came: text, nothing of interest, or the end.
+    /// Classifies an incoming message. Returns its text, `None` for a ping or pong, or the reason to close the
+    /// connection.
     fn read(&mut self, message: Option<Result<Message, axum::Error>>) -> Result<Option<Utf8Bytes>, CloseReason> {
         let by_itself = matches!(message, Some(Ok(Message::Ping(_) | Message::Pong(_))));
         if !(self.answers && by_itself) {
@@ -494,7 +505,7 @@ impl Socket {
 
     async fn end(mut self, place: AdmissionPermit, role: &'static str, ending: CloseReason) {
         metrics::connection_closed(role, TRANSPORT, ending.reason);
-        tracing::debug!(role, reason = ending.reason, "connection ends");
+        tracing::debug!(role, reason = ending.reason, "connection closed");
         drop(place);
         if let Some(code) = ending.code {
             let rest = async {
@@ -509,7 +520,7 @@ impl Socket {
                     .await
             };
             let told = matches!(timeout(CLOSE_TIMEOUT, rest).await, Ok(Ok(())));
-            // A socket that is dropped with unread bytes resets the connection, and the client may never see why.
+            // Dropping a socket with unread input resets the connection, and the client could lose the close frame.
             if told && self.unreadable {
                 sleep(Duration::from_millis(200)).await;
             } else if told {
@@ -522,7 +533,7 @@ impl Socket {
     }
 }
 
-/// Writes what waits, and flushes. May be dropped at any point and begun anew.
+/// Writes all queued frames and flushes the socket. This function is cancel safe.
 async fn write(
     sink: &mut SplitSink<WebSocket, Message>,
     out: &mut OutboundQueue,

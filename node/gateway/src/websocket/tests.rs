@@ -1,4 +1,4 @@
-//! Sockets, from outside: real WebSockets on loopback, with the real state behind them.
+//! End-to-end tests that use real WebSockets on loopback and the real routing state machine.
 
 mod messages;
 mod participants;

@@ -1,21 +1,22 @@
-//! Tracks what the clients of one conversation send and receive, and which agent is assigned when.
+//! Tracks the messages that the clients of one conversation send and receive, and the conversation's assignments.
 //!
-//! If several load generators share a run, each keeps a ledger of its own clients. Duplicates and wrong orders are detected per
-//! reader. Losses, conflicting positions and double assignments are detected after [`DeliveryLedger::merge`].
+//! If several load generators share a run, each keeps a ledger of its own clients. Duplicates and ordering errors are
+//! detected per reader. Losses, conflicting positions and double assignments are detected after
+//! [`DeliveryLedger::merge`].
 
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-/// Higher message numbers are ignored, so that a corrupt number cannot cause a huge allocation.
+/// The highest message number that is tracked, so that a corrupt number cannot cause a huge allocation.
 const NUMBERS_MAX: u32 = 1 << 20;
 
-/// A side of a conversation.
+/// The customer or agent side of a conversation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Side {
-    /// The customer.
+    /// The conversation's customer.
     Customer,
-    /// Any agent.
+    /// Any agent who handles the conversation.
     Agent,
 }
 
@@ -24,15 +25,15 @@ pub enum Side {
 pub struct Stream(u16);
 
 impl Stream {
-    /// The customer's stream.
+    /// The stream of messages that the customer sends.
     pub const CUSTOMER: Self = Self(0);
 
-    /// Returns the stream of a generator's agents.
+    /// Returns the stream of messages sent by the agents of the load generator with index `generator`.
     pub fn agents_of(generator: usize) -> Self {
         Self(generator as u16 + 1)
     }
 
-    /// Returns the stream on which `generator` sends for `side`.
+    /// Returns the stream on which the load generator with index `generator` sends messages for `side`.
     pub fn of(side: Side, generator: usize) -> Self {
         match side {
             Side::Customer => Self::CUSTOMER,
@@ -58,7 +59,7 @@ impl Stream {
         }
     }
 
-    /// Parses the output of [`Stream::letter`].
+    /// Parses a label produced by [`Stream::letter`]. Returns `None` if the label is invalid.
     pub fn from_letter(text: &str) -> Option<Self> {
         match text {
             "c" => Some(Self::CUSTOMER),
@@ -71,11 +72,11 @@ impl Stream {
 /// An acknowledged message that one side has not received.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Unseen {
-    /// The message's stream and number.
+    /// The message's stream and its number within that stream.
     pub message: (Stream, u32),
     /// The acknowledged position in the transcript.
     pub seq: u64,
-    /// The side that has not received it.
+    /// The side that has not received the message.
     pub by: Side,
 }
 
@@ -90,11 +91,12 @@ pub struct Faults {
     pub misordered: u64,
     /// Overlapping assignments of one conversation to two agents.
     pub doubly_assigned: u64,
-    /// Assignments beyond an agent's capacity. The caller counts these.
+    /// Assignments beyond an agent's capacity. The ledger does not detect these, so the caller must count them.
     pub over_capacity: u64,
     /// Commands that were neither acknowledged nor rejected.
     pub unanswered: u64,
-    /// Gaps in the entries that a client received, even if it recovered. The caller counts these.
+    /// Gaps in the entries that a client received, even if it recovered. The ledger does not detect these, so the
+    /// caller must count them.
     pub gaps: u64,
 }
 
@@ -176,10 +178,10 @@ impl Message {
 /// A client that reads the conversation: the customer's, or that of an agent.
 #[derive(Clone, Debug)]
 struct Reader {
-    /// `None`: the customer.
+    /// The agent's index, or `None` for the customer.
     agent: Option<usize>,
     last_seq: u64,
-    /// Next number that is expected at the earliest, of each stream's messages.
+    /// The lowest message number expected next, per stream.
     next: Vec<(Stream, u32)>,
 }
 
@@ -200,7 +202,7 @@ pub struct DeliveryLedger {
     faults: Faults,
     #[serde(skip)]
     readers: Vec<Reader>,
-    /// Sides whose readers are surely in this generator.
+    /// Whether the customer's and the agent's readers, respectively, are known to be in this generator.
     #[serde(skip)]
     here: [bool; 2],
     #[serde(skip)]
@@ -235,7 +237,8 @@ impl Reader {
 }
 
 impl DeliveryLedger {
-    /// Creates the ledger of a conversation whose agent, and possibly customer, may belong to another generator.
+    /// Creates a partial ledger for a conversation whose agent, and possibly customer, may be simulated by another load
+    /// generator.
     pub fn in_part(customer_is_here: bool) -> Self {
         Self {
             here: [customer_is_here, false],
@@ -259,7 +262,8 @@ impl DeliveryLedger {
         &mut self.messages[at].1
     }
 
-    /// Records a message that was scheduled for `intended_us` and returns its number in `stream`.
+    /// Records a sent message that was scheduled for time `intended_us` (in microseconds), and returns its number in
+    /// `stream`.
     pub fn sent(&mut self, stream: Stream, intended_us: u64) -> u32 {
         let messages = self.stream(stream);
         messages.push(Message {
@@ -330,7 +334,7 @@ impl DeliveryLedger {
         let settles = message.sent && !settled && message.settled(here);
         let intended_us = message.intended_us;
         if late {
-            // Numbers that this reader jumped over come late; all others have been here.
+            // A number that the reader skipped is out of order. Any other is a duplicate.
             if was_seen {
                 self.faults.duplicated += 1
             } else {
@@ -377,18 +381,18 @@ impl DeliveryLedger {
         })
     }
 
-    /// Returns the acknowledged messages with their positions (0 if unknown).
+    /// Returns each acknowledged message as its stream and number, with its transcript position (0 if unknown).
     pub fn places(&self) -> impl Iterator<Item = ((Stream, u32), u64)> {
         let acknowledged = self.all().filter(|(_, message)| message.acknowledged);
         acknowledged.map(|(id, message)| (id, message.seq.unwrap_or(0)))
     }
 
-    /// Returns the number of sent messages that still await an answer or a delivery.
+    /// Returns the number of sent messages that still await a response or a delivery.
     pub fn open(&self) -> u32 {
         self.open
     }
 
-    /// Adds another generator's ledger of the same conversation.
+    /// Merges in another load generator's ledger of the same conversation.
     pub fn merge(&mut self, other: Self) {
         for (stream, theirs) in other.messages {
             let mut elsewhere = 0;
@@ -473,7 +477,7 @@ mod tests {
     }
 
     #[test]
-    fn what_goes_right_is_no_fault() {
+    fn correct_delivery_has_no_faults() {
         let mut ledger = with(3);
         assert_eq!(ledger.seen(Stream::CUSTOMER, 0, None, 5), None, "the sender itself");
         assert_eq!(ledger.seen(Stream::CUSTOMER, 0, Some(7), 5), Some(0));
@@ -481,14 +485,14 @@ mod tests {
         ledger.refused(Stream::CUSTOMER, 1);
         both_see(&mut ledger, 2, 8);
         assert_eq!((ledger.open(), ledger.close()), (0, Faults::default()));
-        // The next owner reads from the beginning.
+        // The next assignee reads from the beginning.
         assert_eq!(ledger.seen(Stream::CUSTOMER, 0, Some(9), 5), None);
         ledger.seen(Stream::CUSTOMER, 2, Some(9), 8);
         assert_eq!(ledger.close(), Faults::default());
     }
 
     #[test]
-    fn lost_and_unanswered_are_told_apart() {
+    fn lost_and_unanswered_are_counted_separately() {
         let mut ledger = with(3);
         ledger.acknowledged(Stream::CUSTOMER, 0, 1);
         ledger.seen(Stream::CUSTOMER, 0, None, 1);
@@ -497,21 +501,25 @@ mod tests {
         let faults = ledger.close();
         assert_eq!((faults.lost, faults.unanswered, faults.count()), (1, 1, 2));
         let lost: Vec<_> = ledger.lost().map(|lost| (lost.message, lost.seq, lost.by)).collect();
-        assert_eq!(lost, [((Stream::CUSTOMER, 0), 1, Side::Agent)], "who did not see which");
+        assert_eq!(
+            lost,
+            [((Stream::CUSTOMER, 0), 1, Side::Agent)],
+            "the agent missed message 0"
+        );
     }
 
     #[test]
-    fn duplicates_and_wrong_orders_are_found() {
+    fn detects_duplicates_and_reordering() {
         let mut ledger = with(3);
         both_see(&mut ledger, 0, 1);
         ledger.seen(Stream::CUSTOMER, 0, Some(7), 1);
         assert_eq!(ledger.close().duplicated, 1);
-        ledger.seen(Stream::CUSTOMER, 0, Some(7), 4); // the same message at another place
+        ledger.seen(Stream::CUSTOMER, 0, Some(7), 4); // the same message at another position
         assert_eq!(ledger.close().duplicated, 2);
         ledger.seen(Stream::CUSTOMER, 2, Some(7), 6);
         ledger.seen(Stream::CUSTOMER, 1, Some(7), 5); // after a later one
         assert_eq!(ledger.close().misordered, 1);
-        ledger.acknowledged(Stream::CUSTOMER, 2, 8); // elsewhere than seen
+        ledger.acknowledged(Stream::CUSTOMER, 2, 8); // conflicts with the delivered position
         assert_eq!(ledger.close().misordered, 2);
     }
 
@@ -534,7 +542,7 @@ mod tests {
     }
 
     #[test]
-    fn two_owners_at_a_time_are_found() {
+    fn detects_overlapping_assignments() {
         let owners = |list: &[(u64, usize, u64, Option<u64>)]| {
             let mut ledger = DeliveryLedger::default();
             for &(epoch, agent, from_ms, until_ms) in list {
@@ -549,17 +557,22 @@ mod tests {
         assert_eq!(
             owners(&[(2, 5, 20, None), (1, 4, 10, Some(20))]),
             0,
-            "in any order of hearing"
+            "recording order does not matter"
         );
         assert_eq!(owners(&[(1, 4, 10, Some(30)), (2, 5, 20, None)]), 1, "overlap");
         assert_eq!(owners(&[(1, 4, 10, None), (2, 5, 20, None)]), 1, "never ended");
-        assert_eq!(owners(&[(1, 4, 10, Some(20)), (1, 5, 20, None)]), 1, "one epoch");
-        assert_eq!(owners(&[(1, 4, 10, None), (1, 4, 10, None)]), 0, "told twice");
+        assert_eq!(owners(&[(1, 4, 10, Some(20)), (1, 5, 20, None)]), 1, "same epoch");
+        assert_eq!(
+            owners(&[(1, 4, 10, None), (1, 4, 10, None)]),
+            0,
+            "duplicate notification"
+        );
     }
 
     const FIRST: Stream = Stream(1);
 
-    /// The customer's generator sends two; the agent's, another one, sees them, and answers with one.
+    /// Returns the ledgers of two generators. The customer sends two messages, and the agent receives both and sends
+    /// one reply.
     fn two_sides() -> (DeliveryLedger, DeliveryLedger) {
         let (mut customers, mut agents) = (DeliveryLedger::in_part(true), DeliveryLedger::in_part(false));
         for (number, seq) in [(0, 3), (1, 4)] {
@@ -583,12 +596,12 @@ mod tests {
         whole.merge(wired(agents));
         let mut other_way = wired(agents);
         other_way.merge(wired(customers));
-        assert_eq!(whole.close(), other_way.close(), "in any order");
+        assert_eq!(whole.close(), other_way.close(), "merge order does not matter");
         whole.close()
     }
 
     #[test]
-    fn streams_are_read_as_they_are_written() {
+    fn stream_labels_round_trip() {
         for stream in [Stream::CUSTOMER, Stream::agents_of(0), Stream::agents_of(12)] {
             assert_eq!(Stream::from_letter(&stream.letter()), Some(stream));
         }
@@ -597,12 +610,12 @@ mod tests {
     }
 
     #[test]
-    fn parts_that_fit_are_no_fault() {
+    fn consistent_partial_ledgers_have_no_faults() {
         let (mut customers, agents) = two_sides();
         assert_eq!(
             (customers.open(), agents.open()),
             (0, 0),
-            "nothing that is here is open"
+            "no local deliveries are pending"
         );
         customers.seen(FIRST, 0, None, 5);
         assert_eq!(merged(&customers, &agents), Faults::default());
@@ -617,12 +630,12 @@ mod tests {
         assert_eq!(
             (faults.lost, faults.count()),
             (1, 1),
-            "the customer did not see the answer"
+            "the customer did not receive the reply"
         );
     }
 
     #[test]
-    fn duplicates_and_orders_over_two_generators_are_found() {
+    fn detects_duplicates_and_reordering_across_generators() {
         let (mut customers, mut agents) = two_sides();
         customers.seen(FIRST, 0, None, 5);
         customers.seen(FIRST, 0, None, 5);
@@ -640,7 +653,7 @@ mod tests {
     }
 
     #[test]
-    fn one_message_at_two_places_is_found_by_the_merge_alone() {
+    fn conflicting_positions_are_detected_only_after_merge() {
         let (mut customers, agents) = two_sides();
         customers.seen(FIRST, 0, None, 6);
         assert_eq!((customers.close().misordered, agents.close().misordered), (0, 0));
@@ -648,7 +661,7 @@ mod tests {
     }
 
     #[test]
-    fn owners_in_two_generators_are_put_side_by_side() {
+    fn merge_compares_assignments_across_generators() {
         let owner = |epoch, agent, from_ms, until_ms| {
             let mut ledger = DeliveryLedger::in_part(false);
             ledger.assigned(epoch, agent, from_ms);
@@ -660,7 +673,7 @@ mod tests {
     }
 
     #[test]
-    fn agents_of_two_generators_number_apart() {
+    fn generators_number_agent_messages_independently() {
         let (mut customers, mut agents) = two_sides();
         customers.seen(FIRST, 0, None, 5);
         let mut others = DeliveryLedger::in_part(false);

@@ -1,6 +1,7 @@
-//! What is known of one connection: what it is doing, since when, and whether it must go.
+//! Tracks a connection's phase, deadlines and eviction flag.
 //!
-//! Its task, its stream and the list of places share it. Everything is written by the connection's own task, apart from `cut`.
+//! The connection's task, its stream and the slot table share this state. Only the connection's own task writes the
+//! phase and timestamps.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -15,19 +16,19 @@ use tokio::time::Instant;
 
 use super::ConnectionSlots;
 
-/// Nothing waits for its reader.
+/// The value of `unread_since` when no response is buffered.
 const NOTHING_BUFFERED: u64 = u64::MAX;
 
-/// A request's head is awaited, from the first connect or from its first byte on.
+/// The phase that waits for request headers. It starts on connect, or with the first byte of a later request.
 const HEAD: u8 = 0;
-/// A request is being answered.
+/// The phase in which a handler is running.
 const BUSY: u8 = 1;
-/// An answer is given, and no further request has begun. So is a WebSocket that has not greeted.
+/// The phase between a response and the next request. A WebSocket stays in it until it authenticates.
 const IDLE: u8 = 2;
-/// It has said who it is: the gateway has the deadlines.
+/// The phase of an authenticated WebSocket, which enforces its own timeouts.
 const SETTLED: u8 = 3;
 
-/// How long each step may take.
+/// The timeouts for reading headers, idling between requests and writing a response.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::listener) struct ConnectionDeadlines {
     pub(in crate::listener) head: Duration,
@@ -35,23 +36,24 @@ pub(in crate::listener) struct ConnectionDeadlines {
     pub(in crate::listener) write: Duration,
 }
 
-/// One connection.
+/// The phase, timestamps and eviction flag of one connection.
 pub(in crate::listener) struct ConnectionState {
     slots: Arc<ConnectionSlots>,
     began: Instant,
     doing: AtomicU8,
-    /// Milliseconds after `began`.
+    /// The start of the current phase, in milliseconds after `began`.
     since: AtomicU64,
     unread: AtomicUsize,
-    /// Since when nothing of it could be written, or [`NOTHING_BUFFERED`].
+    /// The time of the last write progress, in milliseconds after `began`, or [`NOTHING_BUFFERED`].
     unread_since: AtomicU64,
     cut: AtomicBool,
     task: AtomicWaker,
-    /// Among whose connections it is counted. Written with all places locked.
+    /// The address whose limit this connection counts toward. Written only while the slot table is locked.
     pub(in crate::listener) counted: Mutex<Option<IpAddr>>,
-    /// Where it is in the list of those who may be asked to go. Written with that list locked.
+    /// The index in the list of evictable connections, or `usize::MAX` if unlisted. Written only while the slot table
+    /// is locked.
     pub(in crate::listener) listed_at: AtomicUsize,
-    /// Where it is among the answers that wait for their readers, if it is. Written with those locked.
+    /// The connection's key in the map of unread responses. Written only while that map is locked.
     pub(in crate::listener) unread_at: AtomicU64,
 }
 
@@ -81,19 +83,19 @@ impl ConnectionState {
         self.doing.store(doing, Relaxed);
     }
 
-    /// Bytes came.
+    /// Starts the header timeout if the connection was idle.
     pub(in crate::listener) fn on_bytes_received(&self) {
         if self.doing.load(Relaxed) == IDLE {
             self.begins(HEAD);
         }
     }
 
-    /// A request's head is there.
+    /// Records that a request's headers are complete.
     pub(in crate::listener) fn on_request(&self) {
         self.doing.store(BUSY, Relaxed);
     }
 
-    /// Its answer is ready to be written.
+    /// Records that the handler has returned a response.
     pub(in crate::listener) fn on_response(&self) {
         self.begins(IDLE);
     }
@@ -102,13 +104,13 @@ impl ConnectionState {
         self.doing.load(Relaxed) == SETTLED
     }
 
-    /// `bytes` wait for their reader; tells how many did before. When they are fewer, some were taken, and the rest has the whole
-    /// time again.
+    /// Records the number of unread response bytes and returns the previous number. Any change restarts the write
+    /// timeout.
     pub(in crate::listener) fn set_buffered_bytes(&self, bytes: usize) -> usize {
         let before = self.unread.swap(bytes, Relaxed);
         if bytes == 0 {
             self.unread_since.store(NOTHING_BUFFERED, Relaxed);
-            // What comes next has the whole time.
+            // The next phase gets its full timeout.
             self.since.store(self.now(), Relaxed);
         } else if before != bytes {
             self.unread_since.store(self.now(), Relaxed);
@@ -120,7 +122,7 @@ impl ConnectionState {
         self.unread.load(Relaxed)
     }
 
-    /// When it has taken too long, and over what.
+    /// Returns the current deadline and its drop reason, or `None` if no timeout applies.
     pub(in crate::listener) fn due(&self, deadlines: &ConnectionDeadlines) -> Option<(Instant, &'static str)> {
         let at = |since, most| self.began + Duration::from_millis(since) + most;
         let unread_since = self.unread_since.load(Relaxed);
@@ -135,7 +137,8 @@ impl ConnectionState {
         }
     }
 
-    /// Since when it has been waited for, if it is: for a request, or for reading its answer. Who goes already is not.
+    /// Returns when the listener began waiting for the client to send a request or read a response. Returns `None` if
+    /// it is not waiting or the connection is already evicted.
     pub(in crate::listener) fn idle_since(&self) -> Option<Instant> {
         let unread_since = self.unread_since.load(Relaxed);
         let since = match self.doing.load(Relaxed) {
@@ -147,7 +150,7 @@ impl ConnectionState {
         Some(self.began + Duration::from_millis(since))
     }
 
-    /// It must go.
+    /// Marks the connection as evicted and wakes its task.
     pub(in crate::listener) fn cut(&self) {
         self.cut.store(true, Relaxed);
         self.task.wake();
@@ -157,7 +160,7 @@ impl ConnectionState {
         self.cut.load(Relaxed)
     }
 
-    /// Waits for that.
+    /// Waits until the connection is evicted.
     pub(in crate::listener) async fn evicted(&self) {
         let cut = |context: &mut Context<'_>| match self.poll_evicted(context) {
             true => Poll::Ready(()),
@@ -166,14 +169,14 @@ impl ConnectionState {
         std::future::poll_fn(cut).await;
     }
 
-    /// The same, for one who is about to wait: it is woken when it must go.
+    /// Returns whether the connection is evicted, and registers the task to be woken on eviction.
     pub(in crate::listener) fn poll_evicted(&self, context: &Context<'_>) -> bool {
         self.task.register(context.waker());
         self.is_evicted()
     }
 }
 
-/// Who asks, in the extensions of every request.
+/// A handle to the client's connection, which the listener adds to the extensions of every request.
 #[derive(Clone)]
 pub struct ClientInfo(Arc<ConnectionState>);
 
@@ -182,12 +185,15 @@ impl ClientInfo {
         Self(Arc::clone(conn_state))
     }
 
-    /// Among whose connections it is counted: an IPv6 address stands for its network.
+    /// Returns the client address used for per-address limits, with IPv6 truncated to its /64 network.
+    ///
+    /// Returns `None` for a connection from a trusted proxy that is not attributed to a single client.
     pub fn address(&self) -> Option<IpAddr> {
         *self.0.counted.lock()
     }
 
-    /// It has said who it is, and somebody else watches over it from now on.
+    /// Marks the connection as authenticated. The listener no longer evicts it or applies timeouts, so the caller must
+    /// enforce its own.
     pub fn settled(&self) {
         let Self(conn_state) = self;
         conn_state.doing.store(SETTLED, Relaxed);

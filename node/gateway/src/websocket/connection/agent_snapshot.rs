@@ -1,4 +1,4 @@
-//! An agent's own stream and desk, and what they follow because of them.
+//! Sends an agent's notifications and workspace snapshot, and follows the conversations that they assign.
 
 use std::sync::Arc;
 
@@ -21,7 +21,7 @@ impl Connection {
         let stream = match result {
             Ok(stream) => stream,
             Err(problem) => {
-                tracing::debug!(code = %problem.code, "an agent's stream could not be read; trying again");
+                tracing::debug!(code = %problem.code, "failed to read an agent's stream; retrying");
                 agent.cursor.read_failed();
                 return;
             }
@@ -92,7 +92,8 @@ impl Connection {
         }
     }
 
-    /// A part in a followed conversation is over: may they still follow it (because it is theirs now, say)?
+    /// Starts a check of whether the agent may still follow a conversation after their participation or invitation
+    /// ended.
     fn recheck_visibility(&mut self, conversation: ConversationId) {
         if !self.conversations.contains_key(&conversation) {
             return;
@@ -121,14 +122,15 @@ impl Connection {
         match view {
             Some(view) if mine(view) => {}
             Some(view) if identity.may_see(view) && !followed.by_assignment => {}
-            // Its last entries may still be on their way.
+            // The final entries may still be in flight.
             Some(view) if ended(view) => followed.ends_at = Some(Instant::now() + ENDED_FOLLOW_TTL),
             _ => self.drop_following(conversation),
         }
     }
 }
 
-/// As many as fit into a frame each: a part ends with the conversation that makes it half as long, and none is longer than that.
+/// Splits a snapshot into parts that each fit in a frame. A part is closed once it reaches half the frame limit, and no
+/// single conversation is larger than that.
 fn parts(conversations: impl Iterator<Item = Conversation>) -> Vec<Vec<Conversation>> {
     let mut parts: Vec<Vec<Conversation>> = Vec::new();
     let mut bytes = FRAME_MAX_BYTES;
@@ -138,7 +140,10 @@ fn parts(conversations: impl Iterator<Item = Conversation>) -> Vec<Vec<Conversat
             bytes = 0;
         }
         bytes += serde_json::to_vec(&conversation).map_or(0, |json| json.len());
-        parts.last_mut().expect("one was begun").push(conversation);
+        parts
+            .last_mut()
+            .expect("the first iteration adds a part")
+            .push(conversation);
     }
     parts
 }

@@ -1,5 +1,7 @@
-//! A connection lasts no longer than the right to it: when agents or keys have changed, its token is checked again, by the same rules as
-//! at its greeting and as REST checks each request.
+//! Closes a connection whose access has been revoked.
+//!
+//! When agents or signing keys change, the token is verified again with the same rules as for the handshake and for
+//! REST requests.
 
 use std::sync::Arc;
 
@@ -9,10 +11,10 @@ use super::{Connection, JobResult, READ_RETRY_DELAY};
 use crate::websocket::backend::Caller;
 use crate::websocket::outbound::OutboundQueue;
 
-/// What a connection knows of its right to be there.
+/// The state of a connection's token revalidation.
 pub(super) struct PermissionState {
     token: String,
-    /// As of which version of the node's agents and keys. `None`: to be looked at.
+    /// The permissions version at the last check, or `None` to force a check.
     seen: Option<u64>,
     checking: bool,
     over: bool,
@@ -30,7 +32,8 @@ impl PermissionState {
 }
 
 impl Connection {
-    /// Before anything else is sent; costs one comparison as long as no agent and no key has changed.
+    /// Starts verifying the token again if the caller's permissions may have changed. Call this before sending frames.
+    /// It costs one comparison if nothing has changed.
     pub(in crate::websocket) fn look_at_rights(&mut self) {
         let version = Some(self.backend.permissions_version());
         if self.rights.checking || self.rights.seen == version {
@@ -51,7 +54,7 @@ impl Connection {
         }));
     }
 
-    /// The right to be there has ended.
+    /// Returns whether the caller's access has been revoked.
     pub(in crate::websocket) fn is_over(&self) -> bool {
         self.rights.over
     }
@@ -60,9 +63,10 @@ impl Connection {
         self.rights.checking = false;
         let who = |caller: &Caller| (caller.identity.tenant, caller.identity.principal());
         match result {
-            // An agent's token may name them, and names are given anew. All that is followed here is followed for the one before.
+            // A token can identify an agent by name, and names can be reassigned. The existing subscriptions belong to
+            // the previous agent.
             Ok(caller) if who(&caller) != who(&self.caller) => {
-                tracing::debug!("the name in a connection's token is another agent's now");
+                tracing::debug!("the name in a connection's token now belongs to a different agent");
                 self.rights.over = true;
             }
             Ok(caller) => {
@@ -71,13 +75,13 @@ impl Connection {
             }
             Err(problem) if problem.retry_after_ms.is_some() => self.rights.seen = None,
             Err(problem) => {
-                tracing::debug!(code = %problem.code, "a connection has lost its right to be there");
+                tracing::debug!(code = %problem.code, "a connection's access was revoked");
                 self.rights.over = true;
             }
         }
     }
 
-    /// With other settings: what they may no longer see is no longer followed.
+    /// Unfollows the conversations that the caller's new settings no longer allow them to see.
     fn drop_invisible(&mut self, out: &mut OutboundQueue) {
         let identity = &self.caller.identity;
         let views = self.conversations.values().filter_map(|followed| followed.view.clone());

@@ -1,4 +1,5 @@
-//! What two browsers tell each other to set up a call. It has their addresses, so nobody else who follows the conversation gets it.
+//! Relays WebRTC signaling between two browsers. Signals contain IP addresses, so other followers of the conversation
+//! never receive them.
 
 use protocol::access::other_end;
 use protocol::frames::ServerFrame;
@@ -18,7 +19,7 @@ impl Connection {
 
     pub(super) fn signal(&self, id: u64, conversation: ConversationId, signal: &str, out: &mut OutboundQueue) {
         if signal.len() > SIGNAL_MAX_BYTES {
-            let detail = format!("a signal has at most {SIGNAL_MAX_BYTES} bytes");
+            let detail = format!("the signal exceeds the limit of {SIGNAL_MAX_BYTES} bytes");
             return fail(id, Problem::unprocessable("too_large", detail), out);
         }
         let identity = &self.caller.identity;
@@ -28,7 +29,8 @@ impl Connection {
         {
             Some(me) => self.backend.signal(identity.tenant, conversation, me, signal),
             None => {
-                let detail = "signals go between the customer and the owner of a conversation that they follow";
+                let detail =
+                    "only the customer and the assignee can send signals, and they must follow the conversation";
                 fail(id, Problem::bad_request("not_following", detail), out);
             }
         }

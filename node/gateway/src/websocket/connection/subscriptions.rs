@@ -1,5 +1,7 @@
-//! What a connection follows: customers their own conversations, agents their own stream and what is assigned to them,
-//! and both what they ask for and may see.
+//! Manages the conversations that a connection follows.
+//!
+//! Customers automatically follow their own conversations. Agents follow their notification stream and their assigned
+//! conversations. Both can also follow any conversation that they may see.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,19 +26,21 @@ use crate::websocket::backend::{GatewayBackend, SubscriptionGuard};
 use crate::websocket::delivery::{AgentCursor, EntryCursor};
 use crate::websocket::outbound::OutboundQueue;
 
-/// How long an agent goes on following a conversation that has ended: its last entries may come after the word of its end.
+/// How long an agent continues to follow an ended conversation, because its final entries can arrive after the
+/// notification that it ended.
 pub(super) const ENDED_FOLLOW_TTL: Duration = Duration::from_secs(10);
 
 pub(super) struct Followed {
     pub(super) cursor: EntryCursor,
-    /// As last told.
+    /// The latest known state of the conversation.
     pub(super) view: Option<Arc<ConversationView>>,
     view_wanted: bool,
-    /// Because it is assigned to the agent, not because they asked.
+    /// Whether the agent follows the conversation because of an assignment rather than an explicit request.
     pub(super) by_assignment: bool,
     pub(super) ends_at: Option<Instant>,
     queued: bool,
-    /// A view came by push since the last read of it began: that one counts, the read's may be older.
+    /// Whether a view was pushed since the last read of the view began. The pushed view wins, because the read's may be
+    /// older.
     pub(super) view_pushed: bool,
     pub(super) round: u64,
     pub(super) waiting: WaitStatusState,
@@ -60,7 +64,7 @@ impl Connection {
             .collect();
         if let Some(agent) = identity.agent() {
             let guard = self.backend.follow_agent(tenant, agent, self.pushes.clone());
-            // Who has nothing gets the desk alone: the items before it are in it.
+            // A client without a cursor receives only the snapshot, which reflects all earlier items.
             let cursor = AgentCursor::new(resume.agent_seq.unwrap_or(u64::MAX));
             self.agent = Some(AgentFollowed { cursor, _guard: guard });
         } else if let Some(customer) = identity.customer().cloned() {
@@ -74,13 +78,13 @@ impl Connection {
         }
     }
 
-    /// Asks whether the caller may follow it, then follows.
+    /// Starts the access check for following a conversation. `id` is `None` for a cursor resumed from `hello`.
     pub(super) fn check_follow(&mut self, id: Option<u64>, conversation: ConversationId, cursor: Seq) {
         let (backend, caller) = (Arc::clone(&self.backend), Arc::clone(&self.caller));
         self.jobs.push(Box::pin(async move {
             let mut result = commands::authorize_follow(&*backend, &caller.identity, conversation).await;
             if id.is_none() && result.as_ref().is_err_and(|problem| problem.retry_after_ms.is_some()) {
-                tokio::time::sleep(READ_RETRY_DELAY).await; // nobody else repeats what came with the hello
+                tokio::time::sleep(READ_RETRY_DELAY).await; // the client does not retry cursors from `hello`
                 result = commands::authorize_follow(&*backend, &caller.identity, conversation).await;
             }
             JobResult::Follow {
@@ -103,18 +107,18 @@ impl Connection {
         let result = result.and_then(|view| {
             let last = self.caller.identity.viewer().conversation(&view).last_seq;
             if cursor > view.last_seq {
-                let detail = format!("the cursor is {cursor}, the last entry {last}");
+                let detail = format!("cursor {cursor} is ahead of the conversation's last entry, {last}");
                 return Err(Problem::bad_request("cursor_ahead", detail));
             }
             if self.conversations.len() >= FOLLOWED_MAX && !self.conversations.contains_key(&conversation) {
-                let detail = format!("a connection follows at most {FOLLOWED_MAX} conversations");
+                let detail = format!("a connection can follow at most {FOLLOWED_MAX} conversations");
                 return Err(Problem::bad_request("too_many_subscriptions", detail));
             }
             Ok(view)
         });
         match (result, id) {
             (Ok(view), _) => {
-                // Asked for: from there, whatever has been sent before.
+                // An explicit request restarts from the given cursor, even if later entries were already sent.
                 if id.is_some() {
                     self.drop_following(conversation);
                 }
@@ -129,8 +133,8 @@ impl Connection {
             }
             (Err(problem), Some(id)) => fail(id, problem, out),
             (Err(problem), None) => {
-                tracing::debug!(%conversation, code = %problem.code, "a conversation of the hello is not followed");
-                // What is only out of reach for now is the connection's to lose: the client comes back with its cursors.
+                tracing::debug!(%conversation, code = %problem.code, "failed to resume a conversation listed in `hello`");
+                // After a temporary failure, close the connection so that the client reconnects with its cursors.
                 if problem.retry_after_ms.is_some() {
                     out.abort("unavailable");
                 }
@@ -138,7 +142,10 @@ impl Connection {
         }
     }
 
-    /// Follows; it is read when the hub says that pushes come, for one read is enough then. Of what is followed already nothing changes but why.
+    /// Subscribes to a conversation. The first read waits until the subscription is confirmed, so that one read is
+    /// enough.
+    ///
+    /// If the conversation is already followed, this only cancels its expiry and updates `by_assignment`.
     pub(super) fn follow(
         &mut self,
         conversation: ConversationId,
@@ -201,7 +208,7 @@ impl Connection {
         }
     }
 
-    /// Ends the following of what has ended for long enough, or (`now`) of all that has ended.
+    /// Unfollows ended conversations whose grace period has expired, or all ended conversations if `now` is `true`.
     pub(in crate::websocket) fn forget_ended(&mut self, now: bool) {
         let at = Instant::now();
         let ended = |followed: &Followed| followed.ends_at.is_some_and(|ends_at| now || ends_at <= at);
@@ -215,7 +222,7 @@ impl Connection {
             .for_each(|conversation| self.drop_following(conversation));
     }
 
-    /// A push came.
+    /// Handles an update pushed by the engine and queues any resulting frames.
     pub(in crate::websocket) fn pushed(&mut self, push: Push, out: &mut OutboundQueue) {
         match push {
             Push::Entry(entry) => {
@@ -261,11 +268,11 @@ impl Connection {
                     agent.cursor.resync();
                 }
             }
-            Push::Drain(_) => {} // the socket's
+            Push::Drain(_) => {} // handled by the socket
         }
     }
 
-    /// Pushes may have been lost anywhere.
+    /// Schedules a read of every subscription, because pushes may have been lost.
     pub(in crate::websocket) fn resync_all(&mut self) {
         let all: Vec<_> = self.conversations.keys().copied().collect();
         all.into_iter().for_each(|conversation| self.resync(conversation));
@@ -292,7 +299,8 @@ impl Connection {
         }
     }
 
-    /// Starts the reads that are wanted, as far as the outbound queue has room for their pages.
+    /// Starts pending reads of transcripts and agent notifications, provided that the outbound queue has space for the
+    /// results.
     pub fn start_reads(&mut self, out: &OutboundQueue) {
         let (backend, tenant) = (&self.backend, self.caller.identity.tenant);
         if out.has_room()
@@ -368,7 +376,7 @@ impl Connection {
                 }
             }
             Err(problem) => {
-                tracing::debug!(%conversation, code = %problem.code, "a conversation could not be read; trying again");
+                tracing::debug!(%conversation, code = %problem.code, "failed to read a conversation; retrying");
                 followed.view_wanted = true;
                 followed.cursor.read_failed();
             }
@@ -380,7 +388,7 @@ impl Connection {
         for frame in frames {
             if matches!(frame.content, EntryContent::Message { .. } | EntryContent::Note { .. }) {
                 metrics::message("out", self.role());
-                // Stamp of the log against this node's clock: as exact as they agree.
+                // This compares the log's timestamp with the local clock, so it includes clock skew.
                 metrics::message_delivery(Duration::from_millis(self.backend.now_ms().saturating_sub(frame.at_ms)));
                 let tenant = self.caller.identity.tenant;
                 traces::delivered(tenant, frame.conversation, frame.seq, frame.at_ms, self.role());
@@ -398,7 +406,7 @@ impl Connection {
                     }
                 }
             }
-            Err(problem) => tracing::debug!(code = %problem.code, "a customer's conversations could not be listed"),
+            Err(problem) => tracing::debug!(code = %problem.code, "failed to list a customer's conversations"),
         }
     }
 }
@@ -430,12 +438,12 @@ async fn read_page(
     })
 }
 
-/// For a customer it has ended when the agent still writes down how.
+/// Returns whether the conversation is open from the customer's point of view. Wrap-up counts as ended.
 fn is_ongoing(view: &ConversationView) -> bool {
     !matches!(view.phase, Phase::Closed | Phase::WrapUp)
 }
 
-/// The customer's conversations that are not closed; asked again until there is an answer.
+/// Returns the customer's open conversations, retrying temporary failures indefinitely.
 async fn open_conversations(
     backend: &dyn GatewayBackend,
     tenant: routing::ids::TenantId,

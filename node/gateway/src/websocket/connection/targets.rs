@@ -1,4 +1,4 @@
-//! Where an agent may transfer to, and whom they may ask in: by pages, and by name.
+//! Paginated search for the queues and agents that an agent can transfer a conversation to or invite.
 
 use std::sync::Arc;
 
@@ -17,11 +17,12 @@ use crate::websocket::outbound::OutboundQueue;
 impl Connection {
     pub(super) fn targets(&mut self, id: u64, wanted: TargetFilter, out: &mut OutboundQueue) {
         if self.caller.identity.agent().is_none() || permit(&self.caller.identity, Action::Transfer).is_err() {
-            return fail(id, Problem::forbidden("this is for agents"), out);
+            return fail(id, Problem::forbidden("only agents can list transfer targets"), out);
         }
         let limit = wanted.limit.unwrap_or(PAGE_MAX);
         if !(1..=PAGE_MAX).contains(&limit) || wanted.search.len() > NAME_MAX_BYTES {
-            let detail = format!("`limit` is 1 to {PAGE_MAX}, and `search` has at most {NAME_MAX_BYTES} bytes");
+            let detail =
+                format!("`limit` must be 1 to {PAGE_MAX}, and `search` must be at most {NAME_MAX_BYTES} bytes");
             return fail(id, Problem::bad_request("invalid_frame", detail), out);
         }
         let (backend, tenant) = (Arc::clone(&self.backend), self.caller.identity.tenant);
@@ -32,7 +33,7 @@ impl Connection {
     }
 }
 
-/// Queues first, then agents, each by id.
+/// Returns one page of targets: queues first, then agents, each ordered by ID.
 async fn page(
     backend: &dyn GatewayBackend,
     tenant: TenantId,

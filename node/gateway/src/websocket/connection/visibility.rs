@@ -1,4 +1,4 @@
-//! What a connection may no longer see, and of whom it is not told.
+//! Enforces which conversations and participants a connection may see.
 
 use std::sync::Arc;
 
@@ -14,7 +14,7 @@ use super::waiting::WaitStatusState;
 use crate::websocket::outbound::OutboundQueue;
 
 impl Connection {
-    /// The conversation as they may see it.
+    /// Converts a conversation to its wire form, with only the fields that the caller may see.
     pub(super) fn render_conversation(&self, view: &ConversationView) -> Conversation {
         let settings_of = |agent| self.backend.agent_settings(self.caller.identity.tenant, agent);
         Conversation::of(view, self.caller.identity.viewer()).with_agent(settings_of)
@@ -24,7 +24,8 @@ impl Connection {
         self.backend.agent_name(self.caller.identity.tenant, agent)
     }
 
-    /// Who is in it unseen is not to be seen reading or typing.
+    /// Returns whether the caller may receive read receipts and typing indicators from `who`. Hidden participants are
+    /// not revealed.
     pub(super) fn notices(&self, conversation: ConversationId, who: Reader) -> bool {
         let view = self
             .conversations
@@ -38,8 +39,8 @@ impl Connection {
         }
     }
 
-    /// They may no longer see it, as REST would say: nothing of it goes out any more, and they are told so. Who had it until it closed
-    /// sees it close.
+    /// Unfollows a conversation that the caller may no longer see, and sends `following_ended`. An agent who handled
+    /// the conversation until it closed first receives the entries up to the close.
     pub(super) fn revoke_visibility(
         &mut self,
         view: &ConversationView,
@@ -62,7 +63,7 @@ impl Connection {
             if !is_over {
                 return self.resync(conversation);
             }
-            // With more in it than they were sent, it ended as somebody else's, or went on after it had ended as theirs.
+            // If entries remain unsent, the conversation closed under another agent or continued after closing.
             if have >= view.last_seq {
                 out.push(&ServerFrame::Conversation(self.render_conversation(view)));
             }
@@ -71,7 +72,8 @@ impl Connection {
         out.push(&ServerFrame::FollowingEnded { conversation });
     }
 
-    /// Once a second: a view that should have come with an entry, and did not, is asked for.
+    /// Schedules a read for conversations whose entries are blocked on a view that never arrived. Called once per
+    /// second.
     pub(in crate::websocket) fn ask_lost_views(&mut self) {
         let waits = |followed: &Followed| followed.cursor.needs_visibility_check();
         let waiting: Vec<_> = (self.conversations.iter())
@@ -81,7 +83,7 @@ impl Connection {
         waiting.into_iter().for_each(|conversation| self.resync(conversation));
     }
 
-    /// A view came by push, perhaps late: newer ones may have overtaken it.
+    /// Handles a pushed view of a conversation, ignoring it if a newer one has already arrived.
     pub(super) fn view_pushed(&mut self, view: Arc<ConversationView>, out: &mut OutboundQueue) {
         let Some(followed) = self.conversations.get_mut(&view.conversation) else {
             return;
@@ -92,14 +94,16 @@ impl Connection {
         }
         followed.view_pushed = true;
         if followed.cursor.is_visibility_stale() || !self.caller.identity.may_see(&view) {
-            // Who got it a moment ago may be told of the time before. A read says how it is; until then nothing goes out.
+            // A newly assigned agent can receive a view from before the assignment. Hold all entries until a read
+            // returns the current state.
             followed.cursor.invalidate_visibility();
             return self.resync(view.conversation);
         }
         self.view_changed(view, out);
     }
 
-    /// The conversation as it is now; they may see it.
+    /// Sends a new view of a conversation and the entries that were waiting for it. The caller must be allowed to see
+    /// the view.
     pub(super) fn view_changed(&mut self, view: Arc<ConversationView>, out: &mut OutboundQueue) {
         let Some(followed) = self.conversations.get_mut(&view.conversation) else {
             return;

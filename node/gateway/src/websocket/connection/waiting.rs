@@ -1,4 +1,4 @@
-//! Who follows a waiting conversation is told its position and how long it will wait, now and then again.
+//! Periodically sends the queue position and estimated wait to the followers of a waiting conversation.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,17 +13,17 @@ use tokio::time::Instant;
 use super::{Connection, JobResult};
 use crate::websocket::outbound::OutboundQueue;
 
-/// What the follower of a waiting conversation has been told.
+/// The last queue status sent for a conversation, and the time of the next query.
 #[derive(Default)]
 pub(super) struct WaitStatusState {
     last: Option<Waiting>,
     asking: bool,
-    /// `None`: at once.
+    /// The time of the next query, or `None` to query immediately.
     ask_at: Option<Instant>,
 }
 
 impl Connection {
-    /// Asks of every followed conversation that waits and whose time has come.
+    /// Queries the queue position of each followed conversation that is waiting and due for an update.
     pub(in crate::websocket) fn ask_waiting(&mut self) {
         let now = Instant::now();
         let due = self.conversations.iter().filter(|(_, followed)| {
@@ -75,7 +75,7 @@ impl Connection {
     }
 }
 
-/// Until the next question: a tenth of the wait, so that short waits are told closely and long ones cost little.
+/// Returns the delay until the next query: a tenth of the median estimated wait, within fixed bounds.
 fn pause(place: Option<&WaitStatus>) -> Duration {
     let estimate = place.and_then(|place| place.estimate);
     let tenth = estimate.map_or(WAIT_STATUS_INTERVAL_MIN, |estimate| {
@@ -91,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn long_waits_are_asked_of_less_often() {
+    fn long_waits_are_polled_less_often() {
         let of = |p50_ms| {
             pause(Some(&WaitStatus {
                 position: 3,

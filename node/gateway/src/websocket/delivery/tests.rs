@@ -7,7 +7,7 @@ use routing::view::Presence;
 
 use super::*;
 
-/// A conversation of `length` entries, some of them not for customers.
+/// Returns a random transcript of `length` entries, some of them hidden from customers.
 fn transcript(length: u64, rng: &mut SmallRng) -> Vec<Entry> {
     let mut visible = 0;
     (1..=length)
@@ -45,8 +45,7 @@ fn body(seq: u64) -> Body {
     }
 }
 
-/// Pushes with loss, doubles and overtaking between the cursor and `all`; reads that fail, are late, and see only what is
-/// there when they are answered.
+/// Delivers `all` through the cursor while pushes are lost, duplicated and reordered, and reads are delayed or fail.
 fn deliver(all: &[Entry], cursor: &mut EntryCursor, rng: &mut SmallRng) -> Vec<TranscriptEntry> {
     let (mut out, mut made, mut on_the_way, mut read_from) = (Vec::new(), 0, Vec::<Arc<Entry>>::new(), None);
     let mut lost = false;
@@ -90,7 +89,7 @@ fn deliver(all: &[Entry], cursor: &mut EntryCursor, rng: &mut SmallRng) -> Vec<T
 }
 
 #[test]
-fn every_visible_entry_once_and_in_order_whatever_pushes_do() {
+fn unreliable_pushes_deliver_visible_entries_once_and_in_order() {
     for seed in 0..600 {
         let mut rng = SmallRng::seed_from_u64(seed);
         let length = rng.random_range(0..150);
@@ -115,7 +114,7 @@ fn every_visible_entry_once_and_in_order_whatever_pushes_do() {
 }
 
 #[test]
-fn an_early_entry_waits_for_the_one_before() {
+fn early_entry_waits_for_its_predecessor() {
     let all: Vec<_> = transcript(3, &mut SmallRng::seed_from_u64(1));
     let mut cursor = EntryCursor::new(Viewer::Staff, 0);
     assert_eq!(cursor.start_read(), Some(0));
@@ -129,7 +128,7 @@ fn an_early_entry_waits_for_the_one_before() {
 }
 
 #[test]
-fn what_customers_may_not_see_is_no_gap_for_them() {
+fn hidden_entries_are_not_gaps_for_customers() {
     let mut rng = SmallRng::seed_from_u64(5);
     let all = transcript(40, &mut rng);
     let mut cursor = EntryCursor::new(Viewer::Customer, 0);
@@ -142,7 +141,7 @@ fn what_customers_may_not_see_is_no_gap_for_them() {
     assert_eq!(out.len(), all.iter().filter(|e| e.kind.for_customer()).count());
 }
 
-/// 1 a message, 2 it moves, 3 another message, 4 it is closed, 5 the rating.
+/// Returns five entries: a message, a move to a queue, another message, the close and a rating.
 fn moved_and_closed() -> Vec<Entry> {
     let said = |seq| EntryKind::Message {
         author: Author::Customer,
@@ -166,7 +165,7 @@ fn moved_and_closed() -> Vec<Entry> {
 }
 
 #[test]
-fn who_may_lose_sight_of_it_gets_nothing_past_a_change_of_hands_before_a_look() {
+fn guarded_cursor_holds_entries_after_reassignment_until_access_check() {
     let (all, mut out) = (moved_and_closed(), Vec::new());
     let seqs = |out: &[TranscriptEntry]| out.iter().map(|frame| frame.seq).collect::<Vec<_>>();
     let mut cursor = EntryCursor::guarded(0);
@@ -176,47 +175,47 @@ fn who_may_lose_sight_of_it_gets_nothing_past_a_change_of_hands_before_a_look() 
     assert_eq!(seqs(&out), [1]);
     assert!(
         cursor.needs_visibility_check() && !cursor.wants_read(),
-        "nothing is missing"
+        "only an access check should be pending"
     );
     cursor.set_visible_until(2, &mut out);
     assert_eq!(seqs(&out), [1, 2, 3]);
 
-    // A page is no way around it, either.
+    // The same applies to entries from a read.
     let (mut cursor, mut out) = (EntryCursor::guarded(0), Vec::new());
     cursor.start_read();
     cursor.read(&all, false, &mut out);
     assert_eq!(seqs(&out), [1]);
-    assert!(cursor.wants_read(), "with a newer look");
+    assert!(cursor.wants_read(), "another read should check access again");
 
-    // Who had it sees it close, whether that was pushed or read, and not what came after.
+    // The previous assignee receives the close, but no later entries.
     cursor.set_visible_until(2, &mut out);
     let me = AgentId(1);
     assert!(cursor.until_closed(me, (&all, false), 5, &mut out));
     assert_eq!(seqs(&out), [1, 2, 3, 4]);
     let (mut cursor, mut out) = (EntryCursor::guarded(0), Vec::new());
     assert!(cursor.until_closed(me, (&all, false), 5, &mut out));
-    assert_eq!(seqs(&out), [1], "it was somebody else's when it closed");
+    assert_eq!(seqs(&out), [1], "the conversation was reassigned before it closed");
 }
 
 #[test]
-fn who_had_it_only_for_a_moment_sees_all_of_that() {
+fn brief_assignee_receives_all_entries_until_close() {
     let (mut all, me) = (moved_and_closed(), AgentId(1));
     all[1].kind = EntryKind::Joined { agent: me };
     let seqs = |out: &[TranscriptEntry]| out.iter().map(|frame| frame.seq).collect::<Vec<_>>();
-    // The page was read before it closed, or is full, and the view after.
+    // The view was read after the close, but the page is full or was read before it.
     for (page, more, first) in [(&all[..3], false, vec![]), (&all[..3], true, vec![1, 2, 3])] {
         let (mut cursor, mut out) = (EntryCursor::guarded(0), Vec::new());
         cursor.start_read();
         assert!(!cursor.until_closed(me, (page, more), 4, &mut out));
         assert_eq!(seqs(&out), first);
         cursor.read_failed();
-        let after = cursor.start_read().expect("its end is read");
+        let after = cursor.start_read().expect("the remaining entries are requested");
         assert!(cursor.until_closed(me, (&all[after as usize..], false), 5, &mut out));
         assert_eq!(seqs(&out), [1, 2, 3, 4]);
     }
     let (mut cursor, mut out) = (EntryCursor::guarded(4), Vec::new());
     assert!(cursor.until_closed(me, (&all[4..], false), 5, &mut out));
-    assert!(out.is_empty(), "it had closed before");
+    assert!(out.is_empty(), "the conversation closed before the cursor");
 }
 
 fn item(agent_seq: u64) -> AgentItem {
@@ -231,7 +230,7 @@ fn item(agent_seq: u64) -> AgentItem {
     }
 }
 
-/// What a reader of an agent's stream sees: items by number, and a desk as of a number.
+/// An item or snapshot received by an agent, with its sequence number.
 #[derive(Debug, PartialEq)]
 enum Seen {
     Item(u64),
@@ -239,7 +238,7 @@ enum Seen {
 }
 
 #[test]
-fn an_agents_items_come_once_and_in_order_and_a_desk_fills_what_is_too_old() {
+fn agent_items_arrive_once_in_order_and_snapshots_cover_gaps() {
     for seed in 0..600 {
         let mut rng = SmallRng::seed_from_u64(seed);
         let (length, window) = (rng.random_range(0..80_u64), rng.random_range(1..40_u64));
@@ -284,7 +283,10 @@ fn an_agents_items_come_once_and_in_order_and_a_desk_fills_what_is_too_old() {
                 },
             }
         }
-        assert!(seen.iter().any(|s| matches!(s, Seen::Desk(_))), "seed {seed}: no desk");
+        assert!(
+            seen.iter().any(|s| matches!(s, Seen::Desk(_))),
+            "seed {seed}: no snapshot"
+        );
         let mut have = resume;
         for thing in &seen {
             match thing {
@@ -297,7 +299,7 @@ fn an_agents_items_come_once_and_in_order_and_a_desk_fills_what_is_too_old() {
         }
         assert_eq!(
             have, length,
-            "seed {seed}: the reader ends where the stream ends: {seen:?}"
+            "seed {seed}: the reader should reach the end of the stream: {seen:?}"
         );
     }
 }

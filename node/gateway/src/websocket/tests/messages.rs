@@ -1,4 +1,4 @@
-//! Customers and agents talk through the Rust client.
+//! Tests of messaging between customers and agents, using the Rust client.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
@@ -15,12 +15,12 @@ use crate::websocket::GatewaySettings;
 
 const PATIENCE: Duration = Duration::from_secs(20);
 
-/// Waits for the first event that `pick` takes.
+/// Waits for the first event for which `pick` returns `Some`.
 pub(super) async fn until<T>(events: &mut ClientEvents, mut pick: impl FnMut(&ClientEvent) -> Option<T>) -> T {
     let mut seen = Vec::new();
     let found = timeout(PATIENCE, async {
         loop {
-            let event = events.recv().await.expect("the client has not ended");
+            let event = events.recv().await.expect("the client is still running");
             if let Some(found) = pick(&event) {
                 return found;
             }
@@ -29,7 +29,7 @@ pub(super) async fn until<T>(events: &mut ClientEvents, mut pick: impl FnMut(&Cl
     });
     found
         .await
-        .unwrap_or_else(|_| panic!("it did not come; what came: {seen:#?}"))
+        .unwrap_or_else(|_| panic!("timed out waiting for the event; received: {seen:#?}"))
 }
 
 pub(super) async fn frame<T>(events: &mut ClientEvents, mut pick: impl FnMut(&ServerFrame) -> Option<T>) -> T {
@@ -62,7 +62,7 @@ pub(super) async fn offered(events: &mut ClientEvents) -> (ConversationId, Epoch
 }
 
 #[tokio::test]
-async fn a_chat_from_start_to_wrap_up_through_two_nodes() {
+async fn chat_runs_from_start_to_wrap_up_across_two_nodes() {
     let world = World::new(1);
     let [one, two] = [
         serve(&world, 1, GatewaySettings::default()).await,
@@ -78,7 +78,7 @@ async fn a_chat_from_start_to_wrap_up_through_two_nodes() {
     assert_eq!(offered_conversation, conversation);
     agent.accept(conversation, epoch).await.unwrap();
 
-    // The agent gets what was said before they came.
+    // The agent receives the messages sent before the assignment.
     assert_eq!(message(&mut desk).await, (Party::Customer, "hello".to_owned()));
     agent.note(conversation, "a regular").await.unwrap();
     let said = agent.message(conversation, "good day").await.unwrap();
@@ -109,14 +109,14 @@ async fn a_chat_from_start_to_wrap_up_through_two_nodes() {
         ServerFrame::Conversation(view) if view.phase == Phase::Closed => Some(view.clone()),
         _ => None,
     });
-    assert_eq!(closed.await.queue, None, "customers are told less");
+    assert_eq!(closed.await.queue, None, "the queue is hidden from customers");
     let wrap_up = frame(&mut desk, |frame| match frame {
         ServerFrame::WrapUp { epoch, .. } => Some(*epoch),
         _ => None,
     });
     agent.finish_wrap_up(conversation, wrap_up.await).await.unwrap();
 
-    // Nothing in what the customer got is for staff, and nothing else is missing.
+    // The customer receives all public entries and no staff-only entries.
     let visible: Vec<Seq> = world
         .transcript(conversation)
         .iter()
@@ -145,20 +145,20 @@ async fn a_chat_from_start_to_wrap_up_through_two_nodes() {
     assert_eq!(got, visible);
 }
 
-/// Reads until the transcript of each conversation is there, and checks that entries came once and in order.
+/// Collects entries until `expected` messages have arrived, and checks that each arrives once and in order.
 async fn collect(mut events: ClientEvents, expected: usize) -> BTreeMap<ConversationId, Vec<(Seq, String)>> {
     let mut got: BTreeMap<ConversationId, Vec<(Seq, String)>> = BTreeMap::new();
     let mut messages = 0;
     while messages < expected {
         let event = timeout(PATIENCE, events.recv())
             .await
-            .unwrap_or_else(|_| panic!("{messages} of {expected} came"));
-        match event.expect("the client has not ended") {
+            .unwrap_or_else(|_| panic!("received only {messages} of {expected} messages"));
+        match event.expect("the client is still running") {
             ClientEvent::Frame(ServerFrame::Entry(entry)) => {
                 let seen = got.entry(entry.conversation).or_default();
                 assert!(
                     seen.last().is_none_or(|(last, _)| *last < entry.seq),
-                    "out of order or doubled: {entry:?}"
+                    "out of order or duplicated: {entry:?}"
                 );
                 let text = match entry.content {
                     EntryContent::Message { body, .. } => {
@@ -181,7 +181,7 @@ async fn collect(mut events: ClientEvents, expected: usize) -> BTreeMap<Conversa
 }
 
 #[tokio::test]
-async fn every_acknowledged_message_once_and_in_order_whatever_breaks() {
+async fn acknowledged_messages_arrive_once_and_in_order_despite_faults() {
     const CUSTOMERS: usize = 12;
     const MESSAGES: usize = 25;
     const CUTS: usize = 150;
@@ -205,12 +205,12 @@ async fn every_acknowledged_message_once_and_in_order_whatever_breaks() {
     world.faults_percent.store(10, Ordering::Relaxed);
 
     let cutter = tokio::spawn(async move {
-        // Faster than clients come back on a quiet machine, so it must end: what is left is said in peace.
+        // Disconnects can outpace reconnects, so they must stop eventually to let the remaining messages through.
         for round in 0..CUTS {
             tokio::time::sleep(Duration::from_millis(40)).await;
             wires[round % wires.len()].cut();
         }
-        // The wires stay until the test is over.
+        // Keep the proxies alive until the test ends.
         std::future::pending::<()>().await;
         drop(wires);
     });
@@ -222,7 +222,7 @@ async fn every_acknowledged_message_once_and_in_order_whatever_breaks() {
             let reading = tokio::spawn(collect(events, MESSAGES * 2));
             let mut acks = Vec::new();
             for number in 0..MESSAGES {
-                // Two at once, each keeping its own order.
+                // The customer and the agent send concurrently, each in order.
                 let (mine, theirs) = (format!("c{number}"), format!("a{number}"));
                 let (one, other) = (
                     client.message(conversation, &*mine),
@@ -248,10 +248,14 @@ async fn every_acknowledged_message_once_and_in_order_whatever_breaks() {
             .collect();
         assert_eq!(
             written, acks,
-            "each acknowledged message is there once, under the acknowledged seq"
+            "each acknowledged message is stored once, with its acknowledged seq"
         );
         let messages = |got: &[(Seq, String)]| -> Vec<_> { got.iter().filter(|e| acks.contains(e)).cloned().collect() };
-        assert_eq!(messages(&read[&conversation]), acks, "the customer has read them all");
+        assert_eq!(
+            messages(&read[&conversation]),
+            acks,
+            "the customer received every message"
+        );
         at_customers.insert(conversation, acks);
     }
     let at_desk = desk.await.unwrap();
@@ -262,12 +266,12 @@ async fn every_acknowledged_message_once_and_in_order_whatever_breaks() {
             .filter(|e| acks.contains(e))
             .cloned()
             .collect();
-        assert_eq!(read, acks, "the agent has read the same");
+        assert_eq!(read, acks, "the agent received every message");
     }
 }
 
 #[tokio::test]
-async fn without_a_leader_commands_wait_and_are_done_once() {
+async fn commands_wait_for_a_leader_and_apply_once() {
     let world = World::new(1);
     let node = serve(&world, 1, GatewaySettings::default()).await;
     let (customer, _events) = Client::connect(vec![format!("ws://{node}")], "customer:ann", 1);
@@ -297,7 +301,7 @@ async fn without_a_leader_commands_wait_and_are_done_once() {
 }
 
 #[tokio::test]
-async fn a_draining_node_sends_its_clients_elsewhere() {
+async fn draining_node_redirects_clients() {
     let world = World::new(1);
     let [one, two] = [
         serve(&world, 1, GatewaySettings::default()).await,

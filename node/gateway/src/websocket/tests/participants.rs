@@ -1,4 +1,4 @@
-//! Who takes part beside customer and owner, and where a waiting conversation stands, through the Rust client.
+//! Tests of consultations, supervision, queue positions and call signaling, using the Rust client.
 
 use std::collections::BTreeMap;
 
@@ -38,7 +38,7 @@ fn code(error: ClientError) -> String {
     }
 }
 
-/// Everything that a customer gets until their conversation is closed.
+/// Collects the frames that a customer receives until the conversation closes.
 async fn until_closed(mut events: ClientEvents) -> Vec<ServerFrame> {
     let mut got = Vec::new();
     loop {
@@ -68,7 +68,7 @@ struct Scene {
     epoch: Epoch,
 }
 
-/// Ann's conversation is agent 1's.
+/// Sets up a conversation between the customer Ann and agent 1.
 async fn scene() -> Scene {
     let world = World::new(2);
     let url = format!("ws://{}", serve(&world, 1, GatewaySettings::default()).await);
@@ -91,7 +91,7 @@ async fn scene() -> Scene {
 }
 
 #[tokio::test]
-async fn a_consultation_becomes_a_warm_transfer_and_the_customer_sees_none_of_the_first() {
+async fn consultation_is_hidden_from_customer_and_becomes_warm_transfer() {
     let scene = scene().await;
     let (mut desk, conversation) = (scene.desk, scene.conversation);
     let (guest, mut guests) = Client::connect(vec![scene.url], "agent:2", 30);
@@ -109,7 +109,7 @@ async fn a_consultation_becomes_a_warm_transfer_and_the_customer_sees_none_of_th
     });
     assert_eq!(asked.await, (Role::Consult, AgentId(1)));
     guest.answer_invitation(conversation, true).await.unwrap();
-    // Who takes part follows by themselves, and gets what was said before.
+    // A participant follows the conversation automatically and receives its history.
     assert_eq!(message(&mut guests).await, (Party::Customer, "hello".to_owned()));
     let seen = conversation_with(&mut desk, Role::Consult).await;
     assert_eq!(seen.participants[0].agent, AgentId(2));
@@ -169,7 +169,7 @@ async fn conversation_with(events: &mut ClientEvents, role: Role) -> Conversatio
 }
 
 #[tokio::test]
-async fn a_supervisor_follows_monitors_and_barges() {
+async fn supervisor_can_follow_monitor_and_barge() {
     let scene = scene().await;
     let conversation = scene.conversation;
     let (mut chat, mut desk) = (scene.chat, scene.desk);
@@ -202,7 +202,7 @@ async fn a_supervisor_follows_monitors_and_barges() {
     boss.leave(conversation).await.unwrap();
     let again = boss.leave(conversation).await.unwrap_err();
     assert_eq!(code(again), "not_a_participant");
-    // A supervisor goes on following what they asked for.
+    // After leaving, the supervisor still follows a conversation that they followed explicitly.
     scene.owner.message(conversation, "thank you").await.unwrap();
     while message(&mut bosses).await.1 != "thank you" {}
 
@@ -212,7 +212,7 @@ async fn a_supervisor_follows_monitors_and_barges() {
 }
 
 #[tokio::test]
-async fn a_waiting_customer_is_told_where_they_stand() {
+async fn waiting_customer_receives_queue_position() {
     let world = World::new(1);
     let url = format!("ws://{}", serve(&world, 1, GatewaySettings::default()).await);
     let mut last = None;
@@ -241,7 +241,7 @@ async fn a_waiting_customer_is_told_where_they_stand() {
 }
 
 #[tokio::test]
-async fn signals_go_between_the_customer_and_the_owner_alone() {
+async fn signals_reach_only_customer_and_assignee() {
     let mut scene = scene().await;
     let id = scene.conversation;
     let (guest, mut guests) = Client::connect(vec![scene.url], "agent:2", 30);
@@ -262,7 +262,7 @@ async fn signals_go_between_the_customer_and_the_owner_alone() {
         _ => None,
     };
     signal(&guest, "of a guest");
-    // Frames of one connection are taken in order.
+    // A connection's frames are processed in order, so this acknowledgment means that the signal was handled.
     guest.whisper(id, "sent").await.unwrap();
     signal(&scene.owner, &"x".repeat(protocol::limits::SIGNAL_MAX_BYTES + 1));
     signal(&scene.owner, "ring");

@@ -1,4 +1,4 @@
-//! A socket lasts no longer than the right to it.
+//! Tests of how permission changes affect open connections.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -13,7 +13,7 @@ use super::sockets::Raw;
 use super::world::{SUPERVISOR, World, serve};
 use crate::websocket::GatewaySettings;
 
-/// Somebody connects, then something changes: how the socket ends.
+/// Connects with `token`, applies `change`, and returns the resulting close code and reason.
 async fn ends(token: &str, change: impl Fn(&Arc<World>)) -> (u16, String) {
     let world = World::new(2);
     let node = serve(&world, 1, GatewaySettings::default()).await;
@@ -26,7 +26,7 @@ async fn ends(token: &str, change: impl Fn(&Arc<World>)) -> (u16, String) {
 }
 
 #[tokio::test]
-async fn who_has_lost_the_right_to_a_socket_is_closed_by_1008() {
+async fn revoked_access_closes_socket_with_1008() {
     let over = (1008, "access_ended".to_owned());
     let supervisor = format!("supervisor:{}", { SUPERVISOR.0 });
     let demoted = ends(&supervisor, |world| {
@@ -58,12 +58,12 @@ async fn who_has_lost_the_right_to_a_socket_is_closed_by_1008() {
     assert_eq!(
         name_given_anew.await,
         over,
-        "it was agent 1's, and is not agent 2's now"
+        "agent 1's connection must not pass to agent 2"
     );
 }
 
 #[tokio::test]
-async fn who_no_longer_serves_a_queue_sees_no_more_of_it_and_stays() {
+async fn leaving_a_queue_ends_subscriptions_but_keeps_connection() {
     let world = World::new(2);
     let node = serve(&world, 1, GatewaySettings::default()).await;
     let mut ann = Raw::greeted(node, "customer:ann", 1).await;

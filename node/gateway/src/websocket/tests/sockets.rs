@@ -1,4 +1,4 @@
-//! What a socket takes, and what it does not.
+//! Tests of the handshake, frame validation, limits and timeouts, using raw WebSockets.
 
 use std::time::Duration;
 
@@ -40,18 +40,18 @@ impl Raw {
         self.0.send(Message::text(frame.to_string())).await.unwrap();
     }
 
-    /// The next frame of the type.
+    /// Returns the next frame of type `kind`.
     pub(super) async fn frame(&mut self, kind: &str) -> Value {
         self.until(|frame| frame["type"] == kind).await.pop().unwrap()
     }
 
-    /// All frames up to the one that is looked for.
+    /// Returns all frames up to and including the first that matches `wanted`.
     pub(super) async fn until(&mut self, wanted: impl Fn(&Value) -> bool) -> Vec<Value> {
         let mut got: Vec<Value> = Vec::new();
         loop {
             let message = timeout(PATIENCE, self.0.next())
                 .await
-                .unwrap_or_else(|_| panic!("it did not come; what came: {got:?}"));
+                .unwrap_or_else(|_| panic!("timed out waiting for the frame; received: {got:?}"));
             if let Message::Text(text) = message.expect("open").expect("readable") {
                 got.push(serde_json::from_str(&text).unwrap());
                 if wanted(&got[got.len() - 1]) {
@@ -61,7 +61,7 @@ impl Raw {
         }
     }
 
-    /// Sends a frame; gives the code of the error with its id.
+    /// Sends a frame that should be rejected and returns the error code.
     pub(super) async fn refused(&mut self, mut frame: Value, id: u64) -> String {
         frame["v"] = json!(1);
         frame["id"] = json!(id);
@@ -71,20 +71,20 @@ impl Raw {
         error["code"].as_str().unwrap().to_owned()
     }
 
-    /// Code and reason with which the node closes.
+    /// Waits for the server's close frame and returns its code and reason.
     pub(super) async fn closed(&mut self) -> (u16, String) {
         loop {
-            match timeout(PATIENCE, self.0.next()).await.expect("an end") {
+            match timeout(PATIENCE, self.0.next()).await.expect("connection closes") {
                 Some(Ok(Message::Close(Some(frame)))) => return (frame.code.into(), frame.reason.to_string()),
                 Some(Ok(_)) => {}
-                other => panic!("ended without a reason: {other:?}"),
+                other => panic!("connection ended without a close frame: {other:?}"),
             }
         }
     }
 }
 
 #[tokio::test]
-async fn a_greeting_that_is_none_ends_the_connection() {
+async fn missing_or_invalid_hello_closes_connection() {
     let world = World::new(1);
     let settings = GatewaySettings {
         handshake: Duration::from_millis(300),
@@ -154,7 +154,7 @@ async fn a_protocol_violation_gets_a_close_frame() {
 }
 
 #[tokio::test]
-async fn a_page_gives_its_token_in_the_protocol_header() {
+async fn token_is_accepted_in_subprotocol_header() {
     let world = World::new(1);
     let node = serve(&world, 1, GatewaySettings::default()).await;
     let mut request = format!("ws://{node}/v1/ws").into_client_request().unwrap();
@@ -173,7 +173,7 @@ async fn a_page_gives_its_token_in_the_protocol_header() {
 }
 
 #[tokio::test]
-async fn pages_of_other_origins_are_refused() {
+async fn disallowed_origins_are_rejected() {
     let world = World::new(1);
     let settings = GatewaySettings {
         allowed_origins: vec!["https://shop.example".into()],
@@ -266,7 +266,7 @@ async fn bad_frames_are_answered_and_change_nothing() {
         assert_eq!(ann.refused(frame.clone(), 10 + number as u64).await, code, "{frame}");
     }
 
-    // Another customer, and an agent who has nothing to do with it: it does not exist for them.
+    // Another customer and an unrelated agent cannot act on the conversation.
     let mut bob = Raw::greeted(node, "customer:bob", 1).await;
     for (number, frame) in [
         json!({"type": "follow", "conversation": conversation}),
@@ -299,7 +299,7 @@ async fn bad_frames_are_answered_and_change_nothing() {
 }
 
 #[tokio::test]
-async fn a_repeat_on_another_node_gets_the_first_answer() {
+async fn retry_on_another_node_returns_original_ack() {
     let world = World::new(1);
     let settings = GatewaySettings::default;
     let [one, two] = [serve(&world, 1, settings()).await, serve(&world, 2, settings()).await];
@@ -317,7 +317,10 @@ async fn a_repeat_on_another_node_gets_the_first_answer() {
     let mut other = Raw::greeted(two, "customer:ann", 78).await;
     other.send(start).await;
     let continued = other.frame("ack").await;
-    assert_ne!(continued["repeated"], true, "another instance is another client");
+    assert_ne!(
+        continued["repeated"], true,
+        "idempotency keys are scoped to the instance"
+    );
     assert_eq!(
         (&continued["conversation"], &continued["seq"]),
         (&ack["conversation"], &json!(2))
@@ -325,7 +328,7 @@ async fn a_repeat_on_another_node_gets_the_first_answer() {
 }
 
 #[tokio::test]
-async fn frames_that_are_too_long_are_refused_and_what_is_no_text_ends_the_connection() {
+async fn oversized_frame_is_rejected_and_binary_frame_closes_connection() {
     let world = World::new(1);
     let node = serve(&world, 1, GatewaySettings::default()).await;
     let mut long = Raw::greeted(node, "customer:ann", 1).await;
@@ -335,14 +338,14 @@ async fn frames_that_are_too_long_are_refused_and_what_is_no_text_ends_the_conne
         .await;
     assert_eq!(code, "too_large");
     long.send(json!({"v": 1, "id": 8, "type": "ping"})).await;
-    assert_eq!(long.frame("pong").await["id"], 8, "it goes on");
+    assert_eq!(long.frame("pong").await["id"], 8, "the connection stays open");
     let mut binary = Raw::greeted(node, "customer:ann", 1).await;
     binary.0.send(Message::binary(vec![1, 2, 3])).await.unwrap();
     assert_eq!(binary.closed().await, (1003, "binary".to_owned()));
 }
 
 #[tokio::test]
-async fn the_connection_ends_with_its_token() {
+async fn token_expiry_closes_connection() {
     let world = World::new(1);
     let node = serve(&world, 1, GatewaySettings::default()).await;
     let mut raw = Raw::greeted(node, &format!("customer:ann@{}", now_ms() + 400), 1).await;
@@ -350,21 +353,21 @@ async fn the_connection_ends_with_its_token() {
 }
 
 #[tokio::test]
-async fn silence_ends_the_connection() {
+async fn idle_timeout_closes_connection() {
     let world = World::new(1);
     let settings = GatewaySettings {
         idle: Duration::from_millis(900),
         ..GatewaySettings::default()
     };
     let node = serve(&world, 1, settings).await;
-    // Reads nothing, so that its side does not answer pings.
+    // The client does not read, so it does not answer pings.
     let mut raw = Raw::greeted(node, "customer:ann", 1).await;
     tokio::time::sleep(Duration::from_millis(2_500)).await;
     assert_eq!(raw.closed().await, (1008, "idle".to_owned()));
 }
 
 #[tokio::test]
-async fn who_speaks_too_fast_is_told_when_to_go_on() {
+async fn rate_limited_frame_gets_retry_after() {
     let world = World::new(1);
     let settings = GatewaySettings {
         rates: RateLimiter::new(5, 3),
@@ -382,7 +385,7 @@ async fn who_speaks_too_fast_is_told_when_to_go_on() {
 }
 
 #[tokio::test]
-async fn there_are_only_so_many_connections_of_one_principal() {
+async fn connections_per_principal_are_limited() {
     let world = World::new(1);
     let settings = GatewaySettings {
         connections_per_principal: 1,
@@ -401,7 +404,7 @@ async fn there_are_only_so_many_connections_of_one_principal() {
 }
 
 #[tokio::test]
-async fn who_has_greeted_keeps_their_place_and_who_has_not_gives_theirs_up() {
+async fn only_unauthenticated_sockets_are_evicted() {
     let world = World::new(1);
     let limits = ListenerLimits {
         connections: 4,
@@ -418,12 +421,14 @@ async fn who_has_greeted_keeps_their_place_and_who_has_not_gives_theirs_up() {
         greeted.send(json!({"v": 1, "id": 1, "type": "ping"})).await;
         greeted.frame("pong").await;
     }
-    let ended = timeout(PATIENCE, silent[0].0.next()).await.expect("it had to go");
+    let ended = timeout(PATIENCE, silent[0].0.next())
+        .await
+        .expect("the oldest unauthenticated socket is evicted");
     assert!(!matches!(ended, Some(Ok(Message::Text(_)))), "{ended:?}");
 }
 
 #[tokio::test]
-async fn a_reader_who_does_not_read_is_cut_off_and_misses_nothing_later() {
+async fn slow_consumer_is_disconnected_and_resumes_without_loss() {
     let world = World::new(1);
     let settings = GatewaySettings {
         max_buffered_socket_bytes: 256 << 10,
@@ -434,10 +439,10 @@ async fn a_reader_who_does_not_read_is_cut_off_and_misses_nothing_later() {
     let mut slow = Raw::greeted(node, "customer:ann", 1).await;
     slow.send(json!({"v": 1, "type": "start", "number": 1})).await;
     let conversation = slow.frame("ack").await["conversation"].clone();
-    // A second window of the same customer writes what the first does not read.
+    // A second connection of the same customer sends messages that the first does not read.
     let mut other = Raw::greeted(node, "customer:ann", 2).await;
     let body = json!({"text": "x".repeat(30_000)});
-    const MESSAGES: u64 = 500; // 15 MB: more than the kernel and the node keep
+    const MESSAGES: u64 = 500; // 15 MB, more than the kernel and the node buffer
     for number in 1..=MESSAGES {
         other
             .send(json!({"v": 1, "id": number, "type": "message", "number": number, "conversation": conversation, "body": body}))
@@ -460,9 +465,9 @@ async fn a_reader_who_does_not_read_is_cut_off_and_misses_nothing_later() {
             }
         }
     });
-    ended.await.expect("cut off");
-    assert!(last < MESSAGES, "it was cut off before the end");
-    // It comes back with its cursor.
+    ended.await.expect("the slow consumer is disconnected");
+    assert!(last < MESSAGES, "it should be disconnected before the last message");
+    // The client reconnects with its cursor.
     let mut back = Raw::open(node).await;
     let resume = json!({"conversations": {conversation.as_str().unwrap(): last}});
     back.send(json!({"v": 1, "type": "hello", "token": "customer:ann", "instance": 1, "resume": resume}))
@@ -474,20 +479,20 @@ async fn a_reader_who_does_not_read_is_cut_off_and_misses_nothing_later() {
     }
 }
 
-/// As a client may write it that escapes everything: six bytes of JSON for one of text.
+/// Escapes every byte as `\uXXXX`, which is the largest possible JSON encoding.
 fn escaped(text: &str) -> String {
     text.bytes().map(|byte| format!("\\u{byte:04x}")).collect()
 }
 
 #[tokio::test]
-async fn whatever_is_allowed_fits_into_a_frame() {
+async fn maximum_size_content_fits_into_frames() {
     use routing::limits::{
         ATTRIBUTE_KEY_MAX_BYTES, ATTRIBUTE_VALUE_MAX_BYTES, ATTRIBUTES_MAX, BODY_MAX_BYTES, REMARK_MAX_BYTES,
     };
     const CHATS: usize = 5;
     const MESSAGES: usize = 30;
     let world = World::new(1);
-    // As small as may be: who reads is not cut off for what there is to read.
+    // Even with a tiny buffer, large reads must not disconnect a client that keeps reading.
     let settings = GatewaySettings {
         max_buffered_socket_bytes: 64 << 10,
         ..GatewaySettings::default()
@@ -517,7 +522,7 @@ async fn whatever_is_allowed_fits_into_a_frame() {
         let mut customer = Raw::greeted(node, &format!("customer:{chat}"), 1).await;
         customer.0.send(Message::text(start.clone())).await.unwrap();
         conversation = customer.frame("ack").await["conversation"].take();
-        // The first entry is the wish to be called back.
+        // The first entry is the callback request.
         while customer.frame("entry").await["content"]["body"]["text"] != "\0".repeat(BODY_MAX_BYTES) {}
         let epoch = agent.frame("offered").await["epoch"].take();
         let accept =
@@ -535,7 +540,7 @@ async fn whatever_is_allowed_fits_into_a_frame() {
         while customer.frame("ack").await["id"] != number {}
     }
 
-    // Everything anew, of all: the desk in parts, and the longest transcript.
+    // Read everything from the start: the snapshot in parts, and the longest transcript.
     let mut boss = Raw::greeted(node, "supervisor:99", 1).await;
     boss.send(json!({"v": 1, "type": "follow", "conversation": conversation}))
         .await;
@@ -549,8 +554,9 @@ async fn whatever_is_allowed_fits_into_a_frame() {
         let mut again = Raw::greeted(node, "agent:1", 2).await;
         let (mut conversations, mut parts) = (0, 0);
         loop {
-            let Some(Ok(Message::Text(text))) = timeout(PATIENCE, again.0.next()).await.expect("the desk") else {
-                panic!("cut off");
+            let Some(Ok(Message::Text(text))) = timeout(PATIENCE, again.0.next()).await.expect("snapshot arrives")
+            else {
+                panic!("disconnected before the snapshot");
             };
             assert!(text.len() <= protocol::limits::FRAME_MAX_BYTES, "{}", text.len());
             let frame: Value = serde_json::from_str(&text).unwrap();
@@ -564,11 +570,11 @@ async fn whatever_is_allowed_fits_into_a_frame() {
     };
     let ((), (conversations, parts)) = tokio::join!(texts, desk);
     assert_eq!(conversations, CHATS);
-    assert!(parts > 0, "more than a frame");
+    assert!(parts > 0, "the snapshot should need several frames");
 }
 
 #[tokio::test]
-async fn targets_come_in_pages_and_are_found_by_name() {
+async fn targets_are_paginated_and_searchable_by_name() {
     let world = World::new(1_200);
     let node = serve(&world, 1, GatewaySettings::default()).await;
     let mut agent = Raw::greeted(node, "agent:7", 1).await;
@@ -613,9 +619,9 @@ async fn targets_come_in_pages_and_are_found_by_name() {
     assert_eq!(code, "invalid_frame");
 }
 
-/// A browser goes on answering the WebSocket's pings for a page whose script does not run: one that is kept for the Back button, or frozen.
+/// Browsers answer WebSocket pings even when a page is frozen or in the back/forward cache.
 #[tokio::test]
-async fn who_has_said_pong_lives_by_frames_alone() {
+async fn websocket_pongs_are_ignored_after_a_pong_frame() {
     let world = World::new(1);
     let settings = GatewaySettings {
         idle: Duration::from_secs(3),
@@ -630,18 +636,15 @@ async fn who_has_said_pong_lives_by_frames_alone() {
         .await;
     assert_eq!(page.frame("welcome").await["ping_ms"], 1_000);
     page.send(json!({"v": 1, "type": "pong"})).await;
-    // Longer than a silence may be.
+    // Answer pings for longer than the idle timeout.
     for _ in 0..5 {
         page.frame("ping").await;
         page.send(json!({"v": 1, "type": "pong"})).await;
     }
-    // From now on only its side of the WebSocket answers.
+    // From here on, the client sends only WebSocket-level pongs.
     let began = std::time::Instant::now();
     assert_eq!(page.closed().await, (1008, "idle".to_owned()));
     assert!(began.elapsed() >= Duration::from_secs(2), "{:?}", began.elapsed());
-    assert!(
-        !program.is_finished(),
-        "who has not said pong lives by the WebSocket's pongs"
-    );
+    assert!(!program.is_finished(), "WebSocket pongs keep other clients connected");
     program.abort();
 }

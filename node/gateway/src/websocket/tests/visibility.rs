@@ -1,4 +1,4 @@
-//! Who sees what of a conversation, and until when.
+//! Tests of which entries each user receives, and of when their access ends.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ async fn company(agents: u128) -> (Arc<World>, SocketAddr) {
     (world, node)
 }
 
-/// Somebody with a socket, who counts their commands.
+/// A connected user that numbers its commands.
 struct Person {
     raw: Raw,
     number: u64,
@@ -32,7 +32,7 @@ impl Person {
         Self { raw, number: 0 }
     }
 
-    /// Sends a command; gives its acknowledgement.
+    /// Sends a command and returns its acknowledgment.
     async fn does(&mut self, mut frame: Value) -> Value {
         self.number += 1;
         (frame["v"], frame["id"], frame["number"]) = (json!(1), json!(self.number), json!(self.number));
@@ -50,7 +50,7 @@ impl Person {
         self.raw.frame("entry").await;
     }
 
-    /// Signs in, and takes the offer that comes of it.
+    /// Signs in and accepts the resulting offer.
     async fn serves(&mut self) -> Value {
         self.number += 1;
         self.raw
@@ -70,7 +70,7 @@ async fn ann(node: SocketAddr) -> (Person, Value) {
 }
 
 #[tokio::test]
-async fn who_may_no_longer_see_a_conversation_gets_nothing_more_of_it_and_is_told() {
+async fn losing_access_stops_entries_and_sends_following_ended() {
     let (_world, node) = company(2).await;
     let (mut ann, conversation) = ann(node).await;
     let mut onlooker = Person::come(node, "agent:2").await;
@@ -85,7 +85,7 @@ async fn who_may_no_longer_see_a_conversation_gets_nothing_more_of_it_and_is_tol
     }
     ann.does(json!({"type": "message", "conversation": conversation, "body": {"text": "not for 2"}}))
         .await;
-    // Comes by the same way as all that was said before.
+    // The presence update uses the same path as the entries, so it arrives after them.
     onlooker
         .raw
         .send(
@@ -95,15 +95,19 @@ async fn who_may_no_longer_see_a_conversation_gets_nothing_more_of_it_and_is_tol
     let got = onlooker.raw.until(|frame| frame["type"] == "presence").await;
     let about: Vec<_> = (got.iter().filter(|frame| frame["conversation"] == conversation)).collect();
     let ended = about.iter().position(|frame| frame["type"] == "following_ended");
-    assert_eq!(ended, Some(about.len() - 1), "told once, and last: {about:#?}");
+    assert_eq!(
+        ended,
+        Some(about.len() - 1),
+        "`following_ended` should arrive once and last: {about:#?}"
+    );
     assert!(
         !about.iter().any(|frame| frame["type"] == "entry"),
-        "not even who got it: {about:#?}"
+        "even the assignment entry should be hidden: {about:#?}"
     );
     let again = json!({"type": "follow", "conversation": conversation, "cursor": 0});
     assert_eq!(onlooker.raw.refused(again, 92).await, "unknown_conversation");
 
-    // A supervisor may, and goes on.
+    // A supervisor keeps access across the transfer.
     let mut boss = Person::come(node, &format!("supervisor:{}", { SUPERVISOR.0 })).await;
     boss.follows(&conversation).await;
     owner
@@ -118,7 +122,7 @@ async fn who_may_no_longer_see_a_conversation_gets_nothing_more_of_it_and_is_tol
 }
 
 #[tokio::test]
-async fn who_had_it_until_it_closed_sees_it_close_and_nothing_after() {
+async fn assignee_sees_close_but_no_later_entries() {
     let (_world, node) = company(1).await;
     let (mut ann, conversation) = ann(node).await;
     let mut owner = Person::come(node, "agent:1").await;
@@ -140,7 +144,7 @@ async fn who_had_it_until_it_closed_sees_it_close_and_nothing_after() {
 }
 
 #[tokio::test]
-async fn who_had_it_only_for_a_moment_sees_what_was_said_then() {
+async fn brief_assignee_sees_messages_before_close() {
     let (world, node) = company(1).await;
     let (_ann, conversation) = ann(node).await;
     let mut owner = Person::come(node, "agent:1").await;
@@ -183,7 +187,7 @@ async fn who_had_it_only_for_a_moment_sees_what_was_said_then() {
 }
 
 #[tokio::test]
-async fn who_had_it_before_does_not_see_how_it_ended_though_the_word_of_the_hand_over_was_lost() {
+async fn previous_assignee_does_not_see_close_when_reassignment_push_is_lost() {
     let (world, node) = company(2).await;
     let (mut ann, conversation) = ann(node).await;
     let mut before = Person::come(node, "agent:1").await;
@@ -217,7 +221,7 @@ async fn who_had_it_before_does_not_see_how_it_ended_though_the_word_of_the_hand
 }
 
 #[tokio::test]
-async fn a_view_that_comes_late_makes_nobody_deaf_to_their_own_conversation() {
+async fn stale_view_does_not_unsubscribe_assignee() {
     let (world, node) = company(2).await;
     let (mut ann, conversation) = ann(node).await;
     Person::come(node, "agent:1").await.serves().await;
@@ -230,7 +234,7 @@ async fn a_view_that_comes_late_makes_nobody_deaf_to_their_own_conversation() {
         by: Principal::Agent(SUPERVISOR),
     });
     owner.raw.frame("entry").await;
-    // One is older than what the owner knows; of the other only a read can say that it is wrong.
+    // The first view is visibly outdated. The second has the current version, so only a read can disprove it.
     let same_age = ConversationView {
         agent: Some(AgentId(1)),
         ..world.view(&conversation)
@@ -257,7 +261,7 @@ fn told(kind: EntryKind, eyes: Viewer) -> String {
 }
 
 #[test]
-fn customers_are_not_told_what_is_for_staff() {
+fn staff_only_data_is_hidden_from_customers() {
     let (boss, body) = (AgentId(99), || Body {
         media_type: "text/plain".to_owned(),
         text: "x".to_owned(),
@@ -287,7 +291,7 @@ fn customers_are_not_told_what_is_for_staff() {
 }
 
 #[tokio::test]
-async fn a_customer_does_not_learn_which_supervisor_watches() {
+async fn supervisor_identity_is_hidden_from_customer() {
     let (world, node) = company(1).await;
     let (mut ann, conversation) = ann(node).await;
     let mut owner = Person::come(node, "agent:1").await;
@@ -298,7 +302,7 @@ async fn a_customer_does_not_learn_which_supervisor_watches() {
     let typing = json!({"v": 1, "type": "typing", "conversation": conversation, "typing": true});
     boss.raw.send(typing.clone()).await;
     let who = owner.raw.frame("typing").await["who"].clone();
-    assert_eq!(who["agent"], json!(SUPERVISOR), "colleagues are told");
+    assert_eq!(who["agent"], json!(SUPERVISOR), "staff see the supervisor typing");
     boss.does(json!({"type": "message", "conversation": conversation, "body": {"text": "good day"}}))
         .await;
     owner.raw.send(typing).await;
@@ -308,7 +312,11 @@ async fn a_customer_does_not_learn_which_supervisor_watches() {
         text.contains("good day") && !text.contains(&SUPERVISOR.to_string()),
         "{text}"
     );
-    assert_eq!(got.last().unwrap()["who"]["role"], "agent", "the owner's is told");
+    assert_eq!(
+        got.last().unwrap()["who"]["role"],
+        "agent",
+        "the customer sees the assignee typing"
+    );
 
     let view = (world.view(&conversation), Reader::Agent(SUPERVISOR));
     assert_eq!(view.0.phase, Phase::Assigned);

@@ -1,5 +1,5 @@
-//! A cluster without a cluster: the real state and queue manager behind a mutex, pushes that may get lost or doubled, nodes
-//! that share it, and wires that can be cut.
+//! A simulated cluster for gateway tests. Its nodes share the real state machine and queue manager behind a mutex.
+//! Tests can drop or duplicate pushes and sever connections.
 
 use std::collections::HashMap;
 use std::net::SocketAddr;
@@ -37,17 +37,17 @@ use crate::websocket::{GatewaySettings, router};
 
 pub(super) const TENANT: TenantId = TenantId(7);
 pub(super) const QUEUE: QueueId = QueueId(1);
-/// Serves no queue.
+/// A supervisor who belongs to no queue.
 pub(super) const SUPERVISOR: AgentId = AgentId(99);
 
-/// What the nodes share.
+/// The state shared by all simulated nodes.
 pub(super) struct World {
     inner: Mutex<Inner>,
-    /// Of 100 pushes so many are lost (and owned up to), and as many doubled.
+    /// The percentage of pushes that are dropped and followed by a resync. The same percentage is duplicated.
     pub faults_percent: AtomicU64,
-    /// Queries and commands fail as if there were no leader.
+    /// Whether queries and commands fail with `NoLeader`.
     pub leaderless: AtomicBool,
-    /// The tenant's key was deleted.
+    /// Whether the tenant's signing key has been deleted.
     pub no_key: AtomicBool,
     pub rights: RightsVersion,
     numbers: AtomicU64,
@@ -91,7 +91,7 @@ impl Drop for Following {
 }
 
 impl World {
-    /// A tenant with a queue, and agents 1 to `agents`, who are signed out.
+    /// Creates a tenant with one queue, a supervisor, and agents 1 to `agents`, all signed out.
     pub(super) fn new(agents: u128) -> Arc<Self> {
         let mut inner = Inner {
             state: State::new(),
@@ -140,7 +140,7 @@ impl World {
             },
         });
         for command in commands {
-            inner.apply(None, command, 0).expect("set up");
+            inner.apply(None, command, 0).expect("setup command is accepted");
         }
         let world = Arc::new(Self {
             inner: Mutex::new(inner),
@@ -155,19 +155,19 @@ impl World {
             while let Some(world) = weak.upgrade() {
                 world.decide();
                 drop(world);
-                tokio::time::sleep(Duration::from_millis(10)).await; // timers of the state
+                tokio::time::sleep(Duration::from_millis(10)).await; // polls the state's timers
             }
         });
         world
     }
 
-    /// Changes settings, as an administrator does.
+    /// Applies a settings change and increments the permissions version.
     pub(super) fn set(&self, command: Command) {
         self.inner.lock().apply(None, command, 0).unwrap();
         self.rights.grow();
     }
 
-    /// Things happen before anybody can react to the first of them.
+    /// Applies all commands before any client can react to the first.
     pub(super) fn happens_at_once(&self, commands: impl IntoIterator<Item = Command>) {
         let mut inner = self.inner.lock();
         for command in commands {
@@ -175,7 +175,7 @@ impl World {
         }
     }
 
-    /// Things happen of which followers hear nothing but that they may have missed something of the conversation.
+    /// Applies commands without pushing their events, then sends the conversation's followers a resync.
     pub(super) fn happens_unheard(&self, conversation: ConversationId, commands: impl IntoIterator<Item = Command>) {
         let mut inner = self.inner.lock();
         let followers = std::mem::take(&mut inner.followers);
@@ -186,20 +186,19 @@ impl World {
         inner.tell(What::Conversation(conversation), &Push::Resync(conversation));
     }
 
-    /// A view is pushed once more, however old it is.
+    /// Pushes a view again, even if it is stale.
     pub(super) fn repeat(&self, view: ConversationView) {
         let what = What::Conversation(view.conversation);
         self.inner.lock().tell(what, &Push::Conversation(Arc::new(view)));
     }
 
-    /// A conversation, by the id that a frame has.
+    /// Returns the conversation with the given JSON-encoded ID.
     pub(super) fn view(&self, conversation: &serde_json::Value) -> ConversationView {
         let id = conversation.as_str().unwrap().parse().unwrap();
         let inner = self.inner.lock();
         inner.state.tenant(TENANT).unwrap().conversation(id).unwrap()
     }
 
-    /// An agent's settings.
     pub(super) fn settings(&self, agent: AgentId) -> AgentSettings {
         let view = self.inner.lock().state.tenant(TENANT).unwrap().agent(agent);
         AgentSettings::clone(&view.unwrap().settings)
@@ -223,7 +222,7 @@ impl World {
         }
     }
 
-    /// All entries of a conversation.
+    /// Returns all entries of a conversation.
     pub(super) fn transcript(&self, conversation: ConversationId) -> Vec<Entry> {
         self.inner
             .lock()
@@ -247,7 +246,7 @@ impl World {
         })
     }
 
-    /// A node drains.
+    /// Notifies a node's connections that it is draining.
     pub(super) fn drain(&self, node: u64, url: Option<String>) {
         for follower in self
             .inner
@@ -262,10 +261,10 @@ impl World {
 
     fn answer(&self, query: &AnyQuery) -> AnyOutput {
         let inner = self.inner.lock();
-        let tenant = inner.state.tenant(TENANT).expect("the tenant");
+        let tenant = inner.state.tenant(TENANT).expect("the tenant exists");
         let conversations = |page: &query::Conversations| -> Vec<ConversationView> {
             let ConversationFilter::Customer(customer) = &page.filter else {
-                panic!("the gateway does not ask {page:?}");
+                panic!("unexpected query from the gateway: {page:?}");
             };
             let ids = tenant
                 .conversations_of_customer(customer)
@@ -301,7 +300,7 @@ impl World {
             .or_else(|| query.answer_with(|_: &query::Contact| None))
             .or_else(|| query.answer_with(|events: &query::AgentEvents| events.read(tenant)))
             .or_else(|| query.answer_with(|search: &query::SearchAgents| search.read(tenant)))
-            .unwrap_or_else(|| panic!("the gateway does not ask {query:?}"))
+            .unwrap_or_else(|| panic!("unexpected query from the gateway: {query:?}"))
     }
 }
 
@@ -359,7 +358,7 @@ impl Inner {
         for follower in self.followers.iter().filter(|follower| follower.what == what) {
             let dice = rng.random_range(0..100);
             if dice < faults_percent {
-                // Lost; the hub owns up to it a little later.
+                // Drop the push and send a resync shortly afterward, as the engine does.
                 let (to, what) = (follower.to.clone(), what);
                 let after = Duration::from_millis(rng.random_range(0..20));
                 tokio::spawn(async move {
@@ -380,7 +379,7 @@ impl Inner {
     }
 }
 
-/// One node of the world.
+/// One simulated node.
 pub(super) struct Node {
     world: Arc<World>,
     number: u64,
@@ -403,7 +402,7 @@ impl CommandExecutor for Node {
         let result = self.world.inner.lock().apply(key, command, faults);
         self.world.decide();
         tokio::task::yield_now().await;
-        // Sometimes nobody hears of it.
+        // Simulate a lost response.
         if faults > 0 && rand::rng().random_range(0..100) < faults {
             return Err(EngineError::OutcomeUnknown);
         }
@@ -430,7 +429,8 @@ impl CommandExecutor for Node {
 
 #[async_trait]
 impl GatewayBackend for Node {
-    /// Tokens of this world: `customer:<name>`, `agent:<number or name>`, `supervisor:<the same>`, and `…@<when it ends>` or `… from <origin>`.
+    /// Accepts `customer:<name>`, `agent:<number or name>` and `supervisor:<number or name>`, optionally followed by
+    /// `@<expiry in ms>` or ` from <origin>`.
     async fn identify(&self, token: &str) -> Result<Caller, Problem> {
         if self.world.no_key.load(Ordering::Relaxed) {
             return Err(Problem::unauthenticated("token_invalid", "no such key"));
@@ -557,12 +557,12 @@ impl GatewayBackend for Node {
     }
 }
 
-/// A node on a port of its own.
+/// Starts a simulated node on a free port and returns its address.
 pub(super) async fn serve(world: &Arc<World>, number: u64, settings: GatewaySettings) -> SocketAddr {
     serve_behind(world, number, settings, ListenerLimits::default()).await
 }
 
-/// The same, behind doors of these limits.
+/// Starts a simulated node with custom listener limits.
 pub(super) async fn serve_behind(
     world: &Arc<World>,
     number: u64,
@@ -581,7 +581,7 @@ pub(super) async fn serve_behind(
     address
 }
 
-/// A wire to an address that can be cut: all connections through it end at once.
+/// A TCP proxy that can drop all of its connections at once.
 pub(super) struct Wire {
     pub url: String,
     cut: mpsc::UnboundedSender<()>,

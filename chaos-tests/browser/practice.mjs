@@ -68,7 +68,7 @@ try {
   await until("it is handed over", 20000, () => desk.run(`document.querySelector("#list").children.length === 0`));
 
   await until("the practice is over", 60000, () => practice.exitCode !== null);
-  if (practice.exitCode !== 0 || !said.includes("2 of 2 were helped")) throw new Error(said);
+  if (practice.exitCode !== 0 || !said.includes("2 of 2 customers were helped")) throw new Error(said);
   await desk.press("Control+k");
   await desk.type("how it went");
   await desk.press("Enter");

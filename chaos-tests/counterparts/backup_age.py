@@ -37,7 +37,7 @@ def check(kaiwa, folder):
         target.parent.mkdir(parents=True, exist_ok=True)
         decrypt(file, target, key)
     report = node.run("backup", "verify", plain)
-    assert report.count("whole up to entry") == len(files), report
+    assert report.count("verified up to entry") == len(files), report
     print(f"age decrypted {len(files)} files, and kaiwa verified them")
 
 

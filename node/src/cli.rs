@@ -1,5 +1,13 @@
-//! The command line. Errors are for people: what went wrong and what to do, no backtrace. Exit codes: 0 done, 1 refused
-//! or failed, 2 wrong usage or a file with mistakes, 3 nobody answers, 4 the storage of a node has failed.
+//! Command definitions, dispatch and error reporting. The doc comments of clap types become `--help` and
+//! `docs/reference/cli.md`.
+//!
+//! Errors are printed without a backtrace. The exit codes are:
+//!
+//! - 0: success.
+//! - 1: the operation failed or was rejected.
+//! - 2: invalid arguments or an invalid file.
+//! - 3: the node is unreachable.
+//! - 4: the node's storage failed.
 
 mod admin;
 mod audit;
@@ -42,7 +50,10 @@ use runtime::config::reference;
 use server::StopCondition;
 use server::StorageFailed;
 
-/// A distributed routing cluster for live chat.
+/// A distributed routing cluster for live chat and contact centers.
+///
+/// Exit codes: 0 on success, 1 if the operation failed or was rejected, 2 for invalid arguments or an invalid file, 3
+/// if the node is unreachable, and 4 if the node's storage failed.
 #[derive(Debug, Parser)]
 #[command(name = "kaiwa", version, propagate_version = true, arg_required_else_help = true)]
 pub(crate) struct Cli {
@@ -52,154 +63,164 @@ pub(crate) struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Starts a cluster on this machine with a sample tenant, and prints where to look
+    /// Run a local demo cluster with a sample tenant and simulated customers
     Demo(DemoArgs),
-    /// Runs a cluster of one node for your own chats, and prints where to set it up in a browser
+    /// Run a single-node cluster without writing a configuration file, and print a link to the admin console
     Start(start::StartArgs),
-    /// Runs one node
+    /// Run a node from a configuration file
     Serve(ServeArgs),
-    /// Holds the calls of a telephone line, beside Kamailio and rtpengine: music, ringing, mixing, recording
+    /// Run the SIP bridge of a voice line.
+    ///
+    /// The bridge works with Kamailio and rtpengine. It plays hold music, rings agents, and mixes and records calls.
     Bridge(bridge::BridgeArgs),
-    /// Makes a cluster, looks at it, changes it
+    /// Initialize, inspect and manage a cluster
     #[command(subcommand)]
     Cluster(cluster::ClusterCommand),
-    /// Takes and checks backups
+    /// Create and verify backups
     #[command(subcommand)]
     Backup(backup::BackupCommand),
-    /// Makes the data folder of a node of a new cluster out of a backup
+    /// Restore a backup into the data directory of a node.
+    ///
+    /// The restored nodes form a new cluster. Run this command for each node with the same `--node` options, then start
+    /// all nodes.
     Restore(backup::RestoreArgs),
-    /// Checks or prints configuration
+    /// Validate, reload and print node configuration
     #[command(subcommand)]
     Config(ConfigCommand),
-    /// Checks, compares, changes and shows what decides routing
+    /// Lint, compare, apply and roll back a tenant's routing policy
     #[command(subcommand)]
     Policy(policy::PolicyCommand),
-    /// Checks, loads or shows a tenant
+    /// Validate, load, show and export tenants
     #[command(subcommand)]
     Tenant(tenant::TenantCommand),
-    /// Writes who has changed settings and read the conversations of others, and verifies what was written
+    /// Export and verify a tenant's audit log
     #[command(subcommand)]
     Audit(audit::AuditCommand),
-    /// Writes to a list of customers who have not written first, each when it suits them and those who answer
+    /// Send an outbound campaign, respecting each recipient's quiet hours and agent capacity.
+    ///
+    /// Progress is recorded in a file named like the recipient list with `.done` appended. Run the command again to
+    /// resume an interrupted campaign.
     Campaign(campaign::CampaignArgs),
-    /// Prints what has happened in a tenant, in order, and goes on with it
+    /// Print a tenant's event feed in order, as one JSON object per line
     Feed(feed::FeedArgs),
-    /// Gives an assistant tools (Model Context Protocol, on standard input and output), with the rights of one person
+    /// Run a Model Context Protocol (MCP) server on standard input and output.
+    ///
+    /// The server gives an AI assistant tools that act with the permissions of one agent or supervisor.
     Mcp(mcp::McpArgs),
-    /// Runs what has happened again, under another policy
+    /// Export past traffic and simulate it under other routing policies
     #[command(subcommand)]
     Replay(replay::ReplayCommand),
-    /// KPIs of a period or of this moment: service levels, waits, handling, occupancy, …
+    /// Report KPIs such as service level, wait time, handling time and occupancy
     Report(report::ReportArgs),
-    /// Lets a new agent practise: at the real desk, with simulated customers, on a tenant of their own
+    /// Start a training session for a new agent, with simulated customers in a separate tenant
     Practice(practice::PracticeArgs),
-    /// Signs tokens for customers and agents
+    /// Issue access tokens for customers, agents and supervisors
     #[command(subcommand)]
     Token(token::TokenCommand),
-    /// Says why a conversation went to whom it went, or why it still waits
+    /// Explain why a conversation was routed to an agent, or why it is still waiting
     Explain(explain::ExplainArgs),
-    /// Prints what a shell needs to complete commands: `kaiwa completions bash`
+    /// Print a shell completion script
     Completions {
-        /// Which shell
+        /// Shell to generate the script for
         shell: Shell,
     },
-    /// Writes a manual page for each command, for packages
+    /// Write a man page for each command, for use in packages
     #[command(hide = true)]
     ManPages {
-        /// The folder
+        /// Output directory
         dir: PathBuf,
     },
 }
 
 #[derive(Debug, Args)]
 struct DemoArgs {
-    /// Empties the folder first
+    /// Delete the data of previous demo runs before starting
     #[arg(long)]
     fresh: bool,
-    /// Folder for everything that the demo keeps
+    /// Directory for the demo's configuration, logs and data
     #[arg(long, value_name = "DIR", default_value_os_t = DemoOptions::default().data)]
     data: PathBuf,
-    /// First port; node n uses N + n, N + 100 + n and N + 200 + n
+    /// Base port. Node n listens on the base port plus n, plus 100 + n and plus 200 + n
     #[arg(long, value_name = "N", default_value_t = DemoOptions::default().port_base)]
     port_base: u16,
-    /// Runs for so long, then stops and accounts for everything (`30s`, `5m`)
+    /// Stop after this duration, such as `30s` or `5m`, and print a summary of conversations and messages
     #[arg(long = "duration", value_name = "DURATION", value_parser = duration)]
     run_time: Option<Duration>,
-    /// Nodes
+    /// Number of nodes to start
     #[arg(long, value_name = "N", default_value_t = DemoOptions::default().nodes)]
     nodes: u64,
-    /// Simulated customers that come per minute; 0 for none
+    /// Arrival rate of simulated customers, or 0 to disable them
     #[arg(long, value_name = "N", default_value_t = DemoOptions::default().customers_per_minute)]
     customers_per_minute: u32,
 }
 
 #[derive(Debug, Args)]
 struct ServeArgs {
-    /// Configuration file; `kaiwa config default` prints one
+    /// Node configuration file. `kaiwa config default` prints a template
     #[arg(long, value_name = "FILE")]
     config: PathBuf,
-    /// Stops when standard input closes: for a process that starts nodes and may be killed
+    /// Stop when standard input closes, so that the node does not outlive the process that started it
     #[arg(long)]
     until_stdin_closes: bool,
 }
 
 #[derive(Debug, Subcommand)]
 enum ConfigCommand {
-    /// Reports everything that is wrong with a file (and with the environment over it)
+    /// Validate a node configuration file, including environment variable overrides, and report all errors
     Check {
-        /// The file
+        /// Node configuration file to validate
         #[arg(value_name = "FILE")]
         file: PathBuf,
     },
-    /// Has a running node read its file again, and shows what has changed
+    /// Make a running node reload its configuration file, and print the settings that changed
     Reload {
         #[command(flatten)]
         admin: admin::AdminArgs,
-        /// Only shows it
+        /// Print the changes without applying them
         #[arg(long)]
         dry_run: bool,
     },
-    /// Prints a complete, commented file
+    /// Print a complete configuration file with comments
     Default,
-    /// Prints the reference of all settings, in Markdown
+    /// Print the reference of all node settings as Markdown
     Reference,
 }
 
 fn duration(text: &str) -> Result<Duration, String> {
-    let ms = duration_ms(text).ok_or("a duration is written like 30s, 5m or 1h30m")?;
+    let ms = duration_ms(text).ok_or("expected a duration such as 30s, 5m or 1h30m")?;
     Ok(Duration::from_millis(ms))
 }
 
-/// How long work on other threads may take after everything else has ended.
+/// How long the process waits for remaining background tasks after a command finishes.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Why a command did not do what it was told.
+/// An error that ends a command. The variant determines the exit code.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum CliError {
-    /// The configuration has mistakes.
+    /// The node configuration is invalid.
     #[error("{0}")]
     Config(#[from] ConfigErrors),
-    /// The tenant file has mistakes.
+    /// The tenant file is invalid.
     #[error("{0}")]
     TenantFile(#[from] TenantFileErrors),
-    /// The arguments do not fit each other, or a file cannot be read.
+    /// The arguments are invalid, or an input file cannot be read.
     #[error("{0}")]
     Usage(String),
-    /// Nobody answers.
-    #[error("{url} does not answer: {reason}")]
+    /// The node could not be reached, or the connection failed before the response was complete.
+    #[error("{url} is unreachable: {reason}")]
     Unreachable {
-        /// Who was asked.
+        /// The base URL of the node's admin API.
         url: String,
-        /// What happened.
+        /// The root cause, such as `Connection refused`.
         reason: String,
     },
-    /// The node refused.
+    /// The node returned an error response.
     #[error("{0}")]
     Refused(admin::ApiError),
-    /// The disk of a node has failed under it.
+    /// The storage of the node that this process was running failed.
     #[error("{0}")]
     Storage(#[from] StorageFailed),
-    /// Anything else.
+    /// The command failed for a reason that no other variant covers.
     #[error("{0:#}")]
     Failed(#[from] anyhow::Error),
 }
@@ -215,7 +236,7 @@ impl CliError {
     }
 }
 
-/// Runs the command of this process's arguments.
+/// Parses the process's arguments, runs the command, and returns its exit code. Errors are printed to standard error.
 pub(crate) fn main() -> ExitCode {
     ::cluster::private::restrict_umask();
     // For every command, because `restore` and `cluster recover` also depend on `runtime::next_format`.
@@ -283,12 +304,12 @@ fn demo(args: DemoArgs) -> Result<(), CliError> {
     Ok(block_on(demo::run(options, tenant::load_file))??)
 }
 
-/// `beside` runs with the node, and ends it if it fails.
+/// Runs a node until it stops. The future `beside` runs concurrently, and stops the node if it returns an error.
 fn serve(args: ServeArgs, beside: impl Future<Output = Result<(), CliError>>) -> Result<(), CliError> {
     let config = NodeConfig::load(&args.config)?;
     runtime::logging::install(&config.log).map_err(anyhow::Error::from)?;
     if fail::has_failpoints() {
-        tracing::warn!("this build has fail points: faults can be put into it. It is for tests alone");
+        tracing::warn!("this build has failpoints enabled, which allow fault injection; do not use it in production");
     }
     let until = StopCondition {
         stdin_closes: args.until_stdin_closes,
@@ -309,9 +330,13 @@ fn config(command: ConfigCommand) -> Result<(), CliError> {
     match command {
         ConfigCommand::Check { file } => {
             let config = NodeConfig::load(&file)?;
-            print_line(&format!("{}: right, for node {}", file.display(), config.node.id));
+            print_line(&format!(
+                "{}: valid configuration for node {}",
+                file.display(),
+                config.node.id
+            ));
             match &config.tls {
-                None => print_line("note: the links between nodes are plaintext (`insecure_plaintext = true`)"),
+                None => print_line("note: traffic between nodes is not encrypted (`insecure_plaintext = true`)"),
                 Some(files) => certificate(BETWEEN_NODES, certificate_expiry_unix(config.node.id, files))?,
             }
             if let Some(files) = &config.node.api_https {
@@ -321,7 +346,7 @@ fn config(command: ConfigCommand) -> Result<(), CliError> {
                 )?;
             }
             if config.auth.admin_keys.is_empty() {
-                print_line("note: there is no admin key, so the admin API will refuse every call");
+                print_line("note: no admin key is configured, so the admin API will reject every request");
             }
         }
         ConfigCommand::Reload { admin, dry_run } => block_on(reload(&admin, dry_run))??,
@@ -331,11 +356,14 @@ fn config(command: ConfigCommand) -> Result<(), CliError> {
     Ok(())
 }
 
-/// Says what is wrong with a certificate, or soon will be.
+/// Prints a note if a certificate expires soon or its file cannot be read. Fails if the certificate is invalid or has
+/// expired.
 fn certificate(which: Certificate, ends_unix_s: Result<i64, TlsError>) -> Result<(), CliError> {
     match ends_unix_s.map(|ends| which.expiry_warning(ends, unix_now_s())) {
-        // The file may be checked elsewhere than where it is used.
-        Err(TlsError::File { path, reason }) => print_line(&format!("note: {path} cannot be read here: {reason}")),
+        // The configuration may be validated on a different machine than the one that has the certificate.
+        Err(TlsError::File { path, reason }) => {
+            print_line(&format!("note: {path} cannot be read on this machine: {reason}"))
+        }
         Err(unusable) => return Err(CliError::Failed(unusable.into())),
         Ok(Some((..0, words))) => return Err(CliError::Failed(anyhow::anyhow!(words))),
         Ok(Some((_, words))) => print_line(&format!("note: {words}")),
@@ -352,11 +380,11 @@ async fn reload(admin: &admin::AdminArgs, dry_run: bool) -> Result<(), CliError>
     let ReloadBody { changes } = admin::read(answer)?;
     for change in &changes {
         let when = match (change.requires_restart, dry_run) {
-            (true, _) => "holds from the next start on",
-            (false, true) => "would hold at once",
-            (false, false) => "holds now",
+            (true, _) => "takes effect after a restart",
+            (false, true) => "would take effect immediately",
+            (false, false) => "now in effect",
         };
-        let given = |value: &str| if value.is_empty() { "nothing" } else { value }.to_owned();
+        let given = |value: &str| if value.is_empty() { "(empty)" } else { value }.to_owned();
         print_line(&format!(
             "{}: {} -> {}, {when}",
             change.setting,
@@ -365,17 +393,17 @@ async fn reload(admin: &admin::AdminArgs, dry_run: bool) -> Result<(), CliError>
         ));
     }
     if changes.is_empty() {
-        print_line("no setting has changed");
+        print_line("no settings changed");
     }
     Ok(())
 }
 
-/// A line to standard output. A reader who has gone away is no error.
+/// Prints a line to standard output, ignoring write errors such as a closed pipe.
 fn print_line(line: &str) {
     let _ = writeln!(io::stdout(), "{line}");
 }
 
-/// The same, of what programs read.
+/// Prints a value to standard output as indented JSON.
 fn print_json(what: &impl serde::Serialize) -> Result<(), CliError> {
     print_line(&serde_json::to_string_pretty(what).map_err(anyhow::Error::from)?);
     Ok(())
@@ -385,7 +413,7 @@ fn block_on<T>(future: impl Future<Output = T>) -> Result<T, CliError> {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
     let runtime = runtime.map_err(anyhow::Error::from)?;
     let result = runtime.block_on(future);
-    // What still waits for a disk that failed is not waited for.
+    // A task may be blocked on a failed disk, so do not wait indefinitely.
     runtime.shutdown_timeout(SHUTDOWN_TIMEOUT);
     Ok(result)
 }

@@ -1,8 +1,20 @@
-//! The binary `kaiwa`.
+//! The `kaiwa` command line, which runs a node and administers a cluster.
+//!
+//! ```sh
+//! kaiwa demo                                      # Try a local cluster with simulated traffic.
+//! kaiwa serve --config node.toml                  # Run a node.
+//! export KAIWA_ADMIN_KEY=...
+//! kaiwa cluster init --node 1=127.0.0.1:7000      # Form a cluster, from another shell.
+//! kaiwa tenant load tenant.toml                   # Create or update a tenant.
+//! ```
+//!
+//! This crate deliberately contains no server or routing logic. The `server` crate assembles a node, and most commands
+//! are clients of its admin API.
 
 mod cli;
 
-/// What one thread makes another frees, which the C library's allocator does under a lock.
+/// The global allocator. Memory is often freed on a different thread than the one that allocated it, and the system
+/// allocator takes a lock in that case.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 

@@ -1,4 +1,4 @@
-//! The audit log, as an auditor has it: exported from a real node, verified, and tampered with.
+//! Exports the audit log from a real node, verifies it, and checks that tampering is detected.
 
 use std::fs;
 use std::process::{Command, Output};
@@ -16,7 +16,7 @@ fn audit(arguments: &[&str]) -> Output {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_export_that_was_tampered_with_is_found_out() {
+async fn verify_detects_a_tampered_export() {
     let boss = "[[agent]]\nname = \"sue\"\nqueues = [\"support\"]\nsupervisor = true\n\
                 channels = { web_chat = { concurrent_max = 1 } }\n";
     let nodes = Nodes::with_tenant(1, &(file("\"support\"") + boss)).await;

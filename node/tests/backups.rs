@@ -1,4 +1,4 @@
-//! All disks are lost, and the cluster comes back from its backup, by the commands that operators use.
+//! Backs up a cluster with the CLI, deletes every node's data, and restores the cluster.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -41,7 +41,7 @@ fn kaiwa(nodes: &Nodes, secret: &str, arguments: &[&str]) -> (bool, String) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_cluster_without_disks_comes_back_from_its_backup() {
+async fn cluster_is_restored_from_backup_after_losing_all_data() {
     let mut nodes = Nodes::with_tenant(3, POLICY).await;
     let folder = nodes.folder().to_owned();
     let backup = folder.join("backup").display().to_string();
@@ -73,7 +73,7 @@ async fn a_cluster_without_disks_comes_back_from_its_backup() {
         say(&nodes, &format!("{path}/messages"), text).await;
     }
     let (done, said) = kaiwa(&nodes, SECRET, &["backup", "verify", &backup]);
-    assert!(done && said.contains("shard 1: whole up to entry"), "{said}");
+    assert!(done && said.contains("shard 1: verified up to entry"), "{said}");
     let (done, said) = kaiwa(&nodes, OTHER_SECRET, &["backup", "verify", &backup]);
     assert!(!done && said.contains("another key"), "{said}");
     assert_create_refused(&nodes, OTHER_SECRET, &[&backup], "another key");
@@ -106,7 +106,7 @@ async fn a_cluster_without_disks_comes_back_from_its_backup() {
         done && largest.ends_with(" kept") && !largest.contains(" 0 entries"),
         "{said}"
     );
-    // One tenant alone, to be looked at.
+    // Restore a single tenant.
     let nobody = [
         "restore",
         &backup,
@@ -123,7 +123,7 @@ async fn a_cluster_without_disks_comes_back_from_its_backup() {
         SECRET,
         &nobody.map(|word| if word == "node.toml" { &config } else { word }),
     );
-    assert!(!done && said.contains("it has `"), "{said}");
+    assert!(!done && said.contains("its tenants are `"), "{said}");
     let alone = restored(&mut nodes, &rotated, &[1], &["--tenant", "kept"]).await;
     assert!(alone.contains("kept") && !alone.contains("another"), "{alone}");
     assert_eq!(
@@ -149,7 +149,8 @@ fn assert_create_refused(nodes: &Nodes, secret: &str, arguments: &[&str], expect
     assert_eq!(files_in(arguments[0]), before);
 }
 
-/// All nodes lose their disks, and these are made again from the backup; the tenants that there are then.
+/// Kills all nodes, deletes their data, and restores the nodes `ids` from `backup` with the extra arguments `more`.
+/// Returns the output of `kaiwa tenant show`.
 async fn restored(nodes: &mut Nodes, backup: &str, ids: &[u64], more: &[&str]) -> String {
     nodes.cluster.kill_all().unwrap();
     let at = |id: &u64| format!("--node={id}={}", nodes.cluster.cluster_address(*id).unwrap());
@@ -171,7 +172,7 @@ async fn restored(nodes: &mut Nodes, backup: &str, ids: &[u64], more: &[&str]) -
     nodes.cluster.kaiwa(ids[0], &["tenant", "show"]).await.unwrap()
 }
 
-/// What was said in a conversation.
+/// Returns the message texts of the conversation at the API path `path`, in order.
 async fn texts(nodes: &Nodes, path: &str, token: &str) -> Vec<String> {
     let (_, entries) = nodes.call(Method::GET, &format!("{path}/entries"), token, None).await;
     let entries = entries["entries"].as_array().unwrap().iter();

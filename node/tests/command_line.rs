@@ -1,4 +1,4 @@
-//! The binary's commands that need no cluster: output, errors, exit codes.
+//! Tests the output, errors and exit codes of commands that need no cluster.
 
 use std::path::Path;
 use std::process::{Command, Output};
@@ -33,11 +33,11 @@ fn the_default_configuration_is_printed_and_passes_its_own_check() {
     std::fs::write(&file, &printed.stdout).unwrap();
     let checked = kaiwa(&["config", "check", file.to_str().unwrap()]);
     assert_eq!(code(&checked), Some(0), "{}", err(&checked));
-    assert!(out(&checked).contains("right, for node 1"));
+    assert!(out(&checked).contains("valid configuration for node 1"));
 }
 
 #[test]
-fn mistakes_are_listed_and_the_exit_code_says_so() {
+fn invalid_configuration_lists_errors_and_exits_with_code_2() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("node.toml");
     std::fs::write(&file, "[node]\nidd = 1\n[lgo]\n").unwrap();
@@ -54,7 +54,7 @@ fn mistakes_are_listed_and_the_exit_code_says_so() {
 }
 
 #[test]
-fn nobody_there_and_no_key_are_told_apart() {
+fn missing_key_and_unreachable_node_have_different_exit_codes() {
     let port = cluster::ports::reserve().unwrap().port();
     let url = format!("http://127.0.0.1:{port}");
     let without = kaiwa(&["cluster", "status", "--admin", &url]);
@@ -62,11 +62,11 @@ fn nobody_there_and_no_key_are_told_apart() {
     assert!(err(&without).contains("KAIWA_ADMIN_KEY"));
     let silent = kaiwa(&["cluster", "status", "--admin", &url, "--key", "0123456789abcdef"]);
     assert_eq!(code(&silent), Some(3), "{}", err(&silent));
-    assert!(err(&silent).contains("does not answer") && !err(&silent).contains("0123456789abcdef"));
+    assert!(err(&silent).contains("is unreachable") && !err(&silent).contains("0123456789abcdef"));
 }
 
 #[test]
-fn the_sample_tenant_is_right() {
+fn sample_tenant_file_is_valid() {
     let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("../ops/demo-tenant.toml");
     let checked = kaiwa(&["tenant", "check", file.to_str().unwrap()]);
     assert_eq!(code(&checked), Some(0), "{}", err(&checked));
@@ -74,7 +74,7 @@ fn the_sample_tenant_is_right() {
 }
 
 #[test]
-fn certificates_are_made_once() {
+fn existing_certificates_are_not_overwritten() {
     let dir = tempfile::tempdir().unwrap();
     let certs = dir.path().join("certs");
     let arguments = [

@@ -78,7 +78,7 @@ const EFFECT_PANICS: (&str, &str) = ("kaiwa_effect_panics_total", "");
 const SKIPPED_LLM_CALLS: (&str, &str) = ("kaiwa_effects_skipped_total", "kind=\"assistant\"");
 const PENDING_EFFECTS: (&str, &str) = ("kaiwa_effects_pending", "");
 
-/// What the bot and the provider have seen.
+/// The state of the fake bot and the fake provider, including the requests that they have received.
 #[derive(Debug, Default)]
 struct Peer {
     /// Conversation IDs by customer.
@@ -317,7 +317,7 @@ async fn skipped_llm_calls_are_counted() {
         .await;
     world.set_failpoint("actors::effect", "panic").await;
 
-    // Closing a conversation calls for a summary.
+    // Closing a conversation triggers a summary.
     let (ann, empty) = (token("k", Role::Customer, "ann"), json!({}));
     let (_, started) = nodes.call(Method::POST, "conversations", &ann, Some(&empty)).await;
     let conversation = started["receipt"]["conversation"].as_str().unwrap();

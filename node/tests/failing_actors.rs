@@ -1,4 +1,4 @@
-//! Actors that panic and threads that stand still, in real processes: nobody who waits is forgotten.
+//! Injects actor panics and stalled threads into real nodes, and checks that waiting conversations are still routed.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -89,7 +89,7 @@ impl World {
         }
     }
 
-    /// How often actors of a kind have failed on a node.
+    /// Returns how many times actors of type `actor_type` have restarted on `node`.
     async fn restarts(&self, node: u64, actor_type: &str) -> u64 {
         self.metric(node, "kaiwa_actor_restarts_total", actor_type).await
     }
@@ -117,7 +117,7 @@ fn offered(view: &Value) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn each_actor_fails_once_and_work_goes_on() {
+async fn routing_continues_after_each_actor_panics_once() {
     let mut world = World::start(1).await;
     let (ada, _ada_hears) = world.client(Role::Agent, "ada");
     ada.sign_in().await.unwrap();
@@ -134,29 +134,29 @@ async fn each_actor_fails_once_and_work_goes_on() {
         let begun = customer.start(BTreeMap::new(), Some("hello")).await.unwrap();
         let id = begun.conversation.unwrap();
         if point == "actors::agent" {
-            // Something for it to hear of.
+            // Send the agent actor a message, so that it reaches the failpoint.
             ada.break_connection();
         }
         world.wait(id, point, offered).await;
         let until = Instant::now() + PATIENCE;
         while world.restarts(1, actor_type).await == before {
-            assert!(Instant::now() < until, "{point} did not fail: nothing was tried");
+            assert!(Instant::now() < until, "the failpoint {point} never fired");
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
         customer.close();
-        // Whatever failed meanwhile: who left is noticed.
+        // The customer's disconnect must be detected regardless of which actor failed.
         world
             .wait(id, "the customer to be gone", |view| view["customer_present"] == false)
             .await;
     }
-    // The lease was kept over all of it.
+    // The agent's presence lease survived all failures, so the agent still receives offers.
     let (customer, _hears) = world.client(Role::Customer, "the last");
     let begun = customer.start(BTreeMap::new(), None).await.unwrap();
     world.wait(begun.conversation.unwrap(), "the last", offered).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_customer_who_leaves_just_when_the_actor_fails_is_noticed() {
+async fn customer_disconnect_is_detected_despite_an_actor_panic() {
     let mut world = World::start(1).await;
     let (customer, _hears) = world.client(Role::Customer, "cus");
     let begun = customer.start(BTreeMap::new(), Some("hello")).await.unwrap();
@@ -164,10 +164,10 @@ async fn a_customer_who_leaves_just_when_the_actor_fails_is_noticed() {
     world
         .wait(id, "the customer to be there", |view| view["customer_present"] == true)
         .await;
-    // Once it is there, the next thing that it hears is that the socket is gone.
+    // Once the actor exists, its next message is the disconnect, which triggers the panic.
     let until = Instant::now() + PATIENCE;
     while world.metric(1, "kaiwa_actors", "conversation").await == 0 {
-        assert!(Instant::now() < until, "no actor listens");
+        assert!(Instant::now() < until, "the conversation actor did not start");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     world.fail(1, "actors::conversation", "1*panic").await;
@@ -179,7 +179,7 @@ async fn a_customer_who_leaves_just_when_the_actor_fails_is_noticed() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_fails_again_and_again_is_bounded_and_led_by_another() {
+async fn crash_loop_is_bounded_and_transfers_leadership() {
     for point in ["actors::queue_manager", "actors::supervisor"] {
         let mut world = World::start(3).await;
         let (ada, _ada_hears) = world.client(Role::Agent, "ada");
@@ -190,24 +190,24 @@ async fn what_fails_again_and_again_is_bounded_and_led_by_another() {
         let (customer, _hears) = world.client(Role::Customer, "cus");
         let begun = customer.start(BTreeMap::new(), Some("hello")).await.unwrap();
         world.wait(begun.conversation.unwrap(), point, offered).await;
-        // It may have got to the offer before it gave up.
+        // The failing node may have made the offer before it transferred leadership.
         let until = Instant::now() + PATIENCE;
         while world.leader().await == bad {
-            assert!(Instant::now() < until, "{point}: no other leads");
+            assert!(Instant::now() < until, "{point}: leadership was not transferred");
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
-        // Where nothing is led, only the supervisor itself goes on failing: at most ten, and one every five seconds.
+        // On a follower, only the shard supervisor keeps failing: up to ten times, then once every five seconds.
         let restarts = world.restarts(bad, actor_type).await;
         assert!((1..=40).contains(&restarts), "{restarts}");
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn clients_of_the_leader_hold_up_neither_its_log_nor_its_offers() {
+async fn stalled_client_thread_does_not_block_commits_or_offers() {
     let nodes = Nodes::with_tenant_in(3, POLICY, &[("TOKIO_WORKER_THREADS", "1")]).await;
     let world = World { nodes, clients: 0 };
     let (cluster, leader) = (&world.nodes.cluster, world.leader().await);
-    // Its only thread for clients gets no further.
+    // Block the leader's only thread for client connections.
     world.fail(leader, "gateway::upgrade", "pause").await;
     let url = format!("{}/v1/ws", cluster.api_url(leader).unwrap());
     let stuck = reqwest::Client::new().get(url).timeout(Duration::from_secs(1));
@@ -230,7 +230,7 @@ async fn clients_of_the_leader_hold_up_neither_its_log_nor_its_offers() {
     world.fail(leader, "gateway::upgrade", "off").await;
 }
 
-/// Waits for the next frame of which `pick` makes something.
+/// Waits for the next frame for which `pick` returns `Some`, and returns that value.
 async fn next_frame<T>(events: &mut ClientEvents, what: &str, pick: impl Fn(ServerFrame) -> Option<T>) -> T {
     let found = async {
         loop {
@@ -248,10 +248,11 @@ async fn next_frame<T>(events: &mut ClientEvents, what: &str, pick: impl Fn(Serv
     timeout(PATIENCE, found).await.expect(what)
 }
 
-/// Connects an agent and signs them in after their desk has arrived, so that every offer comes as a notification.
+/// Connects an agent and signs them in after the initial snapshot has arrived, so that every offer comes as a
+/// notification.
 async fn sign_in(world: &mut World, name: &str) -> (Client, ClientEvents) {
     let (agent, mut events) = world.client(Role::Agent, name);
-    next_frame(&mut events, "the desk", |frame| {
+    next_frame(&mut events, "the snapshot", |frame| {
         matches!(frame, ServerFrame::Snapshot { .. }).then_some(())
     })
     .await;
@@ -321,7 +322,7 @@ impl Chat {
     }
 }
 
-/// The names of the workers that run on node 1.
+/// Returns the names of the background workers that are running on node 1.
 async fn running_workers(world: &World) -> Vec<String> {
     let url = format!("{}/metrics", world.nodes.cluster.admin_url(1).unwrap());
     let text = world.nodes.http.get(url).send().await.unwrap().text().await.unwrap();

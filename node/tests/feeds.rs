@@ -1,4 +1,4 @@
-//! The feed of a tenant on real nodes: it goes on where it was, by way of another node, when the leader is killed.
+//! Tests the event feed on real nodes, including resuming from a cursor on another node after the leader is killed.
 
 use std::process::Command;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use tokio_tungstenite::tungstenite::{self, client::IntoClientRequest};
 use super::real_nodes::{Nodes, Socket, TENANT, token};
 use super::tenant_files::file;
 
-/// Reads server-sent events from a node until so many have come.
+/// Reads `many` server-sent events from the feed of `node`, starting after the cursor `after`.
 async fn streamed(nodes: &Nodes, node: u64, after: &str, many: usize) -> Vec<Value> {
     let url = format!(
         "{}/v1/admin/tenants/{TENANT}/feed",
@@ -26,7 +26,10 @@ async fn streamed(nodes: &Nodes, node: u64, after: &str, many: usize) -> Vec<Val
     let (mut text, mut events) = (String::new(), Vec::new());
     while events.len() < many {
         let chunk = tokio::time::timeout(Duration::from_secs(30), stream.chunk()).await;
-        let chunk = chunk.expect("in time").unwrap().expect("the stream goes on");
+        let chunk = chunk
+            .expect("an event arrives in time")
+            .unwrap()
+            .expect("the stream stays open");
         text.push_str(std::str::from_utf8(&chunk).unwrap());
         while let Some((event, rest)) = text.split_once("\n\n") {
             let data = event.lines().find_map(|line| line.strip_prefix("data: "));
@@ -37,7 +40,7 @@ async fn streamed(nodes: &Nodes, node: u64, after: &str, many: usize) -> Vec<Val
     events
 }
 
-/// The feed of a node, over a WebSocket.
+/// Opens a WebSocket to the event feed of `node`.
 async fn socket(nodes: &Nodes, node: u64, query: &str) -> tungstenite::Result<Socket> {
     let url = nodes.cluster.admin_url(node).unwrap().replace("http", "ws");
     let mut request = format!("{url}/v1/admin/tenants/{TENANT}/feed?{query}").into_client_request()?;
@@ -46,7 +49,7 @@ async fn socket(nodes: &Nodes, node: u64, query: &str) -> tungstenite::Result<So
     Socket::connected(request).await
 }
 
-/// Reads it until so many have come.
+/// Reads `many` events from the feed of `node` over a WebSocket.
 async fn spoken(nodes: &Nodes, node: u64, query: &str, many: usize) -> Vec<Value> {
     let mut socket = socket(nodes, node, query).await.unwrap();
     let mut events = Vec::new();
@@ -57,7 +60,7 @@ async fn spoken(nodes: &Nodes, node: u64, query: &str, many: usize) -> Vec<Value
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_reader_goes_on_by_way_of_another_node() {
+async fn feed_resumes_on_another_node_after_failover() {
     let mut nodes = Nodes::with_tenant(3, &file("\"support\"")).await;
     let ann = token("ours", Role::Customer, "ann");
     let call = async |nodes: &Nodes, node: u64, path: &str, body: Value| -> Value {
@@ -81,7 +84,7 @@ async fn a_reader_goes_on_by_way_of_another_node() {
         say(&nodes, 1, number).await;
     }
     let before = feed(&nodes, 2).await;
-    assert_eq!(before.len(), 6, "a beginning and five messages: {before:?}");
+    assert_eq!(before.len(), 6, "expected a start event and five messages: {before:?}");
     let last = before.last().unwrap()["id"].as_str().unwrap().to_owned();
 
     let status = nodes.cluster.status(1).await.unwrap();
@@ -102,7 +105,10 @@ async fn a_reader_goes_on_by_way_of_another_node() {
             }
         }
     );
-    assert_eq!(heard, told, "one feed and one cursor, however it is read");
+    assert_eq!(
+        heard, told,
+        "WebSocket and server-sent events must return the same events"
+    );
     let texts: Vec<_> = told
         .iter()
         .map(|event| event["data"]["content"]["body"]["text"].as_str().unwrap())
@@ -116,7 +122,7 @@ async fn a_reader_goes_on_by_way_of_another_node() {
         assert_eq!(feed(&nodes, node).await, whole, "node {node}");
     }
     let messages = spoken(&nodes, leader, "types=conversation.message", 10).await;
-    assert_eq!(messages, whole[1..], "all but the beginning");
+    assert_eq!(messages, whole[1..], "expected all events except the start event");
     let restored = format!("after=feedfeed-{}", last.split_once('-').unwrap().1);
     match socket(&nodes, leader, &restored).await.err() {
         Some(tungstenite::Error::Http(refused)) => {
@@ -124,7 +130,7 @@ async fn a_reader_goes_on_by_way_of_another_node() {
             let why = String::from_utf8_lossy(refused.body().as_deref().unwrap_or_default());
             assert!(why.contains("cursor_expired"), "{why}");
         }
-        other => panic!("a cursor of before a restore was taken: {other:?}"),
+        other => panic!("a cursor from before a restore was not rejected: {other:?}"),
     }
     let printed = Command::new(env!("CARGO_BIN_EXE_kaiwa"))
         .args(["feed", &TENANT.to_string(), "--types", "conversation"])

@@ -1,10 +1,11 @@
-//! `docs/getting-started/first-chat.md`, as it is printed: its blocks are pasted into one shell, which must get what the page promises.
+//! Runs the code blocks of `docs/getting-started/first-chat.md` in one shell, and checks the output that the page
+//! describes.
 
 use std::process::{Command, Stdio};
 
 const PAGE: &str = include_str!("../../docs/getting-started/first-chat.md");
 
-/// What stands in the blocks of one language, one after the other.
+/// Returns the page's code blocks in `language`, concatenated in order.
 fn blocks(language: &str) -> String {
     let begin = format!("```{language}\n");
     let found = PAGE.split(&begin).skip(1);
@@ -16,14 +17,14 @@ fn blocks(language: &str) -> String {
 
 #[test]
 #[ignore = "needs curl, Python and Node.js: cargo xtask suite smoke"]
-fn the_first_chat_goes_as_it_is_printed() {
+fn the_first_chat_commands_work() {
     let folder = tempfile::tempdir().unwrap();
     let [cluster, api, admin, shop] = [(); 4].map(|()| cluster::ports::reserve().unwrap().port().to_string());
     let at = |port: &str| format!("127.0.0.1:{port}");
     let script = [
         "set -euo pipefail; trap 'kill $(jobs -p); wait' EXIT",
         &blocks("sh"),
-        // What the page shows beside.
+        // Also run the page's JavaScript example.
         "cat > token.mjs <<'END'",
         &blocks("js"),
         "console.log(tokenOf('customer', 'carl'));\nEND",
@@ -63,7 +64,7 @@ fn the_first_chat_goes_as_it_is_printed() {
     );
     assert!(done.status.success(), "{said}\n{wrong}");
     for promised in [
-        "is what shop.toml says",
+        "now matches shop.toml",
         "Mia's desk: http://127.0.0.1:",
         r#""customer":"bob""#,
         "How can we help",

@@ -1,4 +1,4 @@
-//! What it costs to begin to follow a conversation, on a real node.
+//! Checks on a real node that a new follower of a conversation does not make existing followers read it again.
 
 use protocol::token::Role;
 use reqwest::Method;
@@ -6,7 +6,7 @@ use serde_json::json;
 
 use super::real_nodes::{Nodes, PLAIN, Socket, token};
 
-/// How often the conversation was shown before a frame of this type came.
+/// Reads frames until one of type `wanted` arrives, and returns the number of `conversation` frames before it.
 async fn views_before(socket: &mut Socket, wanted: &str) -> usize {
     let mut views = 0;
     loop {
@@ -18,7 +18,7 @@ async fn views_before(socket: &mut Socket, wanted: &str) -> usize {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn it_is_read_once_whoever_else_comes() {
+async fn new_followers_do_not_resend_the_conversation_to_others() {
     let nodes = Nodes::with_tenant(1, PLAIN).await;
     let (customer, boss) = (token("k", Role::Customer, "cus"), token("k", Role::Supervisor, "boss"));
     let start = json!({"channel": "web_chat"});

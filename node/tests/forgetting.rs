@@ -1,4 +1,5 @@
-//! What is forgotten is gone: for everybody at once, and soon from the disks of all nodes, to the last byte that led to it.
+//! Checks that erased data disappears from the API immediately, and that the data and its key seeds later disappear
+//! from every node's disk.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -22,7 +23,8 @@ use serde_json::{Value, json};
 use super::real_nodes::{Nodes, PATIENCE, TENANT, token};
 use super::tenant_files::file;
 
-/// In a message, a customer's id, their address, a field, a file and its name.
+/// A distinctive word that the test puts in a message, a customer ID, an address and an attribute, and then searches
+/// for on disk.
 const WORD: &str = "quetzalcoatlus";
 const SHARD: ShardId = ShardId(1);
 
@@ -35,7 +37,7 @@ fn files(folder: &Path, found: &mut Vec<PathBuf>) {
     }
 }
 
-/// All that is on the disk of a node, file by file. Some may go meanwhile.
+/// Reads every file in a node's data directory, skipping files that are deleted in the meantime.
 fn disk(nodes: &Nodes, node: u64) -> BTreeMap<PathBuf, Vec<u8>> {
     let mut found = Vec::new();
     files(&nodes.folder().join(format!("node-{node}")), &mut found);
@@ -43,7 +45,8 @@ fn disk(nodes: &Nodes, node: u64) -> BTreeMap<PathBuf, Vec<u8>> {
     found.into_iter().filter_map(read).collect()
 }
 
-/// Files that have any of these bytes in them. In one pass: a file of the log has 32 MiB.
+/// Returns the files that contain any of the byte strings in `wanted`. Each file is scanned only once, because log
+/// files are 32 MiB.
 fn with(disk: &BTreeMap<PathBuf, Vec<u8>>, wanted: &[&[u8]]) -> Vec<PathBuf> {
     let first_two = |bytes: &[u8]| usize::from(bytes[0]) << 8 | usize::from(bytes[1]);
     let mut begins = vec![false; 1 << 16];
@@ -63,7 +66,7 @@ fn with(disk: &BTreeMap<PathBuf, Vec<u8>>, wanted: &[&[u8]]) -> Vec<PathBuf> {
     found.map(|(path, _)| path.clone()).collect()
 }
 
-/// The tenant's keys in the snapshots of a disk.
+/// Returns the test tenant's encryption keys from each snapshot file in `disk`.
 fn keys(disk: &BTreeMap<PathBuf, Vec<u8>>) -> Vec<Keys> {
     let snapshots = disk
         .iter()
@@ -78,7 +81,7 @@ fn keys(disk: &BTreeMap<PathBuf, Vec<u8>>) -> Vec<Keys> {
         .collect()
 }
 
-/// All seeds from which a key follows, itself included.
+/// Returns the key at `leaf` and every seed that it can be derived from.
 fn leading_to(keys: &Keys, leaf: KeyPath) -> Vec<Seed> {
     let above = (0..128).filter(|bit| 1_u128 << bit >= leaf.0 & leaf.0.wrapping_neg());
     let above = above.map(|bit| {
@@ -88,11 +91,11 @@ fn leading_to(keys: &Keys, leaf: KeyPath) -> Vec<Seed> {
     above.filter_map(|place| keys.key(place)).collect()
 }
 
-/// What the rows of a node that does not run say in a conversation, with these keys.
+/// Decrypts a conversation's entries from the database of a stopped node with `keys`, and returns their `Debug` output.
 fn said(nodes: &Nodes, node: u64, keys: Keys, conversation: ConversationId) -> Vec<String> {
     let folder = nodes.folder().join(format!("node-{node}")).join("rows");
     let Ok(RowsOpened::Ready(rows)) = SledRows::open(&folder) else {
-        panic!("the rows of node {node} do not open");
+        panic!("cannot open the database of node {node}");
     };
     let from = conversation_key(TENANT, conversation);
     let until = conversation_key(TENANT, ConversationId(conversation.0 + 1));
@@ -113,7 +116,7 @@ async fn until(what: &str, mut is_so: impl FnMut() -> Result<(), String>) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_is_forgotten_is_gone_from_every_disk() {
+async fn erased_data_is_removed_from_every_disk() {
     let environment = [("KAIWA_CLUSTER__ERASURE_DEADLINE_S", "24")];
     let mut nodes = Nodes::with_tenant_in(3, &file("\"support\""), &environment).await;
     let hana = format!("hana-{WORD}");
@@ -132,7 +135,7 @@ async fn what_is_forgotten_is_gone_from_every_disk() {
     let (_, kept) = nodes.call(Method::POST, "conversations", &other, Some(&kept)).await;
     let kept = kept["receipt"]["conversation"].as_str().unwrap().to_owned();
 
-    // It is everywhere: in the logs as it was written, and in the rows, which open with the keys of a snapshot.
+    // Before the erasure, every node has the plaintext in its log, and a snapshot with the key that decrypts the rows.
     let id: ConversationId = conversation.parse().unwrap();
     let leaf = KeyPath::conversation(id);
     let mut seeds = Vec::new();
@@ -144,7 +147,7 @@ async fn what_is_forgotten_is_gone_from_every_disk() {
             let key = key.ok_or_else(|| format!("node {node} has no snapshot with the key"))?;
             seeds = leading_to(key, leaf);
             if with(&disk, &[WORD.as_bytes()]).is_empty() {
-                return Err(format!("node {node} has the word nowhere"));
+                return Err(format!("no file on node {node} contains the word"));
             }
         }
         Ok(())
@@ -157,7 +160,7 @@ async fn what_is_forgotten_is_gone_from_every_disk() {
     let rows = said(&nodes, away, keys_then, id);
     assert!(rows.iter().any(|entry| entry.contains(WORD)), "{rows:?}");
 
-    // While one node is away it is forgotten.
+    // Erase the contact while one node is down.
     let path = format!("/v1/admin/tenants/{TENANT}/{admin}");
     let refused = nodes.cluster.admin(1, Method::DELETE, &path, None).await;
     assert!(format!("{refused:?}").contains("conversation_open"), "{refused:?}");
@@ -172,7 +175,8 @@ async fn what_is_forgotten_is_gone_from_every_disk() {
     let unknown: Result<Value, _> = nodes.cluster.admin(1, Method::GET, &path, None).await;
     assert!(format!("{unknown:?}").contains("unknown_customer"), "{unknown:?}");
 
-    // The others are clean soon, also after a restart; so is the one that comes back.
+    // The data must disappear from the running nodes, stay gone after a restart, and disappear from the node that was
+    // down.
     let wanted: Vec<&[u8]> = seeds.iter().map(|seed| &seed[..]).chain([WORD.as_bytes()]).collect();
     let clean = |nodes: &Nodes, node| match &with(&disk(nodes, node), &wanted)[..] {
         [] => Ok(()),
@@ -188,7 +192,7 @@ async fn what_is_forgotten_is_gone_from_every_disk() {
     for node in nodes.cluster.ids() {
         until("nothing is left after a restart", || clean(&nodes, node)).await;
     }
-    // Who was not forgotten is still there, and whoever was may come back.
+    // Other customers are unaffected, and the erased customer can start a new conversation.
     let (status, messages) = nodes.call(Method::GET, &look(&kept), &other, None).await;
     assert!(
         status == 200 && messages.to_string().contains("my cat is well"),

@@ -25,14 +25,14 @@ mod sampler;
 
 const REGENERATE: &str = "run `KAIWA_UPDATE=1 cargo test --workspace format_identifier`";
 
-/// The newest version that a cluster may have switched on.
+/// The newest log version that a cluster may have enabled. Its commands must not change.
 const FROZEN: u16 = 1;
 const _: () = assert!(
     FROZEN <= VERSION && VERSION <= FROZEN + 1,
     "freeze the open version before starting another"
 );
 
-/// Returns the first version that has a command.
+/// A function that returns the log version that introduced a command.
 type Since<T> = fn(&T) -> u16;
 
 /// Returns the current schema of the frozen parts of `T`, and the violations among the samples of `T`.
@@ -126,7 +126,7 @@ fn the_format_identifier_covers_conversation_commands() {
 }
 
 #[test]
-fn the_format_identifier_covers_directory_commands() {
+fn the_format_identifier_covers_metadata_commands() {
     assert_frozen("directory.txt", MetadataCommand::since);
 }
 

@@ -1,5 +1,5 @@
-//! Files on real nodes with a real S3 compatible store (SeaweedFS: conda-forge's package `seaweedfs`) and a real scanner (Debian's
-//! `clamav-daemon`). `cargo xtask suite storage` installs both and runs the ignored tests.
+//! Tests attachments on real nodes with an S3-compatible store (SeaweedFS, from conda-forge's `seaweedfs`) and a virus
+//! scanner (Debian's `clamav-daemon`). `cargo xtask suite storage` installs both and runs these ignored tests.
 
 use std::collections::BTreeSet;
 use std::fs::{self, File};
@@ -23,7 +23,7 @@ const BUCKET: &str = "files/ours";
 const KEY: &str = "kaiwa";
 const SECRET: &str = "a secret of the store";
 
-/// A process that ends with this.
+/// A child process that is killed when this value is dropped.
 struct Running(Child);
 
 impl Drop for Running {
@@ -33,18 +33,18 @@ impl Drop for Running {
     }
 }
 
-/// Waits until something is so.
+/// Polls `is_so` until it returns `true`. Panics with the description `what` on timeout.
 async fn until(what: &str, mut is_so: impl AsyncFnMut() -> bool) {
     let deadline = Instant::now() + 2 * PATIENCE;
     while !is_so().await {
-        assert!(Instant::now() < deadline, "not in time: {what}");
+        assert!(Instant::now() < deadline, "timed out waiting until {what}");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }
 
 struct Store {
     folder: TempDir,
-    /// Of S3, master, volume and filer, each with a second one for what they tell each other.
+    /// The HTTP and gRPC ports of the S3, master, volume and filer servers, as four consecutive pairs.
     ports: Vec<u16>,
     running: Option<Running>,
 }
@@ -66,7 +66,7 @@ impl Store {
         store.run().await;
         let bucket = format!("http://127.0.0.1:{}/buckets/files/", store.ports[6]);
         let http = reqwest::Client::new();
-        until("there is a bucket", async || {
+        until("the bucket exists", async || {
             let made = http.post(&bucket).send().await;
             made.is_ok_and(|answer| answer.status().is_success())
         })
@@ -74,7 +74,7 @@ impl Store {
         store
     }
 
-    /// Starts it, for the first time or again.
+    /// Starts or restarts SeaweedFS, and waits until it responds.
     async fn run(&mut self) {
         let parts = ["s3", "master", "volume", "filer"]
             .into_iter()
@@ -95,7 +95,7 @@ impl Store {
             .spawn();
         self.running = Some(Running(started.unwrap()));
         let status = format!("{}/status", self.url());
-        until("the store answers", async || reqwest::get(&status).await.is_ok()).await;
+        until("the store responds", async || reqwest::get(&status).await.is_ok()).await;
     }
 
     fn url(&self) -> String {
@@ -120,7 +120,7 @@ impl Store {
     }
 }
 
-/// Ann, in a conversation.
+/// A test customer with an open conversation, who uploads and downloads files.
 struct Ann {
     http: reqwest::Client,
     token: String,
@@ -146,7 +146,7 @@ impl Ann {
         request.bearer_auth(&self.token).header("tus-resumable", "1.0.0")
     }
 
-    /// In one request, at this node.
+    /// Uploads `content` to the node at the URL `node` in a single request, and returns the response status and body.
     async fn sends(&self, node: &str, content: Vec<u8>) -> (StatusCode, Value) {
         let url = format!("{node}/v1/conversations/{}/files", self.conversation);
         let sent = self.http.post(url).bearer_auth(&self.token).body(content).send().await;
@@ -154,7 +154,7 @@ impl Ann {
         (sent.status(), sent.json().await.unwrap())
     }
 
-    /// Begins an upload; its path.
+    /// Creates a resumable (tus) upload of `bytes` bytes, and returns its path.
     async fn announces(&self, node: &str, bytes: usize) -> String {
         let url = format!("{node}/v1/conversations/{}/files", self.conversation);
         let begun = self
@@ -166,10 +166,10 @@ impl Ann {
         begun.headers()["location"].to_str().unwrap().to_owned()
     }
 
-    /// Sends all that is missing, now by way of one node, now of another, until the last byte is acknowledged.
+    /// Completes a resumable upload, switching to the next node after each attempt until the last byte is acknowledged.
     async fn uploads(&self, nodes: &[String], path: &str, content: &[u8]) {
         let mut tried = 0;
-        until("a file is there", async || {
+        until("the upload is complete", async || {
             let url = format!("{}{path}", nodes[tried % nodes.len()]);
             tried += 1;
             let Ok(state) = self.request(Method::HEAD, url.clone()).send().await else {
@@ -197,10 +197,10 @@ impl Ann {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "replicates 10 MB in a debug build: cargo xtask suite storage"]
-async fn who_has_begun_to_get_a_file_gets_all_of_it_from_a_node_that_is_left_alone() {
+async fn started_download_completes_without_quorum() {
     let mut nodes = Nodes::with_tenant(3, &file("\"support\"")).await;
     let (ann, node) = (Ann::begins(&nodes).await, nodes.cluster.api_url(1).unwrap());
-    // More than the system keeps for a reader who is not there yet.
+    // The file is larger than the socket buffers, so the download is still in progress when the other nodes are killed.
     let content: Vec<u8> = (0..10_u32 << 20).map(|at| (at / 7) as u8).collect();
     let (status, sent) = ann.sends(&node, content.clone()).await;
     assert_eq!(status, 201, "{sent}");
@@ -219,7 +219,7 @@ async fn who_has_begun_to_get_a_file_gets_all_of_it_from_a_node_that_is_left_alo
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs SeaweedFS: cargo xtask suite storage"]
-async fn files_are_in_the_store_once_whoever_dies() {
+async fn files_are_stored_once_despite_node_and_store_failures() {
     let mut store = Store::start().await;
     let mut nodes = Nodes::with_tenant_and(3, &file("\"support\""), &store.settings()).await;
     let ann = Ann::begins(&nodes).await;
@@ -231,7 +231,7 @@ async fn files_are_in_the_store_once_whoever_dies() {
         files.push((ann.announces(&urls[0], content.len()).await, content));
     }
 
-    // The node that takes them dies when some have come to the store, and others are on their way there.
+    // Kill a node after some files have reached the store, while others are still being uploaded.
     let client = store.client();
     let uploads = files.iter().map(|(path, content)| ann.uploads(&urls, path, content));
     let uploading = stream::iter(uploads).buffer_unordered(4).count();
@@ -242,7 +242,7 @@ async fn files_are_in_the_store_once_whoever_dies() {
         client.list().await.unwrap().len()
     };
     let (_, before) = tokio::join!(uploading, killing);
-    assert!(before < files.len(), "it died too late to show anything");
+    assert!(before < files.len(), "all uploads finished before the node was killed");
 
     let wanted: BTreeSet<&str> = files.iter().filter_map(|(path, _)| path.rsplit('/').next()).collect();
     let objects = client.list().await.unwrap();
@@ -264,7 +264,7 @@ async fn files_are_in_the_store_once_whoever_dies() {
         );
     }
 
-    // Now the store itself.
+    // Now stop the object store.
     store.running = None;
     let (path, content) = &files[0];
     let (status, told) = ann.gets(&urls[1], path).await;
@@ -279,16 +279,16 @@ async fn files_are_in_the_store_once_whoever_dies() {
     assert_eq!(
         ann.gets(&urls[1], &meanwhile).await.1,
         b"meanwhile",
-        "the cluster has it"
+        "the cluster must serve a file that is not in the store yet"
     );
     store.run().await;
-    until("the store has the file again", async || {
+    until("the store serves the file again", async || {
         ann.gets(&urls[1], path).await == (StatusCode::OK, content.clone())
     })
     .await;
 }
 
-/// Knows one signature.
+/// Starts `clamd` in `folder` with a database that contains one test signature.
 async fn clamd(folder: &Path) -> Running {
     let signature: String = b"a worm in an apple".iter().map(|byte| format!("{byte:02x}")).collect();
     let database = folder.join("signatures");
@@ -312,13 +312,13 @@ async fn clamd(folder: &Path) -> Running {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs ClamAV: cargo xtask suite storage"]
-async fn what_clamd_finds_comes_to_nobody() {
+async fn infected_file_is_rejected() {
     let folder = tempfile::tempdir().unwrap();
     let scanner = clamd(folder.path()).await;
     let settings = format!("[files]\nclamd = \"{}\"\n", folder.path().join("clamd").display());
     let nodes = Nodes::with_tenant_and(1, &file("\"support\""), &settings).await;
     let (ann, node) = (Ann::begins(&nodes).await, nodes.cluster.api_url(1).unwrap());
-    // As long as a file may be, with the worm at its end.
+    // Use a file of the maximum size, and then put the signature at its very end.
     let mut large = vec![7; 10 << 20];
     assert_eq!(ann.sends(&node, large.clone()).await.0, 201);
     let worm = b"a worm in an apple";
@@ -335,7 +335,7 @@ async fn what_clamd_finds_comes_to_nobody() {
         fs::remove_dir_all(folder.path().join("signatures")).unwrap();
         clamd(folder.path()).await
     };
-    until("files are taken again", async || {
+    until("uploads are accepted again", async || {
         ann.sends(&node, b"good".to_vec()).await.0 == 201
     })
     .await;

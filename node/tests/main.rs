@@ -1,4 +1,5 @@
-//! The binary, from outside: its commands, and real nodes. One program, because each costs a link of everything.
+//! End-to-end tests of the `kaiwa` binary and of real nodes. They share one test executable, because linking each one
+//! is slow.
 
 mod audit;
 mod backups;

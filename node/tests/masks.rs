@@ -1,4 +1,5 @@
-//! What a tenant wants hidden is in no log: by REST and WebSocket, first messages too, on every node from the moment that the mask is answered.
+//! Checks that redacted text never reaches a disk. Redaction rules must apply on every node as soon as they are saved,
+//! to REST and WebSocket messages, including first messages.
 
 use std::fs;
 use std::path::Path;
@@ -12,7 +13,7 @@ use super::real_nodes::{Nodes, Socket, token};
 use super::tenant_files::file;
 
 const SUE: &str = "[[agent]]\nname = \"sue\"\nsupervisor = true\nqueues = []\nchannels = {}\n";
-/// Which the disks are searched for; it stands nowhere else.
+/// A test card number that appears nowhere else, so that the nodes' files can be searched for it.
 const CARD: &str = "5105 1051 0510 5100";
 
 async fn acknowledged(socket: &mut Socket, frame: Value) -> Value {
@@ -26,7 +27,7 @@ async fn acknowledged(socket: &mut Socket, frame: Value) -> Value {
     }
 }
 
-/// All that stands in a folder.
+/// Appends the content of every file under `folder` to `found`.
 fn files(folder: &Path, found: &mut Vec<String>) {
     for entry in fs::read_dir(folder).unwrap().map(Result::unwrap) {
         match entry.file_type().unwrap() {
@@ -40,7 +41,7 @@ fn files(folder: &Path, found: &mut Vec<String>) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_is_hidden_reaches_no_disk() {
+async fn redacted_text_is_never_written_to_disk() {
     let mut nodes = Nodes::with_tenant(3, &(file("\"support\"") + SUE)).await;
     let post = async |node: u64, path: &str, who: &str, body: Value| -> Value {
         let role = if who == "sue" { Role::Supervisor } else { Role::Customer };
@@ -49,7 +50,7 @@ async fn what_is_hidden_reaches_no_disk() {
         let answer = request.json(&body).send().await.unwrap();
         answer.error_for_status().unwrap().json().await.unwrap()
     };
-    // Each node has looked once, and knows that there are none.
+    // Make each node cache the tenant's redaction rules while there are none.
     for node in nodes.cluster.ids() {
         let said = json!({ "message": { "text": "KD-777" } });
         post(node, "", &format!("early-{node}"), said).await;
@@ -102,6 +103,9 @@ async fn what_is_hidden_reaches_no_disk() {
     let mut all = Vec::new();
     files(nodes.folder(), &mut all);
     let stands = |text: &str| all.iter().filter(|file| file.contains(text)).count();
-    assert!(stands("KD-777") >= 3, "what was said before there was a mask");
+    assert!(
+        stands("KD-777") >= 3,
+        "text sent before the rule existed must be on disk"
+    );
     assert_eq!((stands(CARD), stands("KD-555111")), (0, 0));
 }

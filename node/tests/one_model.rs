@@ -1,4 +1,5 @@
-//! REST and WebSocket show the same: every kind of entry, to every role, on a real node.
+//! Checks on a real node that REST and WebSocket clients see the same data, for every kind of transcript entry and
+//! every role.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -54,7 +55,7 @@ const ROLES: [(Role, &str); 4] = [
 struct Chat {
     nodes: Nodes,
     conversation: String,
-    /// Kinds of entries that somebody was shown.
+    /// The kinds of transcript entries that have been compared so far.
     kinds: BTreeSet<String>,
 }
 
@@ -63,7 +64,7 @@ fn of(name: &str) -> String {
     token("k", role, name)
 }
 
-/// What a reader is shown: the conversation and its entries, or why not.
+/// A user's view of a conversation and its entries by sequence number, or the error that the user received.
 type Shown = Result<(Value, BTreeMap<u64, Value>), String>;
 
 impl Chat {
@@ -74,7 +75,7 @@ impl Chat {
         answer
     }
 
-    /// They take it, as soon as it is offered.
+    /// Waits until the conversation is offered to `agent`, and accepts the offer.
     async fn accepted(&self, agent: &str) {
         let until = Instant::now() + PATIENCE;
         loop {
@@ -93,7 +94,8 @@ impl Chat {
         }
     }
 
-    /// In a conversation beside this one, whose customer writes by a service that takes nothing.
+    /// Produces `undelivered` and external participant entries in a second conversation, whose channel fails every
+    /// send, and compares them.
     async fn loses_an_answer(&mut self) {
         let key = json!({"value": "ours"});
         self.nodes.admin(Method::PUT, "resources/secret/key", Some(key)).await;
@@ -116,7 +118,7 @@ impl Chat {
             if let Some(id) = me["conversations"][0]["conversation"].as_str() {
                 break id.to_owned();
             }
-            assert!(Instant::now() < until, "nothing came: {me}");
+            assert!(Instant::now() < until, "the inbound message created no offer: {me}");
             tokio::time::sleep(Duration::from_millis(50)).await;
         };
         let this = std::mem::replace(&mut self.conversation, other);
@@ -128,12 +130,12 @@ impl Chat {
             kinds.any(|kind| kind == "undelivered")
         };
         while !self.over_rest("aiko").await.as_ref().is_ok_and(is_told) {
-            assert!(Instant::now() < until, "nobody says that it was not delivered");
+            assert!(Instant::now() < until, "no `undelivered` entry appeared");
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
         let carrier = json!({"name": "carrier", "at": {"account": "pigeon", "address": "P2"}});
         self.does("aiko", "external-participants", carrier).await;
-        self.compare("an answer did not arrive, and a carrier is asked").await;
+        self.compare("undelivered reply and external participant").await;
         self.does("aiko", "close", json!({})).await;
         self.conversation = this;
     }
@@ -144,7 +146,7 @@ impl Chat {
         if status != 200 {
             return Err(shown["code"].to_string());
         }
-        // Over a socket it has a frame of its own, now and then again.
+        // WebSocket clients receive this field in a separate, periodic frame.
         shown.as_object_mut().unwrap().remove("waiting");
         let path = format!("{path}/entries?limit=500");
         let (_, page) = self.nodes.call(Method::GET, &path, &of(who), None).await;
@@ -176,10 +178,11 @@ impl Chat {
         }
     }
 
-    /// Everybody is shown the same by both.
+    /// Asserts that each test user sees the same conversation and entries over REST and WebSocket. `when` labels
+    /// failures.
     async fn compare(&mut self, when: &str) {
         for (_, who) in ROLES {
-            // Presence is the one thing that looking changes: a customer's socket is their being there.
+            // Ignore presence, because opening a WebSocket as the customer changes it.
             let without_presence = |shown: Shown| {
                 shown.map(|(mut shown, entries)| {
                     assert!(shown.as_object_mut().unwrap().remove("customer_present").is_some());
@@ -197,11 +200,12 @@ impl Chat {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_role_is_shown_the_same_over_rest_and_websocket() {
+async fn rest_and_websocket_match_for_every_role() {
     whole_conversation(Nodes::with_tenant(1, TENANT).await).await;
 }
 
-/// From the first word to the last and on, with everything that can come between, by way of the first node; looked at by everybody.
+/// Runs a conversation through its whole lifecycle on node 1, producing every kind of entry, and compares REST and
+/// WebSocket at each stage.
 pub(crate) async fn whole_conversation(nodes: Nodes) -> Nodes {
     let agents = nodes.admin(Method::GET, "agents", None).await["agents"].clone();
     let agents = agents.as_array().unwrap().clone();
@@ -225,7 +229,7 @@ pub(crate) async fn whole_conversation(nodes: Nodes) -> Nodes {
         conversation: started["receipt"]["conversation"].as_str().unwrap().to_owned(),
         kinds: BTreeSet::new(),
     };
-    // Who looks in beside it and goes again is still here.
+    // Keep a socket open, so that the user stays present when the sockets used for comparison close.
     let mut there = vec![Socket::greeted(&chat.nodes.cluster, 1, &of("ann")).await];
     let text = |text: &str| json!({"body": {"text": text}});
     chat.does("ann", "callback", json!({"contact": "+81 3 1234 5678"}))
@@ -253,10 +257,10 @@ pub(crate) async fn whole_conversation(nodes: Nodes) -> Nodes {
     for role in ["consult", "conference"] {
         chat.does("aiko", "invitations", json!({"agent": id("bert"), "role": role}))
             .await;
-        chat.compare("somebody is asked in").await;
+        chat.compare("colleague invited").await;
         chat.does("bert", "invitation/accept", json!({})).await;
         chat.does("bert", "whispers", text("give them a discount")).await;
-        chat.compare("with company").await;
+        chat.compare("colleague joined").await;
         chat.does("bert", "leave", json!({})).await;
     }
     for (owner, colleague) in [("aiko", "bert"), ("bert", "aiko")] {
@@ -275,7 +279,7 @@ pub(crate) async fn whole_conversation(nodes: Nodes) -> Nodes {
     let in_an_hour = 1_000 * (unix_now_s() + 3_600);
     let later = json!({"schedule": {"at_ms": in_an_hour, "agent": id("bert"), "keep_age": true}});
     chat.does("bert", "snooze", later).await;
-    chat.compare("put off").await;
+    chat.compare("snoozed").await;
     chat.does("sue", "unsnooze", json!({})).await;
     chat.does("sue", "assign", json!({"agent": id("aiko")})).await;
     chat.does("aiko", "close", json!({"disposition": "solved"})).await;

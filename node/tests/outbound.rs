@@ -1,4 +1,5 @@
-//! Messages that staff write first leave a real node, or fail visibly.
+//! Checks that a real node either sends the first message of an outbound conversation or reports the failure in the
+//! transcript.
 
 use std::time::{Duration, Instant};
 
@@ -72,7 +73,7 @@ async fn failure(nodes: &Nodes, conversation: &str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_email_that_staff_write_first_is_sent_or_fails_visibly() {
+async fn outbound_email_is_sent_or_marked_undelivered() {
     let greets = PLAIN.replace(
         "name = \"general\"",
         "name = \"general\"\ngreeting = \"Thank you for writing.\"",

@@ -1,4 +1,4 @@
-//! Real nodes, of which one does not hold the tenant's shard: clients see no difference.
+//! Checks that a node without a replica of a tenant's shard serves that tenant like any other node.
 
 use std::time::Instant;
 
@@ -10,13 +10,13 @@ use super::one_model::{TENANT, whole_conversation};
 use super::real_nodes::{Nodes, PATIENCE, Socket, token};
 use super::rights::ends;
 
-/// Waits until these nodes, and no others, have a replica of the tenant's shard.
+/// Waits until exactly the nodes in `wanted` have a replica of the tenant's shard.
 async fn held_by(nodes: &Nodes, wanted: &[u64]) {
     let until = Instant::now() + 2 * PATIENCE;
     loop {
         let mut held = Vec::new();
         for id in 1..=4 {
-            // One of them may have been stopped.
+            // A node may have been stopped.
             if let Ok(status) = nodes.cluster.status(id).await
                 && status
                     .replica(1)
@@ -28,13 +28,13 @@ async fn held_by(nodes: &Nodes, wanted: &[u64]) {
         if held == wanted {
             return;
         }
-        assert!(Instant::now() < until, "held by {held:?}, not by {wanted:?}");
+        assert!(Instant::now() < until, "replicas are on {held:?}, expected {wanted:?}");
         tokio::time::sleep(std::time::Duration::from_millis(50)).await;
     }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_serves_tenants_that_others_hold() {
+async fn node_without_a_replica_serves_the_tenant() {
     let nodes = Nodes::with_tenant(4, TENANT).await;
     let said = nodes.cluster.kaiwa(1, &["cluster", "replicas", "3"]).await.unwrap();
     assert!(said.contains("3 nodes"), "{said}");
@@ -52,9 +52,9 @@ async fn a_node_serves_tenants_that_others_hold() {
     nodes
         .admin(Method::PUT, &path, Some(json!({"name": "sue", "supervisor": false})))
         .await;
-    ends(boss, "no supervisor any more, as others know").await;
+    ends(boss, "supervisor role revoked on a remote shard").await;
 
-    // What is hidden is so here, too: this node has no replica in which it could see the mask.
+    // Redaction rules must apply on node 1, although it has no replica to read them from.
     let mask = json!({ "pattern": "secret" });
     let path = format!(
         "/v1/admin/tenants/{}/resources/redaction_rule/secrets",
@@ -89,7 +89,7 @@ async fn a_node_serves_tenants_that_others_hold() {
         .kaiwa(1, &["backup", "create", &backup])
         .await
         .unwrap_err();
-    assert!(format!("{alone:#}").contains("held by other nodes"), "{alone:#}");
+    assert!(format!("{alone:#}").contains("stored on other nodes"), "{alone:#}");
     let all: Vec<String> = (1..=4).map(|id| nodes.cluster.admin_url(id).unwrap()).collect();
     let said = nodes
         .cluster
@@ -98,9 +98,9 @@ async fn a_node_serves_tenants_that_others_hold() {
         .unwrap();
     assert!(said.contains("shard 1: entries 0 to"), "{said}");
 
-    // Who is removed is replaced first.
+    // The replicas of a removed node are first moved to other nodes.
     let said = nodes.cluster.kaiwa(1, &["cluster", "remove-node", "3"]).await.unwrap();
-    assert!(said.contains("in no shard any more"), "{said}");
+    assert!(said.contains("was removed from the cluster"), "{said}");
     nodes.cluster.kill(3).unwrap();
     held_by(&nodes, &[1, 2, 4]).await;
     let ann = token("k", Role::Customer, "ann");

@@ -1,4 +1,4 @@
-//! What tests with real nodes share: a cluster of them, one tenant, tokens, sockets.
+//! Shared helpers for tests with real nodes: a local cluster, a test tenant, tokens and WebSockets.
 
 use std::path::Path;
 use std::time::Duration;
@@ -16,9 +16,9 @@ use tokio_tungstenite::tungstenite::{self, Message};
 use tokio_tungstenite::{MaybeTlsStream, WebSocketStream, connect_async};
 
 pub(crate) const TENANT: TenantId = TenantId(0x0193_0000_0000_7000_8000_0000_0000_0001);
-/// Of every key in these tests.
+/// The HS256 secret of every signing key in these tests.
 pub(crate) const SECRET: &str = "a secret for tests only, of more than 32 bytes";
-/// For what takes a moment on a quiet machine.
+/// The timeout for operations that normally finish quickly. It is generous to tolerate a busy machine.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
 
 /// A tenant file with one key, one queue and a supervisor.
@@ -44,25 +44,25 @@ supervisor = true
 channels = { web_chat = { concurrent_max = 1 } }
 "#;
 
-/// Nodes that run as long as this lives.
+/// A local cluster and its temporary directory. The nodes stop when this value is dropped.
 pub(crate) struct Nodes {
     pub cluster: LocalCluster,
     pub http: reqwest::Client,
     _folder: TempDir,
 }
 
-/// Options for so many nodes of the binary under test.
+/// Returns the options for a cluster of `nodes` nodes that run the binary under test in `folder`.
 pub(crate) fn options(folder: &Path, nodes: u64) -> LocalOptions {
     LocalOptions::new(env!("CARGO_BIN_EXE_kaiwa"), folder, nodes)
 }
 
 impl Nodes {
-    /// So many, without a tenant.
+    /// Starts a cluster of `nodes` nodes without a tenant.
     pub(crate) async fn start(nodes: u64) -> Self {
         Self::configured(nodes, "").await
     }
 
-    /// With these lines in the configuration of each.
+    /// Starts a cluster of `nodes` nodes with the TOML text `more` added to each node's configuration.
     async fn configured(nodes: u64, more: &str) -> Self {
         let folder = tempfile::tempdir().unwrap();
         let options = LocalOptions {
@@ -76,12 +76,12 @@ impl Nodes {
         }
     }
 
-    /// With [`TENANT`], as this file describes it.
+    /// Starts a cluster and loads the tenant file text `file` as [`TENANT`].
     pub(crate) async fn with_tenant(nodes: u64, file: &str) -> Self {
         Self::with_tenant_and(nodes, file, "").await
     }
 
-    /// And with these lines in the configuration of each.
+    /// Starts a cluster like [`Self::with_tenant`], with the TOML text `more` added to each node's configuration.
     pub(crate) async fn with_tenant_and(nodes: u64, file: &str, more: &str) -> Self {
         let started = Self::configured(nodes, more).await;
         let path = started._folder.path().join("tenant.toml");
@@ -90,7 +90,7 @@ impl Nodes {
         started
     }
 
-    /// The same with this environment for each.
+    /// Starts a cluster like [`Self::with_tenant`], with extra environment variables for each node.
     pub(crate) async fn with_tenant_in(nodes: u64, file: &str, environment: &[(&str, &str)]) -> Self {
         let environment = environment.iter();
         let environment = environment.map(|(name, value)| ((*name).to_owned(), value.into()));
@@ -119,18 +119,20 @@ impl Nodes {
         }
     }
 
-    /// Where their configuration and data are.
+    /// Returns the directory that contains the nodes' configuration and data.
     pub(crate) fn folder(&self) -> &Path {
         self._folder.path()
     }
 
-    /// A call to the first node's administration of [`TENANT`], which must go well.
+    /// Sends an admin API request to node 1 and returns the response body. `path` is relative to the URL of [`TENANT`].
+    /// Panics if the request fails.
     pub(crate) async fn admin(&self, method: Method, path: &str, body: Option<Value>) -> Value {
         let path = format!("/v1/admin/tenants/{TENANT}/{path}");
         self.cluster.admin(1, method, &path, body.as_ref()).await.unwrap()
     }
 
-    /// A call to the first node: status and body.
+    /// Sends a public API request to node 1, and returns the response status and JSON body. `path` is relative to
+    /// `/v1/`.
     pub(crate) async fn call(&self, method: Method, path: &str, token: &str, body: Option<&Value>) -> (u16, Value) {
         let url = format!("{}/v1/{path}", self.cluster.api_url(1).unwrap());
         let request = self.http.request(method, url).bearer_auth(token);
@@ -140,7 +142,7 @@ impl Nodes {
     }
 }
 
-/// A token of [`TENANT`] for an hour, signed by this key.
+/// Returns a token for [`TENANT`] that is valid for one hour and signed with the key `kid`.
 pub(crate) fn token(kid: &str, role: Role, subject: &str) -> String {
     let grant = Grant {
         tenant: TENANT,
@@ -156,7 +158,7 @@ pub(crate) fn token(kid: &str, role: Role, subject: &str) -> String {
     issue_token(kid, &SigningKey::Hs256(SECRET.to_owned()), &grant).unwrap()
 }
 
-/// A WebSocket that has been welcomed.
+/// A WebSocket connection to a node. Its read methods panic on timeout.
 pub(crate) struct Socket(WebSocketStream<MaybeTlsStream<TcpStream>>);
 
 impl Socket {
@@ -180,7 +182,9 @@ impl Socket {
 
     pub(crate) async fn next(&mut self) -> Message {
         let next = tokio::time::timeout(PATIENCE, self.0.next()).await;
-        next.expect("in time").expect("open").expect("readable")
+        next.expect("a frame arrives in time")
+            .expect("the socket is open")
+            .expect("the frame is valid")
     }
 
     /// Sends a close frame with code 1000.
@@ -201,7 +205,7 @@ impl Socket {
         }
     }
 
-    /// The next frame of the protocol.
+    /// Returns the next text frame as JSON, skipping other frames.
     pub(crate) async fn frame(&mut self) -> Value {
         loop {
             if let Message::Text(text) = self.next().await {

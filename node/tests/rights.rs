@@ -1,4 +1,4 @@
-//! Real nodes: a socket ends with the right to it, on whichever node it is.
+//! Checks that every node closes a WebSocket when its user's access is revoked.
 
 use std::time::{Duration, Instant};
 
@@ -9,7 +9,8 @@ use tokio_tungstenite::tungstenite::Message;
 
 use super::real_nodes::{Nodes, Socket, token};
 
-/// It is a second; a busy machine is given more.
+/// The deadline for closing a socket after access is revoked. It normally takes a second, but a busy machine needs
+/// more.
 const SOON: Duration = Duration::from_secs(5);
 
 const POLICY: &str = r#"
@@ -52,7 +53,7 @@ pub(crate) async fn ends(mut socket: Socket, what: &str) {
     let since = Instant::now();
     loop {
         if let Message::Close(frame) = socket.next().await {
-            let frame = frame.expect("with a reason");
+            let frame = frame.expect("the close frame has a reason");
             assert_eq!(
                 (u16::from(frame.code), &*frame.reason),
                 (1008, "access_ended"),
@@ -65,7 +66,7 @@ pub(crate) async fn ends(mut socket: Socket, what: &str) {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn sockets_end_with_the_right_to_them_on_every_node() {
+async fn revoking_access_closes_sockets_on_every_node() {
     let nodes = Nodes::with_tenant(3, POLICY).await;
     let agents = nodes.admin(Method::GET, "agents", None).await["agents"].clone();
     let id = |name: &str| {
@@ -81,7 +82,7 @@ async fn sockets_end_with_the_right_to_them_on_every_node() {
         let settings = |supervisor: bool| Some(json!({"name": "boss", "supervisor": supervisor}));
         let path = format!("agents/{}", id("boss"));
         nodes.admin(Method::PUT, &path, settings(false)).await;
-        ends(boss, "no supervisor any more").await;
+        ends(boss, "supervisor role revoked").await;
         nodes.admin(Method::PUT, &path, settings(true)).await;
     }
     let ada = greeted(&nodes, 2, "staff", Role::Agent, "ada").await;
@@ -90,10 +91,14 @@ async fn sockets_end_with_the_right_to_them_on_every_node() {
     nodes
         .admin(Method::DELETE, &format!("agents/{}", id("ada")), None)
         .await;
-    ends(ada, "removed").await;
+    ends(ada, "agent deleted").await;
     nodes.admin(Method::DELETE, "keys/shop", None).await;
-    ends(customer, "the key is gone").await;
+    ends(customer, "signing key deleted").await;
     let ping = json!({"v": 1, "id": 5, "type": "ping"});
     other.send(&ping).await;
-    assert_eq!(other.frame().await["type"], "pong", "another key's stays");
+    assert_eq!(
+        other.frame().await["type"],
+        "pong",
+        "a socket authenticated with another key must stay open"
+    );
 }

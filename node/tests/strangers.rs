@@ -1,4 +1,5 @@
-//! A real node among strangers: who connects and says nothing, and who reads the disk.
+//! Tests a real node's resistance to idle connection floods and file descriptor exhaustion, and the permissions of its
+//! files.
 
 use std::collections::BTreeMap;
 use std::fs::{self, Permissions};
@@ -18,7 +19,8 @@ use super::real_nodes::{self, TENANT};
 
 const PATIENCE: Duration = Duration::from_secs(60);
 
-/// One node, started by a shell that says `first` before.
+/// Starts one node from a shell that first runs the command `first`, and loads the demo tenant. `more` is added to the
+/// node's configuration.
 async fn start(folder: &Path, first: &str, more: &str) -> LocalCluster {
     let script = format!("{first}; exec \"$0\" \"$@\"");
     let place = NodeSetup {
@@ -36,14 +38,15 @@ async fn start(folder: &Path, first: &str, more: &str) -> LocalCluster {
     cluster
 }
 
-/// Something that must be written to the log.
+/// Makes an admin request that requires a write to the Raft log.
 async fn write(cluster: &LocalCluster, number: u32) -> anyhow::Result<()> {
     let path = format!("/v1/admin/tenants/{TENANT}/skills/skill-{}", number % 10);
     let body = json!({"description": format!("the {number}th time")});
     cluster.admin(1, Method::PUT, &path, Some(&body)).await.map(drop)
 }
 
-/// The same over one connection, so many times; some may be refused, and what takes too long is not waited for.
+/// Pipelines `count` write requests over an existing connection. Ignores rejections, and waits at most ten seconds for
+/// the responses.
 async fn write_many(wire: &mut TcpStream, key: &str, count: usize) {
     let body = |number| format!("{{\"description\": \"{number}\"}}");
     let request = |number| {
@@ -68,7 +71,7 @@ async fn write_many(wire: &mut TcpStream, key: &str, count: usize) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn silent_connections_take_neither_the_log_nor_the_place_of_others() {
+async fn idle_connection_flood_does_not_block_writes_or_other_clients() {
     Descriptors::raise();
     let folder = tempfile::tempdir().unwrap();
     let mut cluster = start(folder.path(), "ulimit -Sn 100; ulimit -Hn 400", "").await;
@@ -86,25 +89,25 @@ async fn silent_connections_take_neither_the_log_nor_the_place_of_others() {
         for number in 0..10 {
             write(&cluster, 10 * round + number).await.expect("the log is written");
             let page = http.get(format!("http://127.0.0.1:{port}/")).send().await;
-            assert!(page.expect("somebody who speaks is served").status().is_success());
+            assert!(page.expect("an active client is served").status().is_success());
         }
     }
     let told = cluster
         .metrics(1)
         .await
-        .expect("the admin listener has places of its own");
+        .expect("the admin listener has its own connection slots");
     assert_eq!(told.sum("process_max_fds", ""), 400.0, "the soft limit was raised");
-    // Those for whom there was not even a descriptor were turned away at once; on a slow machine some have been silent for too long first.
+    // Connections are rejected immediately when no descriptor is free. On a slow machine, some time out first instead.
     let cut = told.sum("kaiwa_connections_dropped_total", "");
     let refused = told.sum("kaiwa_rate_limited_total", "limit=\"descriptors\"");
-    assert!(cut + refused >= 600.0, "{cut} cut, {refused} refused");
+    assert!(cut + refused >= 600.0, "{cut} dropped, {refused} rejected");
     assert_eq!(cluster.running(), [1]);
     drop(silent);
     cluster.stop_all(PATIENCE).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn too_many_open_files_are_no_damage() {
+async fn node_recovers_from_file_descriptor_exhaustion() {
     let folder = tempfile::tempdir().unwrap();
     let mut cluster = start(
         folder.path(),
@@ -122,9 +125,10 @@ async fn too_many_open_files_are_no_damage() {
                 maximum: Some(1_000),
             },
         );
-        now.expect("one's own child can be limited");
+        now.expect("a process can set its child's limits");
     };
-    // Every file that is opened now is one too many, and every connection but this one: first of all the file of the next snapshot.
+    // Connect first. Once the limit is lowered, the node cannot accept connections or open files, such as the next
+    // snapshot.
     let mut wire = TcpStream::connect(("127.0.0.1", cluster.ports(1).unwrap().admin))
         .await
         .unwrap();
@@ -151,15 +155,15 @@ async fn too_many_open_files_are_no_damage() {
         assert!(Instant::now() < until, "{error:#}");
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
-    assert_eq!(cluster.running(), [1], "it is the same process");
+    assert_eq!(cluster.running(), [1], "the node must recover without a restart");
     cluster.stop_all(PATIENCE).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_a_node_writes_is_for_its_own_user_alone() {
+async fn data_files_are_accessible_only_to_their_owner() {
     let folder = tempfile::tempdir().unwrap();
     let data = folder.path().join("node-1");
-    // As an operator might have created it.
+    // Create the directory with the permissions that an operator might give it.
     fs::create_dir(&data).unwrap();
     fs::set_permissions(&data, Permissions::from_mode(0o755)).unwrap();
     let mut cluster = start(folder.path(), "umask 022", "").await;
@@ -181,5 +185,8 @@ async fn what_a_node_writes_is_for_its_own_user_alone() {
     }
     assert!(found > 10, "{found}");
     let log = fs::read_to_string(cluster.log_file(1)).unwrap();
-    assert!(log.contains("now only its owner can"), "the operator is told");
+    assert!(
+        log.contains("now only its owner can"),
+        "the permission change must be logged"
+    );
 }

@@ -1,4 +1,4 @@
-//! `kaiwa tenant load` and `export` on real nodes.
+//! Tests `kaiwa tenant load` and `kaiwa tenant export` on real nodes.
 
 use std::process::{Command, Output};
 
@@ -9,7 +9,8 @@ use serde_json::{Value, json};
 
 use super::real_nodes::{Nodes, SECRET, TENANT, token};
 
-/// A tenant with one queue, named as given.
+/// Returns a tenant file with one key, one agent and one queue. `queue` is the queue's quoted name, optionally followed
+/// by more lines of queue settings.
 pub(crate) fn file(queue: &str) -> String {
     let name = queue.lines().next().unwrap();
     format!(
@@ -47,7 +48,7 @@ async fn queues(nodes: &Nodes) -> Vec<(String, String)> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_queue_with_another_name_in_the_file_is_the_same_queue_or_nothing_is_done() {
+async fn renaming_a_queue_with_waiting_conversations_requires_its_old_name() {
     let nodes = Nodes::start(1).await;
     let cluster = &nodes.cluster;
     let loaded = load(cluster, &file("\"support\""));
@@ -60,8 +61,8 @@ async fn a_queue_with_another_name_in_the_file_is_the_same_queue_or_nothing_is_d
     let why = String::from_utf8_lossy(&refused.stderr);
     for words in [
         "1 conversation is waiting in queue `support`, which would have no eligible agents",
-        "write was = \"support\" below the new one",
-        "nothing was done",
+        "add was = \"support\" below its new name",
+        "nothing was changed",
     ] {
         assert!(why.contains(words), "{words} in {why}");
     }
@@ -79,9 +80,9 @@ async fn a_queue_with_another_name_in_the_file_is_the_same_queue_or_nothing_is_d
     assert_eq!(view["phase"], "waiting");
 }
 
-/// By way of any node, and after all of them were killed.
+/// The export must be the same on different nodes, and after all nodes were killed and restarted.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_a_file_says_is_what_export_writes_down() {
+async fn export_round_trips_a_loaded_file() {
     let mut nodes = Nodes::start(3).await;
     let written = file("\"support\"")
         + "[[canned_response]]\nname = \"good day\"\ntext = \"Good day,\\n{{ customer }}.\"\nqueues = [\"support\"]\n\
@@ -112,7 +113,7 @@ async fn what_a_file_says_is_what_export_writes_down() {
     assert!(again.status.success(), "{again:?}");
     assert!(
         !said.contains("canned_response") && said.contains("policy version"),
-        "nothing of it has changed: {said}"
+        "reloading the export must change no resource: {said}"
     );
 
     nodes.cluster.kill_all().unwrap();

@@ -1,4 +1,4 @@
-//! A message goes from one socket through the log to another, on three nodes, and is one trace at the collector.
+//! Checks that a message sent between WebSockets on a three-node cluster is exported as a single OpenTelemetry trace.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,18 +17,18 @@ use serde_json::{Value, json};
 
 use super::real_nodes::{self, PATIENCE, PLAIN, Socket, TENANT, token};
 
-/// Spans by their trace, with the node that they are from.
+/// The collected spans by trace ID, each with the node that exported it.
 type Traces = Arc<Mutex<BTreeMap<Vec<u8>, Vec<(String, Span)>>>>;
 
 async fn collector() -> (String, Traces) {
     let traces = Traces::default();
     let kept = traces.clone();
     let take = move |body: Bytes| async move {
-        let request = ExportTraceServiceRequest::decode(body).expect("as OTLP has it");
+        let request = ExportTraceServiceRequest::decode(body).expect("a valid OTLP request");
         for of_node in request.resource_spans {
             let resource = of_node.resource.expect("a resource").attributes;
             let node = resource.iter().find(|about| about.key == "service.instance.id");
-            let node = format!("{:?}", node.expect("says which node").value);
+            let node = format!("{:?}", node.expect("the resource identifies the node").value);
             for span in of_node.scope_spans.into_iter().flat_map(|scope| scope.spans) {
                 let mut kept = kept.lock();
                 kept.entry(span.trace_id.clone())
@@ -44,7 +44,7 @@ async fn collector() -> (String, Traces) {
     (url, traces)
 }
 
-/// The next frame of which this is true.
+/// Returns the next frame that satisfies `is_it`. Panics on an error frame or on timeout.
 async fn heard(socket: &mut Socket, is_it: impl Fn(&Value) -> bool) -> Value {
     let until = Instant::now() + PATIENCE;
     loop {
@@ -57,7 +57,7 @@ async fn heard(socket: &mut Socket, is_it: impl Fn(&Value) -> bool) -> Value {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn one_trace_from_a_socket_through_the_log_to_the_other_socket() {
+async fn message_delivery_across_nodes_is_one_trace() {
     let (url, traces) = collector().await;
     let folder = tempfile::tempdir().unwrap();
     let options = LocalOptions {
@@ -117,12 +117,15 @@ async fn one_trace_from_a_socket_through_the_log_to_the_other_socket() {
         .map(|(node, _)| node);
     assert!(
         nodes.clone().any(|node| *node != first.0),
-        "to the socket of another node: {trace:?}"
+        "expected a delivery span on another node: {trace:?}"
     );
-    assert!(!format!("{trace:?}").contains(text), "no body is in a trace");
+    assert!(
+        !format!("{trace:?}").contains(text),
+        "traces must not contain message text"
+    );
     let id: String = first.1.trace_id.iter().map(|byte| format!("{byte:02x}")).collect();
     for node in [1, 2] {
         let log = std::fs::read_to_string(cluster.log_file(node)).unwrap();
-        assert!(log.contains(&id), "the log of node {node} does not name trace {id}");
+        assert!(log.contains(&id), "the log of node {node} does not mention trace {id}");
     }
 }

@@ -1,4 +1,5 @@
-//! The state machines of both kinds of shard refuse what they cannot decode, and leave their state untouched.
+//! Checks that the tenant and metadata state machines reject commands and snapshots that they cannot decode, and leave
+//! their state unchanged.
 
 use bytes::Bytes;
 use cluster::codec::{self, CodecError};
@@ -101,7 +102,7 @@ fn a_conversation_shard_applies_nothing_of_an_entry_with_an_undecodable_command(
 }
 
 #[test]
-fn the_directory_applies_nothing_of_an_entry_with_an_undecodable_command() {
+fn the_metadata_shard_applies_nothing_of_an_entry_with_an_undecodable_command() {
     let good = codec::encode(&MetadataCommand::SetDraining {
         node: 1,
         draining: true,

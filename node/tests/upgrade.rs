@@ -1,4 +1,4 @@
-//! Real nodes with different builds. The test-only format of `runtime::next_format` stands in for another release.
+//! Tests rolling upgrades on real nodes. The test-only format of `runtime::next_format` stands in for another release.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -11,7 +11,7 @@ use serde_json::json;
 
 use super::real_nodes::{Nodes, PATIENCE, PLAIN, TENANT};
 
-/// The same as `LocalCluster::start` allows.
+/// The timeout for a node to start, which matches that of `LocalCluster::start`.
 const START_DEADLINE: Duration = Duration::from_secs(120);
 
 const CURRENT: &str = "";
@@ -133,7 +133,7 @@ async fn a_node_that_cannot_decode_a_committed_command_stops_and_says_why() {
     let (path, tenant) = (format!("/v1/admin/tenants/{TENANT}"), json!({"name": "renamed"}));
     eventually(async || cluster.admin(1, Method::PUT, &path, Some(&tenant)).await.map(drop)).await;
 
-    // Node 3 meets the commands while it catches up, and after a restart while it replays its own log.
+    // Node 3 encounters the commands first while it catches up, and then while it replays its own log after a restart.
     for number in [2, 3] {
         replace(cluster, 3, CURRENT).await;
         assert_third_stops(cluster, "cannot decode a command in log entry").await;

@@ -1,4 +1,4 @@
-//! Webhooks from real nodes to a real receiver that is not always in the mood, while a leader is killed.
+//! Tests webhook delivery from real nodes to an unreliable receiver while the leader is killed.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,7 +17,7 @@ use std::sync::Mutex;
 use super::real_nodes::{Nodes, PATIENCE, TENANT, token};
 use super::tenant_files::file;
 
-/// What came, in order, with the id under which it came.
+/// A fake webhook endpoint that records each accepted event with its `webhook-id`, in order of arrival.
 #[derive(Default)]
 struct Receiver {
     taken: Mutex<Vec<(String, Value)>>,
@@ -47,14 +47,14 @@ async fn receive(State(receiver): State<Arc<Receiver>>, headers: HeaderMap, body
     StatusCode::NO_CONTENT
 }
 
-/// The texts of each conversation, each where it first came.
+/// Returns the received message texts of each conversation in order of first arrival, ignoring redeliveries.
 fn texts(receiver: &Receiver) -> BTreeMap<String, Vec<String>> {
     let mut texts: BTreeMap<String, Vec<String>> = BTreeMap::new();
     let mut seen: BTreeMap<String, Value> = BTreeMap::new();
     for (id, event) in receiver.taken.lock().unwrap().iter() {
         assert_eq!(event["id"], id.as_str());
         if let Some(before) = seen.insert(id.clone(), event.clone()) {
-            assert_eq!(&before, event, "what is sent again is the same");
+            assert_eq!(&before, event, "a redelivered event must be identical");
             continue;
         }
         let text = event["data"]["content"]["body"]["text"].as_str().expect("a text");
@@ -65,7 +65,7 @@ fn texts(receiver: &Receiver) -> BTreeMap<String, Vec<String>> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn every_event_arrives_in_order_whoever_dies() {
+async fn every_event_arrives_in_order_despite_failover() {
     let mut nodes = Nodes::with_tenant(3, &file("\"support\"")).await;
     let receiver = Arc::new(Receiver::default());
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -126,7 +126,7 @@ async fn every_event_arrives_in_order_whoever_dies() {
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     let path = format!("/v1/admin/tenants/{TENANT}/webhooks");
-    // How a webhook goes is noted every two seconds.
+    // A webhook's status is recorded every two seconds.
     let until = Instant::now() + PATIENCE;
     loop {
         let status = nodes.cluster.admin(other, Method::GET, &path, None).await.unwrap();

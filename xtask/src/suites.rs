@@ -338,15 +338,15 @@ impl Suites<'_> {
             cargo_test(
                 name,
                 "--package kaiwa --test node",
-                &format!("--ignored kept_files::{test}"),
+                &format!("--ignored attachments::{test}"),
             )
         };
         vec![
-            files("s3-files", "files_are_in_the_store").needs(&[SEAWEEDFS]),
-            files("download-without-quorum", "who_has_begun_to_get_a_file"),
+            files("s3-files", "files_are_stored_once").needs(&[SEAWEEDFS]),
+            files("download-without-quorum", "started_download_completes"),
             self.counterpart("s3").needs(&[SEAWEEDFS, PyPi("boto3==1.45.8")]),
             self.counterpart("backup_age").needs(&[Debian("age", "age")]),
-            files("clamav", "what_clamd_finds").needs(&[Debian("clamd", "clamav-daemon")]),
+            files("clamav", "infected_file_is_rejected").needs(&[Debian("clamd", "clamav-daemon")]),
             cargo_test(
                 "power-cuts",
                 "--package kaiwa-cluster --test cluster",

@@ -1,4 +1,4 @@
-//! Rules of the code, held by tests.
+//! Tests that enforce the workspace's conventions, such as crate layering, module structure and banned APIs.
 
 mod module_graph;
 
@@ -81,7 +81,7 @@ const KNOWN_MODULE_CYCLES: &[(&str, &str)] = &[
     ),
 ];
 
-/// Words that may not stand in the sources of a crate, and why.
+/// Identifiers that are banned from a source directory, as (directory, identifier, reason).
 const BANNED: &[(&str, &str, &str)] = &[
     (
         "cluster/src",
@@ -91,30 +91,46 @@ const BANNED: &[(&str, &str, &str)] = &[
     (
         "cluster/src",
         "ReadPolicy",
-        "openraft's ReadIndex can count answers from before the read: use `shards/read_index.rs`",
+        "openraft's ReadIndex can count responses from before the read: use `shards/read_index.rs`",
     ),
     (
         "cluster/src",
         "inearizer",
-        "openraft's ReadIndex can count answers from before the read: use `shards/read_index.rs`",
+        "openraft's ReadIndex can count responses from before the read: use `shards/read_index.rs`",
     ),
-    ("routing/src", "std::time", "the log's stamp is the time"),
-    ("routing/src", "HashMap", "its order could leak into what decides"),
-    ("routing/src", "f64", "floats differ between machines"),
-    ("routing/src", "tokio", "routing is plain values"),
+    (
+        "routing/src",
+        "std::time",
+        "use the timestamp of the log entry, so that replicas stay deterministic",
+    ),
+    (
+        "routing/src",
+        "HashMap",
+        "its iteration order is not deterministic and could affect routing decisions",
+    ),
+    (
+        "routing/src",
+        "f64",
+        "floating-point results can differ between machines",
+    ),
+    (
+        "routing/src",
+        "tokio",
+        "the routing crate must not do I/O or depend on an async runtime",
+    ),
 ];
 
-/// Where a banned word may stand all the same, and why.
+/// Exceptions to [`BANNED`], as (file, identifier, reason).
 const ALLOWED: &[(&str, &str, &str)] = &[(
     "routing/src/queue_manager/hashing.rs",
     "HashMap",
-    "a private map with a fixed hash, only ever looked into",
+    "a private map with a fixed hasher that is never iterated",
 )];
 
 fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR"))
         .parent()
-        .expect("xtask lies in the workspace")
+        .expect("xtask is inside the workspace")
         .to_owned()
 }
 
@@ -139,7 +155,7 @@ fn all_sources() -> Vec<PathBuf> {
 }
 
 fn packages() -> Vec<Package> {
-    Workspace::load().expect("cargo metadata answers").0.packages
+    Workspace::load().expect("cargo metadata succeeds").0.packages
 }
 
 #[test]
@@ -353,14 +369,17 @@ fn files_are_named_after_their_module() {
     let mut found = Vec::new();
     for file in all_sources() {
         if file.file_name().is_some_and(|name| name == "mod.rs") {
-            found.push(format!("{}: write `name.rs` beside `name/`", file.display()));
+            found.push(format!(
+                "{}: use `name.rs` next to `name/` instead of `mod.rs`",
+                file.display()
+            ));
         }
     }
     assert!(found.is_empty(), "{}", found.join("\n"));
 }
 
 #[test]
-fn every_crate_takes_the_shared_lints() {
+fn every_crate_inherits_the_workspace_lints() {
     for package in packages() {
         let manifest = fs::read_to_string(&package.manifest_path).expect("a manifest can be read");
         assert!(
@@ -371,12 +390,12 @@ fn every_crate_takes_the_shared_lints() {
     }
 }
 
-/// `docs/reference/routing-capabilities.md` names every row R1–R44 once, in order, and only scripts that exist; every script is named or
-/// stands for more than one row.
+/// Checks that `docs/reference/routing-capabilities.md` lists rows R1 to R44 in order, that each row except R40 and R43
+/// names a script, and that those scripts exist.
 #[test]
 fn every_capability_has_its_script() {
-    let page =
-        fs::read_to_string(root().join("docs/reference/routing-capabilities.md")).expect("the page of capabilities");
+    let page = fs::read_to_string(root().join("docs/reference/routing-capabilities.md"))
+        .expect("the capabilities page exists");
     let rows: Vec<Vec<&str>> = page
         .lines()
         .filter(|line| line.starts_with("| R"))
@@ -386,13 +405,23 @@ fn every_capability_has_its_script() {
     let wanted: Vec<String> = (1..=44).map(|n| format!("R{n}")).collect();
     assert_eq!(numbers, wanted);
     for row in &rows {
-        assert_eq!(row.len(), 5, "{}: number, capability, script, used by, seen in", row[0]);
+        assert_eq!(
+            row.len(),
+            5,
+            "{}: expected five columns (number, capability, script, used by, seen in)",
+            row[0]
+        );
         let scripts: Vec<&str> = row[2].split('`').skip(1).step_by(2).collect();
         let said_elsewhere = ["R40", "R43"].contains(&row[0]);
         assert!(said_elsewhere || !scripts.is_empty(), "{} has no script", row[0]);
         for script in scripts {
             let file = root().join("routing/tests/scripts").join(format!("{script}.txt"));
-            assert!(file.exists(), "{}: there is no script {}", row[0], file.display());
+            assert!(
+                file.exists(),
+                "{}: the script {} does not exist",
+                row[0],
+                file.display()
+            );
         }
     }
 }

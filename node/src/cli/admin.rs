@@ -1,4 +1,4 @@
-//! Calls to the admin API of a node.
+//! An HTTP client for a node's admin API.
 
 use std::fmt;
 use std::io::Write;
@@ -11,19 +11,19 @@ use serde_json::Value;
 
 use super::CliError;
 
-/// Membership changes copy state; everything else is quick.
+/// The timeout of an admin request. It is long because membership changes copy entire shards.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(600);
-/// A backup may be large.
+/// The timeout of a streamed download, such as a large backup.
 const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(24 * 3_600);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long a call that may be repeated is repeated while the cluster has no leader.
+/// How long an idempotent request is retried after temporary errors, for example during a leader election.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(20);
 const RETRY_INTERVAL: Duration = Duration::from_millis(300);
 
-/// Which node is asked, and as whom.
+/// The options that select a node's admin API and authenticate to it.
 #[derive(Clone, Debug, Args)]
 pub(super) struct AdminArgs {
-    /// Admin address of a node
+    /// URL of a node's admin API
     #[arg(
         long,
         value_name = "URL",
@@ -35,10 +35,11 @@ pub(super) struct AdminArgs {
     pub key: KeyArg,
 }
 
-/// The key of the admin API.
+/// The option that supplies the admin API key. Its `Debug` output hides the key.
 #[derive(Clone, Args)]
 pub(super) struct KeyArg {
-    /// Key of the admin API; in KAIWA_ADMIN_KEY it is not seen by others on this machine
+    /// Admin API key. Prefer the environment variable, because other users of the machine can see command-line
+    /// arguments
     #[arg(long, value_name = "KEY", env = "KAIWA_ADMIN_KEY", hide_env_values = true)]
     pub key: Option<String>,
 }
@@ -53,7 +54,7 @@ impl fmt::Debug for KeyArg {
     }
 }
 
-/// What a node said instead of doing it.
+/// An error response from the admin API.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default)]
 pub(crate) struct ApiError {
@@ -61,7 +62,7 @@ pub(crate) struct ApiError {
     code: String,
     detail: String,
     errors: Vec<FieldError>,
-    /// When to ask again, if the same may then go well.
+    /// The delay from the `Retry-After` header, if the response had one.
     #[serde(skip)]
     retry_after: Option<Duration>,
 }
@@ -74,12 +75,12 @@ struct FieldError {
 }
 
 impl ApiError {
-    /// The stable code.
+    /// Returns the stable error code, such as `unknown_tenant`.
     pub(crate) fn code(&self) -> &str {
         &self.code
     }
 
-    /// When to ask again, if the same may then go well.
+    /// Returns how long to wait before retrying, or `None` if the response had no `Retry-After` header.
     pub(crate) fn retry_after(&self) -> Option<Duration> {
         self.retry_after
     }
@@ -87,7 +88,7 @@ impl ApiError {
 
 impl fmt::Display for ApiError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "refused: {} ({}, {})", self.detail, self.code, self.status)?;
+        write!(f, "request failed: {} ({}, {})", self.detail, self.code, self.status)?;
         for error in self.errors.iter().filter(|error| error.detail != self.detail) {
             write!(f, "\n  {}: {}", error.pointer, error.detail)?;
         }
@@ -95,7 +96,7 @@ impl fmt::Display for ApiError {
     }
 }
 
-/// A node's admin API.
+/// A client for one node's admin API.
 pub(super) struct Admin {
     url: String,
     key: String,
@@ -107,19 +108,19 @@ impl Admin {
         let url = args.admin.trim_end_matches('/').to_owned();
         if !["http://", "https://"].iter().any(|scheme| url.starts_with(scheme)) {
             return Err(CliError::Usage(format!(
-                "`{url}` is not an admin address: it is written http://host:port"
+                "invalid admin URL `{url}`: expected http://host:port or https://host:port"
             )));
         }
         let Some(key) = args.key.key.clone().filter(|key| !key.is_empty()) else {
             return Err(CliError::Usage(
-                "a key of the admin API is needed: set KAIWA_ADMIN_KEY, or give --key".to_owned(),
+                "an admin API key is required: set KAIWA_ADMIN_KEY or pass --key".to_owned(),
             ));
         };
         let http = reqwest::Client::builder()
             .timeout(REQUEST_TIMEOUT)
             .connect_timeout(CONNECT_TIMEOUT)
             .no_proxy()
-            // The machine's certificates take longer to read than most calls.
+            // Loading the system's root certificates takes longer than most requests, so skip it for plain HTTP.
             .tls_built_in_root_certs(url.starts_with("https://"))
             .build();
         Ok(Self {
@@ -133,12 +134,13 @@ impl Admin {
         &self.url
     }
 
-    /// One call; `Null` for an answer without a body.
+    /// Sends one request and returns the JSON response, or `Null` if the response has no body.
     pub(super) async fn call(&self, method: Method, path: &str, body: Option<&Value>) -> Result<Value, CliError> {
         self.call_as(method, path, body, None).await
     }
 
-    /// The same; whatever is called so with one key (`<instance>-<number>`) is done once.
+    /// Sends one request like [`Self::call`], with an optional idempotency key of the form `<instance>-<number>`. The
+    /// cluster executes requests with the same key only once.
     pub(super) async fn call_as(
         &self,
         method: Method,
@@ -166,7 +168,10 @@ impl Admin {
                 return Ok(Value::Null);
             }
             return serde_json::from_str(&text).map_err(|error| {
-                CliError::Failed(anyhow::anyhow!("{} gave an answer that is not JSON: {error}", self.url))
+                CliError::Failed(anyhow::anyhow!(
+                    "the response from {} is not valid JSON: {error}",
+                    self.url
+                ))
             });
         }
         Err(CliError::Refused(ApiError {
@@ -175,7 +180,7 @@ impl Admin {
         }))
     }
 
-    /// Writes an answer of any length as it comes, and gives back where to.
+    /// Streams the response to a GET request into the writer `to`, and returns the writer.
     pub(super) async fn download<W: Write>(&self, path: &str, mut to: W) -> Result<W, CliError> {
         let request = self.http.get(format!("{}{path}", self.url)).bearer_auth(&self.key);
         let request = request.timeout(DOWNLOAD_TIMEOUT);
@@ -191,7 +196,7 @@ impl Admin {
         Ok(to)
     }
 
-    /// A call that changes nothing when it is repeated: repeated while there is no leader, or too much waits.
+    /// Sends an idempotent request, and retries it on status 429, 503 or 504 until [`RETRY_TIMEOUT`] has passed.
     pub(super) async fn call_until_done(
         &self,
         method: Method,
@@ -213,7 +218,7 @@ impl Admin {
     }
 
     fn unreachable(&self, error: &reqwest::Error) -> CliError {
-        // The innermost cause says most: `Connection refused`.
+        // The root cause, such as `Connection refused`, is the most informative.
         let mut cause: &dyn std::error::Error = error;
         while let Some(inner) = cause.source() {
             cause = inner;
@@ -225,10 +230,13 @@ impl Admin {
     }
 }
 
-/// What a node answered, as this program knows it.
+/// Deserializes an admin API response into `T`. A failure is reported as a probable version mismatch.
 pub(super) fn read<T: serde::de::DeserializeOwned>(answer: Value) -> Result<T, CliError> {
-    serde_json::from_value(answer)
-        .map_err(|error| CliError::Failed(anyhow::anyhow!("the node speaks another version: {error}")))
+    serde_json::from_value(answer).map_err(|error| {
+        CliError::Failed(anyhow::anyhow!(
+            "cannot parse the node's response; the node may run a different kaiwa version: {error}"
+        ))
+    })
 }
 
 fn refusal(status: StatusCode, text: &str) -> ApiError {
@@ -238,7 +246,7 @@ fn refusal(status: StatusCode, text: &str) -> ApiError {
         .unwrap_or_else(|| ApiError {
             code: "unexpected".to_owned(),
             detail: format!(
-                "the answer is not one of kaiwa's: {:?}",
+                "the response is not a kaiwa API error: {:?}",
                 text.chars().take(120).collect::<String>()
             ),
             ..ApiError::default()

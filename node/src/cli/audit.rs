@@ -1,4 +1,4 @@
-//! `kaiwa audit …`: the audit log of a tenant, written and verified.
+//! `kaiwa audit`: exports and verifies a tenant's audit log.
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Write};
@@ -14,20 +14,20 @@ use super::{CliError, block_on, print_line};
 
 #[derive(Debug, Subcommand)]
 pub(super) enum AuditCommand {
-    /// Writes all records that are kept to standard output, a line of JSON each
+    /// Write all retained audit records to standard output, as one JSON object per line
     Export {
-        /// Its id, `ten_…`, or its name
+        /// Tenant name or ID (`ten_…`)
         #[arg(value_name = "TENANT")]
         tenant: String,
-        /// The number of the last record that is known; without it, from the oldest that is kept
+        /// Export only the records after this record number. With 0, the export starts at the oldest retained record
         #[arg(long, value_name = "NUMBER", default_value_t = 0)]
         after: u64,
         #[command(flatten)]
         admin: AdminArgs,
     },
-    /// Verifies what was exported: names the first record that is wrong, and fails then
+    /// Verify the hash chain of an exported audit log, and fail at the first record that is missing or modified
     Verify {
-        /// What was exported; `-`: standard input
+        /// File written by `kaiwa audit export`, or `-` for standard input
         #[arg(value_name = "FILE", default_value = "-")]
         file: PathBuf,
     },
@@ -57,8 +57,8 @@ async fn export(tenant: &str, mut after: u64, admin: &AdminArgs) -> Result<(), C
         let last: serde_json::Value = serde_json::from_slice(last).map_err(anyhow::Error::from)?;
         after = last["number"]
             .as_u64()
-            .ok_or_else(|| anyhow!("a record without a number"))?;
-        // Half an export would be taken for a whole one.
+            .ok_or_else(|| anyhow!("the node returned an audit record without a `number` field"))?;
+        // Do not ignore write errors here, because a truncated export would look complete.
         io::stdout().write_all(&page).map_err(anyhow::Error::from)?;
     }
 }
@@ -71,15 +71,15 @@ fn verify(from: impl BufRead, name: &str) -> Result<(), CliError> {
     }
     let (first, last) = verifier.numbers();
     if last == 0 {
-        return Err(CliError::Failed(anyhow!("{name}: there is no record in it")));
+        return Err(CliError::Failed(anyhow!("{name}: no audit records found")));
     }
     if first > 1 {
         print_line(&format!(
-            "note: it begins with record {first}: what is older is not in it, or kept no longer"
+            "note: the export begins with record {first}; earlier records were not exported or are no longer retained"
         ));
     }
     print_line(&format!(
-        "records {first} to {last} are as they were written; the last hash is {}",
+        "records {first} to {last} are intact; the last hash is {}",
         verifier.hash()
     ));
     Ok(())

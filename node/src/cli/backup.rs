@@ -1,4 +1,4 @@
-//! `kaiwa backup …` and `kaiwa restore`.
+//! `kaiwa backup` and `kaiwa restore`: create, verify and restore backups.
 
 mod encryption;
 mod store;
@@ -27,24 +27,27 @@ use protocol::status::StatusBody;
 use runtime::config::NodeConfig;
 
 const SECRET_MIN_BYTES: usize = 32;
-/// Before it adds to a backup, `create` reads the newest file of each shard if it is at most this large.
+/// The size up to which `create` reads a shard's newest backup file in full before adding to the backup.
 const SMALL_FILE_BYTES: u64 = 4 << 20;
-/// How much it reads of a larger file: enough for the encryption header.
+/// The number of bytes that `create` reads from a larger backup file. It is enough for the encryption header.
 const HEADER_BYTES: u64 = 4 << 10;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum BackupCommand {
-    /// Takes one while the cluster works: everything the first time, and what has come since from then on
+    /// Back up a running cluster.
+    ///
+    /// The first backup to a location is a full backup. Later ones are incremental.
     Create {
-        /// A folder, made if missing, or `s3://bucket/prefix`. One for each cluster
+        /// Backup location: a directory, which is created if missing, or `s3://bucket/prefix`. Use a separate location
+        /// for each cluster
         #[arg(value_name = "LOCATION")]
         location: String,
-        /// Everything again
+        /// Create a full backup even if the location already contains a backup
         #[arg(long)]
         full: bool,
         #[command(flatten)]
         key: SecretArg,
-        /// Admin address of a node; of several, with commas between them, where not every node holds every shard
+        /// URL of a node's admin API. If no single node has every shard, list several URLs separated by commas
         #[arg(
             long,
             value_name = "URL",
@@ -56,9 +59,9 @@ pub(super) enum BackupCommand {
         #[command(flatten)]
         admin_key: KeyArg,
     },
-    /// Reads every file that a restore needs, and says what is there
+    /// Check the integrity of every file that a restore needs, and print a summary for each shard
     Verify {
-        /// The folder, or `s3://bucket/prefix`
+        /// Backup location: a directory or `s3://bucket/prefix`
         #[arg(value_name = "LOCATION")]
         location: String,
         #[command(flatten)]
@@ -93,7 +96,7 @@ impl SecretArg {
         match self.secret.as_deref().filter(|secret| !secret.is_empty()) {
             Some(short) if short.len() < SECRET_MIN_BYTES => {
                 let why = format!(
-                    "the backup key has {} bytes; {SECRET_MIN_BYTES} are needed",
+                    "the backup key is {} bytes long, but must be at least {SECRET_MIN_BYTES} bytes",
                     short.len()
                 );
                 Err(CliError::Usage(why))
@@ -105,16 +108,17 @@ impl SecretArg {
 
 #[derive(Debug, Args)]
 pub(super) struct RestoreArgs {
-    /// The backup: a folder, or `s3://bucket/prefix`
+    /// Backup location: a directory or `s3://bucket/prefix`
     #[arg(value_name = "LOCATION")]
     location: String,
-    /// Configuration of the node whose data folder is made, which must be empty
+    /// Configuration file of the node to restore. The node's data directory must be empty
     #[arg(long, value_name = "FILE")]
     config: PathBuf,
-    /// A node of the new cluster and where the others reach it, `1=10.0.0.1:7000`; once for each, the same for all
+    /// ID and cluster address of a node in the new cluster, such as `1=10.0.0.1:7000`. Repeat for each node, and use
+    /// the same list on all nodes
     #[arg(long = "node", value_name = "ID=HOST:PORT", required = true)]
     nodes: Vec<String>,
-    /// This tenant alone, by its name or id, `ten_…`; the same for all nodes
+    /// Restore only the tenant with this name or ID (`ten_…`). Use the same value on all nodes
     #[arg(long, value_name = "TENANT")]
     tenant: Option<String>,
     #[command(flatten)]
@@ -150,7 +154,7 @@ async fn verify_all(location: &str, key: &SecretArg) -> Result<(), CliError> {
             let bytes: u64 = needed.iter().map(|file| file.bytes).sum();
             let (count, megabytes, at) = (needed.len(), bytes.div_ceil(1 << 20), when(*at_ms));
             print_line(&format!(
-                "shard {shard}: whole up to entry {index}, {at}; {count} files, {megabytes} MiB"
+                "shard {shard}: verified up to entry {index}, {at}; {count} files, {megabytes} MiB"
             ));
             if !older.is_empty() {
                 let count = older.len();
@@ -163,9 +167,11 @@ async fn verify_all(location: &str, key: &SecretArg) -> Result<(), CliError> {
     Ok(())
 }
 
-/// Checks one shard's `files` from the last full backup on, and returns them oldest first. `keep` receives each file, rewound.
+/// Verifies one shard's `files` starting at the last full backup, and returns them oldest first. `keep` receives each
+/// file, rewound.
 ///
-/// Fails if a file is unreadable or does not continue the previous one, by the rule of [`restore_node`].
+/// # Errors
+/// Fails if a file is unreadable or does not continue the previous one. [`restore_node`] applies the same rule.
 async fn verified_chain<T>(
     store: &Store,
     files: &[BackupFile],
@@ -189,7 +195,7 @@ async fn verified_chain<T>(
         let before = previous.map_or(0, |previous| previous.index);
         ensure!(
             about.shard == file.shard && about.after <= before,
-            "{file}: what came after entry {before} is missing"
+            "{file}: the backup is incomplete; the entries after {before} are missing"
         );
         ensure!(
             previous.is_none_or(|previous| previous.cluster == about.cluster),
@@ -197,23 +203,23 @@ async fn verified_chain<T>(
         );
         ensure!(
             about.index >= before,
-            "{file} ends before entry {before}, where the file before it ends"
+            "{file} ends before entry {before}, which is where the previous file ends"
         );
         previous = Some(about);
     }
     Ok(chain)
 }
 
-/// Those of all shards.
+/// Lists the backup files in `store` by shard, and fails if there are none.
 async fn some_files(store: &Store, location: &str) -> Result<BTreeMap<ShardId, Vec<BackupFile>>, CliError> {
     let files = store.files().await?;
     match files.is_empty() {
-        true => Err(CliError::Failed(anyhow!("{location}: there is no backup"))),
+        true => Err(CliError::Failed(anyhow!("{location}: no backup found"))),
         false => Ok(files),
     }
 }
 
-/// Reads a file to its end.
+/// Reads a whole backup file to verify its integrity, and returns its metadata.
 fn check(file: File, secret: Option<&str>) -> anyhow::Result<BackupInfo> {
     Ok(verify(open(file, secret)?, FORMAT)?)
 }
@@ -230,13 +236,16 @@ fn open(file: File, secret: Option<&str>) -> anyhow::Result<Box<dyn Read + Send>
     encryption::decrypt(BufReader::with_capacity(256 << 10, file), secret)
 }
 
-/// Each shard of the cluster, and a node that holds it; and the cluster's number.
+/// Returns a node with an open replica for each shard, and the ID of the cluster that all `admins` belong to.
 async fn holders(admins: &[Admin]) -> Result<(BTreeMap<ShardId, &Admin>, String), CliError> {
     let (mut holders, mut remote_shards, mut clusters) = (BTreeMap::new(), BTreeSet::new(), BTreeSet::new());
     for admin in admins {
         let status: StatusBody = read(admin.call(Method::GET, "/v1/admin/cluster/status", None).await?)?;
         let Some(cluster) = status.cluster else {
-            return Err(CliError::Failed(anyhow!("the node at {} has no shard", admin.url())));
+            return Err(CliError::Failed(anyhow!(
+                "the node at {} is not part of an initialized cluster",
+                admin.url()
+            )));
         };
         clusters.insert(cluster);
         for shard in status.shards.iter().filter(|shard| shard.closed.is_none()) {
@@ -247,26 +256,28 @@ async fn holders(admins: &[Admin]) -> Result<(BTreeMap<ShardId, &Admin>, String)
     remote_shards.retain(|shard| !holders.contains_key(shard));
     if !remote_shards.is_empty() {
         let missing: Vec<String> = remote_shards.iter().map(ShardId::to_string).collect();
-        let why = "held by other nodes: name all nodes by --admin, with commas between them";
+        let why = "stored on other nodes; list all nodes in --admin, separated by commas";
         return Err(CliError::Usage(format!("shard {}: {why}", missing.join(", "))));
     }
     match (clusters.pop_first(), clusters.pop_first()) {
         (Some(cluster), None) => Ok((holders, cluster)),
         _ => Err(CliError::Usage(
-            "the nodes of --admin are not of one cluster".to_owned(),
+            "the nodes in --admin belong to different clusters".to_owned(),
         )),
     }
 }
 
-/// Returns whether `file` is encrypted, and the result of reading it with `secret`: `None` if only the header was read.
+/// Returns whether `file` is encrypted, and the result of reading it with `secret`. That result is `Ok(None)` if only
+/// the header was read.
 ///
-/// The outer error is a failure of the store.
+/// # Errors
+/// Fails if the file cannot be fetched from `store`.
 async fn inspect(
     store: &Store,
     file: &BackupFile,
     secret: Option<&str>,
 ) -> anyhow::Result<(bool, anyhow::Result<Option<BackupInfo>>)> {
-    // The metadata shard is always read, so that at least one file names the cluster and the format.
+    // The metadata shard is always read, so that at least one file identifies the cluster and the data format.
     if file.shard == METADATA_SHARD || file.bytes <= SMALL_FILE_BYTES {
         let mut opened = store.open(file).await?;
         let mut header = Vec::new();
@@ -280,7 +291,8 @@ async fn inspect(
     Ok((is_encrypted, decrypted.map(|_| None)))
 }
 
-/// Fails if the newest file of a shard rules out a new backup with `secret`. Returns the clusters that the readable ones name.
+/// Checks that a new backup encrypted with `secret` can be added to `files`. Returns the cluster IDs found in the
+/// newest file of each shard.
 async fn check_location(
     store: &Store,
     files: &BTreeMap<ShardId, Vec<BackupFile>>,
@@ -345,11 +357,13 @@ async fn create(location: &str, full: bool, key: &SecretArg, admins: &[Admin]) -
         };
         let written = to.into_inner().map_err(|error| anyhow!("{error}"))?;
         written.sync_all().map_err(anyhow::Error::from)?;
-        // Read from the disk, as it would be on the day it is needed.
+        // Read the file back to verify it the way a restore would.
         let again = File::open(&draft.path).map_err(anyhow::Error::from)?;
         let about = check(again, secret).with_context(|| format!("shard {shard}"))?;
         if about.cluster.to_string() != cluster {
-            return Err(CliError::Failed(anyhow!("the answer is of another cluster")));
+            return Err(CliError::Failed(anyhow!(
+                "the node returned a backup of another cluster"
+            )));
         }
         let file = BackupFile {
             shard,
@@ -366,10 +380,10 @@ async fn create(location: &str, full: bool, key: &SecretArg, admins: &[Admin]) -
                 file.index
             )));
         }
-        // Nothing has come since: the one that is there says as much, or more.
+        // The shard has not changed, so the existing file already covers it.
         if !full && newest.is_some_and(|newest| newest.index == file.index) {
             fs::remove_file(&draft.path).map_err(anyhow::Error::from)?;
-            print_line(&format!("shard {shard}: nothing new since entry {after}"));
+            print_line(&format!("shard {shard}: no changes since entry {after}"));
             continue;
         }
         pending.push((draft, file, after));
@@ -380,7 +394,8 @@ async fn create(location: &str, full: bool, key: &SecretArg, admins: &[Admin]) -
     commit_all(&store, pending).await
 }
 
-/// Adds each draft to `store` as the given file, which starts after the given index.
+/// Adds pending files to `store` and prints a line for each. Each tuple is the temporary file, its final name, and the
+/// log index after which it starts.
 async fn commit_all(store: &Store, pending: Vec<(PendingFile, BackupFile, u64)>) -> Result<(), CliError> {
     for (draft, file, after) in pending {
         store.commit(draft, &file).await?;
@@ -407,17 +422,22 @@ pub(super) fn restore(args: &RestoreArgs) -> Result<(), CliError> {
     let made = restore_node(&config.to_cluster_config(), &nodes, streams, part);
     let cluster = made.map_err(|error: RestoreError| CliError::Failed(error.into()))?;
     let folder = config.node.data_dir.display();
-    print_line(&format!("{folder}: node {} of cluster {cluster}", config.node.id));
-    print_line("restore the other nodes in the same way, with the same --node, and start them all");
+    print_line(&format!(
+        "{folder}: restored node {} of cluster {cluster}",
+        config.node.id
+    ));
+    print_line("restore the other nodes with the same --node options, then start all nodes");
     Ok(())
 }
 
-/// The tenant of this name or id, as the backup's directory has it.
+/// Looks up a tenant by name or ID in the backup's cluster metadata, and returns a filter that restores only that
+/// tenant.
 async fn alone(location: &str, secret: Option<&str>, wanted: &str) -> Result<Arc<dyn Part>, CliError> {
     let store = Store::at(location)?;
     let files = some_files(&store, location).await?;
     let newest = files.get(&METADATA_SHARD).and_then(|files| files.last());
-    let newest = newest.with_context(|| format!("{location}: the directory, shard 0, is not in the backup"))?;
+    let newest =
+        newest.with_context(|| format!("{location}: the backup does not contain the metadata shard (shard 0)"))?;
     let state = state_of(
         open(store.open(newest).await?, secret)?,
         FORMAT,
@@ -432,16 +452,17 @@ async fn alone(location: &str, secret: Option<&str>, wanted: &str) -> Result<Arc
             let names: Vec<&str> = directory.tenants.values().map(|place| place.name.as_str()).collect();
             let names = names.join("`, `");
             Err(CliError::Failed(anyhow!(
-                "the backup has no tenant `{wanted}`; it has `{names}`"
+                "the backup has no tenant `{wanted}`; its tenants are `{names}`"
             )))
         }
         _ => Err(CliError::Usage(format!(
-            "several tenants are called `{wanted}`: give the id, `ten_…`"
+            "several tenants are named `{wanted}`: specify the tenant ID (`ten_…`) instead"
         ))),
     }
 }
 
-/// The files of each shard, back to the last full one, which has all that is before it. All are read once before anything is written.
+/// Opens each shard's backup files, starting at its last full backup. All files are verified first, so that a damaged
+/// backup fails before anything is written.
 async fn streams(location: &str, secret: Option<&str>) -> Result<Streams, CliError> {
     let store = Store::at(location)?;
     let mut streams: Streams = BTreeMap::new();

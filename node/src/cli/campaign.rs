@@ -1,4 +1,5 @@
-//! `kaiwa campaign`: a list of customers, each of whom gets a message when it suits them and those who answer.
+//! `kaiwa campaign`: sends an outbound campaign to the recipients in a CSV file, respecting their quiet hours and agent
+//! capacity.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{File, OpenOptions};
@@ -15,30 +16,35 @@ use super::admin::{Admin, AdminArgs, ApiError};
 use super::tenant::{escaped, named};
 use super::{CliError, block_on, print_line};
 
-/// Between two looks at whom it is not time for yet.
+/// The delay before retrying recipients who were in their quiet hours.
 const POLL_INTERVAL: Duration = Duration::from_secs(60);
-/// How long nobody may answer.
+/// How long the node may stay unreachable before the campaign stops.
 const UNAVAILABLE_MAX: Duration = Duration::from_secs(120);
 
 #[derive(Debug, Args)]
 pub(super) struct CampaignArgs {
-    /// Its id, `ten_…`, or its name
+    /// Tenant name or ID (`ten_…`)
     #[arg(value_name = "TENANT")]
     tenant: String,
-    /// A resource of the kind `campaign`
+    /// Name of the tenant's `campaign` resource
     #[arg(value_name = "NAME")]
     campaign: String,
-    /// A table (CSV) with a column `address`, `time_zone` if you know it, and one for each value of the text
+    /// CSV file of recipients, with an `address` column, an optional `time_zone` column, and a column for each variable
+    /// in the message template
     #[arg(value_name = "FILE")]
     list: PathBuf,
     #[command(flatten)]
     admin: AdminArgs,
 }
 
-/// Who has had the message, beside the list: whoever begins again goes on there. It knows people by all that their line says, so that a list may change.
+/// A file that records which recipients were sent the message, so that an interrupted campaign can resume.
+///
+/// Recipients are identified by a hash of their CSV row instead of its position, so rows can be added or reordered
+/// between runs.
 struct Journal {
     path: PathBuf,
-    /// When the first run began: the cluster knows messages of this journal from those of another.
+    /// The Unix time in milliseconds when the journal was created. It salts the idempotency keys, so that a new journal
+    /// sends the messages again.
     run: u64,
     done: BTreeSet<u64>,
     file: File,
@@ -81,12 +87,12 @@ fn wrong(path: &Path, why: impl std::fmt::Display) -> CliError {
     CliError::Usage(format!("{}: {why}", path.display()))
 }
 
-/// By the numbers of their lines.
+/// Reads the recipients from a CSV file. Returns the line number and the JSON request body of each row.
 fn read(path: &Path) -> Result<Vec<(usize, Value)>, CliError> {
     let mut table = csv::Reader::from_path(path).map_err(|error| wrong(path, error))?;
     let names = table.headers().map_err(|error| wrong(path, error))?.clone();
     if !names.iter().any(|name| name == "address") {
-        return Err(wrong(path, "its first line names no column `address`"));
+        return Err(wrong(path, "the header row has no `address` column"));
     }
     let rows = table.records().zip(2..).map(|(row, line)| {
         let row = row.map_err(|error| wrong(path, error))?;
@@ -106,13 +112,13 @@ fn read(path: &Path) -> Result<Vec<(usize, Value)>, CliError> {
     rows.collect()
 }
 
-/// What came of one line.
+/// The result of trying to send the campaign message to one recipient.
 enum Outcome {
-    /// They have it, or may have it.
+    /// The message was accepted (`sent`), or may have been accepted before the connection failed (`perhaps_sent`).
     Sent(&'static str),
-    /// They will not get it, for a reason of their own.
+    /// The message was rejected for a reason specific to this recipient, such as missing consent.
     Refused(ApiError),
-    /// It is night where they are.
+    /// The recipient is in quiet hours, so the message must be retried later.
     Asleep,
 }
 
@@ -138,7 +144,7 @@ async fn send(args: &CampaignArgs) -> Result<(), CliError> {
     if left.len() < all {
         let (had, path) = (all - left.len(), journal.path.display());
         print_line(&format!(
-            "{had} of {all} have had it already, or stand there twice; to begin anew, remove {path}"
+            "skipping {had} of {all} recipients (already sent or duplicate); to start over, delete {path}"
         ));
     }
     let mut outcomes: BTreeMap<String, usize> = BTreeMap::new();
@@ -152,7 +158,7 @@ async fn send(args: &CampaignArgs) -> Result<(), CliError> {
                     noted.map_err(|error| wrong(&args.list, error))?;
                     *outcomes.entry(how.to_owned()).or_default() += 1;
                 }
-                // Not noted: with the next run it may be mended.
+                // Not recorded in the journal, so that the next run retries the recipient.
                 Outcome::Refused(refused) => {
                     if refused.code() != "no_consent" {
                         print_line(&format!("line {line}: {refused}"));
@@ -176,17 +182,20 @@ async fn send(args: &CampaignArgs) -> Result<(), CliError> {
     Ok(())
 }
 
+/// Sends the campaign message to one recipient, retrying while the node is unreachable or responds with `Retry-After`.
+///
 /// # Errors
-/// What would stand in the way of all others, too.
+/// Fails on errors that would affect every other recipient too, such as an invalid admin key or a node that stays
+/// unreachable.
 async fn to_one(admin: &Admin, path: &str, person: u64, recipient: &Value) -> Result<Outcome, CliError> {
-    // The same whenever they are tried: it is sent once.
+    // The idempotency key is the same for every attempt, so the message is sent only once.
     let key = format!("{person}-1");
     let (mut away, mut may_have_left) = (Instant::now(), false);
     loop {
         let refused = match admin.call_as(Method::POST, path, Some(recipient), Some(&key)).await {
             Ok(_) => return Ok(Outcome::Sent("sent")),
             Err(CliError::Refused(refused)) => refused,
-            // A server died: another takes its address, or it comes back.
+            // The node may restart, or another node may take over its address.
             Err(CliError::Unreachable { .. }) if away.elapsed() < UNAVAILABLE_MAX => {
                 may_have_left = true;
                 tokio::time::sleep(Duration::from_secs(1)).await;
@@ -196,7 +205,7 @@ async fn to_one(admin: &Admin, path: &str, person: u64, recipient: &Value) -> Re
         };
         away = Instant::now();
         match (refused.code(), refused.retry_after()) {
-            // Tomorrow nobody would know any more whether it was.
+            // The idempotency key may expire before the quiet hours end, so a retry could send a duplicate.
             ("outside_hours", _) if may_have_left => return Ok(Outcome::Sent("perhaps_sent")),
             ("outside_hours", _) => return Ok(Outcome::Asleep),
             (_, Some(after)) => tokio::time::sleep(after).await,
@@ -212,10 +221,10 @@ fn summary(outcomes: &BTreeMap<String, usize>, sleeping: usize) -> String {
         .map(|(outcome, count)| format!("{count} {outcome}"))
         .collect();
     if sleeping > 0 {
-        parts.push(format!("{sleeping} wait for their morning"));
+        parts.push(format!("{sleeping} waiting for quiet hours to end"));
     }
     if parts.is_empty() {
-        "nothing was left to send".to_owned()
+        "no messages left to send".to_owned()
     } else {
         parts.join(", ")
     }

@@ -1,4 +1,4 @@
-//! `kaiwa cluster …`.
+//! `kaiwa cluster`: initialization, membership, upgrades, disaster recovery and certificates.
 
 use std::path::{Path, PathBuf};
 
@@ -15,70 +15,78 @@ use runtime::config::NodeConfig;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum ClusterCommand {
-    /// Makes a cluster of nodes that run with empty disks; once
+    /// Form a new cluster from running nodes that have empty data directories. Run this only once per cluster
     Init(InitArgs),
-    /// Shows nodes, shards, leaders, terms, indexes, lag and digests
+    /// Show the nodes and each replica's role, leader, term, log indexes, replication lag and state digest
     Status(status::StatusArgs),
-    /// Says how many nodes hold each shard; replicas then move by themselves
+    /// Set the number of replicas per shard. The cluster then rebalances automatically
     Replicas {
-        /// Three or more, or `all`
+        /// Number of replicas (at least 3), or `all` for a replica on every node
         #[arg(value_name = "N|all", value_parser = replicas)]
         replicas: Replicas,
         #[command(flatten)]
         admin: AdminArgs,
     },
-    /// Makes a node, which runs with an empty disk, a voter of every shard, or of those that are to be placed there
+    /// Add a running node with an empty data directory to the cluster.
+    ///
+    /// The node becomes a voter in every shard. If the number of replicas is limited, it joins only the shards that are
+    /// placed on it.
     AddNode {
-        /// Its number
+        /// ID of the new node, as set in its `node.id`
         id: u64,
-        /// Where the other nodes reach it: host:port
+        /// Address at which the other nodes reach the new node, as `host:port`
         address: String,
         #[command(flatten)]
         admin: AdminArgs,
     },
-    /// Takes a node out of every shard
+    /// Remove a node from the cluster. Its ID must never be reused
     RemoveNode {
-        /// Its number
+        /// ID of the node to remove
         id: u64,
         #[command(flatten)]
         admin: AdminArgs,
     },
-    /// Hands a shard's leadership to another node
+    /// Transfer the leadership of a shard to another node
     TransferLeader {
-        /// The shard; 0 is the directory
+        /// Shard number. Shard 0 holds the cluster metadata
         shard: u32,
-        /// A voter of it
+        /// ID of the new leader, which must be a voter in the shard
         node: u64,
         #[command(flatten)]
         admin: AdminArgs,
     },
-    /// Switches on what came with newer builds, once every node runs one; after that no node can go back to an older build
+    /// Finalize a rolling upgrade by enabling a new log version.
+    ///
+    /// Every node must support the version. Afterward, nodes cannot be rolled back to a build that does not support it.
     Upgrade {
-        /// The version; the newest that the node which is asked reads if not given
+        /// Log version to enable. Defaults to the newest version that the node at `--admin` supports
         #[arg(long, value_name = "VERSION")]
         to: Option<u16>,
         #[command(flatten)]
         admin: AdminArgs,
     },
-    /// Drains the node that is asked: no leaderships, no clients
+    /// Drain the node at `--admin`, so that it gives up its leaderships and stops serving clients
     Drain {
         #[command(flatten)]
         admin: AdminArgs,
     },
-    /// A majority is lost for good: a stopped node that is left goes on alone, as a new cluster to which others are added
+    /// Recover from a permanent loss of quorum by turning a surviving node into a new single-node cluster.
+    ///
+    /// Stop the node first. Writes that only the lost nodes had are lost. Afterward, add new nodes with
+    /// `kaiwa cluster add-node`.
     Recover {
-        /// Its configuration
+        /// Configuration file of the surviving node
         #[arg(long, value_name = "FILE")]
         config: PathBuf,
-        /// Does it; without this it is only said what the node has
+        /// Perform the recovery. Without this flag, the command only reports the node's log indexes
         #[arg(long)]
         accept_data_loss: bool,
     },
-    /// Makes an authority (if there is none) and certificates for nodes
+    /// Issue TLS certificates for nodes, and create a certificate authority (CA) if the directory has none
     Certs(CertsArgs),
 }
 
-/// `None`: all nodes.
+/// The number of replicas per shard, or `None` for a replica on every node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Replicas(Option<u16>);
 
@@ -87,17 +95,18 @@ fn replicas(text: &str) -> Result<Replicas, String> {
         "all" => Ok(Replicas(None)),
         _ => match text.parse() {
             Ok(count @ 3..) => Ok(Replicas(Some(count))),
-            _ => Err("a number from 3, or `all`".to_owned()),
+            _ => Err("expected a number of at least 3, or `all`".to_owned()),
         },
     }
 }
 
 #[derive(Debug, Args)]
 pub(super) struct InitArgs {
-    /// A node and where the others reach it, `1=10.0.0.1:7000` or `1=kaiwa-1.example:7000`; once for each
+    /// ID and cluster address of a node, such as `1=10.0.0.1:7000` or `1=kaiwa-1.example:7000`. Repeat for each node
     #[arg(long = "node", value_name = "ID=HOST:PORT", required = true)]
     nodes: Vec<String>,
-    /// Shards beside the directory, which cannot be changed later; `cluster.shard_count` of the node that is asked if not given
+    /// Number of tenant shards, which cannot be changed later. Defaults to `cluster.shard_count` of the node at
+    /// `--admin`
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=1024))]
     shards: Option<u32>,
     #[command(flatten)]
@@ -106,10 +115,11 @@ pub(super) struct InitArgs {
 
 #[derive(Debug, Args)]
 pub(super) struct CertsArgs {
-    /// Folder for the files; made if missing
+    /// Directory for the certificates and keys. It is created if missing
     #[arg(long, value_name = "DIR", default_value = "certs")]
     dir: PathBuf,
-    /// A node, with names and addresses for its certificate if wanted: `1` or `1=10.0.0.1,chat-1.example`; once for each
+    /// Node ID, optionally with host names and IP addresses for its certificate, such as `1` or
+    /// `1=10.0.0.1,chat-1.example`. Repeat for each node
     #[arg(long = "node", value_name = "ID[=NAME,…]", required = true)]
     nodes: Vec<String>,
 }
@@ -134,14 +144,14 @@ async fn change(command: ClusterCommand) -> Result<(), CliError> {
             Admin::new(&admin)?
                 .call(Method::POST, "/v1/admin/cluster/nodes", Some(&body))
                 .await?;
-            print_line(&format!("node {id} is a member"));
+            print_line(&format!("node {id} was added to the cluster"));
             Ok(())
         }
         ClusterCommand::RemoveNode { id, admin } => {
             let path = format!("/v1/admin/cluster/nodes/{id}");
             Admin::new(&admin)?.call(Method::DELETE, &path, None).await?;
             print_line(&format!(
-                "node {id} is in no shard any more; stop it, and never use its number again"
+                "node {id} was removed from the cluster; stop it, and never reuse its ID"
             ));
             Ok(())
         }
@@ -154,7 +164,7 @@ async fn change(command: ClusterCommand) -> Result<(), CliError> {
                 .0
                 .map_or_else(|| "every node".to_owned(), |count| format!("{count} nodes"));
             print_line(&format!(
-                "each shard is to be held by {held}: `kaiwa cluster status` shows where they are"
+                "each shard will be replicated on {held}; run `kaiwa cluster status` to see the placement"
             ));
             Ok(())
         }
@@ -163,14 +173,14 @@ async fn change(command: ClusterCommand) -> Result<(), CliError> {
             Admin::new(&admin)?
                 .call(Method::POST, &path, Some(&json!({ "node": node })))
                 .await?;
-            print_line(&format!("node {node} leads shard {shard}"));
+            print_line(&format!("node {node} is now the leader of shard {shard}"));
             Ok(())
         }
         ClusterCommand::Upgrade { to, admin } => {
             let switched = Admin::new(&admin)?
                 .call(Method::POST, "/v1/admin/cluster/version", Some(&json!({ "to": to })))
                 .await?;
-            print_line(&format!("version {} is on", switched["version"]));
+            print_line(&format!("version {} is enabled", switched["version"]));
             Ok(())
         }
         ClusterCommand::Drain { admin } => {
@@ -178,7 +188,7 @@ async fn change(command: ClusterCommand) -> Result<(), CliError> {
             admin
                 .call(Method::POST, "/v1/admin/node/drain", Some(&json!({})))
                 .await?;
-            print_line(&format!("the node at {} drains", admin.url()));
+            print_line(&format!("the node at {} is draining", admin.url()));
             Ok(())
         }
         ClusterCommand::Status(args) => status::run(&args).await,
@@ -204,23 +214,28 @@ async fn init(args: &InitArgs) -> Result<(), CliError> {
     let made = admin.call(Method::POST, "/v1/admin/cluster/init", Some(&body)).await?;
     let cluster = made["cluster"].as_str().unwrap_or("?");
     print_line(&format!(
-        "cluster {cluster}: {} nodes, {} shards and the directory",
+        "cluster {cluster}: {} nodes, {} tenant shards and the metadata shard",
         nodes.len(),
         made["shards"]
     ));
     if nodes.len() < 3 {
-        print_line("note: fewer than three nodes survive the loss of none; good for development");
+        print_line(
+            "note: a cluster with fewer than three nodes cannot tolerate a node failure; use it only for development",
+        );
     }
     Ok(())
 }
 
-/// A node and where the others reach it, `1=10.0.0.1:7000`; a host name is kept as it is.
+/// Parses a node ID and cluster address, such as `1=10.0.0.1:7000`. Host names are not resolved.
 pub(super) fn node_at(text: &str) -> Result<(NodeId, PeerAddress), CliError> {
     let pair = text
         .split_once('=')
         .and_then(|(id, address)| Some((NodeId(id.parse().ok()?), address)));
-    let (id, address) =
-        pair.ok_or_else(|| CliError::Usage(format!("`{text}` is not a node: write 1=10.0.0.1:7000")))?;
+    let (id, address) = pair.ok_or_else(|| {
+        CliError::Usage(format!(
+            "invalid node `{text}`: expected ID=HOST:PORT, such as 1=10.0.0.1:7000"
+        ))
+    })?;
     Ok((id, reached_at(address)?))
 }
 
@@ -244,23 +259,23 @@ fn recover(file: &Path, accept_data_loss: bool) -> Result<(), CliError> {
     ) in inspect(&config).map_err(failed)?
     {
         print_line(&format!(
-            "shard {shard}: entries up to {last_index}, of which {committed_index} are known to be at a majority"
+            "shard {shard}: last log index {last_index}, last known committed index {committed_index}"
         ));
     }
     if !accept_data_loss {
         print_line(
-            "\nNothing was changed. Of the servers that are left, take the one with the highest numbers; what only the lost ones had will be gone.",
+            "\nNothing was changed. Recover from the surviving node with the highest indexes. Writes that only the other nodes had will be lost.",
         );
         print_line(&format!(
-            "With --accept-data-loss node {node} goes on alone, as a new cluster."
+            "Pass --accept-data-loss to turn node {node} into a new single-node cluster."
         ));
         return Ok(());
     }
     let cluster = force_new_cluster(&config).map_err(failed)?;
     print_line(&format!(
-        "\nnode {node} is cluster {cluster}, alone: start it, and add others with empty disks and new numbers"
+        "\nNode {node} is now the only member of the new cluster {cluster}. Start it, then add nodes with empty data directories and new IDs"
     ));
-    print_line("(`kaiwa cluster add-node`). Never start the others of before again.");
+    print_line("(`kaiwa cluster add-node`). Never start the other nodes of the old cluster again.");
     Ok(())
 }
 
@@ -268,20 +283,20 @@ fn certs(args: &CertsArgs) -> Result<(), CliError> {
     let failed = |error: CertificateError| CliError::Failed(error.into());
     if args.dir.join("ca.pem").exists() {
         print_line(&format!(
-            "{}: the authority that is there",
+            "{}: using the existing certificate authority",
             args.dir.join("ca.pem").display()
         ));
     } else {
         make_authority(&args.dir).map_err(failed)?;
         print_line(&format!(
-            "{}: a new authority; keep ca.key away from the nodes",
+            "{}: created a certificate authority; do not copy ca.key to the nodes",
             args.dir.join("ca.pem").display()
         ));
     }
     for node in &args.nodes {
         let (id, names) = node.split_once('=').unwrap_or((node, ""));
         let id = id.parse().ok().filter(|id| *id > 0);
-        let id = id.ok_or_else(|| CliError::Usage(format!("`{node}` is not a node: write 1, or 1=name,name")))?;
+        let id = id.ok_or_else(|| CliError::Usage(format!("invalid node `{node}`: expected a positive ID and optional names, such as 1 or 1=10.0.0.1,chat-1.example")))?;
         let names: Vec<String> = names
             .split(',')
             .filter(|name| !name.is_empty())

@@ -1,4 +1,4 @@
-//! `kaiwa explain`: why a conversation went to whom it went, or why it still waits.
+//! `kaiwa explain`: prints why a conversation was routed to an agent, or why it is still waiting.
 
 use clap::Args;
 use reqwest::Method;
@@ -10,23 +10,23 @@ use super::{CliError, print_json, print_line, tenant};
 
 #[derive(Debug, Args)]
 pub(super) struct ExplainArgs {
-    /// Its id, `conv_…`
+    /// Conversation ID (`conv_…`)
     #[arg(value_name = "CONVERSATION")]
     conversation: ConversationId,
-    /// Why not this agent: an id, `agt_…`, or a name
+    /// Explain why this agent did not get the conversation. Takes an agent name or ID (`agt_…`)
     #[arg(long, value_name = "AGENT")]
     agent: Option<String>,
-    /// Whose it is: an id, `ten_…`, or a name; without it, every tenant is asked
+    /// Name or ID (`ten_…`) of the conversation's tenant. By default, all tenants are searched
     #[arg(long, value_name = "TENANT")]
     tenant: Option<String>,
-    /// Prints JSON: what the node answered
+    /// Print the API response as JSON
     #[arg(long)]
     json: bool,
     #[command(flatten)]
     admin: AdminArgs,
 }
 
-/// What a node answers, as far as it is printed.
+/// The fields of a routing explanation that the command prints.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 pub(super) struct ExplainResponse {
@@ -62,7 +62,7 @@ pub(super) async fn run(args: &ExplainArgs) -> Result<(), CliError> {
     Ok(())
 }
 
-/// The tenant that has the conversation.
+/// Returns the tenant given by `--tenant`, or else searches all tenants for the conversation.
 async fn find(admin: &Admin, args: &ExplainArgs) -> Result<TenantId, CliError> {
     if let Some(wanted) = &args.tenant {
         return Ok(tenant::named(admin, wanted).await?.id);
@@ -75,7 +75,10 @@ async fn find(admin: &Admin, args: &ExplainArgs) -> Result<TenantId, CliError> {
             Err(error) => return Err(error),
         }
     }
-    Err(CliError::Usage(format!("no tenant has {}", args.conversation)))
+    Err(CliError::Usage(format!(
+        "conversation {} was not found in any tenant",
+        args.conversation
+    )))
 }
 
 async fn agent_named(admin: &Admin, tenant: TenantId, wanted: &str) -> Result<AgentId, CliError> {
@@ -86,10 +89,14 @@ async fn agent_named(admin: &Admin, tenant: TenantId, wanted: &str) -> Result<Ag
     agents
         .get(wanted)
         .copied()
-        .ok_or_else(|| CliError::Usage(format!("the tenant has no agent {wanted:?}")))
+        .ok_or_else(|| CliError::Usage(format!("the tenant has no agent named {wanted:?}")))
 }
 
-/// The sentences; of a node that gives none, what it gives.
+/// Formats a routing explanation as text. If it has no sentences, the summary, queue position and filters are used
+/// instead.
+///
+/// `about_one` is set if the explanation concerns a single agent, in which case the counts of excluded agents are
+/// omitted.
 pub(super) fn render(answer: &ExplainResponse, about_one: bool) -> String {
     let mut lines = if answer.sentences.is_empty() {
         vec![answer.summary.clone()]
@@ -98,12 +105,12 @@ pub(super) fn render(answer: &ExplainResponse, about_one: bool) -> String {
     };
     if answer.sentences.is_empty() {
         if let Some(position) = answer.position {
-            lines.push(format!("its position is {position}"));
+            lines.push(format!("queue position: {position}"));
         }
         for Removed { predicate, agents } in &answer.removed {
             lines.push(match about_one {
                 true => format!("  {predicate}"),
-                false => format!("  {predicate}: removes {agents}"),
+                false => format!("  {predicate}: excludes {agents} agent(s)"),
             });
         }
     }

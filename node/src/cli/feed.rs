@@ -1,4 +1,4 @@
-//! `kaiwa feed`: what happens in a tenant, line by line.
+//! `kaiwa feed`: prints a tenant's events as JSON lines.
 
 use clap::Args;
 use reqwest::Method;
@@ -7,21 +7,22 @@ use super::admin::{Admin, AdminArgs};
 use super::tenant::{escaped, named};
 use super::{CliError, block_on, print_line};
 
-/// For each request, in seconds.
+/// The long-polling timeout of each request in `--follow` mode, in seconds.
 const WAIT_S: u64 = 30;
 
 #[derive(Debug, Args)]
 pub(super) struct FeedArgs {
-    /// Its id, `ten_…`, or its name
+    /// Tenant name or ID (`ten_…`)
     #[arg(value_name = "TENANT")]
     tenant: String,
-    /// Goes on, and prints what happens
+    /// Keep running and print new events as they occur
     #[arg(long, short)]
     follow: bool,
-    /// The `id` of the last event that is known, or `latest`; without it, from the oldest that is kept
+    /// Start after the event with this `id`, or pass `latest` for new events only. Defaults to the oldest retained
+    /// event
     #[arg(long, value_name = "CURSOR")]
     after: Option<String>,
-    /// Only these: `conversation.message,resource`
+    /// Comma-separated event types to print, such as `conversation.message,resource`. Defaults to all types
     #[arg(long, value_name = "TYPES")]
     types: Option<String>,
     #[command(flatten)]

@@ -1,4 +1,4 @@
-//! `kaiwa policy …`.
+//! `kaiwa policy`: lints, compares, applies and rolls back a tenant's routing policy.
 
 use std::path::{Path, PathBuf};
 
@@ -17,36 +17,37 @@ use runtime::limits::POLICY_MAX_BYTES;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum PolicyCommand {
-    /// Says what is wrong with a tenant or policy file although it can be read. Exit code 1 for errors
+    /// Check a tenant or policy file for routing problems. Exits with code 1 if the linter finds errors
     Lint(LintArgs),
-    /// Says what a file would change, or what versions changed
+    /// Show the changes that a file would make, or the changes between two policy versions
     Diff(DiffArgs),
-    /// Makes the policy of a tenant what a file says, at one index. What the file does not name is removed
+    /// Atomically replace a tenant's routing policy with the one in a file. Anything that the file omits is removed
+    /// from the policy
     Apply(ApplyArgs),
-    /// Prints the policy as a file, or as JSON
+    /// Print a tenant's routing policy as a TOML policy file or as JSON
     Show(ShowArgs),
-    /// Lists the last versions
+    /// List the most recent versions of a tenant's routing policy
     Versions(TenantArgs),
-    /// Makes an earlier version the policy again, as a version of its own
+    /// Restore an earlier routing policy by saving it as a new version
     Rollback(RollbackArgs),
 }
 
 #[derive(Debug, Args)]
 pub(super) struct LintArgs {
-    /// The file
+    /// Tenant or policy file to check
     #[arg(value_name = "FILE")]
     file: PathBuf,
-    /// JSON, for programs
+    /// Print the findings as JSON
     #[arg(long)]
     json: bool,
-    /// Exit code 1 for warnings too
+    /// Also exit with code 1 if the linter finds warnings
     #[arg(long)]
     deny_warnings: bool,
 }
 
 #[derive(Debug, Args)]
 pub(super) struct TenantArgs {
-    /// Its id, `ten_…`, or its name
+    /// Tenant name or ID (`ten_…`)
     #[arg(long, value_name = "TENANT")]
     tenant: String,
     #[command(flatten)]
@@ -55,13 +56,13 @@ pub(super) struct TenantArgs {
 
 #[derive(Debug, Args)]
 pub(super) struct DiffArgs {
-    /// What this file would change
+    /// Tenant or policy file to compare with the active policy
     #[arg(value_name = "FILE", conflicts_with_all = ["from", "to"])]
     file: Option<PathBuf>,
-    /// The version before; the one before --to, unless given
+    /// Older policy version to compare. Defaults to the version before `--to`
     #[arg(long, value_name = "VERSION")]
     from: Option<u64>,
-    /// The version after; the newest, unless given
+    /// Newer policy version to compare. Defaults to the latest version
     #[arg(long, value_name = "VERSION")]
     to: Option<u64>,
     #[command(flatten)]
@@ -70,19 +71,19 @@ pub(super) struct DiffArgs {
 
 #[derive(Debug, Args)]
 pub(super) struct ApplyArgs {
-    /// The file; agents and keys in it are not looked at
+    /// Tenant or policy file to apply. Agents and keys in the file are ignored
     #[arg(value_name = "FILE")]
     file: PathBuf,
-    /// Refused when another version is in force
+    /// Fail unless this policy version is the active one, to avoid overwriting a concurrent change
     #[arg(long, value_name = "VERSION")]
     expected_version: Option<u64>,
-    /// What the change is for
+    /// Description of the change, stored in the version history
     #[arg(long, default_value = "")]
     note: String,
-    /// Applied although the linter finds errors
+    /// Apply the policy even if the linter finds errors
     #[arg(long)]
     force: bool,
-    /// Says what would be done, and does nothing
+    /// Print the changes without applying them
     #[arg(long)]
     dry_run: bool,
     #[command(flatten)]
@@ -91,10 +92,10 @@ pub(super) struct ApplyArgs {
 
 #[derive(Debug, Args)]
 pub(super) struct ShowArgs {
-    /// Which version; the one in force, unless given
+    /// Policy version to print. Defaults to the active version
     #[arg(value_name = "VERSION")]
     version_number: Option<u64>,
-    /// As the API has it
+    /// Print the API response as JSON
     #[arg(long)]
     json: bool,
     #[command(flatten)]
@@ -103,13 +104,13 @@ pub(super) struct ShowArgs {
 
 #[derive(Debug, Args)]
 pub(super) struct RollbackArgs {
-    /// Which version
+    /// Policy version to restore
     #[arg(value_name = "VERSION")]
     version_number: u64,
-    /// What for
+    /// Reason for the rollback, stored in the version history
     #[arg(long)]
     note: Option<String>,
-    /// Done although the linter finds errors
+    /// Roll back even if the linter finds errors
     #[arg(long)]
     force: bool,
     #[command(flatten)]
@@ -149,7 +150,7 @@ fn lint_command(args: &LintArgs) -> Result<(), CliError> {
     Ok(())
 }
 
-/// A tenant and how to ask for it.
+/// An admin API client together with the tenant whose policy it manages.
 struct TenantApi {
     admin: Admin,
     tenant: TenantId,
@@ -168,17 +169,19 @@ async fn ask(args: &TenantArgs) -> Result<TenantApi, CliError> {
     })
 }
 
-/// Before it is sent: a node answers a body beyond its limit before it has read it, and the answer may be lost.
+/// Checks that a policy is within the request size limit. A node rejects an oversized body without reading it, so its
+/// response could be lost.
 fn fits(body: &Value) -> Result<(), CliError> {
     let bytes = body.to_string().len();
     if bytes > POLICY_MAX_BYTES {
-        let what = format!("the policy has {bytes} bytes as JSON; a node takes at most {POLICY_MAX_BYTES}");
+        let what =
+            format!("the policy is too large: its JSON is {bytes} bytes, but nodes accept at most {POLICY_MAX_BYTES}");
         return Err(CliError::Usage(what));
     }
     Ok(())
 }
 
-/// A file's policy with the tenant's ids, as the API has it.
+/// Reads a policy file and returns it as an API request body, with names resolved to the tenant's existing IDs.
 async fn body_of(asked: &TenantApi, path: &Path) -> Result<Value, CliError> {
     let file = parse(path)?;
     let existing = existing(&asked.admin, asked.tenant).await?;
@@ -219,7 +222,7 @@ async fn diff(args: &DiffArgs) -> Result<(), CliError> {
         }
     };
     if answer["changes"].as_array().is_some_and(Vec::is_empty) {
-        print_line("nothing differs");
+        print_line("no changes");
     }
     print_changes(&answer["changes"], &print_line);
     print_findings(&answer["findings"]);
@@ -240,8 +243,8 @@ async fn save(of: &TenantApi, body: &Value, saving: &[(&str, String)]) -> Result
     let done = match (saved["dry_run"].as_bool(), changes) {
         _ if saved["version"].is_null() => format!("saved: {changes} changes"),
         (Some(true), _) => format!("{changes} changes would be made to version {}", saved["version"]),
-        (_, 0) => format!("nothing differs; version {} is in force", saved["version"]),
-        _ => format!("version {} is in force: {changes} changes", saved["version"]),
+        (_, 0) => format!("no changes; version {} is still active", saved["version"]),
+        _ => format!("version {} is now active: {changes} changes", saved["version"]),
     };
     print_line(&done);
     Ok(())
@@ -348,7 +351,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_policy_that_no_node_would_read_is_not_sent() {
+    fn oversized_policy_is_rejected_before_sending() {
         assert!(fits(&json!({ "skills": {} })).is_ok());
         let error = fits(&json!({ "skills": { "a": "x".repeat(POLICY_MAX_BYTES) } })).expect_err("too large");
         assert!(

@@ -1,4 +1,4 @@
-//! `kaiwa practice`.
+//! `kaiwa practice`: runs a training session in which a new agent serves simulated customers.
 
 use std::path::PathBuf;
 
@@ -10,10 +10,10 @@ use demo::practice::{Outcome, Practice, PracticeOptions, customers};
 
 #[derive(Debug, Args)]
 pub(super) struct PracticeArgs {
-    /// The new agent's name
+    /// Name of the agent in training
     #[arg(value_name = "AGENT")]
     agent: String,
-    /// Where the desk is reached
+    /// URL of a node's public API, which serves the agent workspace
     #[arg(
         long,
         value_name = "URL",
@@ -21,13 +21,13 @@ pub(super) struct PracticeArgs {
         default_value = "http://127.0.0.1:8000"
     )]
     api: String,
-    /// Customers of your own; `ops/practice.toml` is an example
+    /// TOML file that defines the simulated customers, such as `ops/practice.toml`. Defaults to the built-in customers
     #[arg(long, value_name = "FILE")]
     customers: Option<PathBuf>,
-    /// A tenant whose canned answers, tags and ways to end there are: a file as `kaiwa tenant export` writes it
+    /// Tenant file to copy canned responses, tags and dispositions from, as written by `kaiwa tenant export`
     #[arg(long, value_name = "FILE")]
     template: Option<PathBuf>,
-    /// Customers at the same time
+    /// Number of simulated customers that are active at the same time (1 to 20)
     #[arg(long, value_name = "N", default_value_t = 2, value_parser = clap::value_parser!(u16).range(1..=20))]
     concurrency: u16,
     #[command(flatten)]
@@ -53,7 +53,7 @@ pub(super) fn run(args: PracticeArgs) -> Result<(), CliError> {
     block_on(async {
         let practice = Practice::prepare(tenant::load_file, (&args.admin.admin, &key), vec![args.api], wanted).await?;
         print_line(&format!(
-            "Open the desk, and choose Available:\n\n  {}\n",
+            "Open the agent workspace and set your status to Available:\n\n  {}\n",
             practice.desk()?
         ));
         let all = practice.run(|outcome| print_line(&line(outcome))).await?;
@@ -67,7 +67,7 @@ fn line(outcome: &Outcome) -> String {
         .first_reply
         .map_or_else(|| "never".to_owned(), |after| format!("{} s", after.as_secs()));
     format!(
-        "{:<10} first reply {first:>6}   gone after {:>4} s   {}   {}",
+        "{:<10} first reply {first:>6}   left after {:>4} s   {}   {}",
         outcome.name,
         outcome.took.as_secs(),
         "★".repeat(outcome.rating.into()),
@@ -78,7 +78,7 @@ fn line(outcome: &Outcome) -> String {
 fn summary(all: &[Outcome]) -> String {
     let helped = all.iter().filter(|outcome| outcome.helped).count();
     format!(
-        "\n{helped} of {} were helped. The desk tells more: Ctrl K, \"How it went\".",
+        "\n{helped} of {} customers were helped. For details, press Ctrl+K in the agent workspace and choose \"How it went\".",
         all.len()
     )
 }

@@ -1,4 +1,4 @@
-//! `kaiwa replay …`.
+//! `kaiwa replay`: exports past traffic and simulates it under other routing policies.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -22,29 +22,31 @@ use replay::trace::{Setting, TRACE_FORMAT, Trace};
 use replay::{plot, table};
 use runtime::clock;
 
-/// Rows per page of a trace.
+/// The number of rows to request per page of the history export.
 const PAGE: usize = 500;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum ReplayCommand {
-    /// Writes what happened in a period to a file: arrivals, waits, service, presences; not a word of what was said
+    /// Export a tenant's traffic for a period to a trace file.
+    ///
+    /// The trace contains arrivals, wait times, handling times and agent presence. It contains no message content.
     Export(ExportArgs),
-    /// Runs a trace again, as it was set and under the policies of files, and compares
+    /// Simulate a trace under its recorded policy and under other policies, and compare the results
     Run(RunArgs),
 }
 
 #[derive(Debug, Args)]
 pub(super) struct ExportArgs {
-    /// Its id, `ten_…`, or its name
+    /// Tenant name or ID (`ten_…`)
     #[arg(long, value_name = "TENANT")]
     tenant: String,
-    /// Begin: RFC 3339 (`2026-11-20T09:00:00Z`), or so long ago (`24h`)
+    /// Start of the period, as an RFC 3339 timestamp (`2026-11-20T09:00:00Z`) or a duration before now (`24h`)
     #[arg(long, value_name = "WHEN", default_value = "24h")]
     from: String,
-    /// End: the same; `0s` is now
+    /// End of the period, in the same format as `--from`. `0s` means now
     #[arg(long, value_name = "WHEN", default_value = "0s")]
     to: String,
-    /// File to write
+    /// Trace file to write
     #[arg(long, short, value_name = "FILE", default_value = "trace.json")]
     out: PathBuf,
     #[command(flatten)]
@@ -53,19 +55,19 @@ pub(super) struct ExportArgs {
 
 #[derive(Debug, Args)]
 pub(super) struct RunArgs {
-    /// The trace
+    /// Trace file written by `kaiwa replay export`
     #[arg(value_name = "TRACE")]
     trace: PathBuf,
-    /// A policy to try: a policy file or a tenant file; may be given again
+    /// Policy or tenant file to simulate. Repeat to compare several policies
     #[arg(long = "policy", value_name = "FILE")]
     policies: Vec<PathBuf>,
-    /// How long agents take to answer an offer
+    /// Time that simulated agents take to accept an offer
     #[arg(long, value_name = "DURATION", default_value = "2s", value_parser = duration)]
     accept_after: Duration,
-    /// Draws the comparison into this SVG file
+    /// Write a chart of the comparison to this SVG file
     #[arg(long, value_name = "FILE")]
     plot: Option<PathBuf>,
-    /// Prints JSON
+    /// Print the results as JSON
     #[arg(long)]
     json: bool,
 }
@@ -77,7 +79,7 @@ pub(super) fn run(command: ReplayCommand) -> Result<(), CliError> {
     }
 }
 
-/// `24h` is so long ago; everything else must be RFC 3339.
+/// Parses an RFC 3339 timestamp, or a duration before `now_ms` such as `24h`, into Unix milliseconds.
 pub(super) fn moment(text: &str, now_ms: Millis) -> Result<Millis, CliError> {
     if let Ok(ago) = duration(text) {
         return Ok(now_ms.saturating_sub(ago.as_millis() as Millis));
@@ -88,7 +90,7 @@ pub(super) fn moment(text: &str, now_ms: Millis) -> Result<Millis, CliError> {
         .map(|at| (at.unix_timestamp_nanos() / 1_000_000).max(0) as Millis)
         .map_err(|_| {
             CliError::Usage(format!(
-                "`{text}` is not a moment: write 2026-11-20T09:00:00Z, or so long ago, as 24h"
+                "invalid time `{text}`: expected a timestamp such as 2026-11-20T09:00:00Z, or a duration before now such as 24h"
             ))
         })
 }
@@ -98,7 +100,7 @@ async fn export(args: &ExportArgs) -> Result<(), CliError> {
     let (from_ms, until_ms) = (moment(&args.from, now_ms)?, moment(&args.to, now_ms)?);
     if from_ms >= until_ms {
         return Err(CliError::Usage(
-            "the period is empty: --from is not before --to".to_owned(),
+            "the period is empty: --from must be earlier than --to".to_owned(),
         ));
     }
     let admin = Admin::new(&args.admin)?;
@@ -128,7 +130,7 @@ async fn export(args: &ExportArgs) -> Result<(), CliError> {
     let text = serde_json::to_string(&trace).map_err(anyhow::Error::from)?;
     write(&args.out, &text)?;
     print_line(&format!(
-        "{}: {} conversations that have ended, {} agents, {} changes of presence",
+        "{}: {} closed conversations, {} agents, {} presence changes",
         args.out.display(),
         trace.conversations.len(),
         trace.setting.agents.len(),
@@ -137,7 +139,10 @@ async fn export(args: &ExportArgs) -> Result<(), CliError> {
     Ok(())
 }
 
-/// All up to the end of the period: who was there when it began was told before it. Pages overlap by a millisecond.
+/// Fetches all presence changes before `until_ms` as (agent, time, presence).
+///
+/// Changes from before the exported period are included because they determine who was online at its start. Consecutive
+/// pages overlap by one millisecond.
 async fn presences(admin: &Admin, base: &str, until_ms: Millis) -> Result<Vec<(AgentId, Millis, Presence)>, CliError> {
     let mut all: Vec<(AgentId, Millis, Presence)> = Vec::new();
     let mut from_ms = 0;
@@ -153,7 +158,7 @@ async fn presences(admin: &Admin, base: &str, until_ms: Millis) -> Result<Vec<(A
         );
         match last_ms {
             Some(last_ms) if page.more && last_ms > from_ms => from_ms = last_ms,
-            // A millisecond with more changes than a page has: the rest of them is passed over.
+            // One millisecond has more changes than fit on a page. Skip the rest of them.
             Some(last_ms) if page.more => from_ms = last_ms + 1,
             _ => return Ok(all),
         }
@@ -163,11 +168,11 @@ async fn presences(admin: &Admin, base: &str, until_ms: Millis) -> Result<Vec<(A
 fn compare(args: &RunArgs) -> Result<(), CliError> {
     let text = read_file(&args.trace)?;
     let trace: Trace = serde_json::from_str(&text)
-        .map_err(|error| CliError::Usage(format!("{} is not a trace: {error}", args.trace.display())))?;
+        .map_err(|error| CliError::Usage(format!("{} is not a valid trace file: {error}", args.trace.display())))?;
     if !(1..=TRACE_FORMAT).contains(&trace.kaiwa_trace) {
         let (is, reads) = (trace.kaiwa_trace, TRACE_FORMAT);
         let wrong = format!(
-            "{} has format {is}; this program reads up to {reads}",
+            "{} has trace format {is}, but this build supports formats 1 to {reads}",
             args.trace.display()
         );
         return Err(CliError::Usage(wrong));
@@ -193,7 +198,7 @@ fn compare(args: &RunArgs) -> Result<(), CliError> {
         let picture = plot::svg(&title, &runs).map_err(anyhow::Error::from)?;
         write(file, &picture)?;
         if !args.json {
-            print_line(&format!("drawn: {}", file.display()));
+            print_line(&format!("chart written to {}", file.display()));
         }
     }
     Ok(())
@@ -203,7 +208,8 @@ fn failed(error: impl Into<anyhow::Error>) -> CliError {
     CliError::Failed(error.into())
 }
 
-/// The plan of a file: its policy, with the trace's ids where the names are the same, and its agents, if it has any.
+/// Builds a simulation plan from the policy and any agents in a file. Queues, agents and calendars keep their IDs from
+/// the trace if their names match.
 fn plan(trace: &Trace, path: &Path) -> Result<Plan, CliError> {
     let text = read_file(path)?;
     let file = TenantFile::parse(&path.display().to_string(), &text, std::env::vars())?;
@@ -226,7 +232,7 @@ fn plan(trace: &Trace, path: &Path) -> Result<Plan, CliError> {
     Ok(plan)
 }
 
-/// A line to standard error.
+/// Prints a line to standard error, ignoring write errors.
 fn eprint(line: &str) {
     use std::io::Write;
     let _ = writeln!(std::io::stderr(), "{line}");

@@ -1,4 +1,4 @@
-//! `kaiwa report`: KPIs of a period, or of this moment.
+//! `kaiwa report`: prints historical or live KPIs.
 
 use clap::{Args, ValueEnum};
 use reqwest::Method;
@@ -17,32 +17,33 @@ use runtime::clock;
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
 enum Format {
-    /// The most asked for, side by side
+    /// A table of the most commonly used KPIs
     Table,
-    /// Everything, RFC 4180
+    /// All KPIs as CSV (RFC 4180)
     Csv,
-    /// Everything, as the API gives it
+    /// All KPIs as the JSON response of the API
     Json,
 }
 
 #[derive(Debug, Args)]
 pub(super) struct ReportArgs {
-    /// Its id, `ten_…`, or its name
+    /// Tenant name or ID (`ten_…`)
     #[arg(long, value_name = "TENANT")]
     tenant: String,
-    /// Begin: RFC 3339 (`2026-11-20T09:00:00Z`), or so long ago (`24h`); the quarter hour that it is in
+    /// Start of the period, as an RFC 3339 timestamp (`2026-11-20T09:00:00Z`) or a duration before now (`24h`). It is
+    /// rounded down to a 15-minute interval
     #[arg(long, value_name = "WHEN", default_value = "24h")]
     from: String,
-    /// End: the same; `0s` is now
+    /// End of the period, in the same format as `--from`. `0s` means now
     #[arg(long, value_name = "WHEN", default_value = "0s")]
     to: String,
-    /// Lines by: any of interval, queue, agent, channel, with commas between them
+    /// Comma-separated dimensions to group rows by: `interval`, `queue`, `agent` or `channel`
     #[arg(long, value_name = "WORDS", default_value = "queue")]
     by: String,
-    /// What is printed
+    /// Output format
     #[arg(long, value_enum, default_value = "table")]
     format: Format,
-    /// Now instead of a period: the current quarter hour, the last four, and who waits
+    /// Report the current 15-minute interval and the previous four, along with waiting conversations and agent presence
     #[arg(long, conflicts_with_all = ["from", "to", "by"])]
     live: bool,
     #[command(flatten)]
@@ -79,7 +80,7 @@ async fn show(args: &ReportArgs) -> Result<(), CliError> {
         .collect();
     if by.len() != args.by.len() {
         return Err(CliError::Usage(format!(
-            "--by {}: words with commas between them",
+            "invalid --by value `{}`: expected a comma-separated list such as queue,channel",
             args.by
         )));
     }
@@ -104,8 +105,8 @@ fn print(rows: &[ReportRow], format: Format) -> Result<(), CliError> {
 }
 
 const HEADERS: [&str; 16] = [
-    "QUARTER HOUR (UTC)",
-    "OF",
+    "INTERVAL (UTC)",
+    "QUEUE/AGENT",
     "CHANNEL",
     "OFFERED",
     "ANSWERED",
@@ -122,10 +123,10 @@ const HEADERS: [&str; 16] = [
     "CSAT",
 ];
 
-/// The most asked for. What there is nothing to tell of is a dash.
+/// Formats the most commonly used KPIs as a table. A KPI without data is shown as a dash.
 pub(super) fn render(rows: &[ReportRow]) -> String {
     if rows.is_empty() {
-        return "nothing happened".to_owned();
+        return "no activity in this period".to_owned();
     }
     let lines: Vec<Vec<String>> = rows.iter().map(line).collect();
     table(&HEADERS, &lines).trim_end().to_owned()
@@ -184,7 +185,7 @@ fn waiting(live: &LiveBody) -> String {
     }
     let agents = &live.agents;
     let mut text = format!(
-        "\nagents: {} available, {} away, {} draining, {} disconnected, {} offline; fairness of occupancy {}",
+        "\nagents: {} available, {} away, {} draining, {} disconnected, {} offline; occupancy fairness {}",
         agents.available,
         agents.away,
         agents.draining,
@@ -204,7 +205,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_table_tells_what_there_is_and_dashes_for_the_rest() {
+    fn table_shows_values_and_dashes_for_missing_data() {
         let row = ReportRow {
             name: Some("support".to_owned()),
             interval_ms: Some(900_000),
@@ -219,6 +220,6 @@ mod tests {
         for part in ["1970-01-01 00:15", "support", "100", "77.8 %", "12.3 s", "–"] {
             assert!(line.contains(part), "{part}: {line}");
         }
-        assert_eq!(render(&[]), "nothing happened");
+        assert_eq!(render(&[]), "no activity in this period");
     }
 }

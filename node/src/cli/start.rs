@@ -1,4 +1,4 @@
-//! `kaiwa start`: a cluster of one node, for which nobody writes a file.
+//! `kaiwa start`: runs a single-node cluster with a generated configuration.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -15,7 +15,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 #[derive(Debug, Args)]
 pub(super) struct StartArgs {
-    /// Folder for all that it keeps, with its configuration and the key of the admin API
+    /// Directory for the node's data and its generated configuration file, which contains the admin API key
     #[arg(long, value_name = "DIR", default_value = "kaiwa-data")]
     data: PathBuf,
 }
@@ -24,7 +24,7 @@ pub(super) fn run(args: &StartArgs) -> Result<(), CliError> {
     let config = args.data.join("node.toml");
     if !config.exists() {
         let written = configure(&args.data, &config);
-        written.map_err(|error| CliError::Usage(format!("{} cannot be written: {error}", config.display())))?;
+        written.map_err(|error| CliError::Usage(format!("cannot write {}: {error}", config.display())))?;
     }
     let greeting = greet(NodeConfig::load(&config)?, config.clone());
     let until_stdin_closes = false;
@@ -42,9 +42,9 @@ fn configure(folder: &Path, file: &Path) -> std::io::Result<()> {
     let data_dir = json!(folder.canonicalize()?.join("node").to_string_lossy());
     let key = format!("{:032x}{:032x}", rand::random::<u128>(), rand::random::<u128>());
     let text = format!(
-        "# Written by `kaiwa start`. `kaiwa config default` shows all that can be set.\n\n\
+        "# Written by `kaiwa start`. Run `kaiwa config default` to see all settings.\n\n\
          [node]\nid = 1\ndata_dir = {data_dir}\n\n\
-         # It has no other node to speak with. Give it certificates before it has.\n\
+         # A single node has no peer traffic. Configure TLS certificates before adding nodes.\n\
          [tls]\ninsecure_plaintext = true\n\n\
          [auth]\nadmin_keys = [{{ name = \"owner\", key = \"{key}\" }}]\n\n\
          [limits]\nconnections = 10000\n\n\
@@ -53,7 +53,7 @@ fn configure(folder: &Path, file: &Path) -> std::io::Result<()> {
     std::fs::write(file, text)
 }
 
-/// Makes the cluster, unless there is one, and says where to go on.
+/// Waits for the node to start, initializes the cluster on the first run, and prints a link to the admin console.
 async fn greet(config: NodeConfig, file: PathBuf) -> Result<(), CliError> {
     let url = format!("http://{}", config.node.admin_listen);
     let key = config.auth.admin_keys.first().map(|key| key.key.clone());
@@ -77,7 +77,7 @@ async fn greet(config: NodeConfig, file: PathBuf) -> Result<(), CliError> {
         }
     }
     print_line(&format!(
-        "kaiwa is up: one node, set up by {}\n\n  Open  {url}/admin#token={}\n\nCtrl-C stops it; the same command goes on where it was.",
+        "kaiwa is running as a single node, configured by {}\n\n  Open  {url}/admin#token={}\n\nPress Ctrl-C to stop. Run the same command to restart with the same data.",
         file.display(),
         key.unwrap_or_default()
     ));

@@ -1,4 +1,4 @@
-//! `kaiwa cluster status`: one node's view, or several nodes' views side by side.
+//! `kaiwa cluster status`: prints the cluster's state as reported by one or more nodes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
@@ -12,7 +12,8 @@ use protocol::status::{ShardBody, StatusBody, UpgradeBody};
 
 #[derive(Debug, Args)]
 pub(super) struct StatusArgs {
-    /// Admin address of a node; several show their replicas side by side and compare the digests
+    /// URL of a node's admin API. List several URLs, separated by commas, to show those nodes' replicas side by side
+    /// and compare their state digests
     #[arg(
         long,
         value_name = "URL",
@@ -23,10 +24,10 @@ pub(super) struct StatusArgs {
     admin: Vec<String>,
     #[command(flatten)]
     key: KeyArg,
-    /// Prints JSON: what each node answered, as a list
+    /// Print a JSON array with each node's response
     #[arg(long)]
     json: bool,
-    /// For scripts: prints what is wrong alone, and fails if anything is
+    /// Print only problems, and fail if there are any. Intended for scripts and health checks
     #[arg(long, conflicts_with = "json")]
     check: bool,
 }
@@ -41,7 +42,7 @@ pub(super) async fn run(args: &StatusArgs) -> Result<(), CliError> {
         })?;
         match admin.call(Method::GET, "/v1/admin/cluster/status", None).await {
             Ok(answer) => answers.push(answer),
-            // One of several that is down is what the table is for.
+            // With several nodes, an unreachable one is reported below the table.
             Err(error @ CliError::Unreachable { .. }) if args.admin.len() > 1 => silent.push(error),
             Err(error) => return Err(error),
         }
@@ -50,7 +51,7 @@ pub(super) async fn run(args: &StatusArgs) -> Result<(), CliError> {
         return Err(silent
             .into_iter()
             .next()
-            .unwrap_or_else(|| CliError::Usage("--admin is empty".to_owned())));
+            .unwrap_or_else(|| CliError::Usage("--admin requires at least one URL".to_owned())));
     }
     let bodies: Vec<StatusBody> = answers.iter().cloned().map(read).collect::<Result<_, _>>()?;
     if args.check {
@@ -73,16 +74,17 @@ pub(super) async fn run(args: &StatusArgs) -> Result<(), CliError> {
     }
 }
 
-/// The tables.
+/// Formats the status responses of one or more nodes as a node table, a replica table and notes. Panics if `bodies` is
+/// empty.
 pub(super) fn render(bodies: &[StatusBody]) -> String {
     let first = &bodies[0];
     let cluster = first
         .cluster
         .as_deref()
-        .unwrap_or("none yet: `kaiwa cluster init` makes one");
+        .unwrap_or("not initialized: run `kaiwa cluster init`");
     let mut text = format!("cluster  {cluster}\n\n");
     text.push_str(&table(
-        &["NODE", "CLUSTER ADDRESS", "PUBLIC ADDRESS", "READS", "STATE"],
+        &["NODE", "CLUSTER ADDRESS", "PUBLIC ADDRESS", "SUPPORTS", "STATE"],
         &node_rows(bodies),
     ));
     for body in bodies {
@@ -101,7 +103,7 @@ pub(super) fn render(bodies: &[StatusBody]) -> String {
     shards.sort_by_key(|(node, shard)| (shard.shard, *node));
     let heads = [
         "SHARD",
-        "ON",
+        "NODE",
         "ROLE",
         "LEADER",
         "TERM",
@@ -113,7 +115,7 @@ pub(super) fn render(bodies: &[StatusBody]) -> String {
         "APPLIED",
         "SNAPSHOT",
         "PURGED",
-        "WAITING",
+        "PENDING",
         "LAG",
         "DIGEST",
     ];
@@ -134,7 +136,7 @@ pub(super) fn render(bodies: &[StatusBody]) -> String {
         } else {
             "every node".to_owned()
         };
-        let _ = write!(text, "\neach shard is to be held by {held}\n");
+        let _ = write!(text, "\ntarget placement: each shard is replicated on {held}\n");
     }
     let shown: BTreeSet<u32> = bodies
         .iter()
@@ -146,19 +148,19 @@ pub(super) fn render(bodies: &[StatusBody]) -> String {
     if !missing.is_empty() {
         let _ = write!(
             text,
-            "\nheld by nodes that were not asked: shard {}\n",
+            "\nshards stored only on nodes that were not queried: {}\n",
             missing.join(", ")
         );
     }
     if let Some(UpgradeBody { to, due_s }) = bodies.iter().find_map(|body| body.upgrade) {
-        let by_itself = due_s.map_or_else(String::new, |due_s| format!("by itself in {}, or ", minutes(due_s)));
+        let by_itself = due_s.map_or_else(String::new, |due_s| format!("automatically in {}, or ", minutes(due_s)));
         let _ = write!(
             text,
-            "\nevery node reads version {to}: it is switched on {by_itself}with `kaiwa cluster upgrade`; until then nodes can go back\n"
+            "\nall nodes support version {to}: it will be enabled {by_itself}when you run `kaiwa cluster upgrade`; you can roll back until then\n"
         );
     }
     if bodies.len() > 1 && differing(bodies).is_none() {
-        text.push_str("\nreplicas with digests of the same index agree\n");
+        text.push_str("\nreplica digests match at equal log indexes\n");
     }
     text.trim_end().to_owned()
 }
@@ -190,7 +192,7 @@ fn node_rows(bodies: &[StatusBody]) -> Vec<Vec<String>> {
     }
     let asked: Vec<u64> = bodies.iter().map(|body| body.node).collect();
     let row = |(node, [address, public, reads, state]): (u64, [String; 4])| {
-        let answered = if asked.contains(&node) { "answered" } else { "" };
+        let answered = if asked.contains(&node) { "responded" } else { "" };
         let state = [answered, &state]
             .into_iter()
             .filter(|word| !word.is_empty())
@@ -214,7 +216,7 @@ fn shard_row(node: u64, shard: &ShardBody) -> Vec<String> {
         .join(" ");
     vec![
         if shard.shard == 0 {
-            "0 directory".to_owned()
+            "0 metadata".to_owned()
         } else {
             shard.shard.to_string()
         },
@@ -238,29 +240,31 @@ fn shard_row(node: u64, shard: &ShardBody) -> Vec<String> {
     ]
 }
 
-/// What somebody should look at: shards without a leader, closed replicas, nodes that do not answer, replicas that differ.
+/// Returns a message for each problem that the status responses show: uninitialized or unreachable nodes, shards
+/// without a leader, closed replicas, and diverged replicas.
 pub(super) fn problems(bodies: &[StatusBody]) -> Vec<String> {
     let mut wrong = BTreeSet::new();
     for body in bodies {
         if body.cluster.is_none() {
-            wrong.insert(format!("node {} belongs to no cluster", body.node));
+            wrong.insert(format!("node {} does not belong to a cluster", body.node));
         }
         for shard in &body.shards {
             let (number, node) = (shard.shard, body.node);
             match (&shard.closed, shard.leader) {
                 (Some(why), _) => _ = wrong.insert(format!("shard {number} on node {node} is closed: {why}")),
-                (None, None) => _ = wrong.insert(format!("shard {number} has no leader whom a majority confirms")),
+                (None, None) => _ = wrong.insert(format!("shard {number} has no leader confirmed by a quorum")),
                 (None, Some(_)) => {}
             }
         }
         let answers = |node: &&String| body.versions.contains_key(*node) || **node == body.node.to_string();
         let silent = body.nodes.keys().filter(|node| !answers(node));
-        wrong.extend(silent.map(|silent| format!("node {silent} does not answer")));
+        wrong.extend(silent.map(|silent| format!("node {silent} is unreachable")));
     }
     wrong.into_iter().chain(differing(bodies)).collect()
 }
 
-/// Says which replicas have different digests at the same index.
+/// Describes the first pair of replicas that have different digests at the same log index, or returns `None` if there
+/// is no such pair.
 pub(super) fn differing(bodies: &[StatusBody]) -> Option<String> {
     let mut seen: BTreeMap<(u32, u64), (u64, &str)> = BTreeMap::new();
     for body in bodies {

@@ -1,4 +1,4 @@
-//! `kaiwa tenant …`.
+//! `kaiwa tenant`: validates, loads, shows and exports tenants.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -24,38 +24,40 @@ use protocol::token::KeyAlgorithm;
 use routing::settings::AgentSettings;
 use runtime::clock;
 
-/// Rows per page of a listing.
+/// The number of rows to request per page of a list endpoint.
 const PAGE: usize = 500;
-/// Resources that are changed by one command of the log, which has room for these with thousands of letters each.
+/// The maximum number of resources saved per request. A request becomes one log command, which fits this many resources
+/// of several kilobytes each.
 const RESOURCES_AT_ONCE: usize = 50;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum TenantCommand {
-    /// Reports everything that is wrong with a file, or says what is in it
+    /// Validate a tenant file, and print either all errors or a summary of its contents
     Check {
-        /// The file
+        /// Tenant file to validate
         #[arg(value_name = "FILE")]
         file: PathBuf,
     },
-    /// Makes a tenant what a file says. What the file does not name is left as it is, and listed
+    /// Create or update a tenant from a tenant file. Objects that the file omits are left unchanged and listed in the
+    /// output
     Load(LoadArgs),
-    /// Shows a tenant as it is, or lists all
+    /// Print a tenant's configuration as JSON, or list all tenants
     Show {
-        /// Its id, `ten_…`, or its name
+        /// Tenant name or ID (`ten_…`). Omit it to list all tenants
         #[arg(value_name = "TENANT")]
         tenant: Option<String>,
         #[command(flatten)]
         admin: AdminArgs,
     },
-    /// Writes a tenant down as a file that `load` takes: all that is set, but for keys and secrets
+    /// Print a tenant's configuration, without keys and secrets, as a file that `kaiwa tenant load` accepts
     Export {
-        /// Its id, `ten_…`, or its name
+        /// Tenant name or ID (`ten_…`)
         #[arg(value_name = "TENANT")]
         tenant: String,
         #[command(flatten)]
         admin: AdminArgs,
     },
-    /// Shows what each tenant needs on the disk of a node, the largest first. Reads all that is kept
+    /// Show the disk space that each tenant uses per replica, largest first. This scans all stored data
     DiskUsage {
         #[command(flatten)]
         admin: AdminArgs,
@@ -64,16 +66,17 @@ pub(super) enum TenantCommand {
 
 #[derive(Debug, Args)]
 pub(super) struct LoadArgs {
-    /// The file
+    /// Tenant file to load
     #[arg(value_name = "FILE")]
     file: PathBuf,
-    /// Its id; without it, the tenant of the file's name, or a new one
+    /// ID of the tenant to create or update. By default, the tenant is found by the name in the file, and created if it
+    /// does not exist
     #[arg(long, value_name = "ID")]
     tenant: Option<TenantId>,
-    /// Says what would be done, and does nothing
+    /// Print the changes without applying them
     #[arg(long)]
     dry_run: bool,
-    /// Loads it although the linter finds errors, or people who wait would be served by nobody
+    /// Load the file even if the linter finds errors or waiting conversations would become unroutable
     #[arg(long)]
     force: bool,
     #[command(flatten)]
@@ -108,7 +111,7 @@ pub(super) fn parse(path: &std::path::Path) -> Result<TenantFile, CliError> {
     if let Some((line, text)) = (1..).zip(text.lines()).find(says) {
         let (path, text) = (path.display(), text.trim());
         return Err(CliError::Usage(format!(
-            "{path}: line {line} has to be filled in: {text}"
+            "{path}: line {line} contains a placeholder that you must replace: {text}"
         )));
     }
     Ok(TenantFile::parse(&path.display().to_string(), &text, std::env::vars())?)
@@ -119,7 +122,7 @@ async fn load(args: &LoadArgs) -> Result<(), CliError> {
     let errors = lint_file(&file, |finding| print_line(&finding.to_string()));
     if errors > 0 && !args.force {
         let what = format!(
-            "{}: {errors} errors; nothing was done (--force loads it all the same)",
+            "{}: {errors} errors; nothing was changed (use --force to load the file anyway)",
             args.file.display()
         );
         return Err(CliError::Failed(anyhow::anyhow!(what)));
@@ -132,26 +135,26 @@ async fn load(args: &LoadArgs) -> Result<(), CliError> {
     let (tenant, existing) = apply(&admin, &file, args.tenant, how, print_line).await?;
     left(&file, &existing)
         .iter()
-        .for_each(|what| print_line(&format!("left as it is, not in the file: {what}")));
+        .for_each(|what| print_line(&format!("not in the file, left unchanged: {what}")));
     if let Some(words) = maybe_renamed(&file, &existing) {
         print_line(&words);
     }
     let named: BTreeSet<&ResourceId> = file.resources.iter().map(|written| &written.resource).collect();
     for kind in KINDS {
-        // Of a new tenant that is only looked at there are none.
+        // In a dry run, a new tenant does not exist yet, so this request fails.
         let there = resources(&admin, tenant, kind.word).await.unwrap_or_default();
         let is_left = |name: &String| !named.iter().any(|one| one.kind == kind.word && one.name == *name);
         let names: Vec<String> = there.into_keys().filter(is_left).collect();
         if !names.is_empty() {
             print_line(&format!(
-                "left as it is, not in the file: {} {}",
+                "not in the file, left unchanged: {} {}",
                 kind.word,
                 names.join(", ")
             ));
         }
     }
-    let done = if args.dry_run { "would be" } else { "is" };
-    print_line(&format!("{tenant} {done} what {} says", args.file.display()));
+    let done = if args.dry_run { "would match" } else { "now matches" };
+    print_line(&format!("{tenant} {done} {}", args.file.display()));
     Ok(())
 }
 
@@ -191,14 +194,14 @@ async fn export(tenant: &str, args: &AdminArgs) -> Result<(), CliError> {
     if !secrets.is_empty() {
         let there = secrets.join(", ");
         print_line(&format!(
-            "\n# Not in this file, because what they are never comes out: {there}."
+            "\n# Not exported, because secret values cannot be read back: {there}."
         ));
     }
     Ok(())
 }
 
 async fn disk(admin: &AdminArgs) -> Result<(), CliError> {
-    /// Records of one kind.
+    /// The number and total size of a tenant's stored records of one kind.
     #[derive(Deserialize)]
     struct StorageUsage {
         records: u64,
@@ -239,7 +242,7 @@ pub(super) fn load_file(url: String, key: String, file: TenantFile) -> BoxFuture
     })
 }
 
-/// How a file is loaded.
+/// The `--dry-run` and `--force` flags of `kaiwa tenant load`.
 #[derive(Clone, Copy, Default)]
 struct LoadOptions {
     dry_run: bool,
@@ -265,14 +268,14 @@ async fn apply(
         (None, [row]) => row.id,
         (None, _) => {
             let wrong = format!(
-                "there are several tenants named {:?}; say which one with --tenant",
+                "several tenants are named {:?}: select one by ID with --tenant",
                 file.name
             );
             return Err(CliError::Usage(wrong));
         }
     };
     let known = rows.iter().find(|row| row.id == tenant);
-    // Looked at before anything is changed.
+    // Validate against the current state before changing anything.
     let before = match known {
         Some(_) => Some(existing(admin, tenant).await?),
         None => None,
@@ -298,7 +301,7 @@ async fn apply(
         None => Existing::default(),
     };
     for (kind, old, new) in file.renames(&existing) {
-        tell(&format!("{kind} {old} is called {new}"));
+        tell(&format!("{kind} {old} renamed to {new}"));
     }
     let plan = file.plan(&existing).map_err(|error| CliError::Failed(error.into()))?;
     load_policy(admin, (tenant, there), file, &plan, dry_run, &tell).await?;
@@ -315,7 +318,7 @@ async fn apply(
     Ok((tenant, existing))
 }
 
-/// Those that say something else now. The others stay, and so do those that the file does not name.
+/// Saves the resources in `plan` that are new or have changed. Resources that are not in the plan are left unchanged.
 async fn load_resources(
     admin: &Admin,
     (tenant, there): (TenantId, bool),
@@ -351,7 +354,8 @@ async fn load_resources(
     Ok(())
 }
 
-/// Refuses resources that name others which are nowhere: a mailbox whose password nobody has set up.
+/// Checks that every resource that the file's resources refer to exists in the file or in the tenant, such as the
+/// secret with a mailbox's password.
 async fn references_resolved(
     admin: &Admin,
     tenant: Option<TenantId>,
@@ -374,7 +378,7 @@ async fn references_resolved(
                 };
             if !is_there {
                 let what = format!(
-                    "{resource} names {needed}, which is neither in the file nor in the cluster; nothing was done"
+                    "{resource} refers to {needed}, which is neither in the file nor in the cluster; nothing was changed"
                 );
                 return Err(CliError::Failed(anyhow::anyhow!(what)));
             }
@@ -383,7 +387,7 @@ async fn references_resolved(
     Ok(())
 }
 
-/// What the resources of a kind say, by name.
+/// Fetches all of a tenant's resources of one kind, as JSON keyed by name.
 async fn resources(admin: &Admin, tenant: TenantId, kind: &str) -> Result<BTreeMap<String, Value>, CliError> {
     #[derive(Deserialize)]
     struct Row {
@@ -395,7 +399,8 @@ async fn resources(admin: &Admin, tenant: TenantId, kind: &str) -> Result<BTreeM
     Ok(rows.into_iter().map(|row| (row.name, row.resource)).collect())
 }
 
-/// Refuses a file under which somebody who waits now could be served by nobody, and says what may have been meant.
+/// Checks that loading the file would leave no waiting conversation without eligible agents. With `dry_run` or `force`,
+/// violations are only reported as warnings.
 async fn check_routable(
     admin: &Admin,
     tenant: TenantId,
@@ -422,13 +427,13 @@ async fn check_routable(
         return Ok(());
     }
     let what = format!(
-        "{}\nnothing was done (--force loads it all the same)",
+        "{}\nnothing was changed (use --force to load the file anyway)",
         stranded.join("\n")
     );
     Err(CliError::Failed(anyhow::anyhow!(what)))
 }
 
-/// Queues that the file does not name any more, beside those that it has anew.
+/// Returns a hint about renaming queues with `was` if the file both adds a new queue and omits an existing one.
 fn maybe_renamed(file: &TenantFile, existing: &Existing) -> Option<String> {
     let quoted = |names: Vec<&String>| {
         names
@@ -443,19 +448,21 @@ fn maybe_renamed(file: &TenantFile, existing: &Existing) -> Option<String> {
     let first = gone.first()?.as_str();
     (!new.is_empty()).then(|| {
         format!(
-            "the file has {} anew and does not name {}: if a queue has got another name, write was = {first:?} below the new one",
+            "the file adds {} and omits {}: to rename a queue, add was = {first:?} below its new name",
             quoted(new),
             quoted(gone.clone())
         )
     })
 }
 
-/// By its name of now, or of before.
+/// Returns whether the file has a queue whose current or previous name is `name`.
 fn names_queue(file: &TenantFile, name: &str) -> bool {
     file.queues.iter().any(|queue| queue.name == name) || file.were.queues.values().any(|was| was == name)
 }
 
-/// Adds to a policy what is in force and the file does not speak of. Rules are a list, in their order: one for all or none.
+/// Copies into the policy `body` the parts of the active policy `in_force` that the file omits.
+///
+/// Rules are an ordered list, so the rules and the fallback are either all preserved or all replaced.
 fn keep_unnamed(body: &mut Value, in_force: &Value, file: &TenantFile) {
     for part in ["skills", "queues", "calendars"] {
         for (key, value) in in_force[part].as_object().into_iter().flatten() {
@@ -475,8 +482,10 @@ fn keep_unnamed(body: &mut Value, in_force: &Value, file: &TenantFile) {
     }
 }
 
-/// All that decides routing, at one index. What the file does not name stays. Its agents come after it: the linter has looked at
-/// both together, so the node need not.
+/// Saves the file's routing policy atomically, preserving the parts of the active policy that the file omits.
+///
+/// The request skips the node's checks with `force=true`, because the file's agents are saved only afterward. The
+/// linter has already checked the policy and the agents together.
 async fn load_policy(
     admin: &Admin,
     (tenant, there): (TenantId, bool),
@@ -486,7 +495,7 @@ async fn load_policy(
     tell: &impl Fn(&str),
 ) -> Result<(), CliError> {
     if !there {
-        tell("a policy of its own");
+        tell("policy would be created");
         return Ok(());
     }
     let mut body = json!(PolicyBody::from(&plan.policy));
@@ -513,13 +522,13 @@ fn within(what: &str, error: CliError) -> CliError {
     }
 }
 
-/// The calls of a plan beside its policy: path, body, and what it is in words.
+/// Returns the PUT requests that save a plan's agents, keys and SSO settings, as (path, body, description).
 fn calls(tenant: TenantId, plan: &Plan) -> Vec<(String, Value, String)> {
     let base = format!("/v1/admin/tenants/{tenant}");
     let mut calls: Vec<(String, Value, String)> = Vec::new();
     calls.extend(plan.agents.iter().map(|(agent, settings)| {
         (
-            // All changes together have been looked at.
+            // `check_routable` has already checked the combined effect of all changes.
             format!("{base}/agents/{agent}?force=true"),
             json!(AgentBody::from(settings)),
             format!("agent {} ({agent})", settings.name),
@@ -538,13 +547,13 @@ fn calls(tenant: TenantId, plan: &Plan) -> Vec<(String, Value, String)> {
         )
     }));
     calls.extend(plan.login.iter().map(|login| {
-        let what = format!("login by {}", login.issuer);
+        let what = format!("SSO login with {}", login.issuer);
         (format!("{base}/login"), json!(login), what)
     }));
     calls
 }
 
-/// One segment of a path.
+/// Percent-encodes `name` for use as a URL path segment or query value.
 pub(super) fn escaped(name: &str) -> String {
     let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-._~".contains(&byte);
     let mut text = String::new();
@@ -588,7 +597,7 @@ pub(super) async fn tenants(admin: &Admin) -> Result<Vec<TenantRow>, CliError> {
     read(answer["tenants"].take())
 }
 
-/// The one tenant of this id or name.
+/// Looks up a tenant by name or ID, and fails unless exactly one tenant matches.
 pub(super) async fn named(admin: &Admin, wanted: &str) -> Result<TenantRow, CliError> {
     one_of(tenants(admin).await?, wanted)
 }
@@ -600,10 +609,10 @@ fn one_of(rows: Vec<TenantRow>, wanted: &str) -> Result<TenantRow, CliError> {
     match (found.next(), found.next()) {
         (Some(one), None) => Ok(one),
         (None, _) => Err(CliError::Usage(format!(
-            "there is no tenant `{wanted}`; `kaiwa tenant show` lists all"
+            "no tenant has the name or ID `{wanted}`; run `kaiwa tenant show` to list all tenants"
         ))),
         (Some(_), Some(_)) => Err(CliError::Usage(format!(
-            "there are several tenants `{wanted}`; say the id: `kaiwa tenant show` lists all"
+            "several tenants are named `{wanted}`; specify the ID instead, which `kaiwa tenant show` lists"
         ))),
     }
 }
@@ -619,12 +628,12 @@ struct Settings {
     name: String,
 }
 
-/// All agents of a tenant, with what is asked for of their settings.
+/// Fetches all agents of a tenant, deserializing the settings of each as `T`.
 async fn agents<T: DeserializeOwned>(admin: &Admin, tenant: TenantId) -> Result<Vec<Row<T>>, CliError> {
     listed(admin, &format!("/v1/admin/tenants/{tenant}/agents"), "agents").await
 }
 
-/// All pages of a listing, whose rows are under a name.
+/// Fetches every page of a list endpoint, and returns the items of the response field named `rows`.
 async fn listed<T: DeserializeOwned>(admin: &Admin, path: &str, rows: &str) -> Result<Vec<T>, CliError> {
     let (mut all, mut cursor) = (Vec::new(), String::new());
     loop {
@@ -651,7 +660,8 @@ pub(super) async fn existing(admin: &Admin, tenant: TenantId) -> Result<Existing
     })
 }
 
-/// A tenant that was made a moment ago may not be known to this node's copy of the directory yet.
+/// Sends a GET request, and retries for about five seconds on `unknown_tenant`. A newly created tenant may not be in
+/// the node's copy of the cluster metadata yet.
 pub(super) async fn asked(admin: &Admin, path: &str) -> Result<Value, CliError> {
     let backoff = ConstantBuilder::new()
         .with_delay(std::time::Duration::from_millis(100))
@@ -697,7 +707,8 @@ async fn show(tenant: Option<&str>, args: &AdminArgs) -> Result<(), CliError> {
     print_json(&whole)
 }
 
-/// Looks at a file as it stands, with its agents; gives the number of errors.
+/// Lints a tenant file's policy and agents without contacting a cluster. Passes each finding to `tell`, and returns the
+/// number of errors.
 pub(super) fn lint_file(file: &TenantFile, mut tell: impl FnMut(FindingBody)) -> usize {
     let plan = file.standalone_plan();
     let accounts = plan.channel_accounts();
@@ -728,7 +739,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_tenant_is_found_by_its_id_or_by_a_name_that_it_alone_has() {
+    fn tenant_is_found_by_id_or_unique_name() {
         let row = |id: u128, name: &str| TenantRow {
             id: TenantId(id),
             name: name.to_owned(),
@@ -748,7 +759,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_file_does_not_speak_of_stays() {
+    fn policy_parts_omitted_from_the_file_are_preserved() {
         let in_force = json!({
             "skills": {"billing": "", "old": ""},
             "queues": {"que_1": {"name": "kept"}},

@@ -11,7 +11,7 @@ fn the_commands_are_well_formed() {
 }
 
 #[test]
-fn durations_and_roles_are_read() {
+fn durations_are_parsed_and_invalid_arguments_are_rejected() {
     let parsed = Cli::try_parse_from(["kaiwa", "demo", "--duration", "1m30s", "--port-base", "9100"]).unwrap();
     let Command::Demo(args) = parsed.command else {
         panic!("{parsed:?}")
@@ -30,7 +30,7 @@ fn durations_and_roles_are_read() {
 }
 
 #[test]
-fn a_key_is_in_no_debug_output() {
+fn admin_key_is_redacted_in_debug_output() {
     let parsed = Cli::try_parse_from(["kaiwa", "cluster", "status", "--key", "sesame-sesame-sesame"]).unwrap();
     assert!(!format!("{parsed:?}").contains("sesame"), "{parsed:?}");
 }
@@ -81,27 +81,27 @@ fn body(node: u64, digest: &str, digest_index: u64) -> StatusBody {
 }
 
 #[test]
-fn the_status_is_a_table() {
+fn status_is_rendered_as_tables() {
     let text = status::render(&[body(1, "aa", 10), body(2, "aa", 10)]);
     let expected = "\
 cluster  c0ffee
 
-NODE  CLUSTER ADDRESS  PUBLIC ADDRESS  READS  STATE
-1     10.0.0.1:7000    http://one      1–2    answered
-2     10.0.0.2:7000    –               –      answered, draining
+NODE  CLUSTER ADDRESS  PUBLIC ADDRESS  SUPPORTS  STATE
+1     10.0.0.1:7000    http://one      1–2       responded
+2     10.0.0.2:7000    –               –         responded, draining
 
-SHARD  ON  ROLE      LEADER  TERM  VERSION  VOTERS  LEARNERS  LAST  COMMITTED  APPLIED  SNAPSHOT  PURGED  WAITING  LAG  DIGEST
-1      1   leader    1       4     1        1,2     –         12    11         10       5         2       0        2:3  aa@10
-1      2   follower  1       4     1        1,2     –         12    11         10       5         2       0        –    aa@10
+SHARD  NODE  ROLE      LEADER  TERM  VERSION  VOTERS  LEARNERS  LAST  COMMITTED  APPLIED  SNAPSHOT  PURGED  PENDING  LAG  DIGEST
+1      1     leader    1       4     1        1,2     –         12    11         10       5         2       0        2:3  aa@10
+1      2     follower  1       4     1        1,2     –         12    11         10       5         2       0        –    aa@10
 
-every node reads version 2: it is switched on by itself in 50 min, or with `kaiwa cluster upgrade`; until then nodes can go back
+all nodes support version 2: it will be enabled automatically in 50 min, or when you run `kaiwa cluster upgrade`; you can roll back until then
 
-replicas with digests of the same index agree";
+replica digests match at equal log indexes";
     assert_eq!(text, expected, "\n{text}");
 }
 
 #[test]
-fn differing_digests_are_told_only_at_the_same_index() {
+fn digests_are_compared_only_at_the_same_index() {
     assert_eq!(status::differing(&[body(1, "aa", 10), body(2, "bb", 9)]), None);
     let words = status::differing(&[body(1, "aa", 10), body(2, "bb", 10)]).unwrap();
     assert!(
@@ -111,7 +111,7 @@ fn differing_digests_are_told_only_at_the_same_index() {
 }
 
 #[test]
-fn a_check_names_what_is_wrong() {
+fn status_check_lists_problems() {
     let mut well = body(1, "aa", 10);
     well.versions
         .insert("2".to_owned(), VersionsBody { oldest: 1, newest: 2 });
@@ -119,20 +119,17 @@ fn a_check_names_what_is_wrong() {
     let mut ill = well;
     ill.versions.remove("2");
     ill.shards[0].leader = None;
-    let expected = [
-        "node 2 does not answer",
-        "shard 1 has no leader whom a majority confirms",
-    ];
+    let expected = ["node 2 is unreachable", "shard 1 has no leader confirmed by a quorum"];
     assert_eq!(status::problems(&[ill]), expected);
 }
 
 #[test]
-fn explain_prints_sentences_or_what_there_is() {
+fn explain_prints_sentences_or_falls_back_to_the_summary() {
     let read = |json| serde_json::from_value::<explain::ExplainResponse>(json).unwrap();
     let old = serde_json::json!({
         "summary": "of 3 agents none could take it", "position": 2, "removed": [{"predicate": "skill:billing", "agents": 3}],
     });
-    let lines = "of 3 agents none could take it\nits position is 2\n  skill:billing: removes 3";
+    let lines = "of 3 agents none could take it\nqueue position: 2\n  skill:billing: excludes 3 agent(s)";
     assert_eq!(explain::render(&read(old), false), lines);
     let new = serde_json::json!({"summary": "s", "sentences": ["It waits.", "Nobody has billing."], "removed": []});
     assert_eq!(explain::render(&read(new), false), "It waits.\nNobody has billing.");

@@ -1,4 +1,4 @@
-//! `kaiwa token …`: tokens for trying things out. In production a tenant's own systems sign them.
+//! `kaiwa token`: issues tokens for testing and evaluation. In production, the tenant's own backend signs them.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -12,25 +12,25 @@ use protocol::token::{Grant, KeyError, Role, SECRET_MIN_BYTES, SigningKey, issue
 
 #[derive(Debug, Subcommand)]
 pub(super) enum TokenCommand {
-    /// Signs a token and prints it
+    /// Sign a JSON Web Token (JWT) with one of a tenant's keys, and print it
     Issue(IssueArgs),
 }
 
 #[derive(Debug, Args)]
 pub(super) struct IssueArgs {
-    /// The tenant, `ten_…`
+    /// Tenant ID (`ten_…`)
     #[arg(long, value_name = "ID")]
     tenant: TenantId,
-    /// customer, agent or supervisor
+    /// Role of the token's holder: `customer`, `agent` or `supervisor`
     #[arg(long)]
     role: Role,
-    /// Who: a customer's id, or an agent's name
+    /// Subject (`sub` claim): a customer's ID or an agent's name
     #[arg(long, value_name = "NAME")]
     sub: String,
-    /// Key id, as the tenant's key was saved
+    /// ID of the tenant's signing key (`kid` header)
     #[arg(long)]
     kid: String,
-    /// Variable that holds the shared secret (HS256)
+    /// Name of the environment variable that contains the shared secret of an HS256 key
     #[arg(
         long,
         value_name = "VARIABLE",
@@ -38,29 +38,30 @@ pub(super) struct IssueArgs {
         conflicts_with = "private_key"
     )]
     secret_env: Option<String>,
-    /// File of the private key (EdDSA: Ed25519, PKCS#8 PEM)
+    /// Ed25519 private key file in PKCS#8 PEM format, for an EdDSA key
     #[arg(long, value_name = "FILE")]
     private_key: Option<PathBuf>,
-    /// How long it is valid
+    /// Time until the token expires
     #[arg(long, value_name = "DURATION", default_value = "1h", value_parser = duration)]
     ttl: Duration,
-    /// For whom, `aud`
+    /// Audience (`aud` claim)
     #[arg(long, default_value = "kaiwa")]
     audience: String,
-    /// By whom, `iss`
+    /// Issuer (`iss` claim)
     #[arg(long)]
     issuer: Option<String>,
-    /// Pages of which site may use it, `https://shop.example`
+    /// Restrict the token to web pages from this origin, such as `https://shop.example`
     #[arg(long, value_name = "ORIGIN")]
     origin: Option<String>,
-    /// What is true of them, as rules and agents see it: `vip=true`; may be repeated
+    /// Attribute of the token's holder that routing rules and agents can see, such as `vip=true`. Repeat for each
+    /// attribute
     #[arg(long = "attribute", value_name = "NAME=VALUE", value_parser = attribute)]
     attributes: Vec<(String, Attribute)>,
 }
 
-/// A number or truth value where it reads like one, otherwise a text.
+/// Parses a `NAME=VALUE` argument. The value becomes a number or boolean if it parses as one, and a string otherwise.
 fn attribute(said: &str) -> Result<(String, Attribute), String> {
-    let (name, value) = said.split_once('=').ok_or("write NAME=VALUE")?;
+    let (name, value) = said.split_once('=').ok_or("expected NAME=VALUE")?;
     let value = serde_json::from_str(value).unwrap_or_else(|_| Attribute::Text(value.to_owned()));
     Ok((name.to_owned(), value))
 }
@@ -68,15 +69,22 @@ fn attribute(said: &str) -> Result<(String, Attribute), String> {
 pub(super) fn run(TokenCommand::Issue(args): TokenCommand) -> Result<(), CliError> {
     let key = match (&args.secret_env, &args.private_key) {
         (Some(variable), _) => {
-            let secret = std::env::var(variable)
-                .map_err(|_| CliError::Usage(format!("the variable {variable} is not set, or not text")))?;
+            let secret = std::env::var(variable).map_err(|_| {
+                CliError::Usage(format!(
+                    "the environment variable {variable} is not set or is not valid UTF-8"
+                ))
+            })?;
             if secret.len() < SECRET_MIN_BYTES {
                 return Err(CliError::Usage(KeyError::SecretTooShort.to_string()));
             }
             SigningKey::Hs256(secret)
         }
         (None, Some(path)) => SigningKey::EdDsa(read_file(path)?),
-        (None, None) => return Err(CliError::Usage("give --secret-env or --private-key".to_owned())),
+        (None, None) => {
+            return Err(CliError::Usage(
+                "a signing key is required: pass --secret-env or --private-key".to_owned(),
+            ));
+        }
     };
     let now = unix_now_s();
     let grant = Grant {

@@ -1,4 +1,5 @@
-//! Describes what a node stores or sends besides commands: rows, replies, the directory's snapshot, and peer frames.
+//! Describes what a node stores or sends besides commands: rows, replies, the metadata shard's snapshot, and peer
+//! frames.
 
 use std::collections::BTreeSet;
 
@@ -25,7 +26,7 @@ use super::sampler::explore;
 
 const TENANT: TenantId = TenantId(1);
 
-/// Lines of the form `name = description`.
+/// A description of the data format, as lines of the form `name = description`.
 #[derive(Default)]
 struct Description(BTreeSet<String>);
 
@@ -36,7 +37,8 @@ impl TypeVisitor for Description {
     }
 }
 
-/// Returns the description as a set of lines.
+/// Returns a description of the current format of rows, replies and peer frames, as lines of the form
+/// `name = description`.
 pub(super) fn describe() -> BTreeSet<String> {
     let mut all = Description::default();
     visit_types(&mut all);

@@ -42,22 +42,22 @@ pub(super) fn decrypt(mut input: impl Read + Send + 'static, key: Option<&str>) 
     input.read_exact(&mut magic)?;
     let input = io::Cursor::new(magic).chain(input);
     if magic == *PRE_RELEASE_MAGIC {
-        let why = "it was encrypted by a pre-release build, and only that build can read it: take a new backup in an empty location";
+        let why = "the file was encrypted by a pre-release build, and only that build can read it: take a new backup in an empty location";
         return Err(io::Error::new(io::ErrorKind::Unsupported, why).into());
     }
     if magic != *AGE_MAGIC {
         return Ok(Box::new(input));
     }
-    let key = key.context("it is encrypted: set KAIWA_BACKUP_KEY")?;
+    let key = key.context("the file is encrypted: set KAIWA_BACKUP_KEY")?;
     let mut identity = scrypt::Identity::new(SecretString::from(key.to_owned()));
     identity.set_max_work_factor(WORK_FACTOR_MAX);
-    let decryptor = Decryptor::new(input).context("its age header is damaged")?;
+    let decryptor = Decryptor::new(input).context("the file's age header is damaged")?;
     match decryptor.decrypt(iter::once(&identity as &dyn age::Identity)) {
         Ok(reader) => Ok(Box::new(reader)),
-        Err(DecryptError::DecryptionFailed | DecryptError::NoMatchingKeys) => {
-            Err(anyhow!("it was encrypted with another key, or its header is damaged"))
-        }
-        Err(error) => Err(anyhow!("it cannot be decrypted: {error}")),
+        Err(DecryptError::DecryptionFailed | DecryptError::NoMatchingKeys) => Err(anyhow!(
+            "the file was encrypted with another key, or its header is damaged"
+        )),
+        Err(error) => Err(anyhow!("cannot decrypt the file: {error}")),
     }
 }
 
@@ -93,14 +93,14 @@ mod tests {
     }
 
     #[test]
-    fn an_unencrypted_file_is_read_as_it_is() {
+    fn unencrypted_file_is_read_unchanged() {
         for key in [None, Some(KEY)] {
             assert_eq!(decrypted(b"kaiwa-bk and more", key).unwrap(), b"kaiwa-bk and more");
         }
     }
 
     #[test]
-    fn errors_say_what_is_wrong() {
+    fn decryption_errors_name_the_cause() {
         let file = encrypted(b"content");
         for (file, key, expected) in [
             (&file[..], None, "set KAIWA_BACKUP_KEY"),

@@ -1,8 +1,8 @@
-//! Where backups are kept: a folder, or a bucket of an S3 compatible store.
+//! Backup storage in a local directory or an S3-compatible bucket.
 //!
 //! ```text
-//!   <place>/shard-3/00000000000000018207.backup       everything up to index 18207
-//!   <place>/shard-3/00000000000000020113.backup       what came after that
+//! <location>/shard-3/00000000000000018207.backup    full backup up to log index 18207
+//! <location>/shard-3/00000000000000020113.backup    incremental backup up to log index 20113
 //! ```
 
 use std::collections::BTreeMap;
@@ -19,18 +19,18 @@ use runtime::s3::S3Timeouts;
 use tempfile::TempDir;
 
 const SUFFIX: &str = "backup";
-/// A backup is worth waiting for.
+/// The S3 timeouts and attempts for backups. They are generous, because a slow backup is better than a failed one.
 const S3_TIMEOUT: S3Timeouts = S3Timeouts {
     tries: 5,
     connect: Duration::from_secs(10),
     answer: Duration::from_secs(60),
 };
 
-/// A file of a backup.
+/// A backup file of one shard. It is displayed as its path relative to the backup location.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct BackupFile {
     pub shard: ShardId,
-    /// Where it ends.
+    /// The index of the last log entry that the file covers.
     pub index: u64,
     pub bytes: u64,
 }
@@ -54,7 +54,7 @@ impl std::fmt::Display for BackupFile {
     }
 }
 
-/// A file that is being written; it counts when it is kept.
+/// A temporary file that becomes part of the backup when it is passed to [`Store::commit`].
 pub(super) struct PendingFile {
     pub path: PathBuf,
     _gone_with_it: Option<TempDir>,
@@ -66,7 +66,7 @@ pub(super) enum Store {
 }
 
 impl Store {
-    /// `s3://bucket/prefix`, or a folder.
+    /// Returns the store for a backup location, which is either `s3://bucket/prefix` or a directory path.
     pub(super) fn at(place: &str) -> Result<Self> {
         Ok(match place.strip_prefix("s3://") {
             Some(place) => Self::Bucket(Box::new(bucket_at(place)?)),
@@ -74,7 +74,7 @@ impl Store {
         })
     }
 
-    /// What is there, by shard, oldest first.
+    /// Lists the backup files of each shard, oldest first.
     pub(super) async fn files(&self) -> Result<BTreeMap<ShardId, Vec<BackupFile>>> {
         let mut files = match self {
             Self::Folder(folder) => files_in(folder)?,
@@ -88,7 +88,7 @@ impl Store {
         Ok(all)
     }
 
-    /// Where the next file of a shard is written.
+    /// Returns a temporary path for writing the next backup file of `shard`.
     pub(super) fn draft(&self, shard: ShardId) -> Result<PendingFile> {
         let (folder, temporary) = match self {
             Self::Folder(folder) => (folder.join(format!("shard-{shard}")), None),
@@ -125,7 +125,7 @@ impl Store {
             }
             Self::Bucket(bucket) => {
                 let answer = bucket.get(&file.to_string(), Some((0, bytes))).await?;
-                let mut answer = answer.with_context(|| format!("{file}: the store has no such object"))?;
+                let mut answer = answer.with_context(|| format!("{file}: object not found in the bucket"))?;
                 while let Some(chunk) = answer.chunk().await? {
                     start.extend_from_slice(&chunk);
                 }
@@ -134,7 +134,7 @@ impl Store {
         Ok(start)
     }
 
-    /// To be read from its beginning.
+    /// Opens a backup file for reading. A file in a bucket is first downloaded to a temporary file.
     pub(super) async fn open(&self, file: &BackupFile) -> Result<File> {
         let opened = match self {
             Self::Folder(folder) => File::open(folder.join(file.to_string())).map_err(anyhow::Error::from),
@@ -144,7 +144,7 @@ impl Store {
     }
 }
 
-/// Nothing, if there is no such folder.
+/// Lists the backup files in a directory. The list is empty if the directory does not exist.
 fn files_in(folder: &Path) -> Result<Vec<BackupFile>> {
     let mut found = Vec::new();
     if !folder.exists() {
@@ -164,13 +164,16 @@ fn files_in(folder: &Path) -> Result<Vec<BackupFile>> {
     Ok(found)
 }
 
-/// `bucket/prefix`; the rest is in the variables that every tool for S3 reads.
+/// Creates an S3 client for `bucket/prefix`. The region, endpoint and credentials come from the standard `AWS_*`
+/// environment variables.
 fn bucket_at(place: &str) -> Result<S3> {
     let variable = |name| std::env::var(name).ok().filter(|value| !value.is_empty());
     let region = variable("AWS_REGION").or_else(|| variable("AWS_DEFAULT_REGION"));
     let region = region.unwrap_or_else(|| "us-east-1".to_owned());
     let Some(credentials) = Credentials::from_env() else {
-        bail!("set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and AWS_ENDPOINT_URL for another store than Amazon's");
+        bail!(
+            "S3 credentials are missing: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and also AWS_ENDPOINT_URL if the store is not Amazon S3"
+        );
     };
     let url = variable("AWS_ENDPOINT_URL");
     S3::new(place, url.as_deref(), &region, credentials, S3_TIMEOUT)
@@ -178,17 +181,17 @@ fn bucket_at(place: &str) -> Result<S3> {
 
 async fn files_in_bucket(bucket: &S3) -> Result<Vec<BackupFile>> {
     let all = bucket.list().await?;
-    // What else is there is somebody else's.
+    // Ignore objects that are not backup files.
     Ok(all
         .iter()
         .filter_map(|(name, bytes)| BackupFile::parse(name, *bytes))
         .collect())
 }
 
-/// A copy that is gone when it is closed.
+/// Downloads an object to a temporary file, which is deleted when it is closed.
 async fn download(bucket: &S3, name: &str) -> Result<File> {
     let answer = bucket.get(name, None).await?;
-    let mut answer = answer.context("the store has no such object")?;
+    let mut answer = answer.context("object not found in the bucket")?;
     let mut file = tempfile::tempfile()?;
     while let Some(some) = answer.chunk().await? {
         file.write_all(&some)?;
@@ -202,7 +205,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn files_are_known_by_their_names() {
+    fn only_backup_file_names_are_parsed() {
         let file = BackupFile {
             shard: ShardId(3),
             index: 18_207,

@@ -1,26 +1,26 @@
 //! End-to-end tests of the `kaiwa` binary and of real nodes. They share one test executable, because linking each one
 //! is slow.
 
+mod api_parity;
+mod attachments;
 mod audit;
 mod backups;
 mod command_line;
 mod effects;
+mod erasure;
 mod failing_actors;
 mod feeds;
 mod first_chat;
-mod following;
-mod forgetting;
 mod frozen_format;
-mod kept_files;
-mod masks;
-mod one_model;
+mod hardening;
 mod other_formats;
 mod outbound;
-mod placed;
+mod permissions;
 mod quickstart;
 mod real_nodes;
-mod rights;
-mod strangers;
+mod redaction;
+mod replica_placement;
+mod subscriptions;
 mod tenant_files;
 mod toy_channel;
 mod traces;

@@ -6,9 +6,9 @@ use protocol::token::Role;
 use reqwest::Method;
 use serde_json::json;
 
-use super::one_model::{TENANT, whole_conversation};
+use super::api_parity::{TENANT, whole_conversation};
+use super::permissions::ends;
 use super::real_nodes::{Nodes, PATIENCE, Socket, token};
-use super::rights::ends;
 
 /// Waits until exactly the nodes in `wanted` have a replica of the tenant's shard.
 async fn held_by(nodes: &Nodes, wanted: &[u64]) {

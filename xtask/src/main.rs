@@ -1,6 +1,16 @@
-//! Development tasks: `cargo xtask --help`.
+//! Development tasks: tests, long-running suites, lints and the documentation site.
 //!
-//! [`suites`] declares what is checked, [`tools`] provides the external programs that checks need, and [`runner`] runs them.
+//! ```sh
+//! cargo xtask test
+//! cargo xtask suite browser --list
+//! cargo xtask --help
+//! ```
+//!
+//! [`suites`] declares what is checked, [`tools`] provides the external programs that checks need, and [`runner`] runs
+//! them.
+//!
+//! This crate does not depend on kaiwa's own crates, so that it builds quickly. It runs their tests and binaries as
+//! child processes.
 
 use std::path::PathBuf;
 use std::process::{Command, ExitCode};

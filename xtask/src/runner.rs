@@ -78,9 +78,10 @@ pub(crate) enum Load {
 pub(crate) struct Check {
     pub(crate) name: String,
     pub(crate) needs: Vec<Prerequisite>,
-    /// Runs before any check starts, so that the compiler does not compete with checks. Equal builds run once.
+    /// The build commands. They run before any check starts, so that the compiler does not compete with checks.
+    /// Identical builds run once.
     pub(crate) builds: Vec<Step>,
-    /// Run in order until one fails.
+    /// The commands of the check, which run in order until one fails.
     pub(crate) steps: Vec<Step>,
     pub(crate) load: Load,
 }

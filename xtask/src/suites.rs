@@ -40,7 +40,7 @@ pub(crate) enum Suite {
     Chaos,
     /// Failover and membership changes on loopback, with hundreds of conversations and deadlines in flight
     Failover,
-    /// Known bugs, switched on one at a time: the simulations and the chaos harness must find each
+    /// Known bugs, enabled one at a time: the simulations and the chaos harness must find each
     KnownBugs,
     /// Raft, transport and routing simulations, property tests, and exact results of queueing theory
     Simulation,

@@ -1,5 +1,5 @@
-//! Simulated agents: they sign in, think about offers, answer, close, wrap up; now and then they decline, miss an offer,
-//! pass a conversation on, or take a break.
+//! Simulated agents. They sign in, accept offers, reply, close conversations and wrap up. Occasionally they decline or
+//! miss an offer, transfer a conversation, or take a break.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -20,15 +20,15 @@ use protocol::frames::RequestedPresence;
 use protocol::frames::{ClientFrame, Conversation, EntryContent, Party, ServerFrame, TranscriptEntry};
 use protocol::token::Role;
 
-/// A conversation in which the customer says nothing for so long is closed: at first …
+/// How long an agent waits for a silent customer before closing the conversation, after the first two replies.
 const SILENCE_EARLY: Duration = Duration::from_secs(25);
-/// … and once the matter has been talked over.
+/// How long an agent waits for a silent customer before closing the conversation, from the third reply on.
 const SILENCE_LATE: Duration = Duration::from_secs(9);
 
-/// How long the colleague to whom a conversation is passed on is the only one to be offered it.
+/// How long a transferred conversation is reserved for the target agent, in milliseconds.
 const ALONE_MS: u64 = 8_000;
 
-/// Plays one agent until the curtain falls.
+/// Runs the simulated agent called `name` until the demo shuts down.
 pub(super) async fn play(fixture: Arc<Fixture>, name: String) {
     let (client, events) = match fixture.client(Role::Agent, &name, Default::default()) {
         Ok(connected) => connected,
@@ -53,14 +53,14 @@ pub(super) async fn play(fixture: Arc<Fixture>, name: String) {
     client.close();
 }
 
-/// What an agent is going to do.
+/// An action that a simulated agent has scheduled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Todo {
     SignIn,
     Decide(ConversationId, Epoch),
     Reply(ConversationId),
     Close(ConversationId),
-    /// Unless something was said since.
+    /// Closes the conversation if the count of customer messages still equals the second field.
     CloseIfSilent(ConversationId, u64),
     FinishWrapUp(ConversationId, Epoch),
 }
@@ -171,7 +171,8 @@ impl Desk<'_> {
         }
     }
 
-    /// What was on the desk before: after a reconnect it is known, after a restart of the demo it is not.
+    /// Resumes work on the conversations in the agent's snapshot. They are already tracked after a reconnect, but not
+    /// after a restart of the demo.
     fn take_over(&mut self, conversations: Vec<Conversation>) {
         for frame in conversations {
             let epoch = frame.epoch.unwrap_or_default();
@@ -181,7 +182,7 @@ impl Desk<'_> {
                 Phase::Assigned | Phase::Paused if !self.chats.contains_key(&frame.conversation) => {
                     self.take(frame.conversation, epoch, frame.queue);
                     self.seen(&frame);
-                    // Its numbers of replies are not known any more: nothing is said twice if nothing is said.
+                    // The reply count is unknown, so stay silent rather than risk repeating a sentence.
                     self.later(between(4_000, 9_000), Todo::CloseIfSilent(frame.conversation, 0));
                 }
                 _ => {}
@@ -221,7 +222,7 @@ impl Desk<'_> {
             return;
         };
         chat.heard += 1;
-        // The first is answered when it is taken; it is there already then.
+        // The reply to the first message is scheduled on assignment.
         let waits = self.todo.values().any(|todo| *todo == Todo::Reply(conversation));
         if chat.replies > 0 && !waits {
             self.client.read(conversation, entry.seq);
@@ -315,10 +316,10 @@ impl Desk<'_> {
         self.fixture.done(self.client.command(frame)).await.is_ok()
     }
 
-    /// Of a hundred offers, 88 are accepted, 8 declined, 4 left alone until they expire.
+    /// Responds to an offer. About 88% of offers are accepted, 8% are declined, and 4% are left to expire.
     async fn decide(&mut self, conversation: ConversationId, epoch: Epoch) {
         let hurry = self.fixture.draining.is_cancelled();
-        // A refusal means that the offer is gone; what became of it comes over the stream.
+        // A rejection means that the offer has ended. The outcome arrives as a frame.
         if hurry || percent(88) {
             let _ = self.fixture.done(self.client.accept(conversation, epoch)).await;
         } else if percent(66) {
@@ -338,7 +339,7 @@ impl Desk<'_> {
         if passes_on && self.pass_on(conversation).await {
             return;
         }
-        // The epoch makes the sentence this assignment's own, should the conversation come back to the same agent.
+        // The epoch keeps the text unique if the conversation returns to the same agent.
         let text = scenario::answer(language, n, &format!("{}·{}", self.name, epoch.0));
         self.fixture.say(self.client, conversation, Side::Agent, &text).await;
         self.client.typing(conversation, false);
@@ -350,7 +351,7 @@ impl Desk<'_> {
         }
     }
 
-    /// To a colleague in the same queue, who has it alone for a while.
+    /// Transfers the conversation to a random agent in the same queue. Returns whether the transfer succeeded.
     async fn pass_on(&mut self, conversation: ConversationId) -> bool {
         let queue = self.chats.get(&conversation).and_then(|chat| chat.queue);
         let colleagues = queue.and_then(|queue| self.fixture.personas.members.get(&queue));

@@ -15,14 +15,15 @@ use super::watch::Nodes;
 use protocol::conversation::{EntryContent, EntryPage, Party, TranscriptEntry};
 use protocol::token::Role;
 
-/// What ended so long ago is read.
+/// The delay between the end of a conversation and the verification of its transcript.
 const READ_AFTER: Duration = Duration::from_secs(3);
 const LOOK_EVERY: Duration = Duration::from_millis(500);
-/// One supervisor reads everything: sometimes more than one may.
+/// The delay before retrying a rate-limited request. All reads use one supervisor's token, so they can exceed its
+/// limit.
 const TOO_FAST: Duration = Duration::from_millis(100);
 const ANSWER_WITHIN: Duration = Duration::from_secs(5);
 
-/// Reads back.
+/// Verifies that the nodes have stored every acknowledged message exactly once.
 pub(super) struct Auditor {
     fixture: Arc<Fixture>,
     nodes: Nodes,
@@ -31,7 +32,7 @@ pub(super) struct Auditor {
 }
 
 impl Auditor {
-    /// With a supervisor's eyes.
+    /// Creates an auditor that reads transcripts with a supervisor's token.
     pub(super) fn new(fixture: Arc<Fixture>, nodes: Nodes) -> Result<Self> {
         let http = reqwest::Client::builder().timeout(ANSWER_WITHIN).no_proxy().build()?;
         let token = fixture.issuer.token(Role::Supervisor, &fixture.personas.supervisor)?;
@@ -43,20 +44,20 @@ impl Auditor {
         })
     }
 
-    /// Goes on while the demo runs.
+    /// Verifies conversations as they end. Runs until the task is aborted.
     pub(super) async fn run(&self) {
         loop {
             while let Some(conversation) = self.fixture.tracker.next_to_read(READ_AFTER) {
                 if let Err(error) = self.read_back(conversation).await {
                     // It stays tracked and is verified at shutdown.
-                    tracing::warn!(%conversation, %error, "a conversation could not be read back");
+                    tracing::warn!(%conversation, %error, "failed to read a transcript for verification");
                 }
             }
             sleep(LOOK_EVERY).await;
         }
     }
 
-    /// Everything that is not compared yet. The nodes that were asked.
+    /// Verifies all conversations that are still tracked, and returns the IDs of the running nodes.
     pub(super) async fn verify_remaining(&self) -> Result<Vec<u64>> {
         for conversation in self.fixture.tracker.not_read() {
             self.read_back(conversation).await?;
@@ -79,9 +80,9 @@ impl Auditor {
                 Err(error) => failure = Some(error.context(format!("node {node}"))),
             }
         }
-        // One that is starting, or was killed this moment, gives nothing: that says nothing of the conversation.
+        // A node that is starting or was just killed does not respond, so one response is enough.
         if answers.is_empty() {
-            return Err(failure.unwrap_or_else(|| anyhow::anyhow!("no node runs")));
+            return Err(failure.unwrap_or_else(|| anyhow::anyhow!("no node is running")));
         }
         self.fixture.tracker.compare(conversation, &answers);
         Ok(())

@@ -1,4 +1,4 @@
-//! Simulated customers: they come at random, ask, answer, thank; some lose patience.
+//! Simulated customers. They arrive at random and chat with an agent, or abandon the queue if they wait too long.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -20,16 +20,16 @@ use local_cluster::ledger::Side;
 use protocol::frames::{EntryContent, Party, ServerFrame};
 use protocol::token::Role;
 
-/// Come at once, so that there is something to see.
+/// The number of customers that arrive immediately, so that the demo page shows activity from the start.
 const FIRST: u64 = 4;
-/// At the same time, at most.
+/// The maximum number of simulated customers that are active at once.
 const CUSTOMERS_MAX: usize = 200;
-/// Nobody stays longer.
+/// The maximum time that a simulated customer stays in a conversation.
 const STAY_MAX: Duration = Duration::from_secs(180);
-/// Waits for an agent for at least so long, at most three times as long.
+/// The minimum time that a customer waits for an agent, in milliseconds. The maximum is three times as long.
 const PATIENCE_MS: u64 = 25_000;
 
-/// Lets customers come until closing time, then waits until all have gone.
+/// Spawns customers at an average rate of `per_minute` until the demo starts draining, then waits for them to finish.
 pub(super) async fn run(fixture: Arc<Fixture>, per_minute: u32) {
     let mut rng = SmallRng::from_os_rng();
     let run = rng.random::<u16>();
@@ -40,7 +40,7 @@ pub(super) async fn run(fixture: Arc<Fixture>, per_minute: u32) {
     }
     loop {
         if number >= FIRST {
-            // Poisson arrivals: the time between two is exponential.
+            // Poisson arrivals: interarrival times are exponentially distributed.
             let mean_s = 60.0 / f64::from(per_minute);
             let gap_s = (-mean_s * (1.0 - rng.random::<f64>()).ln()).min(10.0 * mean_s);
             tokio::select! {
@@ -110,7 +110,7 @@ async fn come(fixture: Arc<Fixture>, visitor: Visitor) {
     client.close();
 }
 
-/// A customer's chat.
+/// The state of one simulated customer's conversation.
 struct Chat<'a> {
     fixture: &'a Fixture,
     client: &'a Client,
@@ -118,7 +118,7 @@ struct Chat<'a> {
     name: &'a str,
     lines: VecDeque<&'static str>,
     still_there: &'static str,
-    /// The number of the nudge that is to be followed.
+    /// The number of a node kill that the customer has not yet reacted to with a message.
     nudge: Option<u64>,
     thanks: Option<&'static str>,
     answered: bool,
@@ -167,7 +167,7 @@ impl Chat<'_> {
         }
     }
 
-    /// `true`: it has ended.
+    /// Handles a frame from the server. Returns `true` if the conversation has ended.
     fn heard(&mut self, frame: ServerFrame) -> bool {
         match frame {
             ServerFrame::Entry(entry) if entry.conversation == self.conversation => match entry.content {
@@ -206,11 +206,11 @@ impl Chat<'_> {
         self.fixture.tracker.answered(self.conversation);
     }
 
-    /// Says the next thing. `true`: it was the last, and the customer has closed the conversation.
+    /// Sends the customer's next message. Returns `true` if the customer then closed the conversation.
     async fn speak(&mut self) -> bool {
         self.speak_at = None;
         if let Some(nudge) = self.nudge.take() {
-            // The number makes it another sentence than at the last nudge.
+            // The number keeps the text unique within the conversation.
             let line = format!("{} ({nudge})", self.still_there);
             self.fixture
                 .say(self.client, self.conversation, Side::Customer, &line)
@@ -229,7 +229,7 @@ impl Chat<'_> {
         self.fixture
             .say(self.client, self.conversation, Side::Customer, thanks)
             .await;
-        // Half of them leave the closing to the agent.
+        // Half of the customers let the agent close the conversation.
         let closes = percent(50) || self.fixture.draining.is_cancelled();
         if closes {
             self.close("thanks and goes").await;
@@ -252,7 +252,7 @@ impl Chat<'_> {
                 let kind = if self.answered { Kind::Closed } else { Kind::Left };
                 self.fixture.ticker.tell(kind, format!("{} {how}", self.name));
             }
-            // The agent was faster, as the transcript will tell.
+            // The agent closed it first.
             Err(_) => self.fixture.tracker.closed(self.conversation),
         }
     }

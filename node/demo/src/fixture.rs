@@ -1,4 +1,4 @@
-//! What all of a demo's actors share: where the nodes are, who is who, tokens, the tracker, the ticker.
+//! State shared by the demo's simulated clients.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -17,48 +17,49 @@ use protocol::attribute::Attributes;
 use protocol::frames::Ack;
 use protocol::token::{KeyError, Role};
 
-/// Who is who in the sample tenant.
+/// The queues and staff of the sample tenant.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Personas {
-    /// Queues by id.
+    /// Queue names by ID.
     pub queues: BTreeMap<QueueId, String>,
-    /// Agents that are played.
+    /// The names of the simulated agents.
     pub played: Vec<String>,
-    /// Who of them serves which queue.
+    /// The ID and name of each simulated agent, by queue.
     pub members: BTreeMap<QueueId, Vec<(AgentId, String)>>,
-    /// The agent that is left to the person who looks.
+    /// The name of the agent that is reserved for the demo's user.
     pub yours: String,
-    /// A supervisor.
+    /// The name of an agent who is a supervisor.
     pub supervisor: String,
 }
 
-/// What all share.
+/// The cluster addresses, credentials and statistics that the demo's tasks share.
 pub(super) struct Fixture {
-    /// Nodes' public URLs.
+    /// The base URL of each node's public API.
     pub urls: Vec<String>,
-    /// Tokens.
+    /// Signs tokens for the sample tenant.
     pub issuer: TokenIssuer,
-    /// Who is who.
+    /// The queues and staff of the sample tenant.
     pub personas: Personas,
-    /// Statistics and ledgers.
+    /// The demo's statistics and its record of acknowledged messages.
     pub tracker: Tracker,
-    /// What happens.
+    /// The activity log shown on the demo page.
     pub ticker: Ticker,
-    /// Grows at each kill: customers then say something soon, so that the pause can be seen.
+    /// Incremented when a node is killed. Customers then send a message, so that the failover delay can be measured.
     pub nudge: watch::Sender<u64>,
-    /// No more customers; those who are there come to an end.
+    /// Canceled when the demo begins to stop. No new customers arrive, and current ones finish their conversations.
     pub draining: CancellationToken,
-    /// Everybody goes home.
+    /// Canceled when all simulated clients must disconnect.
     pub shutdown: CancellationToken,
 }
 
 impl Fixture {
-    /// Name of a queue.
+    /// Returns the queue's name, or a placeholder if the ID is unknown.
     pub(super) fn queue(&self, queue: QueueId) -> &str {
         self.personas.queues.get(&queue).map_or("a queue", String::as_str)
     }
 
-    /// A client for somebody, with a number that no client had before. `signed`: what their token says of them.
+    /// Connects a client as `subject`, with a random instance number. `signed` holds the attributes to put in its
+    /// token.
     pub(super) fn client(
         &self,
         role: Role,
@@ -71,8 +72,8 @@ impl Fixture {
         Ok((client, Connected { events, lost_at: None }))
     }
 
-    /// Says something and waits for the acknowledgement, which goes into the tracker. `false`: it was refused, or the
-    /// client has ended.
+    /// Sends a message, waits for its acknowledgment and records it in the tracker. Returns `false` if the message was
+    /// rejected or the client has stopped.
     pub(super) async fn say(&self, client: &Client, conversation: ConversationId, by: Side, text: &str) -> bool {
         let sent = Instant::now();
         match client.message(conversation, text).await {
@@ -89,7 +90,7 @@ impl Fixture {
         }
     }
 
-    /// Waits for a command that is no message.
+    /// Waits for the acknowledgment of a command other than a message, and records its latency.
     pub(super) async fn done(&self, pending: PendingAck) -> Result<Ack, ClientError> {
         let sent = Instant::now();
         let result = pending.await;
@@ -100,14 +101,15 @@ impl Fixture {
     }
 }
 
-/// A client's events, with an eye on its connection.
+/// A client's event stream that also records reconnects and delivery gaps.
 pub(super) struct Connected {
     events: ClientEvents,
     lost_at: Option<Instant>,
 }
 
 impl Connected {
-    /// The next event; what is about the connection is written into the tracker first. `None`: the client has ended.
+    /// Returns the client's next event, or `None` if the client has stopped. Reconnects and gaps are recorded in the
+    /// tracker.
     pub(super) async fn next(&mut self, fixture: &Fixture) -> Option<ClientEvent> {
         let event = self.events.recv().await;
         match &event {
@@ -125,7 +127,7 @@ impl Connected {
                 prev,
             }) => {
                 fixture.tracker.gap();
-                tracing::warn!(%conversation, have, prev, "an entry did not follow on the one before it");
+                tracing::warn!(%conversation, have, prev, "a client detected a gap between transcript entries");
             }
             Some(ClientEvent::Refused { code, detail }) => {
                 fixture
@@ -138,12 +140,12 @@ impl Connected {
     }
 }
 
-/// A random time between two, in milliseconds.
+/// Returns a random duration between `from_ms` and `to_ms` milliseconds, inclusive.
 pub(super) fn between(from_ms: u64, to_ms: u64) -> Duration {
     Duration::from_millis(rand::rng().random_range(from_ms..=to_ms))
 }
 
-/// True so many times in a hundred.
+/// Returns `true` with a probability of `chance` percent.
 pub(super) fn percent(chance: u32) -> bool {
     rand::rng().random_range(0..100) < chance
 }

@@ -1,4 +1,4 @@
-//! The demo's folder, and how it is told from any other.
+//! Creates, locks and clears the demo's data directory.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -11,21 +11,23 @@ use cluster::format::check_data_dir;
 use cluster::private;
 use routing::command::FORMAT;
 
-/// The file that makes a folder a demo's.
+/// The name of the marker file that identifies a demo data directory.
 const MARK: &str = "kaiwa-demo";
-const MARK_TEXT: &str = "This folder belongs to `kaiwa demo`; `kaiwa demo --fresh` empties it.\n";
+const MARK_TEXT: &str = "This directory belongs to `kaiwa demo`; `kaiwa demo --fresh` empties it.\n";
 
-/// Makes the folder ready; `fresh` empties it first. A folder with anything else in it is left alone, and so is one that
-/// another demo uses: what is returned keeps it for this one.
+/// Creates and locks the demo's data directory, and empties it if `fresh` is set. The lock is held until the returned
+/// file is dropped.
+///
+/// Fails if the directory has contents but no marker file, holds data of another format, or is in use by another demo.
 pub(super) fn prepare(folder: &Path, fresh: bool) -> Result<File> {
     let empty = match fs::read_dir(folder) {
         Ok(mut entries) => entries.next().is_none(),
         Err(error) if error.kind() == io::ErrorKind::NotFound => true,
-        Err(error) => return Err(error).with_context(|| format!("{} cannot be read", folder.display())),
+        Err(error) => return Err(error).with_context(|| format!("cannot read {}", folder.display())),
     };
     if !empty && !folder.join(MARK).is_file() {
         bail!(
-            "{} is not a demo's folder (it has no file `{MARK}`) and not empty; choose another with --data",
+            "{} is not empty and is not a demo directory (it has no `{MARK}` file); choose another directory with --data",
             folder.display()
         );
     }
@@ -33,26 +35,29 @@ pub(super) fn prepare(folder: &Path, fresh: bool) -> Result<File> {
         for entry in fs::read_dir(folder)? {
             let path = entry?.path();
             if path.is_dir() {
-                check_data_dir(&path, FORMAT).context("the demo cannot continue (--fresh deletes its data)")?;
+                check_data_dir(&path, FORMAT).context("cannot reuse the demo's data (use --fresh to delete it)")?;
             }
         }
     }
-    private::create_folder(folder).with_context(|| format!("{} cannot be made", folder.display()))?;
+    private::create_folder(folder).with_context(|| format!("cannot create {}", folder.display()))?;
     if let Err(open) = private::close(folder) {
         let _ = writeln!(io::stderr(), "kaiwa: {open}");
     }
-    fs::write(folder.join(MARK), MARK_TEXT).with_context(|| format!("{} cannot be written", folder.display()))?;
+    fs::write(folder.join(MARK), MARK_TEXT).with_context(|| format!("cannot write to {}", folder.display()))?;
     let mark = File::open(folder.join(MARK))?;
     if flock(&mark, FlockOperation::NonBlockingLockExclusive).is_err() {
-        bail!("another demo uses {}; choose another with --data", folder.display());
+        bail!(
+            "another demo is using {}; choose a different directory with --data",
+            folder.display()
+        );
     }
     if fresh {
-        clear(folder).with_context(|| format!("{} cannot be emptied", folder.display()))?;
+        clear(folder).with_context(|| format!("cannot delete the contents of {}", folder.display()))?;
     }
     Ok(mark)
 }
 
-/// Everything but the mark, so that a try that was cut short can be repeated.
+/// Deletes everything in the directory except the marker file, so that an interrupted attempt can be repeated.
 fn clear(folder: &Path) -> io::Result<()> {
     for entry in fs::read_dir(folder)? {
         let entry = entry?;
@@ -73,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_folder_is_made_kept_and_emptied() {
+    fn directory_is_created_reused_and_emptied() {
         let dir = tempfile::tempdir().unwrap();
         let folder = dir.path().join("a/demo");
         prepare(&folder, true).unwrap();
@@ -87,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn data_of_another_format_is_refused_unless_the_demo_starts_fresh() {
+    fn data_of_another_format_is_rejected_unless_fresh() {
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join(MARK), "old").unwrap();
         fs::create_dir_all(dir.path().join("node-1/rows")).unwrap();
@@ -98,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn a_folder_in_use_is_left_alone() {
+    fn directory_in_use_is_not_modified() {
         let dir = tempfile::tempdir().unwrap();
         let kept = prepare(dir.path(), false).unwrap();
         fs::write(dir.path().join("row"), "x").unwrap();
@@ -115,13 +120,13 @@ mod tests {
     }
 
     #[test]
-    fn somebody_elses_folder_is_left_alone() {
+    fn unrelated_directory_is_not_modified() {
         let dir = tempfile::tempdir().unwrap();
         let precious = dir.path().join("thesis.txt");
         fs::write(&precious, "x").unwrap();
         for fresh in [true, false] {
             let refusal = prepare(dir.path(), fresh).unwrap_err().to_string();
-            assert!(refusal.contains("not a demo's folder"), "{refusal}");
+            assert!(refusal.contains("not a demo directory"), "{refusal}");
         }
         assert!(precious.exists());
     }

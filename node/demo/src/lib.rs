@@ -1,8 +1,31 @@
 //! `kaiwa demo`: a local cluster with a sample tenant, simulated customers and agents, and a status page.
 //!
-//! The nodes are child processes ([`local_cluster`]). The simulated clients are tasks of this process and use only the public
-//! APIs. Every acknowledged message is recorded in a ledger and read back from each node after its conversation has ended.
-//! One agent and one queue are reserved for the user, so that the chat and the agent workspace in two tabs meet each other.
+//! The nodes are child processes ([`local_cluster`]). The simulated clients are tasks of this process and use only the
+//! public APIs. Every acknowledged message is recorded in a ledger and read back from each node after its conversation
+//! has ended. One agent and one queue are reserved for the user, who can chat as both customer and agent in two browser
+//! tabs.
+//!
+//! The [`practice`] module implements `kaiwa practice`, which trains an agent with scripted customers.
+//!
+//! This crate does not parse command-line arguments or apply tenant files. The caller supplies a [`TenantLoader`] for
+//! the latter. For load testing, use the harness in `benches/` instead.
+//!
+//! # Examples
+//!
+//! ```no_run
+//! use std::time::Duration;
+//!
+//! use demo::{DemoOptions, TenantLoader};
+//!
+//! # async fn example(load_tenant: TenantLoader) -> anyhow::Result<()> {
+//! let options = DemoOptions {
+//!     run_time: Some(Duration::from_secs(20)),
+//!     ..DemoOptions::default()
+//! };
+//! // The current executable must be `kaiwa`, because it is also started as each node.
+//! demo::run(options, load_tenant).await
+//! # }
+//! ```
 
 use std::io::Write;
 use std::path::PathBuf;
@@ -44,31 +67,33 @@ use fixture::Fixture;
 use tracker::Totals;
 use watch::{Nodes, SharedView};
 
-/// Shards beside the directory.
+/// The number of tenant shards, not counting the metadata shard.
 const SHARDS: u32 = 2;
-/// How long customers may take to go at closing time.
+/// How long simulated customers have to finish their conversations when a timed demo stops.
 const CLOSING: Duration = Duration::from_secs(15);
-/// The `sub` of the token that the page's link to the chat carries; the sample tenant has a rule for it.
+/// The `sub` claim of the token in the demo's chat link. The sample tenant routes this customer to the user's queue.
 const VISITOR: &str = "visitor";
 
-/// Applies a tenant file through a node's admin API and returns the tenant's id. The CLI supplies its `tenant load`.
+/// A function that applies a tenant file through a node's admin API and returns the tenant's ID. The CLI supplies its
+/// implementation of `kaiwa tenant load`.
 pub type TenantLoader =
     fn(admin_url: String, admin_key: String, file: TenantFile) -> BoxFuture<'static, Result<TenantId>>;
 
-/// Options of the demo.
+/// Options for running the demo cluster with [`run`].
 #[derive(Clone, Debug)]
 pub struct DemoOptions {
-    /// Empties `data` first. Refused for a folder that is not a demo's.
+    /// Whether to empty the data directory before starting. A directory that the demo did not create is never emptied.
     pub fresh: bool,
-    /// Folder for everything that the demo keeps.
+    /// The directory for the nodes' configuration, data and logs.
     pub data: PathBuf,
-    /// The page; node n listens on base + n (cluster), base + 100 + n (api) and base + 200 + n (admin).
+    /// The port of the demo page. Node `n` listens on `port_base + n` for peers, `port_base + 100 + n` for the public
+    /// API, and `port_base + 200 + n` for the admin API.
     pub port_base: u16,
-    /// Runs for so long, then stops and accounts for everything; `None`: until Ctrl-C.
+    /// How long the demo runs before it stops and prints its summary. `None` runs it until Ctrl-C.
     pub run_time: Option<Duration>,
-    /// Nodes.
+    /// The number of nodes in the cluster.
     pub nodes: u64,
-    /// Simulated customers that come, on average. 0: none.
+    /// The average arrival rate of simulated customers. 0 disables them.
     pub customers_per_minute: u32,
 }
 
@@ -103,7 +128,7 @@ pub async fn run(options: DemoOptions, load_tenant: TenantLoader) -> Result<()> 
         }
         told.cancel();
     });
-    // Dropped half-way, the nodes end with it.
+    // Dropping the future at any point stops the nodes.
     let result = tokio::select! {
         demo = open(&options, load_tenant) => match demo {
             Ok(demo) => demo.run(&options, &interrupted).await,
@@ -116,7 +141,7 @@ pub async fn run(options: DemoOptions, load_tenant: TenantLoader) -> Result<()> 
     result
 }
 
-/// Everything that runs.
+/// A demo whose cluster has started and whose sample tenant is loaded.
 struct RunningDemo {
     fixture: Arc<Fixture>,
     nodes: Nodes,
@@ -129,18 +154,18 @@ struct RunningDemo {
 async fn open(options: &DemoOptions, load_tenant: TenantLoader) -> Result<RunningDemo> {
     let base = options.port_base;
     let folder = options.data.display();
-    // Nodes know each other by their addresses.
+    // The cluster's membership stores the nodes' addresses, so the ports cannot change.
     if let Ok(first) = NodeConfig::load(&options.data.join("node-1.toml"))
         && let Some(before) = first.node.cluster_listen.port().checked_sub(1)
         && before != base
     {
         bail!(
-            "the cluster in {folder} was made with other ports: --port-base {before} goes on with it, --fresh begins anew"
+            "the cluster in {folder} was created with different ports; use --port-base {before} to resume it, or --fresh to delete it and start over"
         );
     }
-    let page = TcpListener::bind(("127.0.0.1", base))
-        .await
-        .with_context(|| format!("port {base} cannot be had: another demo? (--port-base chooses other ports)"))?;
+    let page = TcpListener::bind(("127.0.0.1", base)).await.with_context(|| {
+        format!("cannot listen on port {base} (if it is in use, choose other ports with --port-base)")
+    })?;
     say(&format!("Starting {} nodes in {folder} …", options.nodes));
     let cluster = LocalCluster::start(LocalOptions {
         port_base: Some(base),
@@ -151,7 +176,7 @@ async fn open(options: &DemoOptions, load_tenant: TenantLoader) -> Result<Runnin
     .await?;
     let (issuer, personas) = personas::load(&cluster, &options.data, load_tenant)
         .await
-        .context("the sample tenant was not loaded")?;
+        .context("failed to load the sample tenant")?;
     let tokens = Arc::new((
         issuer.token(Role::Customer, VISITOR)?,
         issuer.token(Role::Agent, &personas.yours)?,
@@ -220,7 +245,7 @@ impl RunningDemo {
         tokio::select! {
             () = interrupted.cancelled() => {}
             () = sleep(options.run_time.unwrap_or_default()), if options.run_time.is_some() => {}
-            Some(ended) = watching.join_next() => ended?.context("the page")?,
+            Some(ended) = watching.join_next() => ended?.context("failed to monitor the demo's nodes")?,
         }
 
         let closing = if interrupted.is_cancelled() {
@@ -228,7 +253,7 @@ impl RunningDemo {
         } else {
             CLOSING
         };
-        say("Closing time …");
+        say("Stopping the demo and verifying messages …");
         fixture.draining.cancel();
         if timeout(closing, &mut customers).await.is_err() {
             fixture.shutdown.cancel();
@@ -241,11 +266,11 @@ impl RunningDemo {
         auditing.abort();
         let verified = match timeout(CLOSING * 4, auditor.verify_remaining()).await {
             Ok(verified) => verified,
-            Err(_) => Err(anyhow::anyhow!("reading back took too long")),
+            Err(_) => Err(anyhow::anyhow!("timed out reading the transcripts")),
         };
         watching.abort_all();
         nodes.lock().await.stop_all(Duration::from_secs(10)).await?;
-        let asked = verified.context("not everything could be read back")?;
+        let asked = verified.context("failed to verify all conversations")?;
         say(&account(fixture.tracker.totals(), &asked));
         verdict(
             fixture.tracker.totals(),
@@ -265,7 +290,7 @@ impl RunningDemo {
         let chat = page::link(urls, urls.first().map(String::as_str), "chat", customer);
         let desk = page::link(urls, urls.last().map(String::as_str), "workspace", agent);
         let mut text = format!(
-            "\nkaiwa demo is up: {} nodes, everything on disk in {}\n\n  Open  http://127.0.0.1:{}/\n\n",
+            "\nThe kaiwa demo is running: {} nodes, with data in {}\n\n  Open  http://127.0.0.1:{}/\n\n",
             options.nodes,
             options.data.display(),
             options.port_base
@@ -281,11 +306,11 @@ impl RunningDemo {
         let admin_url = cluster.admin_url(1)?;
         text += &format!(
             "\n  admin key         {}\n  tenant            {}\n  customer token    {customer}\n  agent token       \
-             {agent}\n  supervisor token  {supervisor}\n\nTo try:\n  - Open the page, and from it the shop and the desk \
-             in two tabs: you meet yourself. The chat and the desk as links:\n      {}\n      {}\n  - Kill the node that leads, by the \
-             page's button or by kill -9, and go on chatting. Start it again.\n  - curl -H 'Authorization: Bearer \
+             {agent}\n  supervisor token  {supervisor}\n\nThings to try:\n  - From the demo page, open the sample shop and the agent \
+             workspace in two tabs, and chat with yourself.\n    Direct links to the chat and the workspace:\n      {}\n      {}\n  \
+             - Kill a leader from the demo page or with kill -9, and keep chatting. Then restart it.\n  - curl -H 'Authorization: Bearer \
              {supervisor}' '{}/v1/conversations?limit=3'\n  - KAIWA_ADMIN_KEY={} kaiwa cluster status --admin \
-             {admin_url}\n\nCtrl-C stops everything.\n",
+             {admin_url}\n\nPress Ctrl-C to stop the demo.\n",
             cluster.admin_key(),
             self.fixture.issuer.tenant,
             chat.as_str().unwrap_or_default(),
@@ -301,9 +326,9 @@ impl RunningDemo {
 fn account(totals: Totals, asked: &[u64]) -> String {
     let nodes: Vec<String> = asked.iter().map(u64::to_string).collect();
     format!(
-        "Conversations: {} started, {} answered, {} closed; {} customers lost patience.\nMessages: {} acknowledged, {} \
-         refused. Read back from nodes {}: {} conversations, {} messages found; {} lost, {} duplicated; {} gaps in what \
-         clients were given.",
+        "Conversations: {} started, {} answered, {} closed, {} abandoned.\nMessages: {} acknowledged, {} \
+         rejected.\nRead back from nodes {}: {} conversations, {} message copies found, {} lost, {} duplicated.\n\
+         Delivery gaps detected by clients: {}.",
         totals.started,
         totals.answered,
         totals.closed,
@@ -322,19 +347,19 @@ fn account(totals: Totals, asked: &[u64]) -> String {
 fn verdict(totals: Totals, faults: &[String], timed: bool) -> Result<()> {
     if totals.lost > 0 || totals.duplicated > 0 || !faults.is_empty() {
         bail!(
-            "{} acknowledged messages lost, {} duplicated:\n  {}",
+            "verification failed: {} acknowledged messages lost, {} duplicated:\n  {}",
             totals.lost,
             totals.duplicated,
             faults.join("\n  ")
         );
     }
     if timed && [totals.started, totals.answered, totals.closed, totals.found].contains(&0) {
-        bail!("nothing happened: {totals:?}");
+        bail!("the demo did not complete any conversation: {totals:?}");
     }
     Ok(())
 }
 
-/// To whoever looks; that nobody does is no failure.
+/// Prints a line to standard output, ignoring write errors.
 fn say(text: &str) {
     let _ = writeln!(std::io::stdout().lock(), "{text}");
 }
@@ -344,7 +369,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nothing_and_loss_are_failures() {
+    fn idle_run_or_lost_message_fails_the_demo() {
         let good = Totals {
             started: 3,
             answered: 2,
@@ -355,7 +380,10 @@ mod tests {
             ..Totals::default()
         };
         assert!(verdict(good, &[], true).is_ok());
-        assert!(verdict(Totals::default(), &[], false).is_ok(), "Ctrl-C at once");
+        assert!(
+            verdict(Totals::default(), &[], false).is_ok(),
+            "an untimed run may be idle"
+        );
         assert!(verdict(Totals::default(), &[], true).is_err());
         assert!(verdict(Totals { answered: 0, ..good }, &[], true).is_err());
         assert!(verdict(Totals { lost: 1, ..good }, &[], false).is_err());

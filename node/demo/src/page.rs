@@ -1,4 +1,5 @@
-//! The demo's page: one file, what was seen as JSON, and two buttons per node; and a sample shop with the widget in it. For this machine only.
+//! Serves the demo page, its state as JSON, the endpoints that kill and restart nodes, and a sample shop with the chat
+//! widget. Only local requests are accepted.
 
 use std::sync::Arc;
 
@@ -21,31 +22,32 @@ use crate::practice::{Practice, PracticeOptions, customers};
 use runtime::clock::now_ms;
 
 const PAGE: &str = include_str!("page.html");
-/// A page of somebody else, as far as the cluster knows.
+/// The sample shop's HTML. To the cluster, the shop is a third-party website.
 const SHOP: &str = include_str!("shop/index.html");
-/// Lines of the ticker in one answer.
+/// The maximum number of activity log lines in one response.
 const LINES_MAX: usize = 120;
-/// Other sites cannot send it without being asked first, and nobody here answers that.
+/// The header required to kill or start a node, as CSRF protection. Other origins need a CORS preflight to send it,
+/// which this server never approves.
 const OURS: &str = "x-kaiwa-demo";
 
-/// What the page needs.
+/// The shared state of the demo page's handlers.
 #[derive(Clone)]
 pub(super) struct Page {
-    /// The book and the ticker.
+    /// The statistics, activity log and credentials of the demo.
     pub fixture: Arc<Fixture>,
-    /// What is killed and started.
+    /// The node processes, which the page can kill and restart.
     pub nodes: Nodes,
-    /// What was seen.
+    /// The most recently polled state of the cluster.
     pub view: SharedView,
-    /// Tokens for the links: customer, agent.
+    /// The customer token and the agent token for the page's links.
     pub tokens: Arc<(String, String)>,
-    /// When this demo began: a page that was opened before loads itself again.
+    /// The demo's start time in Unix milliseconds. An open page reloads when this value changes.
     pub began_ms: u64,
     /// Creates the tenant of a practice session.
     pub load_tenant: TenantLoader,
 }
 
-/// The page's routes.
+/// Returns the router for the demo page and the sample shop.
 pub(super) fn router(page: Page) -> Router {
     Router::new()
         .route("/", get(index))
@@ -72,7 +74,7 @@ pub(super) fn router(page: Page) -> Router {
         .with_state(page)
 }
 
-/// A name that somebody else's DNS points to this machine is not ours: the page holds tokens.
+/// Rejects requests whose `Host` is not local. The page contains tokens, so it must resist DNS rebinding.
 async fn for_this_machine(request: Request, next: Next) -> Response {
     let host = request.headers().get(header::HOST).and_then(|host| host.to_str().ok());
     let name = host.and_then(|host| host.rsplit_once(':').map_or(Some(host), |(name, _)| Some(name)));
@@ -92,7 +94,8 @@ async fn index() -> impl IntoResponse {
     (headers, Html(PAGE))
 }
 
-/// With the chat of a node that is up, and a policy that lets in nothing but the cluster.
+/// Serves the sample shop with the widget from a responsive node. Its content security policy allows only the shop and
+/// the cluster.
 async fn shop(State(page): State<Page>) -> impl IntoResponse {
     let up = page
         .view
@@ -118,7 +121,7 @@ async fn shop(State(page): State<Page>) -> impl IntoResponse {
     )
 }
 
-/// The wallboard, as the sample tenant's supervisor.
+/// Redirects to the supervisor dashboard, signed in as the sample tenant's supervisor.
 async fn office(State(page): State<Page>) -> Response {
     let token = page
         .fixture
@@ -146,12 +149,12 @@ fn signed_in(node: Option<String>, page: &str, token: &str) -> Response {
     Redirect::to(&format!("{}/{page}#token={token}", node.unwrap_or_default())).into_response()
 }
 
-/// A desk of its own with simulated customers, for who wants to see how an agent is trained.
+/// Starts a practice session with simulated customers and redirects to its agent workspace.
 async fn practice(State(page): State<Page>) -> Response {
     let begun = async {
         let (url, key) = {
             let mut cluster = page.nodes.lock().await;
-            let node = cluster.running().first().copied().context("no node runs")?;
+            let node = cluster.running().first().copied().context("no node is running")?;
             (cluster.admin_url(node)?, cluster.admin_key().to_owned())
         };
         let wanted = PracticeOptions {
@@ -162,7 +165,7 @@ async fn practice(State(page): State<Page>) -> Response {
         };
         let practice = Practice::prepare(page.load_tenant, (&url, &key), page.fixture.urls.clone(), wanted).await?;
         let desk = practice.desk()?;
-        // It ends with the demo, or when the last customer has gone.
+        // The session ends after its last customer, or with the demo.
         tokio::spawn(async move { practice.run(|_| {}).await });
         Ok::<_, anyhow::Error>(desk)
     };
@@ -204,13 +207,14 @@ async fn state(State(page): State<Page>, Query(After { after }): Query<After>) -
     ([(header::CACHE_CONTROL, "no-store")], axum::Json(body))
 }
 
-/// A page of a node, with what it needs in the fragment, which no server is told.
+/// Returns a link to `page` on the node `at`, or on the first node. The token is in the URL fragment, which browsers do
+/// not send to servers.
 pub(super) fn link(urls: &[String], at: Option<&str>, page: &str, token: &str) -> Value {
     let at = at.or(urls.first().map(String::as_str)).unwrap_or_default();
     Value::String(format!("{at}/{page}#token={token}"))
 }
 
-/// Nothing, if it comes from our page.
+/// Returns a 403 response if the request lacks the CSRF header.
 fn refusal(headers: &HeaderMap) -> Option<Response> {
     let ours = headers.contains_key(OURS);
     (!ours).then(|| (StatusCode::FORBIDDEN, format!("send the header {OURS}\n")).into_response())
@@ -222,9 +226,9 @@ async fn kill(State(page): State<Page>, Path(id): Path<u64>, headers: HeaderMap)
     }
     let mut cluster = page.nodes.lock().await;
     if !cluster.running().contains(&id) {
-        return (StatusCode::CONFLICT, format!("node {id} does not run\n")).into_response();
+        return (StatusCode::CONFLICT, format!("node {id} is not running\n")).into_response();
     }
-    // Whoever speaks in the next seconds shows the pause; somebody shall.
+    // Prompt the customers to send messages, so that the failover delay can be measured.
     page.fixture.nudge.send_modify(|count| *count += 1);
     page.fixture.tracker.outage_begins(id, now_ms());
     let killed = cluster.kill(id);
@@ -239,7 +243,7 @@ async fn start(State(page): State<Page>, Path(id): Path<u64>, headers: HeaderMap
     }
     let mut cluster = page.nodes.lock().await;
     if cluster.running().contains(&id) {
-        return (StatusCode::CONFLICT, format!("node {id} runs\n")).into_response();
+        return (StatusCode::CONFLICT, format!("node {id} is already running\n")).into_response();
     }
     answer(cluster.start_node(id))
 }

@@ -1,4 +1,4 @@
-//! The sample tenant: loaded, given a key, and read again to learn who is who.
+//! Loads the sample tenant and reads back its queues and agents.
 
 use std::path::Path;
 
@@ -15,14 +15,15 @@ use policy::tenant_file::TenantFile;
 use protocol::token::SigningKey;
 use protocol::token::{KeyAlgorithm, TenantKey};
 
-/// The sample tenant; the file is an example for people, too.
+/// The sample tenant's file, which also serves as an example in the documentation.
 const SAMPLE: &str = include_str!("../../../ops/demo-tenant.toml");
-/// Key id of the demo's tokens.
+/// The ID of the key that signs the demo's tokens.
 const KID: &str = "demo";
-/// The queue of the sample tenant that only the person's agent serves.
+/// The name of the queue that is reserved for the demo's user.
 const YOURS: &str = "yours";
 
-/// Makes the tenant what the sample says (again, if it is there), with a key that stays in the data folder.
+/// Creates or updates the sample tenant, and returns its token issuer and staff. The signing key is stored in the
+/// `data` directory.
 pub(super) async fn load(
     cluster: &LocalCluster,
     data: &Path,
@@ -104,7 +105,10 @@ fn who_is_who(queues: &Value, agents: &Value) -> Result<Personas> {
             personas.supervisor = name;
         }
     }
-    anyhow::ensure!(!personas.yours.is_empty(), "nobody serves the queue `{YOURS}`");
+    anyhow::ensure!(
+        !personas.yours.is_empty(),
+        "the sample tenant has no agent in the queue `{YOURS}`"
+    );
     anyhow::ensure!(!personas.supervisor.is_empty(), "the sample tenant has no supervisor");
     Ok(personas)
 }
@@ -117,7 +121,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_person_has_an_agent_and_a_queue_of_their_own() {
+    fn user_has_a_reserved_agent_and_queue() {
         let queues = json!([
             {"id": QueueId(1), "settings": {"name": "sales"}},
             {"id": QueueId(2), "settings": {"name": "yours"}},
@@ -135,13 +139,13 @@ mod tests {
     }
 
     #[test]
-    fn the_sample_tenant_has_what_the_demo_needs() {
+    fn sample_tenant_meets_the_demo_requirements() {
         let file = TenantFile::parse("sample", SAMPLE, []).unwrap();
         let yours = file
             .queues
             .iter()
             .position(|queue| queue.name == YOURS)
-            .expect("the queue") as u128
+            .expect("the reserved queue exists") as u128
             + 1;
         let serve: Vec<&str> = file
             .agents
@@ -149,7 +153,7 @@ mod tests {
             .filter(|agent| agent.queues.keys().any(|queue| queue.0 == yours))
             .map(|agent| agent.name.as_str())
             .collect();
-        assert_eq!(serve.len(), 1, "exactly one agent, the person's, serves it: {serve:?}");
+        assert_eq!(serve.len(), 1, "only the user's agent serves the queue: {serve:?}");
         assert!(file.agents.iter().any(|agent| agent.supervisor));
         let classification = |customer: &str| {
             let situation = policy::rules::RuleContext {
@@ -169,7 +173,7 @@ mod tests {
                 .first()
                 .map(|queue| queue.0),
             Some(yours),
-            "who comes by the page's link meets the person at the desk"
+            "the chat link's customer is routed to the user's queue"
         );
         assert_ne!(
             classification("keiko 1").queues.first().map(|queue| queue.0),

@@ -1,4 +1,5 @@
-//! A new agent practises: at the real desk, with simulated customers, on a tenant of their own. Nothing of it is in anybody's figures.
+//! Practice mode, in which a new agent handles scripted customers in the real agent workspace. A session uses a
+//! separate tenant, so it does not affect production reports.
 
 mod customer;
 
@@ -22,17 +23,18 @@ pub use self::customer::Outcome;
 use crate::TenantLoader;
 use crate::token_issuer::TokenIssuer;
 
-/// Customers to practise with; the file is an example for people, too.
+/// The built-in practice customers. The file also serves as an example in the documentation.
 const CUSTOMERS: &str = include_str!("../../../ops/practice.toml");
-/// A tenant whose canned answers, tags and so on there are, unless another is named.
+/// The tenant file that supplies canned responses, tags and similar resources by default.
 const SAMPLE: &str = include_str!("../../../ops/demo-tenant.toml");
 const KID: &str = "practice";
-/// Sees what becomes of the customers.
+/// The name of the supervisor account that observes a practice session.
 const COACH: &str = "the coach";
-/// What of another tenant is there, too.
+/// The resource kinds that are copied from the template tenant.
 const KINDS: [&str; 4] = [CannedResponse::KIND, Disposition::KIND, Tag::KIND, CustomerField::KIND];
 
-/// What somebody comes with.
+/// The script of a simulated customer: the opening message, answers to the agent's questions, and the reply or transfer
+/// that resolves the request.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Customer {
@@ -48,7 +50,7 @@ pub struct Customer {
     thanks: String,
 }
 
-/// What somebody says when they are asked for it.
+/// A scripted answer. The customer sends `says` when the agent's message contains one of the `asked` keywords.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Tells {
@@ -69,41 +71,53 @@ fn a_minute() -> Duration {
 fn duration<'de, D: serde::Deserializer<'de>>(from: D) -> Result<Duration, D::Error> {
     let text = String::deserialize(from)?;
     let ms = policy::toml_input::duration_ms(&text);
-    let ms = ms.ok_or_else(|| serde::de::Error::custom("a duration is written like 30s, 5m or 1h30m"))?;
+    let ms = ms.ok_or_else(|| serde::de::Error::custom("expected a duration such as 30s, 5m or 1h30m"))?;
     Ok(Duration::from_millis(ms))
 }
 
-/// Customers of a file; without one those that come with the program.
+/// Parses practice customers from TOML text. `None` returns the built-in customers.
+///
+/// # Errors
+///
+/// Fails if the text is invalid, defines no customers, or defines a customer with neither `wants` nor `belongs_to`.
 pub fn customers(text: Option<&str>) -> Result<Vec<Customer>> {
     let Customers { customer: all } = toml::from_str(text.unwrap_or(CUSTOMERS))?;
-    anyhow::ensure!(!all.is_empty(), "there is no [[customer]]");
+    anyhow::ensure!(
+        !all.is_empty(),
+        "the practice file must define at least one [[customer]]"
+    );
     let lost = all.iter().find(|one| one.wants.is_empty() && one.belongs_to.is_none());
     if let Some(lost) = lost {
-        anyhow::bail!("nothing helps {}: they need `wants` or `belongs_to`", lost.name);
+        anyhow::bail!(
+            "practice customer {} cannot be helped: set `wants` or `belongs_to`",
+            lost.name
+        );
     }
     Ok(all)
 }
 
-/// Who practises, and with whom.
+/// Options for a practice session, in which one agent handles scripted customers.
 pub struct PracticeOptions {
-    /// The agent's name.
+    /// The name of the agent who is practicing.
     pub agent: String,
-    /// Customers at the same time.
+    /// The maximum number of concurrent customers.
     pub at_once: u16,
-    /// Who comes, in this order.
+    /// The scripted customers, in order of arrival.
     pub customers: Vec<Customer>,
-    /// The tenant whose canned answers, tags, ways to end and fields of customers there are.
+    /// The tenant file from which to copy queue names, canned responses, tags, dispositions and contact fields. `None`
+    /// uses the demo's sample tenant.
     pub like: Option<TenantFile>,
 }
 
-/// Everything is there, and nobody has come yet.
+/// A practice session whose tenant has been created. Customers arrive once [`Practice::run`] is called.
 pub struct Practice {
     urls: Vec<String>,
     issuer: TokenIssuer,
     wanted: PracticeOptions,
 }
 
-/// The tenant of a practice. Only the agent's own queue is served: whom they move is gone.
+/// Builds the tenant file for a practice session. Only the `practice` queue is staffed. The others are transfer
+/// targets.
 fn file(wanted: &PracticeOptions, key: TenantKey) -> Result<TenantFile> {
     let like = match &wanted.like {
         Some(like) => like.clone(),
@@ -144,7 +158,12 @@ fn file(wanted: &PracticeOptions, key: TenantKey) -> Result<TenantFile> {
 }
 
 impl Practice {
-    /// Makes the tenant. `urls`: where the nodes' API is reached.
+    /// Creates the tenant for a practice session. `admin` is the admin API's URL and key, and `urls` are the nodes'
+    /// public API URLs.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the options produce an invalid tenant file, or if `load_tenant` cannot apply it.
     pub async fn prepare(
         load_tenant: TenantLoader,
         admin: (&str, &str),
@@ -160,7 +179,7 @@ impl Practice {
         let file = file(&wanted, key)?;
         let tenant = load_tenant(admin.0.to_owned(), admin.1.to_owned(), file)
             .await
-            .context("the tenant for the practice was not made")?;
+            .context("failed to create the practice tenant")?;
         let issuer = TokenIssuer {
             tenant,
             kid: KID.to_owned(),
@@ -169,14 +188,26 @@ impl Practice {
         Ok(Self { urls, issuer, wanted })
     }
 
-    /// The agent's desk, signed in.
+    /// Returns a link that opens the agent workspace with the practicing agent's token.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the session has no node URL, or if the token cannot be signed.
     pub fn desk(&self) -> Result<String> {
-        let url = self.urls.first().context("no node is known")?;
+        let url = self
+            .urls
+            .first()
+            .context("no API URL was given for the practice session")?;
         let token = self.issuer.token(Role::Agent, &self.wanted.agent)?;
         Ok(format!("{}/workspace#token={token}", url.trim_end_matches('/')))
     }
 
-    /// Lets customers come as soon as the agent is available, until all have gone. `tell` hears how it went for each.
+    /// Waits until the agent is available, then runs all scripted customers and returns their outcomes. `tell` is
+    /// called with each outcome as it occurs.
+    ///
+    /// # Errors
+    ///
+    /// Fails if a token cannot be signed or a customer's task panics.
     pub async fn run(self, tell: impl Fn(&Outcome)) -> Result<Vec<Outcome>> {
         let coach = self.issuer.token(Role::Supervisor, COACH)?;
         let told = Arc::new(Coach::new(self.urls.clone(), coach));
@@ -192,7 +223,7 @@ impl Practice {
                     .token(Role::Customer, &format!("{} {number}", customer.name))?;
                 let (client, events) = Client::connect(self.urls.clone(), token, rand::rng().random_range(1..1 << 53));
                 let told = Arc::clone(&told);
-                // The first comes at once.
+                // The first customer arrives almost immediately.
                 let pause = Duration::from_secs(if there.is_empty() && all.is_empty() {
                     1
                 } else {
@@ -228,7 +259,7 @@ mod tests {
     }
 
     #[test]
-    fn the_practice_has_what_the_shop_has_and_one_queue_that_is_served() {
+    fn practice_tenant_copies_resources_and_staffs_one_queue() {
         let key = TenantKey {
             kid: KID.to_owned(),
             algorithm: KeyAlgorithm::Hs256,
@@ -250,13 +281,13 @@ mod tests {
     }
 
     #[test]
-    fn whom_nothing_helps_is_a_mistake() {
+    fn customer_without_a_resolution_is_rejected() {
         let one = "[[customer]]\nname = \"Ann\"\nbegins = \"Hm.\"\nthanks = \"?\"\n";
         assert!(
             customers(Some(one))
                 .unwrap_err()
                 .to_string()
-                .contains("nothing helps Ann")
+                .contains("Ann cannot be helped")
         );
         let one = customers(Some(&format!("{one}wants = [\"yes\"]\npatience = \"5s\""))).unwrap();
         assert_eq!(one[0].patience, Duration::from_secs(5));

@@ -1,4 +1,4 @@
-//! Who comes, with what, and what is said: enough of it that no sentence is said twice in a conversation.
+//! Scripts for the demo's simulated customers and agents. No message text repeats within a conversation.
 
 use std::collections::BTreeMap;
 
@@ -10,28 +10,28 @@ use protocol::frames::Attribute;
 /// A language of the sample tenant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Language {
-    /// English.
+    /// English, with the attribute value `en`.
     English,
-    /// Japanese.
+    /// Japanese, with the attribute value `ja`.
     Japanese,
-    /// German.
+    /// German, with the attribute value `de`.
     German,
 }
 
-/// A customer before they come.
+/// The identity and script of a simulated customer.
 #[derive(Clone, Debug)]
 pub(super) struct Visitor {
-    /// Unique.
+    /// The customer's unique name, used as the token's subject.
     pub name: String,
-    /// What the rules look at.
+    /// The conversation attributes that the routing rules evaluate.
     pub attributes: BTreeMap<String, Attribute>,
-    /// What the shop vouches for, in their token.
+    /// The trusted attributes in the customer's token.
     pub signed: BTreeMap<String, Attribute>,
-    /// What they will say, in order, the first with their coming.
+    /// The customer's messages, in order. The first one starts the conversation.
     pub lines: Vec<&'static str>,
-    /// What they say when it has become quiet.
+    /// The message that the customer sends after a node is killed.
     pub still_there: &'static str,
-    /// What they say at the end.
+    /// The customer's final message.
     pub thanks: &'static str,
 }
 
@@ -137,7 +137,7 @@ const TOPICS: [Topic; 4] = [
     },
 ];
 
-/// Somebody new. `number` makes the name unique.
+/// Generates a random customer. `number` and `run` make the name unique.
 pub(super) fn visitor(number: u64, run: u32, rng: &mut impl Rng) -> Visitor {
     let name = NAMES.choose(rng).unwrap_or(&NAMES[0]);
     let topic = TOPICS.choose(rng).unwrap_or(&TOPICS[0]);
@@ -182,7 +182,7 @@ pub(super) fn visitor(number: u64, run: u32, rng: &mut impl Rng) -> Visitor {
     }
 }
 
-/// The language of a conversation, by its attributes.
+/// Returns the language in the conversation's `language` attribute. The default is English.
 pub(super) fn language(attributes: &BTreeMap<String, Attribute>) -> Language {
     match attributes.get("language") {
         Some(Attribute::Text(code)) if code == "ja" => Language::Japanese,
@@ -191,7 +191,8 @@ pub(super) fn language(attributes: &BTreeMap<String, Attribute>) -> Language {
     }
 }
 
-/// An agent's n-th answer, by that agent: two agents never say the same sentence.
+/// Returns an agent's reply number `n`, counted from 0. The text includes `agent`, so that no two agents send the same
+/// text.
 pub(super) fn answer(language: Language, n: usize, agent: &str) -> String {
     let lines: &[&str] = match language {
         Language::English => &[
@@ -233,7 +234,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn nobody_says_the_same_sentence_twice() {
+    fn message_texts_do_not_repeat() {
         let mut rng = SmallRng::seed_from_u64(1);
         for number in 0..500 {
             let visitor = visitor(number, 1, &mut rng);
@@ -251,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn the_rules_have_something_to_look_at() {
+    fn visitors_have_varied_attributes_and_unique_names() {
         let mut rng = SmallRng::seed_from_u64(2);
         let visitors: Vec<Visitor> = (0..500).map(|number| visitor(number, 1, &mut rng)).collect();
         for language in ["en", "ja", "de"] {

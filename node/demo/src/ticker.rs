@@ -1,4 +1,4 @@
-//! What happens, in sentences: the last few hundred.
+//! The activity log shown on the demo page.
 
 use std::collections::VecDeque;
 
@@ -7,48 +7,58 @@ use serde::Serialize;
 
 use runtime::clock::now_ms;
 
-/// Lines kept.
+/// The maximum number of lines that the activity log retains.
 const LINES_MAX: usize = 300;
 
-/// What a line is about; the page colours by it.
+/// The category of an activity log line, which determines its color on the demo page.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
-#[allow(missing_docs)]
 pub(super) enum Kind {
+    /// A customer started a conversation.
     Started,
+    /// A conversation was offered to an agent.
     Offered,
+    /// An offer ended without being accepted by its agent.
     OfferEnded,
+    /// A conversation was assigned to an agent.
     Assigned,
+    /// An agent transferred a conversation.
     Transferred,
+    /// A conversation was closed.
     Closed,
+    /// A customer left before an agent answered.
     Left,
+    /// An agent's presence or conversations changed in another way.
     Agent,
+    /// A node stopped or restarted.
     Node,
+    /// A shard elected a leader.
     Election,
+    /// A client failed, or replicas diverged.
     Fault,
 }
 
-/// A line.
+/// One line of the demo's activity log.
 #[derive(Clone, Debug, Serialize)]
 pub(super) struct Line {
-    /// Grows by one.
+    /// The line's sequence number, starting at 1.
     pub id: u64,
-    /// Unix milliseconds.
+    /// The time of the event in Unix milliseconds.
     pub at_ms: u64,
-    /// What it is about.
+    /// The category of the event.
     pub kind: Kind,
-    /// The sentence.
+    /// The description shown on the demo page.
     pub text: String,
 }
 
-/// The last lines.
+/// A bounded log of the demo's most recent events.
 #[derive(Default)]
 pub(super) struct Ticker {
     lines: Mutex<(u64, VecDeque<Line>)>,
 }
 
 impl Ticker {
-    /// Adds a line.
+    /// Appends a line to the activity log, and drops the oldest line if the log is full.
     pub(super) fn tell(&self, kind: Kind, text: impl Into<String>) {
         let mut lines = self.lines.lock();
         lines.0 += 1;
@@ -64,7 +74,7 @@ impl Ticker {
         }
     }
 
-    /// Lines after `after`, at most `most` of the newest.
+    /// Returns the newest `most` lines whose ID is greater than `after`, oldest first.
     pub(super) fn after(&self, after: u64, most: usize) -> Vec<Line> {
         let lines = self.lines.lock();
         let fresh = lines.1.iter().filter(|line| line.id > after).count();
@@ -78,7 +88,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_newest_lines_are_given_once() {
+    fn after_returns_only_the_newest_lines() {
         let ticker = Ticker::default();
         for n in 1..=LINES_MAX + 5 {
             ticker.tell(Kind::Started, n.to_string());

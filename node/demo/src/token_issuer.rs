@@ -1,30 +1,30 @@
-//! Tokens for a tenant whose key this program has.
+//! Issues tokens for the demo and practice tenants.
 
 use protocol::attribute::Attributes;
 use protocol::token::{Grant, KeyError, Role, SigningKey, issue_token, unix_now_s};
 use routing::ids::TenantId;
 
-/// They are good for so long.
+/// The lifetime of a token in seconds.
 const TOKEN_S: u64 = 7 * 24 * 3_600;
 
-/// Signs them.
+/// Signs access tokens with a tenant's key.
 #[derive(Clone, Debug)]
 pub(crate) struct TokenIssuer {
-    /// The tenant.
+    /// The tenant for which the tokens are valid.
     pub tenant: TenantId,
-    /// Key id.
+    /// The ID under which the tenant has registered the key.
     pub kid: String,
-    /// The key.
+    /// The tenant's signing key.
     pub key: SigningKey,
 }
 
 impl TokenIssuer {
-    /// A token for somebody.
+    /// Issues a token for `subject` with the given role.
     pub(crate) fn token(&self, role: Role, subject: &str) -> Result<String, KeyError> {
         self.token_of(role, subject, Attributes::new())
     }
 
-    /// The same, with what it says of them.
+    /// Issues a token for `subject` with the given role and signed attributes.
     pub(crate) fn token_of(&self, role: Role, subject: &str, attributes: Attributes) -> Result<String, KeyError> {
         let now_s = unix_now_s();
         let grant = Grant {

@@ -17,67 +17,67 @@ pub(super) type StoredMessage = ((Side, String), Seq);
 #[derive(Debug, Default)]
 struct Tracked {
     ledger: Ledger<(Side, String), Seq>,
-    /// The close was acknowledged, or both sides saw it.
+    /// Whether a simulated client has seen the conversation end.
     closed: bool,
     answered: bool,
 }
 
-/// Numbers for people.
+/// The counters shown on the demo page and in the final summary.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub(super) struct Totals {
-    /// Conversations that simulated customers began.
+    /// The number of conversations that simulated customers started.
     pub started: u64,
-    /// Of those, met an agent.
+    /// The number of conversations that an agent answered.
     pub answered: u64,
-    /// Of those, ended.
+    /// The number of conversations that ended.
     pub closed: u64,
-    /// Customers whose patience ended before an agent came.
+    /// The number of customers who left before an agent answered.
     pub gave_up: u64,
-    /// Messages whose acknowledgement came.
+    /// The number of messages that the cluster acknowledged.
     pub acknowledged: u64,
-    /// Messages that were refused.
+    /// The number of messages that the cluster rejected.
     pub refused: u64,
-    /// Conversations that were read back and compared.
+    /// The number of conversations whose transcripts were verified.
     pub read_back: u64,
-    /// Messages that were found again, counting every node that was asked.
+    /// The number of acknowledged messages found in transcripts, counted once per node.
     pub found: u64,
-    /// Acknowledged messages that were missing, or not as acknowledged.
+    /// The number of acknowledged messages that were missing from a transcript or at the wrong position.
     pub lost: u64,
-    /// Messages that were there twice.
+    /// The number of messages that were stored more than once.
     pub duplicated: u64,
-    /// Times a client was given an entry that did not follow on the one before (it then reads again).
+    /// The number of times that a client detected a gap between transcript entries and had to read again.
     pub gaps: u64,
 }
 
-/// What clients went through when a node was killed.
+/// The impact of a killed node on the simulated clients.
 #[derive(Clone, Debug, Serialize)]
 pub(super) struct Outage {
-    /// Which node.
+    /// The ID of the node that was killed.
     pub node: u64,
-    /// When, Unix milliseconds.
+    /// The time of the kill in Unix milliseconds.
     pub at_ms: u64,
-    /// Longest that a simulated client waited for an acknowledgement, of what it sent from shortly before the kill until
-    /// five seconds after it; counted from the kill on.
+    /// The longest wait for an acknowledgment, in milliseconds, among commands pending at the kill or sent within five
+    /// seconds after it. Time before the kill is not counted.
     pub longest_ack_ms: u64,
-    /// How many acknowledgements that is the longest of.
+    /// The number of acknowledgments measured for `longest_ack_ms`.
     pub acknowledgements: u64,
-    /// Clients that lost their connection.
+    /// The number of clients that lost their connection and reconnected.
     pub disconnected: u64,
-    /// Longest time without a connection.
+    /// The longest time that a client took to reconnect, in milliseconds.
     pub longest_reconnect_ms: u64,
-    /// Shards that the node led, and how long each was without a leader.
+    /// The time without a leader, in milliseconds, for each shard that the node led.
     pub elections: BTreeMap<u32, u64>,
     #[serde(skip)]
     since: Instant,
 }
 
-/// How long after a kill what is sent still tells of it.
+/// The period after a kill in which delays are attributed to it.
 const OUTAGE_WINDOW: Duration = Duration::from_secs(5);
-/// Faults that are kept in words; all are counted.
+/// The maximum number of fault descriptions that are stored.
 const FAULTS_MAX: usize = 100;
-/// Seconds of history for the page.
+/// The length of the throughput history on the demo page, in seconds.
 const HISTORY_S: usize = 60;
-/// The most conversations that are tracked at once.
+/// The maximum number of conversations that are tracked at once.
 const OPEN_MAX: usize = 20_000;
 
 #[derive(Default)]
@@ -106,7 +106,7 @@ impl Default for Tracker {
 }
 
 impl Tracker {
-    /// A customer's conversation was acknowledged.
+    /// Records a new conversation and its first message. `took` is the acknowledgment latency.
     pub(super) fn started(&self, conversation: ConversationId, first: &str, took: Duration) {
         let mut state = self.state.lock();
         state.totals.started += 1;
@@ -116,7 +116,7 @@ impl Tracker {
         self.acked(&mut state, conversation, Side::Customer, first, None, took);
     }
 
-    /// A message was acknowledged.
+    /// Records an acknowledged message. `took` is the acknowledgment latency.
     pub(super) fn acknowledged(
         &self,
         conversation: ConversationId,
@@ -156,7 +156,7 @@ impl Tracker {
         waited(state, took);
     }
 
-    /// A command that is no message was acknowledged: it counts for the pause only.
+    /// Records the latency of a command other than a message. It affects only the outage statistics.
     pub(super) fn done(&self, took: Duration) {
         waited(&mut self.state.lock(), took);
     }
@@ -166,7 +166,7 @@ impl Tracker {
         self.state.lock().totals.refused += 1;
     }
 
-    /// An agent came.
+    /// Records that an agent answered the conversation. Repeated calls have no effect.
     pub(super) fn answered(&self, conversation: ConversationId) {
         let mut state = self.state.lock();
         if let Some(tracked) = state.open.get_mut(&conversation)
@@ -176,7 +176,7 @@ impl Tracker {
         }
     }
 
-    /// It has ended, and may be read back.
+    /// Records that the conversation ended, and queues it for verification. Repeated calls have no effect.
     pub(super) fn closed(&self, conversation: ConversationId) {
         let mut state = self.state.lock();
         if let Some(tracked) = state.open.get_mut(&conversation)
@@ -187,17 +187,17 @@ impl Tracker {
         }
     }
 
-    /// A customer's patience ended.
+    /// Counts a customer who left before an agent answered.
     pub(super) fn gave_up(&self) {
         self.state.lock().totals.gave_up += 1;
     }
 
-    /// A client saw a gap.
+    /// Counts a gap that a client detected between transcript entries.
     pub(super) fn gap(&self) {
         self.state.lock().totals.gaps += 1;
     }
 
-    /// A node is about to be killed.
+    /// Starts measuring the impact of killing `node`, replacing the previous outage.
     pub(super) fn outage_begins(&self, node: u64, at_ms: u64) {
         self.state.lock().outage = Some(Outage {
             node,
@@ -211,7 +211,7 @@ impl Tracker {
         });
     }
 
-    /// A client was without a connection for so long, until now.
+    /// Records that a client reconnected after being disconnected for `took`.
     pub(super) fn reconnected(&self, took: Duration) {
         let mut state = self.state.lock();
         if let Some(outage) = &mut state.outage
@@ -222,7 +222,8 @@ impl Tracker {
         }
     }
 
-    /// A shard has a leader again; how long it had none, if it lost the one before at the last kill.
+    /// Records that `shard` has a new leader in place of node `lost_by`. Returns the milliseconds since that node was
+    /// killed, or `None` if the election is unrelated to the last kill or already recorded.
     pub(super) fn elected(&self, shard: u32, lost_by: u64) -> Option<u64> {
         let mut state = self.state.lock();
         let outage = state.outage.as_mut().filter(|outage| outage.node == lost_by)?;
@@ -235,17 +236,17 @@ impl Tracker {
         Some(took_ms)
     }
 
-    /// What clients went through at the last kill.
+    /// Returns the impact of the most recent node kill, if any.
     pub(super) fn outage(&self) -> Option<Outage> {
         self.state.lock().outage.clone()
     }
 
-    /// The numbers.
+    /// Returns a copy of the current counters.
     pub(super) fn totals(&self) -> Totals {
         self.state.lock().totals
     }
 
-    /// Something is wrong that no message shows.
+    /// Records a fault that is not tied to a message, such as diverged replicas. Duplicates are ignored.
     pub(super) fn fault(&self, text: String) {
         let mut state = self.state.lock();
         if state.faults.len() < FAULTS_MAX && !state.faults.contains(&text) {
@@ -253,12 +254,12 @@ impl Tracker {
         }
     }
 
-    /// What was found wrong, in sentences.
+    /// Returns the descriptions of the recorded faults.
     pub(super) fn faults(&self) -> Vec<String> {
         self.state.lock().faults.clone()
     }
 
-    /// Acknowledgements in each of the last sixty seconds, the oldest first, the current second left out.
+    /// Returns the number of acknowledged messages in each of the last 60 complete seconds, oldest first.
     pub(super) fn history(&self) -> Vec<u32> {
         let state = self.state.lock();
         let now = self.began.elapsed().as_secs();
@@ -271,7 +272,7 @@ impl Tracker {
         history
     }
 
-    /// A conversation that ended at least `ago` ago and was not yet read back.
+    /// Dequeues the next conversation to verify, if it ended at least `ago` ago.
     pub(super) fn next_to_read(&self, ago: Duration) -> Option<ConversationId> {
         let mut state = self.state.lock();
         if state.to_read.front().is_some_and(|(at, _)| at.elapsed() >= ago) {
@@ -302,7 +303,7 @@ impl Tracker {
                         state.totals.lost += 1;
                     }
                     ViolationKind::Duplicated => state.totals.duplicated += 1,
-                    // The demo's user may write in any conversation, so only acknowledgements are recorded.
+                    // The demo's user may write in any conversation, so only acknowledgments are recorded.
                     ViolationKind::Phantom | ViolationKind::StoredAfterRejection => continue,
                 }
                 if state.faults.len() < FAULTS_MAX {
@@ -318,7 +319,7 @@ impl Tracker {
 fn waited(state: &mut State, took: Duration) {
     let Some(outage) = &mut state.outage else { return };
     let since_kill = outage.since.elapsed();
-    // Sent before the window's end, and not settled before the kill.
+    // Count commands that were sent before the end of the window.
     if since_kill.saturating_sub(took) < OUTAGE_WINDOW {
         outage.acknowledgements += 1;
         let waited_ms = took.min(since_kill).as_millis() as u64;
@@ -344,7 +345,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_all_there_is_found() {
+    fn complete_transcripts_pass_verification() {
         let tracker = tracker();
         let all = vec![
             said(1, Side::Customer, "hello"),
@@ -361,7 +362,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_missing_twice_or_elsewhere_is_told() {
+    fn lost_duplicated_and_misplaced_messages_are_reported() {
         let tracker = tracker();
         let missing = vec![said(1, Side::Customer, "hello")];
         let twice = vec![
@@ -378,23 +379,23 @@ mod tests {
     }
 
     #[test]
-    fn the_pause_is_the_longest_wait_since_the_kill() {
+    fn outage_latency_is_measured_from_the_kill() {
         let tracker = tracker();
         tracker.outage_begins(2, 1_000);
         tracker.acknowledged(CONVERSATION, Side::Customer, "a", None, Duration::from_secs(9));
-        let outage = tracker.outage().expect("it has begun");
+        let outage = tracker.outage().expect("the outage has begun");
         assert_eq!(outage.acknowledgements, 1);
         assert!(
             outage.longest_ack_ms < 5_000,
-            "what it waited before the kill does not count: {outage:?}"
+            "time before the kill does not count: {outage:?}"
         );
         assert_eq!(tracker.elected(1, 3), None, "another node's shard");
         assert!(tracker.elected(1, 2).is_some());
-        assert_eq!(tracker.elected(1, 2), None, "told once");
+        assert_eq!(tracker.elected(1, 2), None, "an election is reported once");
     }
 
     #[test]
-    fn only_what_ended_is_read_back() {
+    fn only_closed_conversations_are_queued_for_verification() {
         let tracker = tracker();
         assert_eq!(tracker.next_to_read(Duration::ZERO), None);
         tracker.closed(CONVERSATION);

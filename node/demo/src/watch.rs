@@ -1,4 +1,4 @@
-//! Looks at the nodes from outside, as an operator would: their status, the tenant's queues and agents, by the admin API.
+//! Polls the admin API for the status of the nodes and for the sample tenant's queues and agents.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -16,36 +16,36 @@ use local_cluster::LocalCluster;
 use protocol::status::{ShardBody, StatusBody};
 use runtime::clock::now_ms;
 
-/// The nodes' processes, shared by the page (which kills and starts) and the watch (which looks).
+/// The node processes, shared by the demo page, the status poller and the auditor.
 pub(super) type Nodes = Arc<tokio::sync::Mutex<LocalCluster>>;
 
 const LOOK_EVERY: Duration = Duration::from_millis(300);
-/// For a few seconds after a kill, so that the election can be timed.
+/// The polling interval just after a node is killed, short enough to time the election.
 const LOOK_EVERY_CLOSELY: Duration = Duration::from_millis(25);
 const CLOSELY_FOR: Duration = Duration::from_secs(3);
 const TENANT_EVERY: Duration = Duration::from_secs(1);
 const ANSWER_WITHIN: Duration = Duration::from_millis(800);
 
-/// A node, as seen.
+/// The most recently polled status of a node.
 #[derive(Clone, Debug, Default, Serialize)]
 pub(super) struct NodeSeen {
-    /// Its number.
+    /// The node's ID in the cluster.
     pub id: u64,
-    /// Its process runs.
+    /// Whether the node's process is running.
     pub alive: bool,
-    /// It answers.
+    /// Whether the node responded to the status request.
     pub answers: bool,
-    /// Its process.
+    /// The process ID, or `None` if the node is not running.
     pub pid: Option<u32>,
-    /// Its public URL.
+    /// The base URL of the node's public API.
     pub api: String,
-    /// Its replicas.
+    /// The status of each shard replica on the node.
     pub shards: Vec<ShardBody>,
-    /// Entries that it lacks, by shard, as the leaders know it.
+    /// The node's replication lag in log entries, by shard, as reported by the leaders.
     pub lag: BTreeMap<u32, u64>,
 }
 
-/// A queue, as seen.
+/// The most recently polled backlog of a queue.
 #[derive(Clone, Debug, Serialize)]
 pub(super) struct QueueSeen {
     name: String,
@@ -53,7 +53,7 @@ pub(super) struct QueueSeen {
     oldest_since_ms: Option<u64>,
 }
 
-/// An agent, as seen.
+/// The most recently polled presence and workload of an agent.
 #[derive(Clone, Debug, Serialize)]
 pub(super) struct AgentSeen {
     name: String,
@@ -62,24 +62,24 @@ pub(super) struct AgentSeen {
     yours: bool,
 }
 
-/// What was seen last.
+/// The most recently polled state of the cluster and the sample tenant.
 #[derive(Clone, Debug, Default, Serialize)]
 pub(super) struct Seen {
-    /// Nodes.
+    /// The status of each node, ordered by ID.
     pub nodes: Vec<NodeSeen>,
-    /// Leader and term of each shard.
+    /// The leader's node ID and term, by shard.
     pub leaders: BTreeMap<u32, (u64, u64)>,
-    /// The shard of the tenant.
+    /// The shard that hosts the sample tenant, or `None` before the first successful poll.
     pub tenant_shard: Option<u64>,
-    /// Queues.
+    /// The backlog of each of the sample tenant's queues.
     pub queues: Vec<QueueSeen>,
-    /// Agents.
+    /// The presence and workload of each of the sample tenant's agents.
     pub agents: Vec<AgentSeen>,
-    /// Conversations by phase.
+    /// The number of conversations in each phase.
     pub phases: BTreeMap<String, u64>,
 }
 
-/// What is seen, for the page.
+/// The cluster state that the poller updates and the demo page reads.
 pub(super) type SharedView = Arc<Mutex<Seen>>;
 
 struct Watch {
@@ -90,13 +90,13 @@ struct Watch {
     admin_urls: BTreeMap<u64, String>,
     key: String,
     was_alive: BTreeMap<u64, bool>,
-    /// Whoever led last, also while nobody does.
+    /// The last known leader and term of each shard, retained while the shard has no leader.
     led: BTreeMap<u32, (u64, u64)>,
-    /// Of the agent that is left to the person: what the ticker has told.
+    /// The customer and phase last logged for each of the user's conversations, by conversation ID.
     yours_told: HashMap<String, String>,
 }
 
-/// Looks until it is dropped.
+/// Polls the cluster and updates `view` until the future is dropped.
 pub(super) async fn run(fixture: Arc<Fixture>, nodes: Nodes, view: SharedView) -> anyhow::Result<()> {
     let (admin_urls, key) = {
         let cluster = nodes.lock().await;
@@ -123,7 +123,7 @@ pub(super) async fn run(fixture: Arc<Fixture>, nodes: Nodes, view: SharedView) -
         if Instant::now() >= tenant_at {
             tenant_at = Instant::now() + TENANT_EVERY;
             if let Err(error) = watch.look_at_tenant().await {
-                tracing::debug!(%error, "no node told about the tenant");
+                tracing::debug!(%error, "failed to poll the sample tenant");
             }
         }
         let every = if Instant::now() < closely_until {
@@ -191,7 +191,7 @@ impl Watch {
         for node in nodes {
             match self.was_alive.insert(node.id, node.alive) {
                 Some(true) if !node.alive => {
-                    // Killed from the page: it is told already, and timed from the very moment.
+                    // A kill from the demo page has already been logged, with its exact time.
                     let told = self.fixture.tracker.outage();
                     if told.is_none_or(|outage| outage.node != node.id || now_ms() > outage.at_ms + 5_000) {
                         self.fixture.tracker.outage_begins(node.id, now_ms());
@@ -229,7 +229,7 @@ impl Watch {
         }
     }
 
-    /// One node that answers is enough: it asks the leader.
+    /// Sends a GET request to each responsive node in turn, and returns the first successful response.
     async fn ask_any(&self, path: &str) -> anyhow::Result<Value> {
         let up = self
             .view
@@ -239,7 +239,7 @@ impl Watch {
             .filter(|node| node.answers)
             .map(|node| node.id)
             .collect::<Vec<_>>();
-        let mut last = anyhow::anyhow!("no node answers");
+        let mut last = anyhow::anyhow!("no node is responding");
         for id in up {
             match self.get(id, path).await {
                 Ok(value) => return Ok(value),
@@ -325,7 +325,7 @@ fn queue_seen(queue: &Value) -> QueueSeen {
     }
 }
 
-/// `"available"`, or `{"away": "tea"}`.
+/// Formats a presence such as `"available"` or `{"away": "tea"}` for display.
 fn presence(value: &Value) -> String {
     match value {
         Value::String(word) => word.clone(),
@@ -338,7 +338,7 @@ fn presence(value: &Value) -> String {
     }
 }
 
-/// Who leads each shard: of those who say so of themselves, the one with the highest term.
+/// Returns the leader's node ID and term for each shard. If several nodes claim to lead, the highest term wins.
 fn leaders(nodes: &[NodeSeen]) -> BTreeMap<u32, (u64, u64)> {
     let mut leaders: BTreeMap<u32, (u64, u64)> = BTreeMap::new();
     for node in nodes {
@@ -360,7 +360,7 @@ fn note_lag(nodes: &mut [NodeSeen]) {
         .filter(|shard| shard.role == "leader")
     {
         for (node, entries) in &shard.lag {
-            // `n2` or `2`.
+            // The key is either `n2` or `2`.
             if let Ok(node) = node.trim_start_matches(|c: char| !c.is_ascii_digit()).parse() {
                 lag.insert((node, shard.shard), *entries);
             }
@@ -375,7 +375,7 @@ fn note_lag(nodes: &mut [NodeSeen]) {
     }
 }
 
-/// Shards of which two replicas give different digests for the same index.
+/// Returns each shard and log index at which two replicas report different digests.
 fn differing(nodes: &[NodeSeen]) -> Vec<(u32, u64)> {
     let mut digests: BTreeMap<(u32, u64), &str> = BTreeMap::new();
     let mut differing = Vec::new();
@@ -417,7 +417,7 @@ mod tests {
     }
 
     #[test]
-    fn the_leader_of_the_highest_term_leads() {
+    fn leader_with_the_highest_term_wins() {
         let mut nodes = [
             node(1, json!([shard("leader", 4, "aa")])),
             node(2, json!([shard("leader", 5, "aa")])),
@@ -430,7 +430,7 @@ mod tests {
     }
 
     #[test]
-    fn replicas_that_differ_are_found() {
+    fn diverged_replicas_are_detected() {
         let same = [
             node(1, json!([shard("leader", 4, "aa")])),
             node(2, json!([shard("follower", 4, "aa")])),
@@ -444,7 +444,7 @@ mod tests {
     }
 
     #[test]
-    fn presences_are_told_in_words() {
+    fn presence_is_formatted_for_display() {
         assert_eq!(presence(&json!("available")), "available");
         assert_eq!(presence(&json!({"away": "tea"})), "away: tea");
         assert_eq!(presence(&json!({"disconnected": {"until_ms": 5}})), "disconnected");

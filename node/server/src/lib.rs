@@ -1,8 +1,26 @@
-//! Wires the engine and the features into a node, and runs it from its configuration to its shutdown.
+//! Wires the engine and the features into a node, and runs it from startup to shutdown.
 //!
-//! A node starts storage and peer links, then the engine, then the features and the listeners. To stop, it drains (readiness
-//! fails, leadership is transferred, sockets are redirected), closes the listeners and links, and closes storage. After a storage
-//! failure other than a full disk it exits immediately, because only a restart can tell what reached the disk.
+//! A node starts storage and peer links, then the engine, then the features and the listeners. To stop, it drains
+//! (readiness fails, leadership is transferred, sockets are redirected), closes the listeners and links, and closes
+//! storage. After a storage failure other than a full disk it exits immediately, because only a restart can determine
+//! what reached the disk.
+//!
+//! This crate contains no routing logic or request handlers. It also leaves argument parsing and logging setup to the
+//! `kaiwa` binary.
+//!
+//! # Examples
+//!
+//! ```no_run
+//! use std::path::PathBuf;
+//!
+//! use runtime::config::NodeConfig;
+//! use server::{StopCondition, run};
+//!
+//! # async fn node() -> anyhow::Result<()> {
+//! let file = PathBuf::from("node.toml");
+//! run(NodeConfig::load(&file)?, file, StopCondition::default()).await
+//! # }
+//! ```
 
 mod features;
 pub mod reload;
@@ -54,46 +72,38 @@ use tokio_util::sync::CancellationToken;
 
 use crate::reload::Reloader;
 
-/// How long an address that is taken is tried again: the process before this one may still be ending.
+/// How long to retry binding an address that is in use, because the previous process may still be exiting.
 const BIND_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// In the data folder, when storage has failed: why.
+/// The name of the file in the data directory that records a storage failure for the next start.
 const STORAGE_FAILED: &str = "storage-failed";
 
-/// Storage has failed: what is on the disk is known only when it is read again.
+/// The error that [`run`] returns when a storage failure stops the node. The node must restart to reload its state from
+/// disk.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "storage has failed ({0}): the node has stopped. Start it again when the disk is sound; it says if it must be replaced"
+    "storage has failed ({0}) and the node has stopped; check the disk and restart the node, which will report whether it must be replaced"
 )]
 pub struct StorageFailed(String);
 
-/// When a node stops by itself.
+/// The conditions, besides SIGINT and SIGTERM, under which a node shuts down.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct StopCondition {
-    /// As well as on SIGINT and SIGTERM: when standard input closes (the process that started it has ended).
+    /// Whether the node shuts down when its standard input closes, so that it exits with its parent process.
     pub stdin_closes: bool,
 }
 
-/// Runs a node until it is told to stop. `config` was read from `file`, which is read again when the node is told to.
-///
-/// ```no_run
-/// use std::path::PathBuf;
-///
-/// use runtime::config::NodeConfig;
-/// use server::{StopCondition, run};
-///
-/// # async fn node() -> anyhow::Result<()> {
-/// let file = PathBuf::from("node.toml");
-/// run(NodeConfig::load(&file)?, file, StopCondition::default()).await
-/// # }
-/// ```
+/// Runs a node until it receives SIGINT or SIGTERM, or a condition in `until` is met. `file` is the path that `config`
+/// was loaded from, and is read again on each configuration reload.
 ///
 /// # Errors
-/// The data directory has another format, a listener's address is taken, storage cannot be opened, or it has failed since.
+///
+/// Fails at startup if the data directory has an incompatible format, a certificate cannot be loaded, an address cannot
+/// be bound, or storage cannot be opened. Fails later if a listener stops, or with [`StorageFailed`] if storage fails.
 pub async fn run(config: NodeConfig, file: PathBuf, until: StopCondition) -> Result<()> {
     // First, because a directory of another build must stay untouched, including its permissions.
     check_data_dir(&config.node.data_dir, FORMAT).context("the node cannot start")?;
-    metrics::install().context("metrics cannot be recorded")?;
+    metrics::install().context("failed to install the metrics recorder")?;
     restrict_permissions(&config, &file);
     let descriptors = Descriptors::raise();
     let proxies = TrustedProxies::new(&config.node.trusted_proxies);
@@ -108,7 +118,7 @@ pub async fn run(config: NodeConfig, file: PathBuf, until: StopCondition) -> Res
     let https = https.context("node.api_tls_cert_file")?;
     let api_listener = bind(config.node.api_listen).await.context("node.api_listen")?;
     let admin_listener = bind(config.node.admin_listen).await.context("node.admin_listen")?;
-    let clients = ClientThreads::start().context("threads for clients cannot be started")?;
+    let clients = ClientThreads::start().context("failed to start the threads for client connections")?;
     let lmtp = match config.node.lmtp_listen {
         Some(address) => Some(Lmtp {
             listener: Arc::new(bind(address).await.context("node.lmtp_listen")?),
@@ -170,28 +180,28 @@ pub async fn run(config: NodeConfig, file: PathBuf, until: StopCondition) -> Res
         () = wait_for_shutdown(until) => {}
         // A listener ends early only by a panic, which closes its port. The service manager restarts the node.
         (ended, ..) = select_all(&mut servers) => bail!("a listener has stopped: {ended:?}"),
-        // The log has told it as well.
+        // The cluster layer has already logged this failure.
         why = engine.shards().broken() => {
-            // If the disk takes it.
+            // Best effort, because the disk may reject this write too.
             let _ = std::fs::write(failed, &why);
             return Err(StorageFailed(why).into());
         }
     }
 
-    tracing::info!("stopping: draining first");
+    tracing::info!("draining before shutdown");
     let drain_limit = Duration::from_secs(config.node.drain_timeout_s);
     if tokio::time::timeout(drain_limit, drain(&engine)).await.is_err() {
         tracing::warn!(
             seconds = config.node.drain_timeout_s,
-            "the drain took too long and was cut short"
+            "the drain timed out; continuing to shut down"
         );
     }
     shutdown.close_sockets().await;
     stop.cancel();
     for server in servers {
-        // Open WebSockets hold a listener's task: they had their time to go.
+        // Open WebSockets keep a listener's task alive, but they have already had time to close.
         if tokio::time::timeout(Duration::from_secs(1), server).await.is_err() {
-            tracing::debug!("a listener was ended with connections open");
+            tracing::debug!("a listener still had open connections at shutdown");
         }
     }
     engine.workers().stop();
@@ -200,18 +210,22 @@ pub async fn run(config: NodeConfig, file: PathBuf, until: StopCondition) -> Res
     Ok(())
 }
 
-/// A process whose storage has failed ends before anybody asks for its metrics: the next one tells of it, so that there is an alert.
+/// Logs and counts a storage failure from the previous run. That process exited before its metrics could be scraped, so
+/// this one must trigger the alert.
 fn report_failure(note: &Path) {
     if let Ok(why) = std::fs::read_to_string(note) {
-        tracing::error!(why, "storage had failed when this node stopped: is its disk sound?");
+        tracing::error!(
+            why,
+            "this node last stopped because of a storage failure; check its disk"
+        );
         metrics::storage_had_failed();
         if let Err(error) = std::fs::remove_file(note) {
-            tracing::warn!(%error, "it will be told again at the next start");
+            tracing::warn!(%error, "failed to delete the storage failure marker; the failure will be reported again at the next start");
         }
     }
 }
 
-/// Sees to it that no other user of the machine reads what this node keeps, as far as that is ours to say.
+/// Restricts access to the data directory, and warns about secrets and private keys in world-readable files.
 fn restrict_permissions(config: &NodeConfig, file: &Path) {
     if let Err(open) = private::close(&config.node.data_dir) {
         tracing::warn!("{open}");
@@ -221,7 +235,7 @@ fn restrict_permissions(config: &NodeConfig, file: &Path) {
     if private::is_world_readable(file, keys.chain(of_store)) {
         tracing::warn!(
             file = %file.display(),
-            "every user of this machine can read the secrets in this file: run `chmod 600` on it, or give them by the environment"
+            "the configuration file contains secrets and is world-readable; run `chmod 600` on it, or move the secrets to environment variables"
         );
     }
     let between_nodes = config.tls.as_ref().map(|tls| &tls.key);
@@ -230,13 +244,13 @@ fn restrict_permissions(config: &NodeConfig, file: &Path) {
         if private::is_world_readable(key, ["PRIVATE KEY"]) {
             tracing::warn!(
                 file = %key.display(),
-                "every user of this machine can read this node's private key, and be taken for it: run `chmod 600` on it"
+                "this node's private key is world-readable, so any local user can impersonate the node; run `chmod 600` on it"
             );
         }
     }
 }
 
-/// Opens storage and links, and puts the engine over them.
+/// Opens storage and peer links, and creates the engine on top of them.
 async fn start_engine(config: &NodeConfig) -> Result<(Engine, Replicas, OpenedReplicas)> {
     let directory = SharedMetadata::default();
     let (replicas, opened) = Replicas::new(directory.clone());
@@ -252,7 +266,7 @@ async fn start_engine(config: &NodeConfig) -> Result<(Engine, Replicas, OpenedRe
         .context("the node cannot start")?;
     subscriptions.connect(shards.clone(), replicas.workers().clone());
     let engine = Engine::new(shards, replicas.clone(), subscriptions);
-    // Set once: this is the only place that makes an engine.
+    // The cell is still empty, because only this function sets it.
     let _ = cell.set(engine.clone());
     Ok((engine, replicas, opened))
 }
@@ -313,7 +327,7 @@ fn routers(
     (state, public, admin.merge(web::admin_router()))
 }
 
-/// Clients that come back all at once wait here; one that finds no room asks again after a second.
+/// Opens a listening socket with a backlog large enough for many clients to reconnect at once.
 fn listen(address: SocketAddr) -> std::io::Result<TcpListener> {
     let socket = match address {
         SocketAddr::V4(_) => TcpSocket::new_v4()?,
@@ -332,12 +346,12 @@ async fn bind(address: SocketAddr) -> Result<TcpListener> {
             Err(error) if error.kind() == std::io::ErrorKind::AddrInUse && tokio::time::Instant::now() < until => {
                 tokio::time::sleep(Duration::from_millis(100)).await;
             }
-            Err(error) => return Err(error).with_context(|| format!("{address} cannot be listened on")),
+            Err(error) => return Err(error).with_context(|| format!("cannot listen on {address}")),
         }
     }
 }
 
-/// SIGINT, SIGTERM, or what `until` adds.
+/// Waits for SIGINT, SIGTERM, or a condition in `until`.
 async fn wait_for_shutdown(until: StopCondition) {
     use tokio::signal::unix::{SignalKind, signal};
     let named = |kind: SignalKind| async move {
@@ -346,7 +360,7 @@ async fn wait_for_shutdown(until: StopCondition) {
                 signal.recv().await;
             }
             Err(error) => {
-                tracing::error!(%error, "a signal cannot be waited for");
+                tracing::error!(%error, "failed to install a shutdown signal handler");
                 std::future::pending::<()>().await;
             }
         }
@@ -366,7 +380,7 @@ async fn wait_for_shutdown(until: StopCondition) {
     }
 }
 
-/// Drains, and waits until the sockets have gone.
+/// Drains the node and waits until all client WebSockets have closed.
 async fn drain(engine: &Engine) {
     metrics::draining(true);
     engine.drain().await;

@@ -1,6 +1,7 @@
-//! The configuration read again, at SIGHUP or by the admin API, and checked as at a start. Certificates (for new connections), keys of
-//! the admin API and the log's filter are taken at once; every other change is named, and waits for the next start. What is wrong
-//! changes nothing.
+//! Reloads the node's configuration on SIGHUP or through the admin API.
+//!
+//! The file is validated as it is at startup, and an invalid file changes nothing. Certificates (for new connections),
+//! admin keys and the log filter take effect immediately. Other changes are reported and take effect at the next start.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -18,25 +19,28 @@ use tokio::signal::unix::{SignalKind, signal};
 const LOG_FILTER: &str = "log.filter";
 const FILES_SECRET: &str = "files.secret_key";
 
-/// What of a running node takes another configuration.
+/// Applies a changed configuration file to a running node.
 pub struct Reloader {
-    /// Read again.
+    /// The path of the configuration file to reload.
     pub file: PathBuf,
-    /// What holds now.
+    /// The configuration that is currently in effect.
     pub running: Mutex<NodeConfig>,
-    /// Certificates between nodes.
+    /// The node's cluster handle, used to reload the TLS certificates for peer links.
     pub shards: Shards,
-    /// The certificate for clients.
+    /// The public listener's TLS certificate, or `None` if it serves plain HTTP.
     pub https: Option<TlsCertificateStore>,
-    /// Keys of the admin API.
+    /// The keys that the admin API accepts. A reload replaces them.
     pub admin_keys: AdminKeys,
 }
 
 impl Reloader {
-    /// Reads the configuration and takes what can be taken; with `only_look` nothing. Gives what has changed.
+    /// Reloads the configuration file, applies the settings that need no restart, and returns all changed settings. If
+    /// `only_look` is set, this is a dry run that applies nothing.
     ///
     /// # Errors
-    /// What is wrong with it. The node goes on as it was.
+    ///
+    /// Returns a description of the problem if the file is unreadable or invalid, or a certificate cannot be loaded.
+    /// The node keeps its current configuration.
     pub fn reload(&self, only_look: bool) -> Result<Vec<ChangeBody>, String> {
         let mut running = self.running.lock();
         let done = self.read(&mut running, only_look);
@@ -50,7 +54,8 @@ impl Reloader {
         let read = NodeConfig::load(&self.file).map_err(|mistakes| mistakes.to_string())?;
         let live = self.live();
         let changes = changes(running, &read, &live);
-        // All is read before anything is taken. The certificates between nodes come last of what may fail: they read their own files.
+        // Load everything before applying anything. Peer certificates are loaded and applied in one step, so they come
+        // last.
         let https = read.node.api_https.as_ref().filter(|_| self.https.is_some());
         let https = https
             .map(TlsCertificateStore::load)
@@ -73,17 +78,17 @@ impl Reloader {
         for change in &changes {
             let ChangeBody { setting, from, to, .. } = change;
             let waits = if change.requires_restart {
-                "; it holds from the next start on"
+                "; it takes effect after a restart"
             } else {
                 ""
             };
-            tracing::info!(%setting, %from, %to, "the configuration has changed{waits}");
+            tracing::info!(%setting, %from, %to, "a setting has changed{waits}");
         }
-        tracing::info!("the configuration was read again: certificates, admin keys and the log's filter are in force");
+        tracing::info!("reloaded the configuration and applied certificates, admin keys and the log filter");
         Ok(changes)
     }
 
-    /// What holds at once.
+    /// Returns the names of the settings that take effect without a restart.
     fn live(&self) -> Vec<&'static str> {
         let https = ["node.api_tls_cert_file", "node.api_tls_key_file"];
         let https = https.into_iter().filter(|_| self.https.is_some());
@@ -91,17 +96,17 @@ impl Reloader {
     }
 }
 
-/// Reloads at each SIGHUP, for ever.
+/// Reloads the configuration each time the process receives SIGHUP. Failed reloads are logged.
 pub async fn on_hangup(reloader: Arc<Reloader>) {
     let mut hangups = match signal(SignalKind::hangup()) {
         Ok(hangups) => hangups,
         Err(error) => {
-            return tracing::error!(%error, "SIGHUP cannot be waited for: the configuration is read at starts, and when the admin API is asked to");
+            return tracing::error!(%error, "failed to install the SIGHUP handler; use the admin API to reload the configuration");
         }
     };
     while hangups.recv().await.is_some() {
         if let Err(why) = reloader.reload(false) {
-            tracing::error!(%why, "the configuration was read again and is not used: the node goes on as it was");
+            tracing::error!(%why, "failed to reload the configuration; the previous configuration remains in effect");
         }
     }
 }
@@ -114,7 +119,7 @@ fn changes(running: &NodeConfig, read: &NodeConfig, live: &[&str]) -> Vec<Change
         requires_restart: !live.contains(&setting.as_str()),
         setting,
     });
-    // A key is not shown, but that it is another one is.
+    // Report that a secret changed without showing its value.
     let other_keys = running.auth.admin_keys != read.auth.admin_keys;
     let other_secret = running.files.secret_key != read.files.secret_key;
     let hidden = [(ADMIN_KEYS, other_keys), (FILES_SECRET, other_secret)];
@@ -128,7 +133,7 @@ mod tests {
     use runtime::config::reference;
 
     #[test]
-    fn what_has_changed_is_shown_without_secrets() {
+    fn changes_are_reported_without_secrets() {
         let keys = |name: &str, key: &str| format!("[{{ name = \"{name}\", key = \"{key}\" }}]");
         let read = |keys: String, filter: &str, connections: &str| {
             let environment = [

@@ -14,9 +14,9 @@ use crate::reload::{self, Reloader};
 
 /// How often the node adopts the cluster's time and checks when its certificates expire.
 const CLOCK_INTERVAL: Duration = Duration::from_secs(1);
-/// The delay before each attempt to announce this node. It gives a restarted node time to replay the directory.
+/// The delay before each attempt to announce this node. It gives a restarted node time to replay the cluster metadata.
 const ANNOUNCE_DELAY: Duration = Duration::from_secs(1);
-/// Between two times that what is too old of the feeds is forgotten.
+/// The interval between purges of expired event feed items.
 const FEED_PURGE_INTERVAL: Duration = Duration::from_secs(600);
 
 /// Starts the workers. They run until the node stops.
@@ -38,7 +38,7 @@ pub(crate) fn start(engine: &Engine, config: &NodeConfig, https: Option<TlsCerti
     workers.spawn_with("config_reload", reloader, reload::on_hangup);
 }
 
-/// Keeps this node's zone and public URL in the directory.
+/// Keeps this node's zone and public URL up to date in the cluster metadata.
 async fn announce(engine: Engine, url: String, zone: String) {
     let node = engine.shards().node().0;
     let mut changes = engine.metadata_changes();
@@ -55,11 +55,11 @@ async fn announce(engine: Engine, url: String, zone: String) {
         } else if engine.shards().cluster_id().is_some() {
             let zone = zone.clone();
             if !has_zone && let Err(error) = engine.propose_metadata(MetadataCommand::SetZone { node, zone }).await {
-                tracing::debug!(%error, "the directory does not know yet in which zone this node is");
+                tracing::debug!(%error, "failed to register this node's zone; will retry");
             }
             let url = url.clone();
             if !has_url && let Err(error) = engine.propose_metadata(MetadataCommand::PutNode { node, url }).await {
-                tracing::debug!(%error, "the directory does not know yet where this node is reached");
+                tracing::debug!(%error, "failed to register this node's public URL; will retry");
             }
         }
     }
@@ -71,7 +71,7 @@ async fn purge_old_feeds(engine: Engine) {
         let engine = engine.clone();
         let forgotten = tokio::task::spawn_blocking(move || engine.purge_old_feeds()).await;
         if let Err(error) = forgotten.map_err(std::io::Error::other).and_then(|forgotten| forgotten) {
-            tracing::warn!(%error, "what is too old of the feeds stays on the disk for now");
+            tracing::warn!(%error, "failed to purge expired feed items; will retry");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! A simulated customer: asks, answers what they are asked, is helped or not, and says in the end how it was.
+//! A scripted customer for practice mode, who asks a question, answers the agent, and rates the conversation.
 
 use std::time::{Duration, Instant};
 
@@ -12,34 +12,34 @@ use tokio::time::sleep_until;
 
 use super::Customer;
 
-/// Whoever is helped waits so long to be said goodbye to.
+/// How long a customer who has been helped waits for the agent to say goodbye.
 const GOODBYE: Duration = Duration::from_secs(20);
-/// An answer that comes later costs a star; twice as late, two.
+/// The reply time above which the rating drops by one star. Above twice this time, it drops by two.
 const SLOW: Duration = Duration::from_secs(45);
-/// So many answers that do not help cost a star, or (one more than twice as many) the customer.
+/// The number of unhelpful replies that costs one star. After more than twice as many, the customer leaves.
 const WRONG_MAX: u32 = 2;
-/// Until somebody has finished typing.
+/// The range of a customer's simulated typing time, in milliseconds.
 const TYPING_MS: std::ops::Range<u64> = 1_500..4_000;
 const ASKED_EVERY: Duration = Duration::from_secs(1);
 
-/// How it went with one customer.
+/// The result of one conversation in a practice session.
 #[derive(Clone, Debug)]
 pub struct Outcome {
-    /// Who.
+    /// The name of the scripted customer.
     pub name: String,
-    /// From their first word to the first of the agent.
+    /// The time from the customer's first message to the agent's first reply, or `None` if the agent never replied.
     pub first_reply: Option<Duration>,
-    /// Until they were gone.
+    /// The total duration of the conversation.
     pub took: Duration,
-    /// They have what they wanted.
+    /// Whether the agent resolved the request, by a suitable reply or a transfer to the right queue.
     pub helped: bool,
-    /// 1 to 5.
+    /// The customer's satisfaction rating, from 1 (worst) to 5 (best).
     pub rating: u8,
-    /// In their words.
+    /// The customer's comment that explains the rating.
     pub comment: String,
 }
 
-/// What the coach sees.
+/// A REST client that observes the practice tenant as a supervisor.
 pub(super) struct Coach {
     http: reqwest::Client,
     urls: Vec<String>,
@@ -82,7 +82,7 @@ impl Coach {
         }
     }
 
-    /// The name of the queue in which a conversation waits.
+    /// Returns the name of the conversation's queue, or `None` if it cannot be determined.
     async fn queue_of(&self, conversation: ConversationId) -> Option<String> {
         let seen = self.ask(&format!("/v1/conversations/{conversation}")).await?;
         let live = self.ask("/v1/reports/live").await?;
@@ -92,14 +92,14 @@ impl Coach {
     }
 }
 
-/// A chat as its customer has it.
+/// The state of one scripted customer's conversation.
 struct Chat<'a> {
     customer: &'a Customer,
     client: &'a Client,
     conversation: ConversationId,
     began: Instant,
     first_reply: Option<Duration>,
-    /// Since when they wait for an answer.
+    /// The time at which the customer began waiting for the agent's next reply.
     asked: Option<Instant>,
     slowest: Duration,
     wrong: u32,
@@ -107,7 +107,7 @@ struct Chat<'a> {
     had_agent: bool,
 }
 
-/// Comes, and gives how it went; `None`: they could not come at all.
+/// Runs one customer's conversation and returns its outcome, or `None` if the conversation could not be started.
 pub(super) async fn come(
     customer: Customer,
     client: Client,
@@ -147,7 +147,8 @@ pub(super) async fn come(
 }
 
 impl Chat<'_> {
-    /// Until it is over: whether it is closed already, and why they went if nobody helped them.
+    /// Runs the conversation until it ends. Returns whether it is already closed, and the comment to leave if the
+    /// customer was not helped.
     async fn go(&mut self, events: &mut ClientEvents, told: &Coach) -> (bool, &'static str) {
         loop {
             let patience = match (self.helped, self.first_reply) {
@@ -214,7 +215,7 @@ impl Chat<'_> {
         } else if let Some(tells) = self.customer.tells.iter().find(|tells| has(&tells.asked)) {
             &tells.says
         } else if text.contains('?') || text.contains('？') || is_first {
-            // A greeting helps nobody, and harms nobody.
+            // A greeting or a question does not count as an unhelpful reply.
             "So, can you help me?"
         } else {
             self.wrong += 1;

@@ -1,10 +1,10 @@
-//! Who may do what: the rights of people, by REST and WebSocket alike, as tables; and tests that try everybody at everything.
+//! The access control matrix for REST routes and WebSocket frames, and tests that try every role on every operation.
 //!
-//! What there is comes from the API's own description: the OpenAPI document, and the names of the frames. A route or a frame that is in
-//! none of the tables fails [`everything_is_in_a_table`], so whoever adds one says here whose it is.
+//! The operations come from the OpenAPI document and the frame types. One that is missing from the tables fails
+//! [`every_route_and_frame_is_in_a_table`], so each new operation must declare its permissions here.
 //!
-//! `+`: they may, when the phase allows it; it is done in at least one. `-`: never. Whoever may not see a conversation gets the same answer
-//! as for one that does not exist.
+//! `+` means that the role succeeds in at least one phase of the conversation, and `-` that it never does. A caller who
+//! may not see a conversation gets the same response as for one that does not exist.
 
 mod cast;
 
@@ -18,10 +18,11 @@ use testing::{AIKO, API_KEY, BERT, QUEUE, StoredState, TestNode, TestResponse, a
 use self::cast::{Line, PHASES, people, scene, strangers};
 use super::authorization::body_for;
 
-/// With a conversation (`/v1/conversations/{conversation}/…`), by REST and as a frame.
+/// Permissions for operations on a conversation (`/v1/conversations/{conversation}/…`), over REST and WebSocket.
 ///
-/// The customer is its own. The owner is the agent to whom it is offered, or who has it. A colleague serves its queue, and sees it while it waits
-/// or is put off. A guest is asked in, or consulted. A supervisor sees all of the tenant, and takes no part yet.
+/// The customer started the conversation. The owner is the agent to whom it is offered or assigned. A colleague serves
+/// its queue and sees it while it is waiting or snoozed. A guest is invited or consulting. A supervisor sees the whole
+/// tenant but has not joined.
 const WITH_A_CONVERSATION: &str = "
 route                     frame               customer  owner  colleague  guest  supervisor
 GET                       follow              +         +      +          +      +
@@ -65,7 +66,7 @@ POST rating               rate                +         -      -          -     
 GET survey                .                   +         -      -          -      -
 ";
 
-/// Without one, on the public listener. No token, and an API key: 401.
+/// Permissions for public operations that do not address a conversation. A missing token or an admin key gets 401.
 const WITHOUT: &str = "
 route                     frame      customer  agent  supervisor
 GET /v1/availability      .          +         -      -
@@ -100,7 +101,7 @@ POST /v1/reports/replay   .          -         -      +
 GET /v1/reports/live      .          -         -      +
 ";
 
-/// For anybody, without a token. `/metrics` is on the admin listener alone.
+/// Routes that need no token. `/metrics` is served only on the admin listener.
 const OPEN: [&str; 13] = [
     "GET /livez",
     "GET /readyz",
@@ -117,7 +118,8 @@ const OPEN: [&str; 13] = [
     "POST /v1/widgets/{tenant}/{widget}",
 ];
 
-/// As the file's conversation, or whoever sends it; `node/files/src/tests/files.rs` tries them.
+/// File routes, open to the uploader and to callers who can see the file's conversation. Tested in
+/// `node/files/src/tests/files.rs`.
 const OF_FILES: [&str; 5] = [
     "DELETE /v1/files/{file}",
     "GET /v1/files/{file}",
@@ -126,7 +128,8 @@ const OF_FILES: [&str; 5] = [
     "PATCH /v1/files/{file}",
 ];
 
-/// For staff who may see the conversation, and, for a note, write one; `node/engagement/src/tests/sidebar.rs` tries them.
+/// Sidebar routes, for staff who can see the conversation. Adding a note also requires permission to write one. Tested
+/// in `node/engagement/src/tests/sidebar.rs`.
 const BESIDE: [&str; 4] = [
     "POST /v1/conversations/{conversation}/transcript",
     "GET /v1/conversations/{conversation}/integration",
@@ -134,14 +137,15 @@ const BESIDE: [&str; 4] = [
     "POST /v1/sms/segments",
 ];
 
-/// Articles are for everybody with a token, translations for staff; `node/automation/src/tests/routes.rs` tries them.
+/// Knowledge base routes, for any token, and translation, for staff. Tested in `node/automation/src/tests/routes.rs`.
 const HELP: [&str; 3] = [
     "POST /v1/articles/search",
     "POST /v1/articles/votes",
     "POST /v1/translations",
 ];
 
-/// For those who are in a call, and for a telephone's bridge with its secret; `node/voice/src/tests/calls.rs` tries them.
+/// Voice routes, for call participants and for a bridge with the voice line's secret. Tested in
+/// `node/voice/src/tests/calls.rs`.
 const OF_CALLS: [&str; 6] = [
     "GET /v1/conversations/{conversation}/call",
     "POST /v1/conversations/{conversation}/softphone",
@@ -151,19 +155,21 @@ const OF_CALLS: [&str; 6] = [
     "POST /v1/voice-lines/{tenant}/{line}/files",
 ];
 
-/// For supervisors; `erasure.rs` tries them.
+/// Erasure routes, for supervisors. Tested in `erasure.rs`.
 const FORGETTING: [&str; 2] = [
     "DELETE /v1/conversations/{conversation}",
     "DELETE /v1/contacts/{customer}",
 ];
 
-/// For API keys, on the admin listener: all that is under it.
+/// The path prefix of the routes that require an admin key and are served on the admin listener.
 const FOR_API_KEYS: &str = "/v1/admin/";
 
-/// Frames that ask for no right: they greet, keep a connection alive, end what was allowed, or (`typing`) reach only who follows.
+/// Frames that need no permission. They manage the connection or end a subscription, and `typing` reaches only
+/// followers.
 const NO_RIGHT_NEEDED: [&str; 5] = ["hello", "ping", "pong", "unfollow", "typing"];
 
-/// For the customer and the owner; `node/gateway/src/websocket/tests/participants.rs` tries it.
+/// WebRTC signaling frames, for the customer and the assignee. Tested in
+/// `node/gateway/src/websocket/tests/participants.rs`.
 const BETWEEN_BROWSERS: [&str; 1] = ["signal"];
 
 struct Row {
@@ -174,7 +180,7 @@ struct Row {
 
 fn table(text: &'static str) -> Vec<Row> {
     let mut lines = text.trim().lines();
-    // Columns stand apart by two spaces at least.
+    // Columns are separated by at least two spaces.
     let cells = |line: &'static str| line.split("  ").map(str::trim).filter(|cell| !cell.is_empty());
     let heading: Vec<_> = cells(lines.next().unwrap()).skip(2).collect();
     let row = |line| {
@@ -197,7 +203,7 @@ fn table(text: &'static str) -> Vec<Row> {
 
 const CONVERSATION: &str = "/v1/conversations/{conversation}";
 
-/// `POST messages` → `POST /v1/conversations/{conversation}/messages`.
+/// Expands a table entry such as `POST messages` to `POST /v1/conversations/{conversation}/messages`.
 fn whole(route: &str) -> String {
     match route.split_once(' ') {
         Some((method, act)) => format!("{method} {CONVERSATION}/{act}"),
@@ -205,7 +211,7 @@ fn whole(route: &str) -> String {
     }
 }
 
-/// Every operation of the API's description.
+/// Returns the method and path of every operation in the OpenAPI document.
 fn routes() -> BTreeSet<String> {
     let mut found = BTreeSet::new();
     for (path, item) in crate::tests::openapi_document()["paths"].as_object().unwrap() {
@@ -215,7 +221,7 @@ fn routes() -> BTreeSet<String> {
     found
 }
 
-/// The types that frames have, as the reader of frames lists them.
+/// Returns all client frame types, extracted from serde's error for an unknown variant.
 fn frames() -> BTreeSet<String> {
     let refusal = serde_json::from_value::<ClientFrame>(json!({"type": "?"})).unwrap_err();
     let known = refusal.to_string();
@@ -223,7 +229,7 @@ fn frames() -> BTreeSet<String> {
 }
 
 #[test]
-fn everything_is_in_a_table() {
+fn every_route_and_frame_is_in_a_table() {
     let (with, without) = (table(WITH_A_CONVERSATION), table(WITHOUT));
     let mut declared: Vec<String> = with.iter().filter_map(|row| row.route).map(whole).collect();
     declared.extend(
@@ -247,9 +253,9 @@ fn everything_is_in_a_table() {
     assert_eq!(
         BTreeSet::from_iter(declared.clone()),
         others,
-        "routes, and their rights"
+        "every route must be in a permission table"
     );
-    assert_eq!(declared.len(), others.len(), "each once");
+    assert_eq!(declared.len(), others.len(), "a route is listed twice");
 
     let rows = with.iter().chain(&without);
     let declared: BTreeSet<_> = (rows.filter_map(|row| row.frame))
@@ -257,10 +263,10 @@ fn everything_is_in_a_table() {
         .chain(BETWEEN_BROWSERS)
         .map(str::to_owned)
         .collect();
-    assert_eq!(declared, frames(), "frames, and their rights");
+    assert_eq!(declared, frames(), "every frame must be in a permission table");
 }
 
-/// What came of it. The text is all that the caller is told.
+/// Whether an operation succeeded, and the response text that the caller sees.
 struct Outcome {
     done: bool,
     text: String,
@@ -347,7 +353,7 @@ async fn by_frame(line: &mut Line, kind: &str, conversation: &str, epoch: Option
 
 const MISSING: &str = "conv_00000000000000000000000000000099";
 
-/// One person tries one thing in one phase, with the epoch and without.
+/// The context in which one caller attempts operations on a conversation in one phase.
 struct Tries<'a> {
     rig: &'a TestNode,
     conversation: &'a str,
@@ -359,10 +365,11 @@ struct Tries<'a> {
 }
 
 impl Tries<'_> {
-    /// Whether anything came of it. `hidden`: it does not exist for them.
+    /// Attempts the row's operation with and without the epoch, and returns whether it succeeded over REST and over
+    /// WebSocket. If `hidden` is set, also asserts that the response equals that for a missing conversation.
     async fn at(&mut self, row: &Row, hidden: bool, who: &str) -> [bool; 2] {
         let mut done = [false; 2];
-        // To who does not see it the epoch makes no difference.
+        // The epoch makes no difference to a caller who cannot see the conversation.
         let epochs: &[_] = if hidden {
             &[Some(self.epoch)]
         } else {
@@ -386,13 +393,13 @@ impl Tries<'_> {
                     assert!(!outcomes[0].done, "{who}: {thing}");
                     assert_eq!(
                         outcomes[0].text, outcomes[1].text,
-                        "{who}: {thing} tells that it exists"
+                        "{who}: {thing} reveals that the conversation exists"
                     );
                 }
                 let changed = self.rig.node.rows_hash() != self.before;
                 assert!(
                     !changed || outcomes[0].done,
-                    "{who}: {thing} was refused and changed something"
+                    "{who}: {thing} was rejected but changed the state"
                 );
                 if changed {
                     self.rig.node.restore_state(self.kept);
@@ -404,7 +411,7 @@ impl Tries<'_> {
 }
 
 #[tokio::test]
-async fn everybody_at_every_conversation() {
+async fn conversation_operations_match_the_matrix() {
     let rows = table(WITH_A_CONVERSATION);
     let mut done: BTreeMap<(usize, &str), [bool; 2]> = BTreeMap::new();
     for phase in PHASES {
@@ -421,7 +428,7 @@ async fn everybody_at_every_conversation() {
                 kept: &kept,
                 before: rig.node.rows_hash(),
             };
-            // Who had it has been told of it, and hears how it stands when they are late.
+            // A former assignee already knows of the conversation, so a late command may reveal its status.
             let hidden = !sees.contains(&phase) && who != "owner";
             for (at, row) in rows.iter().enumerate() {
                 let now = tries.at(row, hidden, &format!("{who}, {phase}")).await;
@@ -458,7 +465,7 @@ async fn everybody_at_every_conversation() {
             if let Some(thing) = thing.filter(|_| done != row.may[who]) {
                 wrong.push(format!(
                     "{who}: {thing}: {}",
-                    if done { "was done" } else { "was never done" }
+                    if done { "succeeded" } else { "never succeeded" }
                 ));
             }
         }
@@ -467,7 +474,7 @@ async fn everybody_at_every_conversation() {
 }
 
 #[tokio::test]
-async fn everybody_at_everything_else() {
+async fn other_operations_match_the_matrix() {
     let (rig, _, _) = scene("assigned").await;
     let (kept, before) = (rig.node.save_state(), rig.node.rows_hash());
     let people = [
@@ -519,7 +526,7 @@ async fn everybody_at_everything_else() {
                 }
             }
             if rig.node.rows_hash() != before {
-                assert!(row.may[who], "{who}: {:?} changed something", row.route);
+                assert!(row.may[who], "{who}: {:?} changed the state", row.route);
                 rig.node.restore_state(&kept);
             }
         }
@@ -528,7 +535,7 @@ async fn everybody_at_everything_else() {
 }
 
 #[tokio::test]
-async fn administration_is_for_api_keys_alone() {
+async fn admin_routes_require_an_admin_key() {
     let (rig, conversation, _) = scene("assigned").await;
     let before = rig.node.rows_hash();
     let tenant = testing::OWN_TENANT.to_string();
@@ -548,5 +555,5 @@ async fn administration_is_for_api_keys_alone() {
             assert_eq!(on_public.problem(), (404, "unknown_route"), "{route}");
         }
     }
-    assert!(before == rig.node.rows_hash(), "something has changed");
+    assert!(before == rig.node.rows_hash(), "the state changed");
 }

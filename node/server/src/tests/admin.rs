@@ -1,4 +1,4 @@
-//! Administration.
+//! Tests of the admin API and the health endpoints.
 
 use std::sync::atomic::Ordering;
 
@@ -12,7 +12,7 @@ fn of_ours(rest: &str) -> String {
 }
 
 #[tokio::test]
-async fn nothing_without_an_api_key() {
+async fn admin_routes_reject_missing_and_invalid_keys() {
     let rig = crate::tests::rig().await;
     let before = rig.node.rows_hash();
     let document = serde_json::to_value(crate::tests::openapi_document()).unwrap();
@@ -60,7 +60,7 @@ async fn nothing_without_an_api_key() {
 }
 
 #[tokio::test]
-async fn settings_go_in_and_come_out() {
+async fn settings_round_trip() {
     let rig = crate::tests::rig().await;
     let queue = json!({
         "name": "sales", "order": {"linear_aging": {"step_ms": 60000}}, "assignment_method": "least_loaded",
@@ -145,7 +145,7 @@ async fn settings_go_in_and_come_out() {
 }
 
 #[tokio::test]
-async fn only_the_name_of_a_queue_is_needed() {
+async fn queue_requires_only_a_name() {
     let rig = crate::tests::rig().await;
     let path = of_ours("/queues/que_00000000000000000000000000000008");
     rig.admin("PUT", &path, Some(json!({"name": "sales"}))).await.ok();
@@ -182,7 +182,7 @@ async fn only_the_name_of_a_queue_is_needed() {
 }
 
 #[tokio::test]
-async fn every_wrong_rule_is_named() {
+async fn every_invalid_rule_is_reported() {
     let rig = crate::tests::rig().await;
     let before = rig.node.rows_hash();
     let part = json!([{"classification": {"queues": [QUEUE]}}]);
@@ -204,7 +204,7 @@ async fn every_wrong_rule_is_named() {
 }
 
 #[tokio::test]
-async fn tenants_and_their_keys() {
+async fn tenant_keys_are_validated_listed_and_deleted() {
     let rig = crate::tests::rig().await;
     let tenant = "/v1/admin/tenants/ten_00000000000000000000000000000003";
     assert_eq!(rig.admin("GET", tenant, None).await.problem(), (404, "unknown_tenant"));
@@ -221,7 +221,10 @@ async fn tenants_and_their_keys() {
     assert_eq!(rig.admin("GET", tenant, None).await.ok()["name"], "third");
     assert_eq!(rig.admin("PUT", &put("k"), Some(key.clone())).await.status, 204);
     let listed = rig.admin("GET", &format!("{tenant}/keys"), None).await;
-    assert!(!listed.text.contains("0123456789abcdef"), "the material came out");
+    assert!(
+        !listed.text.contains("0123456789abcdef"),
+        "the response contains the key material"
+    );
     assert_eq!(listed.ok()["keys"], json!([{"kid": "k", "algorithm": "HS256"}]));
     assert_eq!(
         rig.admin("PUT", &put("key-1"), Some(key)).await.problem(),
@@ -244,7 +247,7 @@ async fn tenants_and_their_keys() {
 }
 
 #[tokio::test]
-async fn conversations_are_those_of_the_tenant_in_the_path() {
+async fn conversations_are_scoped_to_the_tenant_in_the_path() {
     let rig = crate::tests::rig().await;
     let id = rig.waiting_conversation().await;
     let path = |tenant, rest: &str| format!("/v1/admin/tenants/{tenant}/conversations/{id}{rest}");
@@ -270,7 +273,7 @@ async fn conversations_are_those_of_the_tenant_in_the_path() {
 }
 
 #[tokio::test]
-async fn the_cluster() {
+async fn cluster_and_node_routes_validate_and_forward_requests() {
     let rig = crate::tests::rig().await;
     let node = |id: u64| json!({"id": id, "address": format!("127.0.0.1:{}", 7000 + id)});
     let init = |nodes: Vec<Value>, shards: u32| Some(json!({"nodes": nodes, "shards": shards}));
@@ -333,7 +336,7 @@ async fn the_cluster() {
 }
 
 #[tokio::test]
-async fn health() {
+async fn health_routes_report_liveness_readiness_and_metrics() {
     let rig = crate::tests::rig().await;
     for router in [&rig.public, &rig.admin] {
         let get = |path: &str| TestNode::send(router, TestNode::request("GET", path, None, None));

@@ -1,10 +1,10 @@
-//! The audit log: who is in it, and for what.
+//! Tests of which actions the audit log records.
 
 use routing::audit::AuditVerifier;
 use serde_json::{Value, json};
 use testing::{AIKO, OTHER_TENANT, OWN_TENANT, QUEUE, SUE, TestNode, agent, customer, supervisor};
 
-/// The records after a number, which are right; without their hashes.
+/// Returns the verified audit records after number `after`, without their numbers, timestamps and hashes.
 async fn records(rig: &TestNode, after: u64) -> Vec<Value> {
     let got = rig
         .admin(
@@ -27,14 +27,14 @@ async fn records(rig: &TestNode, after: u64) -> Vec<Value> {
 }
 
 #[tokio::test]
-async fn a_look_is_noted_when_the_conversation_is_not_theirs() {
+async fn viewing_a_conversation_without_owning_it_is_audited() {
     let rig = crate::tests::rig().await;
     let waiting = rig.waiting_conversation().await;
     let before = records(&rig, 0).await.len() as u64;
     let path = |id: &str, what: &str| format!("/v1/conversations/{id}/{what}");
     let look = |by: &str, id: &str| json!({ "by": by, "action": "view", "conversation": id });
 
-    // It waits in aiko's queue, and is not aiko's yet; bert does not see it.
+    // The conversation waits in Aiko's queue but is not assigned to her. Bert cannot see it.
     rig.get(&path(&waiting, "entries"), &customer("ann")).await.ok();
     rig.get(&path(&waiting, "entries"), &agent("aiko")).await.ok();
     assert_eq!(rig.get(&path(&waiting, "entries"), &agent("bert")).await.status, 404);
@@ -47,7 +47,7 @@ async fn a_look_is_noted_when_the_conversation_is_not_theirs() {
     rig.get(&path(&waiting, "export"), &agent("aiko")).await.ok();
     assert_eq!(records(&rig, before).await, [] as [Value; 0]);
 
-    // Whoever reads on makes no other record.
+    // Repeated reads by the same viewer produce one record.
     for what in ["entries", "entries?after=1", "export"] {
         rig.get(&path(&waiting, what), &supervisor()).await.ok();
     }
@@ -55,7 +55,7 @@ async fn a_look_is_noted_when_the_conversation_is_not_theirs() {
 }
 
 #[tokio::test]
-async fn whoever_changes_settings_is_in_it() {
+async fn settings_changes_are_audited() {
     let rig = crate::tests::rig().await;
     let before = records(&rig, 0).await;
     assert_eq!(before[0]["action"], "put_tenant");
@@ -90,5 +90,5 @@ async fn whoever_changes_settings_is_in_it() {
     assert_eq!(bad.problem(), (400, "bad_parameter"));
     let theirs = format!("/v1/admin/tenants/{OTHER_TENANT}/audit");
     let theirs = rig.admin("GET", &theirs, None).await;
-    assert!(!theirs.text.contains("billing"), "each tenant has its own");
+    assert!(!theirs.text.contains("billing"), "each tenant has its own audit log");
 }

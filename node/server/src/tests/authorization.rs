@@ -1,11 +1,11 @@
-//! Tenant, role, object: on every verb.
+//! Tests that every operation checks the caller's tenant, role and access to the conversation.
 
 use protocol::token::Role;
 use runtime::error::EngineError;
 use serde_json::{Value, json};
 use testing::{AIKO, BERT, OTHER_TENANT, QUEUE, SUE, TestNode, agent, customer, supervisor, token};
 
-/// A body that is right for an operation on a conversation, so that only authorisation can refuse it.
+/// Returns a valid request body for a conversation operation, so that only authorization can reject the request.
 pub(crate) fn body_for(path: &str, epoch: u64) -> Value {
     let act = path.rsplit_once("{conversation}/").map_or("", |(_, act)| act);
     match act {
@@ -39,7 +39,7 @@ pub(crate) fn body_for(path: &str, epoch: u64) -> Value {
     }
 }
 
-/// Every operation on a conversation, with a body that is right.
+/// Returns the method, path and a valid body for every operation on the conversation.
 fn operations(conversation: &str, epoch: u64) -> Vec<(String, String, Option<Value>)> {
     let document = serde_json::to_value(crate::tests::openapi_document()).unwrap();
     let mut found = Vec::new();
@@ -73,13 +73,16 @@ async fn refused_everywhere(rig: &TestNode, token: &str, conversation: &str, epo
             "{method} {path}: {got:?}"
         );
         let nothing = TestNode::send(&rig.public, send(&other)).await;
-        assert_eq!(got.text, nothing.text, "{method} {path}: tells that it exists");
+        assert_eq!(
+            got.text, nothing.text,
+            "{method} {path}: reveals that the conversation exists"
+        );
     }
-    assert!(before == rig.node.rows_hash(), "something has changed");
+    assert!(before == rig.node.rows_hash(), "the state changed");
 }
 
 #[tokio::test]
-async fn another_tenant_on_every_verb() {
+async fn another_tenant_is_rejected_on_every_operation() {
     let rig = crate::tests::rig().await;
     let (id, epoch) = rig.assigned_conversation().await;
     for (role, name) in [
@@ -97,7 +100,7 @@ async fn another_tenant_on_every_verb() {
 }
 
 #[tokio::test]
-async fn another_customer_on_every_verb() {
+async fn another_customer_is_rejected_on_every_operation() {
     let rig = crate::tests::rig().await;
     let (id, epoch) = rig.assigned_conversation().await;
     refused_everywhere(&rig, &customer("bob"), &id, epoch).await;
@@ -107,16 +110,17 @@ async fn another_customer_on_every_verb() {
     );
 }
 
-/// The state fences agents, and says how things stand; they hear that only of what they may see, or were told of.
+/// The state machine's rejections reveal a conversation's status, so only agents who can see it or once had it receive
+/// them.
 #[tokio::test]
-async fn another_agent_on_every_verb() {
+async fn another_agent_is_rejected_on_every_operation() {
     let rig = crate::tests::rig().await;
     let (id, epoch) = rig.assigned_conversation().await;
     refused_everywhere(&rig, &agent("bert"), &id, epoch).await;
 }
 
 #[tokio::test]
-async fn who_had_it_hears_why_they_are_late() {
+async fn former_assignee_gets_the_reason_for_a_rejection() {
     let rig = crate::tests::rig().await;
     let (id, epoch) = rig.assigned_conversation().await;
     let close = json!({"epoch": epoch});
@@ -127,7 +131,7 @@ async fn who_had_it_hears_why_they_are_late() {
 }
 
 #[tokio::test]
-async fn the_record_says_who_began_with_which_words() {
+async fn first_message_is_attributed_to_its_author() {
     let rig = crate::tests::rig().await;
     let first = async |token: String, body: Value| {
         let started = rig.post("/v1/conversations", &token, body).await.ok();
@@ -155,7 +159,7 @@ async fn the_record_says_who_began_with_which_words() {
 }
 
 #[tokio::test]
-async fn a_stale_epoch_is_refused() {
+async fn stale_epoch_is_rejected() {
     let rig = crate::tests::rig().await;
     let (id, epoch) = rig.assigned_conversation().await;
     let path = format!("/v1/conversations/{id}/messages");
@@ -164,14 +168,14 @@ async fn a_stale_epoch_is_refused() {
         rig.post(&path, &agent("aiko"), body(epoch - 1)).await.problem(),
         (409, "stale_epoch")
     );
-    // Without one, it is that of the assignment as it is.
+    // Without an epoch, the request applies to the current assignment.
     let unfenced = json!({"body": {"text": "no epoch"}});
     rig.post(&path, &agent("aiko"), unfenced).await.ok();
     rig.post(&path, &agent("aiko"), body(epoch)).await.ok();
 }
 
 #[tokio::test]
-async fn agents_see_what_waits_in_their_queues_and_no_other() {
+async fn agents_see_waiting_conversations_only_in_their_queues() {
     let rig = crate::tests::rig().await;
     let id = rig.waiting_conversation().await;
     let path = format!("/v1/conversations/{id}");
@@ -205,7 +209,7 @@ async fn agents_see_what_waits_in_their_queues_and_no_other() {
 }
 
 #[tokio::test]
-async fn customers_start_for_themselves_and_set_no_priority() {
+async fn customers_cannot_choose_the_customer_priority_or_queue() {
     let rig = crate::tests::rig().await;
     let (ann, sue) = (customer("ann"), supervisor());
     let path = "/v1/conversations";
@@ -245,13 +249,13 @@ async fn customers_start_for_themselves_and_set_no_priority() {
 }
 
 #[tokio::test]
-async fn a_node_that_has_just_started_looks_for_keys_before_it_refuses() {
+async fn new_node_refreshes_keys_before_rejecting_a_token() {
     let rig = crate::tests::rig().await;
     let (ann, path) = (customer("ann"), "/v1/conversations");
     rig.node.forget_keys();
     *rig.node.fails_with.lock() = Some(EngineError::NoLeader);
     let got = rig.get(path, &ann).await;
-    assert_eq!(got.problem(), (503, "no_leader"), "not refused: to be tried again");
+    assert_eq!(got.problem(), (503, "no_leader"), "the error must be retryable");
     *rig.node.fails_with.lock() = None;
     rig.get(path, &ann).await.ok();
 }

@@ -1,4 +1,4 @@
-//! Bad input of every class: a problem with its code, and nothing changed.
+//! Tests that invalid input returns the right error code and leaves the state unchanged.
 
 use axum::body::Body;
 use axum::http::Request;
@@ -9,7 +9,7 @@ use runtime::limits::REQUEST_MAX_BYTES;
 use serde_json::json;
 use testing::{AIKO, API_KEY, OTHER_TENANT, OWN_TENANT, TestNode, agent, customer, supervisor, token, token_until};
 
-/// (body, status, code, pointer) for `POST …/messages` by ann.
+/// Returns invalid bodies for `POST …/messages`, each with the expected status, error code and JSON pointer.
 fn bodies() -> Vec<(String, u16, &'static str, Option<&'static str>)> {
     let long = "x".repeat(33 << 10);
     let large = "x".repeat(REQUEST_MAX_BYTES + 1);
@@ -80,7 +80,7 @@ fn bodies() -> Vec<(String, u16, &'static str, Option<&'static str>)> {
 }
 
 #[tokio::test]
-async fn bodies_of_every_wrong_kind() {
+async fn invalid_bodies_are_rejected() {
     let rig = crate::tests::rig().await;
     let path = format!("/v1/conversations/{}/messages", rig.waiting_conversation().await);
     let before = rig.node.rows_hash();
@@ -97,14 +97,14 @@ async fn bodies_of_every_wrong_kind() {
         }
         assert!(
             got.text.len() < 2_000,
-            "{shown}: the answer repeats too much of the question"
+            "{shown}: the response echoes too much of the request"
         );
-        assert!(before == rig.node.rows_hash(), "{shown}: something has changed");
+        assert!(before == rig.node.rows_hash(), "{shown}: the state changed");
     }
 }
 
 #[tokio::test]
-async fn the_text_says_where_and_what_would_be_right() {
+async fn error_detail_gives_the_location_and_expected_value() {
     let rig = crate::tests::rig().await;
     let ann = customer("ann");
     let got = TestNode::send(
@@ -148,7 +148,7 @@ async fn the_text_says_where_and_what_would_be_right() {
 }
 
 #[tokio::test]
-async fn media_types() {
+async fn only_json_media_types_are_accepted() {
     let rig = crate::tests::rig().await;
     for (media_type, fits) in [
         (Some("application/json"), true),
@@ -173,7 +173,7 @@ async fn media_types() {
 }
 
 #[tokio::test]
-async fn ids_and_parameters() {
+async fn invalid_ids_and_parameters_are_rejected() {
     let rig = crate::tests::rig().await;
     let before = rig.node.rows_hash();
     let sue = supervisor();
@@ -237,7 +237,7 @@ async fn ids_and_parameters() {
 }
 
 #[tokio::test]
-async fn idempotency_keys() {
+async fn malformed_idempotency_keys_are_rejected() {
     let rig = crate::tests::rig().await;
     for key in [
         "",
@@ -268,7 +268,7 @@ async fn idempotency_keys() {
 }
 
 #[tokio::test]
-async fn tokens() {
+async fn invalid_tokens_are_rejected() {
     let rig = crate::tests::rig().await;
     let good = customer("ann");
     let (head, tail) = good.rsplit_once('.').unwrap();
@@ -295,7 +295,7 @@ async fn tokens() {
         );
         assert!(
             token.is_none_or(|token| token.len() < 8 || !got.text.contains(&token)),
-            "the token came back"
+            "the response contains the token"
         );
     }
     let basic = Request::get("/v1/me")
@@ -309,7 +309,7 @@ async fn tokens() {
 }
 
 #[tokio::test]
-async fn agents_who_are_none() {
+async fn staff_tokens_without_a_matching_agent_are_forbidden() {
     let rig = crate::tests::rig().await;
     for (tenant, role, name) in [
         (OWN_TENANT, Role::Agent, "nobody"),
@@ -321,9 +321,9 @@ async fn agents_who_are_none() {
     }
 }
 
-/// Every operation that takes a body, against bytes that nobody meant: a problem each time, no panic, no change.
+/// Sends random text to every public operation that takes JSON. Each must return a 4xx problem and change nothing.
 #[tokio::test]
-async fn noise_changes_nothing() {
+async fn random_bodies_are_rejected() {
     let rig = crate::tests::rig().await;
     let (id, _) = rig.assigned_conversation().await;
     let before = rig.node.rows_hash();
@@ -334,7 +334,7 @@ async fn noise_changes_nothing() {
     let document = serde_json::to_value(crate::tests::openapi_document()).unwrap();
     for (path, item) in document["paths"].as_object().unwrap() {
         for (method, operation) in item.as_object().unwrap() {
-            // Noise is a good file.
+            // Skip uploads, for which any bytes are valid.
             if operation["requestBody"]["content"]["application/json"].is_null() || path.starts_with("/v1/admin/") {
                 continue;
             }
@@ -360,7 +360,7 @@ async fn noise_changes_nothing() {
 }
 
 #[tokio::test]
-async fn what_the_engine_says() {
+async fn engine_errors_map_to_http_problems() {
     let rig = crate::tests::rig().await;
     for (error, status, code, retry_after) in [
         (EngineError::NoLeader, 503, "no_leader", Some("1")),
@@ -390,9 +390,9 @@ async fn what_the_engine_says() {
     }
 }
 
-/// The limits are those of texts, however a client escapes them.
+/// Size limits apply to the decoded text, not to its JSON encoding.
 #[tokio::test]
-async fn the_longest_texts_are_taken_however_they_are_escaped() {
+async fn maximum_length_texts_are_accepted_when_escaped() {
     use routing::limits::{ATTRIBUTE_VALUE_MAX_BYTES, ATTRIBUTES_MAX, BODY_MAX_BYTES};
     let rig = crate::tests::rig().await;
     let escaped = |bytes: usize| "\\u0000".repeat(bytes);
@@ -415,7 +415,7 @@ async fn the_longest_texts_are_taken_however_they_are_escaped() {
         let request = TestNode::request("POST", &path, Some(&customer("ann")), Some(message));
         TestNode::send(&rig.public, request).await.ok();
     }
-    // A page ends early when its texts are long, and says where to go on.
+    // A page of long messages ends early, and `next_after` gives the position of the next page.
     let (mut found, mut pages, mut after) = (0, 0, json!(0));
     while !after.is_null() {
         let path = format!("/v1/conversations/{id}/entries?after={after}");
@@ -427,9 +427,9 @@ async fn the_longest_texts_are_taken_however_they_are_escaped() {
     assert_eq!((found, pages), (MESSAGES, 2));
 }
 
-/// A forgotten file once replaced a whole policy by nothing.
+/// Regression test: a request without a body once replaced the whole policy with an empty one.
 #[tokio::test]
-async fn nothing_is_replaced_by_nothing() {
+async fn missing_body_does_not_clear_settings() {
     let rig = crate::tests::rig().await;
     let before = rig.node.rows_hash();
     for part in ["policy?force=true", "routing", "rules"] {
@@ -442,7 +442,7 @@ async fn nothing_is_replaced_by_nothing() {
 }
 
 #[tokio::test]
-async fn moments_are_those_that_every_reader_has_exactly() {
+async fn timestamps_are_limited_to_exact_json_integers() {
     let rig = crate::tests::rig().await;
     for of in ["reports", "history/conversations", "history/presences"] {
         let until = |ms: u64| format!("/v1/admin/tenants/{OWN_TENANT}/{of}?from_ms=0&until_ms={ms}");

@@ -1,4 +1,4 @@
-//! Customers: what is told of them, and who is whom.
+//! Tests of contact fields, addresses, merging and visitor identification.
 
 use protocol::token::Role;
 use serde_json::{Value, json};
@@ -25,7 +25,7 @@ async fn known(rig: &TestNode, customer: &str) -> Value {
 }
 
 #[tokio::test]
-async fn what_is_told_of_a_customer_is_known_by_its_fields() {
+async fn contact_updates_are_validated_and_stored() {
     let rig = rig().await;
     let mail = |name: &str| json!({ "channel": "email", "address": format!("{name}@example.org") });
     let news = json!({ "fields": { "plan": "free", "orders": 3 }, "add_addresses": [mail("ann"), mail("a.")] });
@@ -67,7 +67,7 @@ async fn what_is_told_of_a_customer_is_known_by_its_fields() {
 }
 
 #[tokio::test]
-async fn shops_tell_of_many_at_a_time_and_read_them_in_pages() {
+async fn contacts_are_updated_in_bulk_and_listed_in_pages() {
     let rig = rig().await;
     let path = format!("/v1/admin/tenants/{OWN_TENANT}/contacts");
     let one = |n: usize| json!({ "customer": format!("customer {n:03}"), "update": { "fields": { "orders": n } } });
@@ -95,7 +95,7 @@ async fn shops_tell_of_many_at_a_time_and_read_them_in_pages() {
 }
 
 #[tokio::test]
-async fn two_ids_are_one_customer_until_somebody_says_otherwise() {
+async fn contacts_can_be_merged_and_unmerged() {
     let rig = rig().await;
     for (name, plan) in [("ann", "gold"), ("guest", "free")] {
         tell(&rig, name, json!({ "fields": { "plan": plan } })).await;
@@ -119,7 +119,7 @@ async fn two_ids_are_one_customer_until_somebody_says_otherwise() {
         assert_eq!(
             one["fields"],
             json!({ "plan": "gold", "orders": 2 }),
-            "what is said of ann counts more"
+            "the primary contact's fields take precedence"
         );
         let path = format!("/v1/contacts/{id}/conversations");
         let begun = rig.get(&path, &supervisor()).await.ok();
@@ -129,7 +129,7 @@ async fn two_ids_are_one_customer_until_somebody_says_otherwise() {
             .iter()
             .map(|one| one["customer"].clone())
             .collect();
-        assert_eq!(whose, ["guest", "ann"], "the newest first");
+        assert_eq!(whose, ["guest", "ann"], "conversations are listed newest first");
     }
     let (path, body) = merge("merge", "guest");
     assert_eq!(
@@ -185,7 +185,7 @@ async fn a_visitor_who_signs_in_keeps_their_chat() {
     assert_eq!(
         rig.get(&chat, &customer("guest-7")).await.status,
         404,
-        "who they were is over"
+        "the visitor's token no longer has access"
     );
     let seen = rig.get(&format!("{chat}/entries"), &supervisor()).await.ok();
     assert_eq!(
@@ -196,7 +196,7 @@ async fn a_visitor_who_signs_in_keeps_their_chat() {
 }
 
 #[tokio::test]
-async fn who_serves_a_customer_reads_what_they_have_asked_before() {
+async fn assignee_can_read_the_customers_earlier_conversations() {
     let rig = crate::tests::rig().await;
     let first = format!("/v1/conversations/{}", rig.waiting_conversation().await);
     rig.post(&format!("{first}/close"), &customer("ann"), json!({}))
@@ -210,5 +210,5 @@ async fn who_serves_a_customer_reads_what_they_have_asked_before() {
     assert!(!read["entries"].as_array().unwrap().is_empty());
     let note = json!({ "body": { "text": "x" } });
     let wrong = rig.post(&format!("{first}/notes"), &aiko, note).await;
-    assert_eq!(wrong.status.as_u16(), 404, "to read, and nothing else");
+    assert_eq!(wrong.status.as_u16(), 404, "earlier conversations are read-only");
 }

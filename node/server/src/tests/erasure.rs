@@ -1,10 +1,10 @@
-//! What supervisors have forgotten.
+//! Tests of erasing conversations and contacts.
 
 use serde_json::json;
 use testing::{OWN_TENANT, agent, customer, supervisor};
 
 #[tokio::test]
-async fn supervisors_have_it_forgotten_once_it_is_closed() {
+async fn supervisors_can_erase_closed_conversations_and_contacts() {
     let rig = crate::tests::rig().await;
     let (id, epoch) = rig.assigned_conversation().await;
     let path = format!("/v1/conversations/{id}");
@@ -36,7 +36,7 @@ async fn supervisors_have_it_forgotten_once_it_is_closed() {
     let began = events.iter().find(|event| event["type"] == "conversation.started");
     assert_eq!(began.unwrap()["data"]["customer"], json!(null));
 
-    // That she was there is known still, until she is forgotten herself.
+    // The contact remains until it is erased separately.
     let forgotten = forget("/v1/contacts/ann", &supervisor()).await.ok();
     assert_eq!(forgotten, json!({ "conversations": 0, "customers": ["ann"] }));
     assert_eq!(rig.get("/v1/contacts/ann", &supervisor()).await.status.as_u16(), 404);

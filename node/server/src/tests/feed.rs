@@ -1,4 +1,4 @@
-//! What a tenant's feed tells, and how it is gone on with.
+//! Tests of the event feed and its cursors.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ fn types(page: &Value) -> Vec<&str> {
 }
 
 #[tokio::test]
-async fn what_happens_is_told_once_in_order() {
+async fn events_are_returned_once_and_in_order() {
     let rig = crate::tests::rig().await;
     let before = read(&rig, "after=latest").await;
     assert_eq!(types(&before), Vec::<&str>::new());
@@ -44,12 +44,16 @@ async fn what_happens_is_told_once_in_order() {
     let rest = read(&rig, &format!("after={}", rest["next"].as_str().unwrap())).await;
     assert_eq!(rest["events"], json!([said]));
     let agents = read(&rig, &format!("after={after}&types=agent,conversation.mess")).await;
-    assert_eq!(types(&agents), ["agent.presence"], "whole words");
-    assert_eq!(agents["next"], all["next"], "what was passed over is behind");
+    assert_eq!(
+        types(&agents),
+        ["agent.presence"],
+        "the type filter matches whole segments"
+    );
+    assert_eq!(agents["next"], all["next"], "the cursor advances past filtered events");
 }
 
 #[tokio::test]
-async fn who_waits_is_told_when_something_happens() {
+async fn long_poll_returns_when_an_event_occurs() {
     let rig = crate::tests::rig().await;
     let latest = read(&rig, "after=latest").await;
     let query = format!(
@@ -64,7 +68,7 @@ async fn who_waits_is_told_when_something_happens() {
 }
 
 #[tokio::test]
-async fn a_cursor_of_another_time_says_where_to_begin() {
+async fn expired_cursor_error_names_the_oldest_cursor() {
     let rig = crate::tests::rig().await;
     let path = |after: &str| format!("/v1/admin/tenants/{OWN_TENANT}/feed?after={after}");
     let latest = read(&rig, "after=latest").await["next"].as_str().unwrap().to_owned();

@@ -1,4 +1,4 @@
-//! A conversation's life through the API.
+//! Tests of the conversation lifecycle through the REST API.
 
 use routing::command::Command;
 use routing::settings::{Classification, Rule};
@@ -39,7 +39,7 @@ async fn a_conversation_from_start_to_end() {
     assert_eq!(desk["conversations"][0]["phase"], "offered");
     assert!(
         rig.get(&location, &ann).await.ok().get("agent").is_none(),
-        "to whom it is offered is not the customer's"
+        "the customer must not see which agent has the offer"
     );
 
     let epoch = rig
@@ -95,7 +95,7 @@ async fn a_conversation_from_start_to_end() {
     assert_eq!(
         rig.get(&location, &ann).await.ok()["phase"],
         "waiting",
-        "who writes on goes on"
+        "a customer message reopens the conversation"
     );
 }
 
@@ -106,7 +106,7 @@ fn kinds(page: &Value) -> Vec<&str> {
         .collect()
 }
 
-/// Each entry's `prev` is the `seq` before it on the page.
+/// Asserts that each entry's `prev` is the `seq` of the preceding entry on the page.
 fn assert_no_gap(page: &Value) {
     let mut last = 0;
     for entry in page["entries"].as_array().unwrap() {
@@ -157,7 +157,7 @@ async fn pages_of_notes_do_not_end_a_customers_transcript() {
 }
 
 #[tokio::test]
-async fn a_repeat_gets_the_first_answer() {
+async fn retry_returns_the_original_response() {
     let rig = crate::tests::rig().await;
     let send = |number: u64| {
         let body = Some(json!({"channel": "web_chat"}).to_string());
@@ -182,14 +182,14 @@ async fn a_repeat_gets_the_first_answer() {
     );
     assert_eq!(
         other["receipt"]["conversation"], first["receipt"]["conversation"],
-        "she goes on with the one that is open"
+        "the customer's open conversation is reused"
     );
     assert_eq!(other["receipt"]["repeated"], false);
 }
 
-/// The first close ended the agent's ownership; its repeat, after a lost reply, is still answered.
+/// Closing ends the agent's assignment, but a retry after a lost response must still succeed.
 #[tokio::test]
-async fn a_repeat_of_the_act_that_ended_ownership_is_answered() {
+async fn retried_close_succeeds_after_the_assignment_ends() {
     let rig = crate::tests::rig().await;
     let (id, epoch) = rig.assigned_conversation().await;
     for repeated in [false, true] {
@@ -206,7 +206,7 @@ async fn a_repeat_of_the_act_that_ended_ownership_is_answered() {
 }
 
 #[tokio::test]
-async fn keys_of_two_callers_do_not_meet() {
+async fn idempotency_keys_are_scoped_to_the_caller() {
     let rig = crate::tests::rig().await;
     let mut ids = Vec::new();
     for name in ["ann", "bob"] {
@@ -219,7 +219,7 @@ async fn keys_of_two_callers_do_not_meet() {
 }
 
 #[tokio::test]
-async fn a_supervisor_sets_right() {
+async fn supervisor_can_override_assign_and_reply() {
     let rig = crate::tests::rig().await;
     let id = rig.waiting_conversation().await;
     let path = format!("/v1/conversations/{id}");
@@ -254,12 +254,12 @@ async fn a_supervisor_sets_right() {
     assert_eq!(
         last["content"]["author"],
         json!({"role": "supervisor"}),
-        "customers are not told who"
+        "the customer must not see the supervisor's identity"
     );
 }
 
 #[tokio::test]
-async fn what_no_rule_wants_is_refused() {
+async fn unroutable_conversation_is_rejected() {
     let rig = crate::tests::rig().await;
     let wanted = Rule {
         name: "wanted".to_owned(),
@@ -289,9 +289,9 @@ async fn what_no_rule_wants_is_refused() {
     assert!(before == rig.node.rows_hash());
 }
 
-/// Commands without a key of the caller's own take next to no room among the keys that the state remembers for them.
+/// Commands without an idempotency key take up almost none of the caller's stored keys.
 #[tokio::test]
-async fn commands_without_a_key_do_not_push_out_those_with_one() {
+async fn commands_without_a_key_do_not_evict_idempotency_keys() {
     let rig = crate::tests::rig().await;
     let id = rig.waiting_conversation().await;
     let path = format!("/v1/conversations/{id}/messages");
@@ -312,7 +312,7 @@ async fn commands_without_a_key_do_not_push_out_those_with_one() {
 }
 
 #[tokio::test]
-async fn a_customer_asks_whether_anybody_is_there_before_they_write() {
+async fn customer_can_check_availability_before_starting() {
     let rig = crate::tests::rig().await;
     let ann = customer("ann");
     let here = rig.get("/v1/availability", &ann).await.ok();
@@ -320,7 +320,7 @@ async fn a_customer_asks_whether_anybody_is_there_before_they_write() {
         here,
         json!({"open": true, "can_wait": true, "staffed": true, "p50_ms": 40_000, "p90_ms": 90_000})
     );
-    // The log of these tests is in 1970, long before the first hours of a calendar that is made today.
+    // The test clock is in 1970, long before the first open hours of a calendar that is created today.
     let path = |rest: &str| format!("/v1/admin/tenants/{OWN_TENANT}/{rest}");
     let calendar = "cal_00000000000000000000000000000001";
     let office = json!({"name": "office", "time_zone": "Asia/Tokyo",
@@ -343,7 +343,7 @@ async fn a_customer_asks_whether_anybody_is_there_before_they_write() {
     assert_eq!(
         rig.get("/v1/conversations", &ann).await.ok()["conversations"],
         json!([]),
-        "nothing began"
+        "no conversation was started"
     );
     assert_eq!(
         rig.get("/v1/availability?attributes=ja", &ann).await.problem(),

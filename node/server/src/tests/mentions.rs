@@ -1,15 +1,15 @@
-//! Colleagues who are asked to look.
+//! Tests of mentioning agents in internal notes.
 
 use serde_json::json;
 use testing::{AIKO, BERT, agent, customer};
 
 #[tokio::test]
-async fn who_is_mentioned_reads_answers_and_is_told_until_they_have_seen_it() {
+async fn mentioned_agent_is_notified_and_can_read_and_add_notes() {
     let rig = crate::tests::rig().await;
     let (id, _) = rig.assigned_conversation().await;
     let path = format!("/v1/conversations/{id}");
     let bert = agent("bert");
-    assert_eq!(rig.get(&path, &bert).await.problem().0, 404, "it is Aiko's");
+    assert_eq!(rig.get(&path, &bert).await.problem().0, 404, "only Aiko has access");
 
     let note = json!({ "body": { "text": "@bert do we have it in blue?" }, "mentions": [BERT] });
     rig.post(&format!("{path}/notes"), &agent("aiko"), note).await.ok();
@@ -32,7 +32,7 @@ async fn who_is_mentioned_reads_answers_and_is_told_until_they_have_seen_it() {
     assert_eq!(seen["mentioned"], json!([BERT]));
     assert!(
         !seen["attributes"].to_string().contains("mentioned"),
-        "it is told once: {seen}"
+        "mentions must not also appear as attributes: {seen}"
     );
     let answer = json!({ "body": { "text": "We do." } });
     rig.post(&format!("{path}/notes"), &bert, answer.clone()).await.ok();

@@ -1,4 +1,4 @@
-//! The OpenAPI document: nothing missing, nothing dangling.
+//! Tests that the OpenAPI document is complete and matches the routers.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +13,7 @@ fn document() -> Value {
     serde_json::to_value(crate::tests::openapi_document()).unwrap()
 }
 
-/// Every (path, method, operation).
+/// Returns the path, method and definition of every operation in the document.
 fn operations(document: &Value) -> Vec<(String, String, Value)> {
     let mut found = Vec::new();
     for (path, item) in document["paths"].as_object().unwrap() {
@@ -28,7 +28,7 @@ fn operations(document: &Value) -> Vec<(String, String, Value)> {
     found
 }
 
-/// The paths that a router routes, read off its debug form: axum has no other way to list them.
+/// Returns a router's paths, parsed from its `Debug` output because axum has no other way to list them.
 fn routed(router: &axum::Router) -> BTreeSet<String> {
     let text = format!("{router:?}");
     let quoted = text.split('"').skip(1).step_by(2);
@@ -56,7 +56,7 @@ fn concrete(path: &str) -> String {
 async fn documented_paths_are_the_routed_ones() {
     let rig = crate::tests::rig().await;
     let document = document();
-    // One route serves resources of all kinds, which are described one by one.
+    // One route serves all resource kinds, but the document describes each kind separately.
     let of_any_kind = |path: &String| {
         let kinds = policy::resources::KINDS.iter();
         kinds.fold(path.clone(), |path, kind| {
@@ -68,7 +68,7 @@ async fn documented_paths_are_the_routed_ones() {
     let (public, admin) = (routed(&rig.public), routed(&rig.admin));
     assert!(
         public.contains("/v1/conversations/{conversation}/entries"),
-        "the debug form has changed: {public:?}"
+        "axum's Debug output has changed: {public:?}"
     );
     let both: BTreeSet<String> = public.union(&admin).cloned().collect();
     assert_eq!(both, documented);
@@ -85,7 +85,7 @@ async fn documented_paths_are_the_routed_ones() {
 }
 
 #[tokio::test]
-async fn every_documented_operation_is_there_and_every_other_method_is_refused_with_allow() {
+async fn only_documented_methods_are_allowed() {
     let rig = crate::tests::rig().await;
     let document = document();
     for (path, item) in document["paths"].as_object().unwrap() {
@@ -118,7 +118,7 @@ async fn an_idempotency_key_is_documented_where_it_is_read() {
     for (path, method, operation) in operations(&document()) {
         let (router, keys) = match path.starts_with("/v1/admin/") || path == "/metrics" {
             true => (&rig.admin, vec![API_KEY.to_owned()]),
-            // Routes for staff refuse a customer before they read the header.
+            // Staff routes reject a customer before they read the header.
             false => (&rig.public, vec![customer("ann"), supervisor()]),
         };
         let mut is_read = false;
@@ -135,7 +135,7 @@ async fn an_idempotency_key_is_documented_where_it_is_read() {
 }
 
 #[test]
-fn every_reference_leads_somewhere() {
+fn every_schema_reference_resolves() {
     fn walk(value: &Value, found: &mut Vec<String>) {
         match value {
             Value::Object(map) => {
@@ -152,12 +152,12 @@ fn every_reference_leads_somewhere() {
     assert!(references.len() > 100);
     for reference in references {
         let pointer = reference.strip_prefix('#').expect("a local reference");
-        assert!(document.pointer(pointer).is_some(), "{reference} leads nowhere");
+        assert!(document.pointer(pointer).is_some(), "{reference} does not resolve");
     }
 }
 
 #[test]
-fn every_operation_is_described_whole() {
+fn every_operation_is_fully_described() {
     let document = document();
     assert_eq!(
         document["openapi"]
@@ -179,10 +179,10 @@ fn every_operation_is_described_whole() {
         assert!(operation["summary"].is_string(), "{here}: not described");
         assert!(
             operation["tags"].as_array().is_some_and(|tags| tags.len() == 1),
-            "{here}: one tag"
+            "{here}: expected exactly one tag"
         );
         let responses = operation["responses"].as_object().unwrap();
-        // Browsers are sent on.
+        // The login routes respond with redirects.
         let success = if path.starts_with("/v1/login") && method == "get" {
             '3'
         } else {
@@ -190,7 +190,7 @@ fn every_operation_is_described_whole() {
         };
         assert!(
             responses.keys().any(|status| status.starts_with(success)),
-            "{here}: no success"
+            "{here}: no success response"
         );
         assert_eq!(responses["default"]["$ref"], "#/components/responses/Problem", "{here}");
         let described = |response: &Value| response["$ref"].is_string() || response["description"].is_string();
@@ -222,7 +222,7 @@ fn every_operation_is_described_whole() {
             path.starts_with("/v1/"),
             "{here}: security"
         );
-        // What a renewal needs is in the browser's cookie.
+        // Renewal takes its input from a cookie.
         let takes_body = ["post", "put", "patch"].contains(&method.as_str()) && path != "/v1/login/renew";
         let content = operation["requestBody"]["content"].as_object().into_iter().flatten();
         let bodies: Vec<_> = content.map(|(media_type, _)| media_type.as_str()).collect();
@@ -240,7 +240,7 @@ fn every_operation_is_described_whole() {
 }
 
 #[test]
-fn what_goes_in_refuses_unknown_fields_in_the_document_too() {
+fn request_schemas_forbid_unknown_fields() {
     let document = document();
     for (path, method, operation) in operations(&document) {
         let Some(reference) = operation["requestBody"]["content"]["application/json"]["schema"]["$ref"].as_str() else {
@@ -252,7 +252,7 @@ fn what_goes_in_refuses_unknown_fields_in_the_document_too() {
 }
 
 #[tokio::test]
-async fn it_is_served_on_both_listeners_without_a_key() {
+async fn document_is_served_on_both_listeners_without_a_key() {
     let rig = crate::tests::rig().await;
     for router in [&rig.public, &rig.admin] {
         let got = TestNode::send(router, Request::get("/openapi.json").body(Body::empty()).unwrap()).await;
@@ -261,9 +261,9 @@ async fn it_is_served_on_both_listeners_without_a_key() {
     }
 }
 
-/// The description has one schema for each name: of two types, one would be described as the other.
+/// Schemas are keyed by name, so one of two types with the same name would get the other's schema.
 #[test]
-fn no_two_types_have_one_name() {
+fn schema_names_are_unique() {
     let crates = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
     let mut folders: Vec<_> = vec![crates.to_owned()];
     let mut names = std::collections::BTreeMap::new();

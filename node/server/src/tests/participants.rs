@@ -1,4 +1,4 @@
-//! Who takes part beside customer and owner, later and callbacks, ratings, and where it stands.
+//! Tests of consulting, conferencing, monitoring, ratings, queue position, snoozing and callbacks.
 
 use routing::command::{Command, PresenceChange};
 use serde_json::{Value, json};
@@ -15,7 +15,7 @@ fn has(entries: &Value, kind: &str) -> bool {
 }
 
 #[tokio::test]
-async fn an_agent_is_consulted_and_gets_it() {
+async fn consulted_agent_can_receive_the_transfer() {
     let rig = crate::tests::rig().await;
     let (id, epoch) = rig.assigned_conversation().await;
     sign_in(&rig, BERT);
@@ -30,7 +30,7 @@ async fn an_agent_is_consulted_and_gets_it() {
     let wrong = json!({"epoch": epoch, "agent": BERT, "role": "monitor"});
     assert_eq!(rig.post(&path("/invitations"), &aiko, wrong).await.problem().0, 422);
     rig.post(&path("/invitations"), &aiko, ask).await.ok();
-    // Who is asked in may look before they answer.
+    // An invited agent can view the conversation before responding.
     let view = rig.get(&path(""), &bert).await.ok();
     let invited = &view["invited"][0];
     assert_eq!((&invited["agent"], &invited["role"]), (&json!(BERT), &json!("consult")));
@@ -55,7 +55,11 @@ async fn an_agent_is_consulted_and_gets_it() {
     assert!(receipt["epoch"].as_u64().unwrap() > epoch);
     let view = rig.get(&path(""), &ann).await.ok();
     assert_eq!((&view["phase"], &view["agent"]), (&json!("assigned"), &json!(BERT)));
-    assert_eq!(rig.get(&path(""), &aiko).await.problem().0, 404, "a former owner");
+    assert_eq!(
+        rig.get(&path(""), &aiko).await.problem().0,
+        404,
+        "the former assignee has no access"
+    );
 }
 
 #[tokio::test]
@@ -86,7 +90,7 @@ async fn the_customer_sees_only_the_first_agent_leave_when_a_colleague_takes_ove
 }
 
 #[tokio::test]
-async fn a_conferring_agent_speaks_and_is_let_go() {
+async fn conference_participant_can_reply_until_removed() {
     let rig = crate::tests::rig().await;
     let (id, epoch) = rig.assigned_conversation().await;
     sign_in(&rig, BERT);
@@ -192,7 +196,7 @@ async fn customers_rate_once_and_staff_does_not() {
 }
 
 #[tokio::test]
-async fn a_waiting_conversation_says_where_it_stands() {
+async fn waiting_conversation_reports_its_queue_position() {
     let rig = crate::tests::rig().await;
     let id = rig.waiting_conversation().await;
     let path = format!("/v1/conversations/{id}");
@@ -203,7 +207,7 @@ async fn a_waiting_conversation_says_where_it_stands() {
     let list = rig.get("/v1/conversations", &customer("ann")).await.ok();
     assert!(
         list["conversations"][0].get("waiting").is_none(),
-        "only when asked for by itself"
+        "lists omit the queue position"
     );
     let (id, _) = rig.assigned_conversation().await;
     let view = rig.get(&format!("/v1/conversations/{id}"), &customer("ann")).await.ok();
@@ -211,7 +215,7 @@ async fn a_waiting_conversation_says_where_it_stands() {
 }
 
 #[tokio::test]
-async fn what_is_put_off_begins_when_its_agent_or_customer_says_so() {
+async fn conversations_can_be_snoozed_unsnoozed_and_scheduled() {
     let rig = crate::tests::rig().await;
     let (id, epoch) = rig.assigned_conversation().await;
     let path = |act: &str| format!("/v1/conversations/{id}{act}");

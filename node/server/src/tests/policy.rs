@@ -1,4 +1,4 @@
-//! Policies as a whole: linted, compared, versioned, taken back.
+//! Tests of linting, comparing, versioning and rolling back a whole policy.
 
 use std::sync::atomic::Ordering;
 
@@ -22,7 +22,7 @@ fn paths(changes: &Value) -> Vec<&str> {
 }
 
 #[tokio::test]
-async fn a_policy_is_looked_at_saved_and_taken_back() {
+async fn policy_is_previewed_saved_and_rolled_back() {
     let rig = crate::tests::rig().await;
     let before = rig.admin("GET", &path(""), None).await.ok();
     let (version, old) = (before["version"].as_u64().unwrap(), before["policy"].clone());
@@ -46,9 +46,9 @@ async fn a_policy_is_looked_at_saved_and_taken_back() {
         .map(|one| &one["code"])
         .collect();
     assert!(codes.contains(&&json!("calendar_unused")), "{codes:?}");
-    assert!(rows == rig.node.rows_hash(), "it was asked only");
+    assert!(rows == rig.node.rows_hash(), "a dry run must not change the state");
 
-    // Calendars are of the state, beside this file's subject.
+    // Saving calendars is outside the scope of this test.
     new["calendars"] = json!({});
     let stale = rig
         .admin(
@@ -99,12 +99,12 @@ async fn a_policy_is_looked_at_saved_and_taken_back() {
     assert_eq!(
         (again["version"].as_u64(), &again["changes"]),
         (Some(version + 2), &json!([])),
-        "nothing differs"
+        "an unchanged policy creates no version"
     );
 }
 
 #[tokio::test]
-async fn a_policy_that_was_saved_is_answered_as_saved_though_the_leader_is_gone() {
+async fn saved_policy_is_acknowledged_after_the_leader_is_lost() {
     let rig = crate::tests::rig().await;
     let mut policy = rig.admin("GET", &path(""), None).await.ok()["policy"].take();
     policy["skills"]["juggling"] = json!("");
@@ -118,7 +118,7 @@ async fn a_policy_that_was_saved_is_answered_as_saved_though_the_leader_is_gone(
     assert_eq!(rig.admin("GET", &path(""), None).await.ok()["policy"], policy);
 }
 
-/// A text that hardly deflates, nor beside another.
+/// Returns pseudorandom text that compresses poorly, even together with the text for another seed.
 fn noise(seed: u64, length: usize) -> String {
     let mut numbers = routing::random::SplitMix64::new(seed);
     (0..length)
@@ -127,7 +127,7 @@ fn noise(seed: u64, length: usize) -> String {
 }
 
 #[tokio::test]
-async fn a_policy_too_large_for_one_command_is_refused_and_can_be_saved_in_parts() {
+async fn oversized_policy_is_rejected_but_can_be_saved_in_parts() {
     let rig = crate::tests::rig().await;
     let whole = rig.admin("GET", &path(""), None).await.ok()["policy"].take();
     let mut policy = whole.clone();
@@ -163,7 +163,7 @@ async fn a_policy_too_large_for_one_command_is_refused_and_can_be_saved_in_parts
 }
 
 #[tokio::test]
-async fn a_policy_with_errors_is_refused_with_every_one_and_its_place() {
+async fn invalid_policy_is_rejected_with_a_pointer_to_each_error() {
     let rig = crate::tests::rig().await;
     let mut policy = rig.admin("GET", &path(""), None).await.ok()["policy"].take();
     let queue = QUEUE.to_string();

@@ -1,4 +1,4 @@
-//! Parts of the policy that are saved alone: what the linter refuses, what it says, and what it leaves alone.
+//! Tests of linting when a single part of the policy is saved.
 
 use serde_json::{Value, json};
 use testing::{OWN_TENANT, QUEUE, TestNode};
@@ -19,7 +19,7 @@ fn codes(saved: &Value) -> Vec<&str> {
         .collect()
 }
 
-/// Of the policy.
+/// Returns the current policy version.
 async fn version(rig: &TestNode) -> Value {
     rig.admin("GET", &path("policy"), None).await.ok()["version"].take()
 }
@@ -31,7 +31,7 @@ fn queue(name: &str, more: Value) -> Value {
 }
 
 #[tokio::test]
-async fn an_error_of_a_queue_refuses_it_and_says_where() {
+async fn invalid_queue_is_rejected_with_a_pointer() {
     let rig = crate::tests::rig().await;
     let before = rig.node.rows_hash();
     let idle = queue(
@@ -49,16 +49,16 @@ async fn an_error_of_a_queue_refuses_it_and_says_where() {
     assert_eq!(
         forced.problem(),
         (422, "invalid"),
-        "what the state refuses cannot be forced"
+        "force does not bypass the state machine's validation"
     );
-    // A queue whose agents, rules and calendar are still to come.
+    // A queue can be saved before its agents, rules and calendar exist.
     let early = rig.admin("PUT", &at, Some(json!({ "name": "early" }))).await.ok();
     assert_eq!(codes(&early), ["queue_unreached", "queue_without_agents"]);
-    assert!(early["at_ms"].is_u64(), "the receipt is there too: {early}");
+    assert!(early["at_ms"].is_u64(), "the response includes the receipt: {early}");
 }
 
 #[tokio::test]
-async fn a_queue_that_closes_a_circle_is_refused_whichever_of_them_it_is() {
+async fn queue_that_completes_an_escalation_loop_is_rejected() {
     let rig = crate::tests::rig().await;
     let moves_to =
         |to: &str| json!({ "escalations": [{ "when": { "waited_ms": 1000 }, "action": { "move_queue": to } }] });
@@ -76,7 +76,7 @@ async fn a_queue_that_closes_a_circle_is_refused_whichever_of_them_it_is() {
     let other = path(&format!("queues/{OTHER}"));
     let refused = rig.admin("PUT", &other, Some(queue("other", moves_to(THIRD)))).await;
     assert_eq!(refused.problem(), (422, "policy_rejected"));
-    // The other way round the circle is named by the queue that is not saved.
+    // In the opposite direction, the finding is attached to the queue that is not being saved.
     rig.admin("PUT", &third, Some(queue("third", json!({})))).await.ok();
     rig.admin("PUT", &other, Some(queue("other", moves_to(THIRD))))
         .await
@@ -96,7 +96,7 @@ async fn a_queue_that_closes_a_circle_is_refused_whichever_of_them_it_is() {
         (&forced["findings"][0]["severity"], codes(&forced)[0]),
         (&json!("error"), "escalation_loop")
     );
-    // A circle that is there already keeps nothing else from being saved, and is not told again.
+    // An existing loop does not block unrelated changes and is not reported again.
     let ours = path(&format!("queues/{QUEUE}"));
     let settings = rig.admin("GET", &ours, None).await.ok()["settings"].take();
     let saved = rig.admin("PUT", &ours, Some(settings)).await.ok();
@@ -104,7 +104,7 @@ async fn a_queue_that_closes_a_circle_is_refused_whichever_of_them_it_is() {
 }
 
 #[tokio::test]
-async fn rules_that_nobody_can_satisfy_yet_are_saved_and_told() {
+async fn unsatisfiable_rules_are_saved_with_a_finding() {
     let rig = crate::tests::rig().await;
     let saved = rig
         .admin("PUT", &path("skills/juggling"), Some(json!({ "description": "" })))
@@ -122,10 +122,10 @@ async fn rules_that_nobody_can_satisfy_yet_are_saved_and_told() {
         json!({ "rules": [{ "name": "circus", "when": "attributes.circus == true", "parts": [
         { "classification": { "queues": [queue], "required": [{ "skill": "juggling", "level": 3 }] } }] }] })
     };
-    // Of the rest it says what is new: the fallback led to the queue that nothing leads to now.
+    // New findings in other parts are reported too. Removing the fallback made its queue unreachable.
     let early = rig.admin("PUT", &path("rules"), Some(rules(OTHER))).await.ok();
     assert_eq!(codes(&early), ["queue_unreached", "fallback_missing"]);
-    // The jugglers may come after the rule.
+    // The rule is saved, because agents with the skill may be added later.
     let nobody = rig
         .admin("PUT", &path("rules"), Some(rules(&QUEUE.to_string())))
         .await
@@ -139,7 +139,7 @@ async fn rules_that_nobody_can_satisfy_yet_are_saved_and_told() {
 }
 
 #[tokio::test]
-async fn a_calendar_goes_in_alone_and_comes_out() {
+async fn calendar_is_saved_read_and_deleted() {
     let rig = crate::tests::rig().await;
     let at = path(&format!("calendars/{OFFICE}"));
     assert_eq!(rig.admin("GET", &at, None).await.problem(), (404, "unknown_calendar"));
@@ -157,7 +157,11 @@ async fn a_calendar_goes_in_alone_and_comes_out() {
     );
     let version = version(&rig).await;
     rig.admin("PUT", &at, Some(office.clone())).await.ok();
-    assert_eq!(self::version(&rig).await, version, "the same again changes nothing");
+    assert_eq!(
+        self::version(&rig).await,
+        version,
+        "an unchanged calendar creates no version"
+    );
 
     let mut wrong = office.clone();
     wrong["weekly"][0]["to_minute"] = json!(500);
@@ -167,7 +171,7 @@ async fn a_calendar_goes_in_alone_and_comes_out() {
     assert_eq!(
         forced.problem(),
         (422, "policy_rejected"),
-        "hours that cannot be made cannot be forced"
+        "force does not allow invalid hours"
     );
 
     let with_hours = queue("sales", json!({ "calendar": OFFICE }));
@@ -191,12 +195,12 @@ async fn a_calendar_goes_in_alone_and_comes_out() {
     assert_eq!(
         nameless.problem(),
         (404, "unknown_calendar"),
-        "the state's own refusals stay as they are"
+        "the state machine's rejection is returned unchanged"
     );
 }
 
 #[tokio::test]
-async fn what_holds_for_all_goes_in_alone_and_comes_out() {
+async fn tenant_routing_settings_are_saved_and_linted() {
     let rig = crate::tests::rig().await;
     let at = path("routing");
     let mut routing = rig.admin("GET", &at, None).await.ok();
@@ -208,7 +212,11 @@ async fn what_holds_for_all_goes_in_alone_and_comes_out() {
     assert_eq!(rig.admin("GET", &at, None).await.ok(), routing);
     let version = version(&rig).await;
     rig.admin("PUT", &at, Some(routing)).await.ok();
-    assert_eq!(self::version(&rig).await, version, "the days of the same zone are kept");
+    assert_eq!(
+        self::version(&rig).await,
+        version,
+        "unchanged settings create no version"
+    );
     let ours = path(&format!("queues/{QUEUE}"));
     let mut settings = rig.admin("GET", &ours, None).await.ok()["settings"].take();
     settings["cross_queue"]["ratio"] = json!(0);

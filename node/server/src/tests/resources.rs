@@ -1,4 +1,4 @@
-//! Resources: written by administrators, read by staff; and whole conversations.
+//! Tests of configuration resources and conversation export.
 
 use axum::http::StatusCode;
 use serde_json::{Value, json};
@@ -9,7 +9,7 @@ fn path(rest: &str) -> String {
 }
 
 #[tokio::test]
-async fn a_resource_is_made_changed_and_removed_by_who_has_seen_it() {
+async fn resource_writes_use_optimistic_concurrency() {
     let rig = crate::tests::rig().await;
     let said = json!({ "text": "Good day, {{ customer }}.", "queues": [QUEUE] });
     let greeting = path("/canned_response/good%20day");
@@ -22,7 +22,7 @@ async fn a_resource_is_made_changed_and_removed_by_who_has_seen_it() {
         TestNode::send(&rig.admin, request).await
     };
     let made = with("PUT", ("if-none-match", "*"), Some(&said)).await.ok();
-    assert_eq!(made["seq"], 1, "its version");
+    assert_eq!(made["seq"], 1, "a new resource has version 1");
     let again = with("PUT", ("if-none-match", "*"), Some(&said)).await;
     assert_eq!(again.problem(), (409, "stale_version"));
 
@@ -31,7 +31,7 @@ async fn a_resource_is_made_changed_and_removed_by_who_has_seen_it() {
     assert_eq!(
         with("PUT", ("if-match", "\"1\""), Some(&said)).await.problem(),
         (409, "stale_version"),
-        "somebody else was faster"
+        "another write came first"
     );
     let found = rig.admin("GET", &greeting, None).await;
     assert_eq!(found.headers["etag"], "\"2\"");
@@ -100,7 +100,7 @@ async fn several_resources_change_together_or_not_at_all() {
 }
 
 #[tokio::test]
-async fn a_queue_that_a_resource_names_stays() {
+async fn queue_referenced_by_a_resource_cannot_be_deleted() {
     let rig = crate::tests::rig().await;
     let other = format!("/v1/admin/tenants/{OWN_TENANT}/queues/que_00000000000000000000000000000021");
     rig.admin("PUT", &other, Some(json!({ "name": "other" }))).await.ok();
@@ -114,7 +114,7 @@ async fn a_queue_that_a_resource_names_stays() {
 }
 
 #[tokio::test]
-async fn a_whole_conversation_is_exported_as_its_reader_sees_it() {
+async fn export_contains_only_entries_visible_to_the_caller() {
     let rig = crate::tests::rig().await;
     let (id, epoch) = rig.assigned_conversation().await;
     let say = async |act: &str, token: &str, text: &str| {
@@ -153,7 +153,7 @@ async fn a_whole_conversation_is_exported_as_its_reader_sees_it() {
         let lines: Vec<&str> = text.lines().filter(|line| line.contains("aiko: ")).collect();
         assert!(
             lines[0].starts_with("    2026"),
-            "a customer speaks for nobody else: {text}"
+            "a customer must not be able to forge an agent's line: {text}"
         );
         assert!(lines[1].ends_with("aiko: On its way."), "{text}");
         let names: Vec<_> = vcon.json["parties"]
@@ -171,6 +171,6 @@ async fn a_whole_conversation_is_exported_as_its_reader_sees_it() {
             .collect();
         let all = [json!([0, 1]), json!([1]), json!([1, 0])];
         let expected: Vec<_> = all.iter().filter(|one| sees_notes || **one != json!([1])).collect();
-        assert_eq!(said, expected, "who speaks, and to whom");
+        assert_eq!(said, expected, "each dialog lists its sender and recipients");
     }
 }

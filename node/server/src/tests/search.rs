@@ -1,4 +1,4 @@
-//! What was said is found again by who may read it.
+//! Tests of conversation search and its access control.
 
 use serde_json::{Value, json};
 use testing::{agent, customer, supervisor};
@@ -11,7 +11,7 @@ fn found(page: &Value) -> Vec<&str> {
 }
 
 #[tokio::test]
-async fn words_are_found_in_open_and_closed_conversations_the_newest_first() {
+async fn search_finds_open_and_closed_conversations_newest_first() {
     let rig = crate::tests::rig().await;
     let (id, epoch) = rig.assigned_conversation().await;
     for (who, text) in [
@@ -42,7 +42,7 @@ async fn words_are_found_in_open_and_closed_conversations_the_newest_first() {
         assert_eq!(found(&search(text, &supervisor()).await), whose, "{text}");
     }
 
-    // Agents find what is theirs, and was when it ended.
+    // Agents find conversations that are assigned to them, or were when they closed.
     assert_eq!(found(&search("parcel", &agent("aiko")).await), ["ann"]);
     assert_eq!(found(&search("parcel", &agent("bert")).await), Vec::<&str>::new());
     let path = format!("/v1/conversations/{id}");
@@ -59,7 +59,7 @@ async fn words_are_found_in_open_and_closed_conversations_the_newest_first() {
         404
     );
 
-    // In pages; and what others said to each other is a look at it.
+    // Results are paginated, and a match in another agent's conversation is audited as a view.
     let page = rig.get("/v1/search?text=parcel&limit=1", &supervisor()).await.ok();
     assert_eq!(found(&page), ["bob"]);
     let next = page["next_cursor"].as_str().unwrap();

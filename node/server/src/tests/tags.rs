@@ -1,10 +1,10 @@
-//! Tags: set by staff, as the tenant has them.
+//! Tests of tagging conversations with the tenant's tags.
 
 use serde_json::json;
 use testing::{AIKO, OWN_TENANT, agent, customer, supervisor};
 
 #[tokio::test]
-async fn staff_puts_on_conversations_what_there_is() {
+async fn staff_can_apply_only_defined_tags() {
     let rig = crate::tests::rig().await;
     let (id, _) = rig.assigned_conversation().await;
     let path = format!("/v1/conversations/{id}/tags");

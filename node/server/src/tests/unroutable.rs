@@ -1,4 +1,4 @@
-//! Nobody who waits is left behind by a change of settings: names, agents, skills.
+//! Tests that a change to an agent cannot leave a waiting conversation unroutable.
 
 use serde_json::json;
 use testing::{AIKO, BERT, OWN_TENANT, QUEUE};
@@ -8,7 +8,7 @@ fn path(rest: &str) -> String {
 }
 
 #[tokio::test]
-async fn an_agent_whom_somebody_needs_keeps_what_is_needed() {
+async fn last_eligible_agent_cannot_lose_the_queue_or_skill() {
     let rig = crate::tests::rig().await;
     rig.admin("PUT", &path("skills/billing"), Some(json!({}))).await.ok();
     let at = path(&format!("agents/{AIKO}"));
@@ -42,7 +42,7 @@ async fn an_agent_whom_somebody_needs_keeps_what_is_needed() {
         .await
         .ok();
 
-    // Somebody else who can, and she may go.
+    // Once another agent is eligible, Aiko can leave the queue.
     let bert = json!({ "name": "bert", "queues": serves, "skills": { "billing": 4 } });
     rig.admin("PUT", &path(&format!("agents/{BERT}")), Some(bert))
         .await

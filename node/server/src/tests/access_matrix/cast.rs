@@ -1,4 +1,4 @@
-//! Ann's conversation at each point of its life, the people around it, and their sockets without the sockets.
+//! Fixtures for the access matrix: Ann's conversation in each phase, the callers, and in-memory WebSocket connections.
 
 use std::sync::Arc;
 
@@ -26,7 +26,8 @@ use runtime::problem::Problem;
 use serde_json::{Value, json};
 use testing::{AIKO, BERT, InMemoryBackend, OTHER_TENANT, OWN_TENANT, QUEUE, SUE, TestNode, agent, customer, token};
 
-/// What may be said of a conversation's life. `asked` and `company`: assigned, and Bert is asked in, or consulted.
+/// The conversation phases under test. `asked` and `company` are assigned conversations in which Bert is invited or
+/// consulting, respectively.
 pub(super) const PHASES: [&str; 9] = [
     "waiting",
     "scheduled",
@@ -39,7 +40,7 @@ pub(super) const PHASES: [&str; 9] = [
     "closed",
 ];
 
-/// The columns of the table: who they are, and when they may see Ann's conversation.
+/// Returns each role in the matrix with its token and the phases in which it can see Ann's conversation.
 pub(super) fn people() -> [(&'static str, String, &'static [&'static str]); 5] {
     let with_aiko = &[
         "waiting",
@@ -60,7 +61,7 @@ pub(super) fn people() -> [(&'static str, String, &'static [&'static str]); 5] {
     ]
 }
 
-/// Who has nothing to do with it.
+/// Returns a label and a token for each caller who has no access to Ann's conversation.
 pub(super) fn strangers() -> [(&'static str, String); 5] {
     [
         ("another customer", customer("bob")),
@@ -74,7 +75,7 @@ pub(super) fn strangers() -> [(&'static str, String); 5] {
     ]
 }
 
-/// Ann's conversation in this phase, and its epoch.
+/// Returns a test node with Ann's conversation in `phase`, and the conversation's ID and epoch.
 pub(super) async fn scene(phase: &str) -> (TestNode, String, u64) {
     let rig = crate::tests::rig().await;
     let wrap_up = WrapUp::Timed {
@@ -89,7 +90,7 @@ pub(super) async fn scene(phase: &str) -> (TestNode, String, u64) {
     for (number, name, queues) in [(14, "cleo", Some(QUEUE)), (15, "dan", None)] {
         let core: &dyn CommandExecutor = &*rig.node;
         let Ok(Some(aiko)) = core.query(OWN_TENANT, query::Agent(AIKO)).await else {
-            panic!("aiko is there");
+            panic!("agent aiko does not exist");
         };
         let settings = AgentSettings {
             name: name.to_owned(),
@@ -154,7 +155,7 @@ async fn lead_to(rig: &TestNode, phase: &str) -> (String, u64) {
     (id, epoch)
 }
 
-/// A gateway over the same state.
+/// A gateway backend that shares the test node's state.
 pub(super) struct Sockets {
     pub node: Arc<InMemoryBackend>,
     pub authority: Arc<dyn Authenticator>,
@@ -234,7 +235,7 @@ impl GatewayBackend for Sockets {
     }
 }
 
-/// A greeted connection.
+/// An authenticated WebSocket connection without an underlying socket.
 pub(super) struct Line {
     connection: Connection,
     out: OutboundQueue,
@@ -247,7 +248,7 @@ impl Line {
             node: Arc::clone(&rig.node),
             authority: Arc::clone(&rig.authority),
         });
-        let caller = backend.identify(token).await.expect("a good token");
+        let caller = backend.identify(token).await.expect("the token is valid");
         let to = Inbox::default();
         let greeted = (Arc::new(caller), token.to_owned());
         let mut line = Self {
@@ -269,7 +270,7 @@ impl Line {
         }
     }
 
-    /// Says it; gives the answer.
+    /// Sends a frame and returns the server's reply to it, or `Null` if there is none.
     pub(super) async fn say(&mut self, mut frame: Value) -> Value {
         self.number += 1;
         (frame["v"], frame["id"]) = (json!(1), json!(self.number));

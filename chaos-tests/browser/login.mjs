@@ -86,7 +86,7 @@ try {
   await ask(`/v1/admin/tenants/${tenant}/login`, "DELETE");
   await found("the desk is signed out again", signedOut);
   const stranger = await chrome.open(`${api}/v1/login?tenant=${tenant}`);
-  await until("it is said that there is no login", 10000, () => stranger.run(`document.querySelector("#login-error")?.textContent.includes("no login")`));
+  await until("the page reports that SSO is not configured", 10000, () => stranger.run(`document.querySelector("#login-error")?.textContent.includes("single sign-on is not configured")`));
   await stranger.look(options.shots && join(options.shots, "login-refused"));
   console.log(`${agent} came by the login of their company, and was signed out ${ms} ms after they had left it`);
 } catch (error) {

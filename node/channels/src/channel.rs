@@ -1,7 +1,8 @@
 //! The interface of a channel driver. See `docs/developers/adding-a-channel.md` for a complete example.
 //!
-//! A driver implements two traits. [`ChannelConfig`] is its deserialized options, and answers what can be known without secrets.
-//! [`Channel`] is built from it, and talks to the provider. Deduplication, ordering, retries and failover are the caller's job.
+//! A driver implements two traits. [`ChannelConfig`] holds the deserialized options and provides everything that does
+//! not require secrets. [`Channel`] is built from it and communicates with the provider. The caller handles
+//! deduplication, ordering, retries and failover.
 
 use async_trait::async_trait;
 use axum::http::HeaderMap;
@@ -11,12 +12,15 @@ use engine::service::addresses::normalize_email;
 use crate::Account;
 use crate::message::{ContentSupport, InboundMessage, OutboundMessage};
 
-/// The options of a channel account, as one driver reads them.
+/// The driver-specific options of a channel account, from which a [`Channel`] is built.
 pub trait ChannelConfig: Send + Sync {
-    /// Creates the channel. It is called on any node and again after every change, so it must not do I/O.
+    /// Creates the channel for `account`.
+    ///
+    /// This runs on any node, and again after every configuration change, so it must not perform I/O.
     ///
     /// # Errors
-    /// Returns why the account is unusable, such as a malformed key. Its outbound messages then fail with this reason.
+    /// Returns a reason if the account is unusable, for example because a key is malformed. The account's outbound
+    /// messages then fail with this reason.
     fn build(&self, account: &Account) -> Result<Box<dyn Channel>, String>;
 
     /// Returns the keys that the account's `driver.secrets` must have. They are checked when the account is saved.
@@ -24,12 +28,13 @@ pub trait ChannelConfig: Send + Sync {
         &[]
     }
 
-    /// Returns how the channel addresses customers and delivers messages.
+    /// Returns the channel's address type and delivery features.
     fn capabilities(&self) -> Capabilities {
         Capabilities::default()
     }
 
-    /// Returns the canonical form of an address, so that all spellings lead to one customer. Must be idempotent.
+    /// Returns the canonical form of an address, so that all of its spellings identify the same customer.
+    /// Implementations must be idempotent.
     ///
     /// The default trims and lowercases addresses that contain `@`, and leaves others unchanged.
     fn normalize_address(&self, address: String) -> String {
@@ -45,7 +50,9 @@ pub trait ChannelConfig: Send + Sync {
 /// A connection between one channel account and its provider.
 #[async_trait]
 pub trait Channel: Send + Sync {
-    /// Sends one message, which already fits [`Self::content`]. It must time out by itself, because later messages wait for it.
+    /// Sends one message to the provider. The message contains only content that [`Self::content`] allows.
+    ///
+    /// Implementations must enforce their own timeout, because later messages wait for this one.
     async fn send(&self, message: &OutboundMessage) -> SendResult;
 
     /// Returns the content that [`Self::send`] accepts. The default is plain text of any length.
@@ -56,32 +63,36 @@ pub trait Channel: Send + Sync {
     /// Authenticates and parses a request to `/v1/channels/{tenant}/{account}`. This route has no other authentication.
     ///
     /// # Errors
-    /// See [`WebhookError`]. The default returns [`WebhookError::Unsupported`].
+    /// Returns a [`WebhookError`] if the signature is invalid or the payload is malformed. The default implementation
+    /// always returns [`WebhookError::Unsupported`].
     fn parse_webhook(&self, _request: &WebhookRequest<'_>) -> Result<WebhookPayload, WebhookError> {
         Err(WebhookError::Unsupported)
     }
 
-    /// Downloads a [`RemoteFile`] that [`Self::parse_webhook`] returned. A customer may have chosen `url`, so check its host.
+    /// Downloads a [`RemoteFile`] that [`Self::parse_webhook`] returned. A customer may control `url`, so
+    /// implementations must validate its host.
     ///
     /// # Errors
-    /// Returns a reason, which is appended to the text of the message.
+    /// Returns a reason if the download fails. The reason is appended to the text of the message.
     async fn download(&self, _url: &str) -> Result<Bytes, String> {
         Err("this channel does not download files".to_owned())
     }
 }
 
-/// How a channel addresses customers and delivers messages.
+/// The address type and delivery features of a channel.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Capabilities {
-    /// The kind of the customers' addresses.
+    /// The kind of address that identifies customers on this channel.
     pub address_kind: AddressKind,
-    /// The provider drops a duplicate by [`OutboundMessage::idempotency_key`], so a message whose result is unknown is sent again.
+    /// Whether the provider deduplicates by [`OutboundMessage::idempotency_key`]. If so, a message whose outcome is
+    /// unknown is sent again.
     pub idempotent: bool,
-    /// Messages have a subject, and replies and bounces name their conversation. Otherwise the address must identify the customer.
+    /// Whether messages have a subject, and replies and bounces identify their conversation, as in email. Otherwise the
+    /// address alone must identify the customer.
     pub threaded: bool,
-    /// The account emails replies to customers who have left a live chat.
+    /// Whether the account emails replies to customers who have left a live chat.
     pub email_continuity: bool,
-    /// Messages are sent as SMS segments.
+    /// Whether messages are sent as SMS segments.
     pub sms: bool,
     /// How long after a customer's last message the provider allows replies, in hours. `None` is unlimited.
     pub reply_window_hours: Option<u16>,
@@ -94,10 +105,10 @@ impl Capabilities {
     }
 }
 
-/// The kind of address that a channel uses. It decides which contact field is the default address.
+/// The kind of address that a channel uses. It determines which contact field supplies the default address.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum AddressKind {
-    /// An ID that only the provider knows.
+    /// A user ID that is specific to the provider, such as a LINE user ID.
     #[default]
     Opaque,
     /// An email address.
@@ -111,20 +122,22 @@ pub enum AddressKind {
 /// The result of one attempt to send a message. Reasons are shown to agents, so they must not contain secrets.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SendResult {
-    /// The provider accepted the message, with the ID that its receipts will use.
+    /// The provider accepted the message. Contains the provider's message ID, if any, which delivery receipts refer to.
     Accepted(Option<String>),
-    /// The provider will never accept the message. It is marked as failed.
+    /// The message was permanently rejected for the given reason, and is marked as failed.
     Rejected(String),
-    /// The message is safe to send again. The number is the minimum delay in milliseconds.
+    /// The attempt failed and is safe to retry. Contains the reason and the minimum delay in milliseconds.
     Retry(String, u64),
-    /// The provider may have accepted the message. It is marked as failed, and not sent again.
+    /// The outcome is unknown, so the provider may have accepted the message. The message is marked as failed and is
+    /// not retried.
     Unknown(String),
-    /// The address no longer exists. The message is marked as failed, and a push subscription is removed.
+    /// The recipient's address no longer exists. The message is marked as failed. On a push channel, the subscription
+    /// is also removed.
     AddressGone(String),
 }
 
 impl SendResult {
-    /// Returns the value of the metric label `outcome`.
+    /// Returns the value of the `outcome` metric label for this result.
     pub(super) fn label(&self) -> &'static str {
         match self {
             Self::Accepted(_) => "accepted",
@@ -135,7 +148,7 @@ impl SendResult {
     }
 }
 
-/// An HTTP request from a provider.
+/// An inbound webhook request from a messaging provider.
 pub struct WebhookRequest<'a> {
     /// The decoded query parameters.
     pub query: &'a [(String, String)],
@@ -145,12 +158,12 @@ pub struct WebhookRequest<'a> {
     pub body: &'a [u8],
 }
 
-/// The content of an authenticated webhook request. The caller normalizes its addresses.
+/// The content of an authenticated webhook request. Addresses need not be normalized yet.
 #[derive(Debug, Default)]
 pub struct WebhookPayload {
     /// The plain-text response to a provider's URL verification request. If it is set, the other fields are ignored.
     pub challenge: Option<String>,
-    /// Customers' messages, each with the files to download for it.
+    /// The inbound messages, each with the attachments to download for it.
     pub messages: Vec<(InboundMessage, Vec<RemoteFile>)>,
     /// Status updates of outbound messages.
     pub receipts: Vec<DeliveryReceipt>,
@@ -158,21 +171,21 @@ pub struct WebhookPayload {
     pub without_sender: usize,
 }
 
-/// Why a webhook request was refused.
+/// The reason that a provider's webhook request was rejected.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum WebhookError {
-    /// The channel receives no webhooks: 404 `unknown_channel`.
+    /// The channel does not accept webhooks. The response is 404 `unknown_channel`.
     Unsupported,
-    /// The request is not from the provider: 401 `bad_signature`.
+    /// The request's signature is missing or invalid. The response is 401 `bad_signature`.
     BadSignature,
-    /// The request is authentic but cannot be parsed, for this reason: 400 `invalid_webhook`.
+    /// The request is authentic but cannot be parsed, for the given reason. The response is 400 `invalid_webhook`.
     Malformed(String),
 }
 
 /// An attachment that is still stored at the provider.
 #[derive(Debug)]
 pub struct RemoteFile {
-    /// The argument for [`Channel::download`]. It may contain a secret.
+    /// The download URL, which is passed to [`Channel::download`]. It may contain a secret.
     pub url: String,
     /// The file name, if the provider gives one.
     pub name: Option<String>,
@@ -181,11 +194,11 @@ pub struct RemoteFile {
 /// A provider's status update for an outbound message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DeliveryReceipt {
-    /// The ID from [`SendResult::Accepted`].
+    /// The provider's message ID, as returned in [`SendResult::Accepted`].
     pub id: String,
     /// The recipient's address.
     pub to: String,
-    /// The new status.
+    /// The delivery status that the provider reports.
     pub status: DeliveryStatus,
 }
 
@@ -196,6 +209,6 @@ pub enum DeliveryStatus {
     Delivered,
     /// The recipient read the message.
     Read,
-    /// The message was not delivered, for this reason.
+    /// Delivery failed for the given reason.
     Failed(String),
 }

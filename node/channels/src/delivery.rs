@@ -1,5 +1,7 @@
-//! Outbound delivery as a sink. Each channel account follows the feed with the checkpoint, retry schedule and dead letters of
-//! [`webhooks`], and each attempt runs in the actor of its conversation.
+//! The event sink for outbound messages.
+//!
+//! Each channel account consumes the tenant's event feed, reusing the checkpoints, retry schedule and dead-lettering of
+//! [`webhooks`]. Each send attempt runs in its conversation's actor.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -13,9 +15,9 @@ use webhooks::{DeliveryOutcome, Destination, OutboundEvent, deliver};
 
 use crate::outbound::ChannelSender;
 
-/// Sends messages through channel accounts.
+/// The event sink that sends outbound messages, with one subscription per channel account.
 pub struct OutboundChannels {
-    /// The feed cache, shared with webhooks.
+    /// The per-tenant cache of event feed pages, shared with webhook delivery.
     pub pages: Arc<PerTenant<FeedCache>>,
 }
 
@@ -26,7 +28,7 @@ impl Sink for OutboundChannels {
     }
 
     fn depends_on(&self) -> &'static [&'static str] {
-        // Other accounts decide which one continues web chats.
+        // Only one account provides email continuity, so a change to another account can affect this one.
         &[Secret::KIND, ChannelAccount::KIND]
     }
 
@@ -74,7 +76,8 @@ impl Destination for AccountDestination {
         let (sender, started) = (self.sender.clone(), AtomicBool::new(may_have_left));
         let attempt = move || {
             let (sender, event) = (sender.clone(), event.clone());
-            // A second call follows a panic, which may have come after the provider accepted the message.
+            // The closure runs again only after a panic, which may have occurred after the provider accepted the
+            // message.
             let is_uncertain = started.swap(true, Ordering::Relaxed) && !sender.is_idempotent();
             async move {
                 if is_uncertain {
@@ -85,7 +88,7 @@ impl Destination for AccountDestination {
             }
         };
         let result = self.effects.perform(conversation, attempt).await;
-        // A refusal delays only this conversation.
+        // Unlike `Unavailable`, `Rejected` delays only this conversation.
         result.unwrap_or_else(|error| DeliveryOutcome::Rejected(error.to_string()))
     }
 }

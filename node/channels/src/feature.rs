@@ -1,4 +1,4 @@
-//! Connects this crate to a node.
+//! The [`Feature`] implementation that installs this crate on a node.
 
 use std::sync::Arc;
 
@@ -20,18 +20,19 @@ use crate::recipient::RegisteredDrivers;
 use crate::widget::{self, WidgetCache};
 use crate::{ChannelCache, routes};
 
-/// Asynchronous channels and the widget. Needs the files and webhooks features.
+/// The node feature that provides email, SMS, messaging apps, web push and the chat widget's API. It requires the files
+/// and webhooks features.
 #[derive(Default)]
 pub struct ChannelsFeature {
-    /// Set if the node accepts email over LMTP.
+    /// The listener for inbound email, or `None` if the node does not accept LMTP.
     pub lmtp: Option<Lmtp>,
 }
 
-/// A bound LMTP port.
+/// A listener that accepts inbound email over LMTP.
 pub struct Lmtp {
     /// The listening socket.
     pub listener: Arc<TcpListener>,
-    /// The runtime that serves its connections.
+    /// The Tokio runtime that serves the LMTP connections.
     pub runtime: Handle,
 }
 

@@ -1,4 +1,5 @@
-//! The `http` driver: a provider whose webhooks and API are described by CEL expressions ([`HttpService`]). SMS gateways use it too.
+//! The `http` channel driver, for messaging providers and SMS gateways whose webhooks and API are described by the CEL
+//! expressions of an [`HttpService`].
 
 #[cfg(test)]
 mod tests;
@@ -30,9 +31,9 @@ use crate::channel::{
 };
 use crate::message::{ContentSupport, FileDelivery, InboundMessage, OutboundMessage};
 
-/// A picture or a file that comes with a message, in bytes.
+/// The maximum size of a downloaded attachment, in bytes.
 const FILE_MAX_BYTES: usize = routing::limits::FILE_MAX_BYTES as usize;
-/// Files of one message.
+/// The maximum number of attachments downloaded for one message.
 const FILES_MAX: usize = 20;
 
 impl ChannelConfig for HttpService {
@@ -63,7 +64,8 @@ impl ChannelConfig for HttpService {
     }
 }
 
-/// Reads the result of `receive.file`: a URL, an object with `url` and `name`, or a list of them.
+/// Converts the result of the `receive.file` expression, which is a URL, an object with `url` and `name`, or a list of
+/// either.
 fn remote_files(given: &Value) -> Vec<RemoteFile> {
     let word = |value: &Value| value.as_str().filter(|word| !word.is_empty()).map(str::to_owned);
     let one = |one: &Value| {
@@ -100,7 +102,7 @@ struct ReceiptMapping {
 struct HttpChannel {
     content: ContentSupport,
     idempotent: bool,
-    /// The time between two calls, and when the next may be made.
+    /// The rate limit, as the minimum interval between requests and the earliest time of the next one.
     pace: Option<(Duration, Mutex<Instant>)>,
     allowed_file_hosts: Vec<String>,
     secrets: Value,
@@ -259,7 +261,7 @@ impl HttpChannel {
         ]
     }
 
-    /// Waits until the service may be called again.
+    /// Waits until the provider's rate limit allows another request.
     async fn wait_for_rate_limit(&self) {
         let Some((between, next)) = &self.pace else { return };
         let at = {
@@ -322,7 +324,7 @@ impl Channel for HttpChannel {
             ("headers", &headers),
             ("secrets", &self.secrets),
         ];
-        // A service that tries an address signs nothing yet, but knows something that only it was told.
+        // URL verification requests may be unsigned, so the `verification` expression must authenticate them itself.
         let hello = self.hello.as_ref().and_then(|hello| hello.text(&over).ok().flatten());
         if let Some(hello) = hello.filter(|hello| !hello.is_empty()) {
             return Ok(WebhookPayload {
@@ -350,7 +352,7 @@ impl Channel for HttpChannel {
                 };
                 let said = receives.text.text(&over);
                 let message = InboundMessage {
-                    // Without one, a repeat is known by being the same.
+                    // Without a provider ID, deduplicate by the event's content.
                     id: text(&receives.id).unwrap_or_else(|| event.to_string()),
                     from,
                     text: said
@@ -386,7 +388,7 @@ impl Channel for HttpChannel {
         let answer = match self.request.call(&over).await {
             Ok(answer) => answer,
             Err(RequestError::Invalid(why)) => return SendResult::Rejected(why),
-            // Nothing has left: the same may be tried again.
+            // The request was never sent, so a retry is safe.
             Err(RequestError::NotSent(why)) => return SendResult::Retry(why, 0),
             Err(RequestError::NoResponse(why)) if self.idempotent => return SendResult::Retry(why, 0),
             Err(RequestError::NoResponse(why)) => return SendResult::Unknown(why),
@@ -399,11 +401,12 @@ impl Channel for HttpChannel {
             .is_none_or(|taken| taken.of(&over) == Ok(Value::Bool(true)));
         match answer.status {
             200..300 if taken => SendResult::Accepted(self.id.as_ref().and_then(|id| id.text(&over).ok().flatten())),
-            // A repeat that it knows.
+            // The provider has already accepted a request with this idempotency key.
             409 if self.idempotent => SendResult::Accepted(None),
-            // It may have taken it before it failed.
+            // The provider may have accepted the message before it failed.
             408 | 500..=502 | 504..600 if !self.idempotent => SendResult::Unknown(answer.brief()),
-            // 401: a token that has to be set anew, and no fault of the message.
+            // A 401 is retried, because it means that the account's token must be replaced, not that the message is
+            // invalid.
             401 | 408 | 429 | 500..600 => SendResult::Retry(answer.brief(), answer.retry_after_ms),
             _ => SendResult::Rejected(answer.brief()),
         }
@@ -440,7 +443,8 @@ fn is(when: Option<&Mapping>, over: &[(&str, &Value)]) -> bool {
     when.is_none_or(|when| when.of(over) == Ok(Value::Bool(true)))
 }
 
-/// The last items, each with those around it.
+/// Flattens a webhook body by applying each step's expression in turn. Returns the innermost items, each with its
+/// ancestors, outermost first.
 fn events(steps: &[Mapping], body: &Value) -> Vec<PayloadItem> {
     let mut items: Vec<PayloadItem> = vec![(body.clone(), Vec::new())];
     for step in steps {
@@ -459,7 +463,8 @@ fn events(steps: &[Mapping], body: &Value) -> Vec<PayloadItem> {
     items
 }
 
-/// Its fields; or the JSON object that is its only field, as Slack tells of a click.
+/// Parses a URL-encoded form into an object. If the only field contains a JSON object, as in Slack's interaction
+/// payloads, returns that object instead.
 fn form(body: &[u8]) -> Value {
     let fields: Vec<_> = form_urlencoded::parse(body).into_owned().collect();
     match &fields[..] {
@@ -492,7 +497,7 @@ fn unhex(text: &str) -> Vec<u8> {
     pairs.map(byte).collect::<Option<_>>().unwrap_or_default()
 }
 
-/// Resources that come with kaiwa, as examples for people and for tests.
+/// Returns the name and TOML text of each sample provider configuration in `ops/channels`.
 #[cfg(test)]
 pub(crate) fn bundled_providers() -> [(&'static str, &'static str); 6] {
     [

@@ -1,7 +1,29 @@
-//! Asynchronous channels, such as email, SMS and messaging apps.
+//! Asynchronous channels (email, SMS, messaging apps and web push), and the chat widget's API.
 //!
-//! Each kind of channel implements the traits in [`channel`] and is listed in the [`registry`]. Any node commits inbound messages
-//! ([`receive`]). The leader of the tenant's shard sends outbound messages ([`outbound`]).
+//! Each channel driver implements the traits in [`channel`] and is listed in the [`registry`]. Any node can commit an
+//! inbound message with [`receive`]. The leader of the tenant's shard sends [`outbound`] messages. [`ChannelsFeature`]
+//! installs all of this on a node.
+//!
+//! # Example
+//!
+//! Parse an inbound email:
+//!
+//! ```
+//! use channels::email::{ParsedEmail, read};
+//!
+//! let raw = b"From: Hana <hana@mail.example>\r\nSubject: Order 7\r\n\r\nWhere is my order?";
+//! let parsed = read(raw, "hana@mail.example", ("support@shop.example", None));
+//! let Some(ParsedEmail::Message(message)) = parsed else {
+//!     panic!("expected a customer message");
+//! };
+//! assert_eq!(message.from, "hana@mail.example");
+//! assert_eq!(message.text.trim(), "Where is my order?");
+//! ```
+//!
+//! # Out of scope
+//!
+//! This crate is not a mail server or an SMS gateway, and relies on external ones. Live chat connections are in the
+//! `gateway` crate, calls are in `voice`, and assignment to agents is in `routing`.
 
 pub mod channel;
 pub mod delivery;
@@ -50,15 +72,18 @@ use serde::Deserialize;
 use crate::message::InboundMessage;
 use crate::registry::ActiveChannel;
 
-/// As much of a text as there is room for; whole characters.
+/// Truncates `text` to at most `most` bytes, at a character boundary.
 fn truncate(text: &str, most: usize) -> &str {
     &text[..text.floor_char_boundary(most)]
 }
 
 /// Commits an inbound message and returns its conversation. Messages are deduplicated by provider ID.
 ///
+/// `account` is the name of the channel account, and `channel` is the channel name that routing rules use.
+///
 /// # Errors
-/// Returns an error if the message was rejected or the outcome is unknown. The provider should redeliver it.
+/// Returns an error if the message was rejected or the outcome is unknown. The provider should redeliver the message,
+/// unless the code is `invalid_value` or `too_large`.
 pub async fn receive(
     state: &AppState,
     tenant: TenantId,
@@ -74,7 +99,7 @@ pub async fn receive(
     };
     let known = state.query(tenant, question).await?.into_iter().next();
     let is_known = known.is_some();
-    // Of whom nothing is known: it follows from the address, so that two messages at once are one customer's.
+    // Derive a new customer's ID from the address, so that concurrent first messages get the same customer.
     let customer = known.map_or_else(|| generated_customer_id(&channel.0, &address), |known| known.customer);
     let identity = Identity {
         tenant,
@@ -102,7 +127,7 @@ pub async fn receive(
         account: account.into(),
         address: address.as_str().into(),
     };
-    // Before the message is taken: it comes again when this fails.
+    // Process an opt-out before committing the message, so that a failure leads to redelivery.
     let stops = is_stop_keyword(&start.attributes, &message.text) && opt_out(state, &identity, account).await?;
     let says_more = message.text.trim().lines().count() > 1;
     let command = Command::ReceiveMessage {
@@ -126,20 +151,21 @@ pub async fn receive(
         true => attachment_sizes(state, tenant, conversation).await?,
         false => Vec::new(),
     };
-    // Customers see what is in their conversation, and others' addresses are not theirs to know.
+    // The customer can read the conversation's files, so omit an external participant's original email, which reveals
+    // their address.
     let is_beside = !message.files.is_empty() && is_external_participant(state, tenant, conversation, &from).await?;
     for (name, content) in message.files {
-        // Each stands for one: a message may have two of a size.
+        // Each stored file matches only one attachment, because two attachments can have the same size.
         let kept = there.iter().position(|bytes| *bytes == content.len() as u64);
         if kept.map(|at| there.swap_remove(at)).is_some() || (is_beside && name == ORIGINAL_EMAIL) {
             continue;
         }
         match files::routes::store_attachment(state, &identity, conversation, &name, content).await {
             Ok(()) => {}
-            // The words are there, and a repeat brings what is missing.
+            // The text is already committed. Redelivery stores the missing attachments.
             Err(problem) if problem.retry_after_ms.is_some() => return Err(problem),
             Err(problem) => {
-                tracing::warn!(%tenant, account, %conversation, name, why = problem.detail, "a file that came with a message was not kept");
+                tracing::warn!(%tenant, account, %conversation, name, why = problem.detail, "failed to store an attachment of an inbound message");
             }
         }
     }
@@ -159,14 +185,16 @@ pub async fn receive(
             )
             .await;
         if let Err(problem) = learnt {
-            tracing::debug!(%tenant, account, why = problem.detail, "an address is noted with the next message");
+            tracing::debug!(%tenant, account, why = problem.detail, "failed to add the sender's address to the contact; retrying with the next message");
         }
     }
     Ok(conversation)
 }
 
-/// Applies the tenant's rules. A message that matches none, without a fallback, goes to the first queue in which an agent takes
-/// its channel, or else to the first queue. Fails with `no_queue` only if the tenant has no queue.
+/// Classifies an inbound message with the tenant's routing rules.
+///
+/// If no rule matches and there is no fallback, uses the first queue that has an agent for the message's channel, or
+/// else the first queue. Fails with `no_queue` only if the tenant has no queues.
 async fn classify(state: &AppState, identity: &Identity, start: &mut Start) -> Result<Classification, Problem> {
     let unmatched = match state.classify(identity, start, &RoutingOverrides::default()).await {
         Err(problem) if problem.code == "no_queue" => problem,
@@ -177,7 +205,7 @@ async fn classify(state: &AppState, identity: &Identity, start: &mut Start) -> R
     let serving = agents.iter().filter(|(_, agent)| agent.capacity.serves(&start.channel));
     let staffed = serving.flat_map(|(_, agent)| agent.queues.keys()).min();
     let queue = *staffed.or(policy.queues.keys().next()).ok_or(unmatched)?;
-    tracing::warn!(%tenant, %queue, "no rule matches an inbound message and there is no fallback, so it goes to this queue");
+    tracing::warn!(%tenant, %queue, "no routing rule matches an inbound message and there is no fallback; using this queue");
     let wishes = RoutingOverrides {
         queues: vec![queue],
         ..RoutingOverrides::default()
@@ -185,7 +213,9 @@ async fn classify(state: &AppState, identity: &Identity, start: &mut Start) -> R
     state.classify(identity, start, &wishes).await
 }
 
-/// Has the log note what somebody tells of a message that went out; `by` is their name. What is not known here any more was long ago, or somebody else's.
+/// Commits the delivery status of an outbound message. `by` names the source of the report.
+///
+/// Non-retryable errors are ignored, because a receipt may refer to an old message or to one that another system sent.
 pub(crate) async fn record_delivery_status(
     state: &AppState,
     (tenant, by): (TenantId, &str),
@@ -207,13 +237,14 @@ pub(crate) async fn record_delivery_status(
     }
 }
 
-/// Whether a message would be refused for ever: for what it is, and not for how the tenant is set up, which somebody can mend while it comes again.
+/// Returns whether an inbound message is itself invalid, so that redelivery cannot succeed. Configuration errors are
+/// not permanent, because an administrator can fix them before the next attempt.
 pub(crate) fn is_permanent_error(problem: &Problem) -> bool {
     matches!(problem.code, "invalid_value" | "too_large")
 }
 
-/// Whether somebody asks for no more messages, in the words that networks tell their customers. Of a mail, its subject or first line says so: below stands
-/// what it answers.
+/// Returns whether a message is an opt-out keyword such as `STOP`. For email, only the subject and the first nonblank
+/// line are checked, because quoted text may follow.
 fn is_stop_keyword(attributes: &BTreeMap<String, routing::command::Value>, text: &str) -> bool {
     const OPT_OUT_KEYWORDS: [&str; 6] = ["stop", "stopall", "unsubscribe", "stopp", "停止", "配信停止"];
     let is_stop = |text: &str| {
@@ -229,8 +260,8 @@ fn is_stop_keyword(attributes: &BTreeMap<String, routing::command::Value>, text:
     }
 }
 
-/// Withdraws a customer's consent to the campaigns of `account`. Returns whether this stops all of them. If it does not, an agent
-/// must read the request.
+/// Withdraws a customer's consent to the campaigns of `account`. Returns `true` if the account has campaigns and this
+/// stops all of them. Otherwise an agent must handle the request.
 async fn opt_out(state: &AppState, customer: &Identity, account: &str) -> Result<bool, Problem> {
     let tenant = customer.tenant;
     let IdentityKind::Customer(known) = &customer.who else {
@@ -258,7 +289,7 @@ async fn opt_out(state: &AppState, customer: &Identity, account: &str) -> Result
     Ok(others.is_empty())
 }
 
-/// Whether somebody takes part in a conversation whose customer is another.
+/// Returns whether `from` is the address of an external participant in the conversation.
 async fn is_external_participant(
     state: &AppState,
     tenant: TenantId,
@@ -271,7 +302,7 @@ async fn is_external_participant(
     }
 }
 
-/// The sizes of files that a conversation has.
+/// Returns the size in bytes of each file in the conversation's transcript.
 async fn attachment_sizes(
     state: &AppState,
     tenant: TenantId,
@@ -301,9 +332,9 @@ async fn attachment_sizes(
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(default)]
 pub struct RichContent {
-    /// Latitude and longitude, with a comma between them.
+    /// A location, as `latitude,longitude` in degrees.
     pub place: Option<String>,
-    /// The providers' IDs of a sticker, by channel name.
+    /// The provider-specific IDs of a sticker, by channel name.
     pub sticker: BTreeMap<String, String>,
 }
 
@@ -326,17 +357,17 @@ impl RichContent {
 pub struct Account {
     /// The name of the `channel` resource.
     pub name: String,
-    /// The content of the resource.
+    /// The account's settings, as stored in the resource.
     pub settings: ChannelAccount,
     /// The values of the secrets, by resource name.
     pub secrets: BTreeMap<String, String>,
 }
 
 impl Account {
-    /// Creates an account, and looks up each of its secrets with `find`.
+    /// Creates an account, and looks up each of its secrets with `find`. Secrets that do not exist are omitted.
     ///
     /// # Errors
-    /// Returns the first error of `find`.
+    /// Returns the first error that `find` returns.
     pub fn read<E>(
         name: &str,
         settings: ChannelAccount,
@@ -358,7 +389,7 @@ impl Account {
     /// Returns the value of the secret that `driver.secrets` lists under `key`.
     ///
     /// # Errors
-    /// Returns a message that names the missing secret.
+    /// Returns an error if `key` is not listed or its secret does not exist.
     pub fn secret(&self, key: &str) -> Result<&str, String> {
         let resource = self.settings.driver.as_ref().and_then(|driver| driver.secrets.get(key));
         let value = resource.and_then(|resource| self.secrets.get(resource));

@@ -11,23 +11,23 @@ use text::sms;
 
 use crate::RichContent;
 
-/// The failure reason for a rich message that leaves nothing to send, such as a sticker of another service.
+/// The failure reason for a rich message that leaves nothing to send, such as a sticker for another provider.
 const NO_CONTENT: &str = "the message has no content that this channel supports";
-/// The longest text that is sent together with a location or a sticker. It is LINE's limit.
+/// The maximum length in characters of text that accompanies a location or a sticker. This is LINE's limit.
 const CAPTION_CHARS: usize = 100;
 
 /// A message from a customer.
 #[derive(Clone, Debug, Default)]
 pub struct InboundMessage {
-    /// The provider's ID, by which redeliveries are dropped.
+    /// The provider's message ID, which is used to drop redeliveries.
     pub id: String,
-    /// The sender's address, to which replies go.
+    /// The sender's address, to which replies are sent.
     pub from: String,
-    /// The plain text.
+    /// The body of the message, as plain text.
     pub text: String,
     /// The sender's display name.
     pub name: Option<String>,
-    /// The conversation that the message replies to, if it names one.
+    /// The conversation that the message replies to, if the message identifies one.
     pub thread: Option<ConversationId>,
     /// Whether the message continues the sender's latest conversation, even one that was closed recently.
     pub continues_latest: bool,
@@ -37,22 +37,22 @@ pub struct InboundMessage {
     pub files: Vec<(String, Bytes)>,
 }
 
-/// A message to one recipient.
+/// An outbound message to one recipient on a channel.
 #[derive(Clone, Debug)]
 pub struct OutboundMessage {
-    /// The conversation.
+    /// The conversation that the message belongs to.
     pub conversation: ConversationId,
     /// The sequence number of the message in the conversation.
     pub seq: Seq,
-    /// The account and the recipient's address.
+    /// The sending channel account and the recipient's address.
     pub to: ChannelAddress,
-    /// The plain text. It may be empty if there is other content.
+    /// The body of the message, as plain text. It may be empty if there is other content.
     pub text: String,
-    /// Quick replies.
+    /// The labels of the quick replies to offer the recipient.
     pub choices: Vec<String>,
-    /// A location or a sticker.
+    /// The location or sticker to send, if any.
     pub extras: RichContent,
-    /// An attachment.
+    /// The attachment to send, if any.
     pub file: Option<OutboundFile>,
     /// Whether a bot or the system wrote the message.
     pub is_automatic: bool,
@@ -64,18 +64,18 @@ pub struct OutboundMessage {
     pub attributes: BTreeMap<String, String>,
     /// The customer's Web Push subscription. It is filled in just before sending.
     pub push_subscription: Option<PushSubscription>,
-    /// The position of this part, if a long text was split.
+    /// The position of this part within a long message that was split.
     pub part: MessagePart,
 }
 
 /// The position of an [`OutboundMessage`] among the parts of a split text.
 #[derive(Clone, Debug)]
 pub struct MessagePart {
-    /// The number of this part, from 1.
+    /// The number of this part, starting at 1.
     pub number: usize,
-    /// The number of parts.
+    /// The total number of parts in the message.
     pub count: usize,
-    /// The segment's header and alphabet, on SMS channels.
+    /// The SMS segment, including its header and encoding. `None` on other channels.
     pub sms: Option<sms::Part>,
 }
 
@@ -93,7 +93,7 @@ impl MessagePart {
 pub struct OutboundFile {
     /// The ID of the stored file.
     pub file: FileId,
-    /// The file name.
+    /// The file name to show to the recipient.
     pub name: String,
     /// The media type, such as `image/png`.
     pub media_type: String,
@@ -116,12 +116,13 @@ impl OutboundMessage {
         self.extras.sticker.values().next().map(String::as_str)
     }
 
-    /// Converts the content that the channel named `channel` does not support to text. Stickers of other channels are removed.
+    /// Converts content that `support` does not allow into plain text, and removes stickers for channels other than
+    /// `channel`.
     ///
     /// # Errors
     /// Returns the failure reason if nothing is left to send.
     pub fn downgrade(&mut self, support: &ContentSupport, channel: &str) -> Result<(), String> {
-        // Locations and stickers have no room for quick replies or a long text.
+        // Locations and stickers cannot be combined with quick replies or long text.
         let is_brief = self.choices.is_empty() && self.text.chars().count() <= CAPTION_CHARS;
         let shows_sticker = support.stickers && is_brief && self.extras.place.is_none();
         self.extras.sticker.retain(|name, _| shows_sticker && name == channel);
@@ -145,10 +146,11 @@ impl OutboundMessage {
         Ok(())
     }
 
-    /// Splits the text into SMS segments if `is_sms`, or else into parts of at most `max_chars`. The last part has the quick replies.
+    /// Splits the message into SMS segments if `is_sms`, or else into parts of at most `max_chars` characters. The last
+    /// part carries the quick replies.
     ///
     /// # Errors
-    /// Returns the failure reason if the text needs more segments than an SMS can have.
+    /// Returns the failure reason if the text needs more segments than a concatenated SMS allows.
     pub fn split(&self, max_chars: Option<usize>, is_sms: bool) -> Result<Vec<Self>, String> {
         let pieces: Vec<(String, Option<sms::Part>)> = if is_sms {
             let segments = sms::parts(&self.text, self.seq as u8).into_iter();
@@ -227,25 +229,25 @@ pub struct ContentSupport {
     pub choices_max: usize,
     /// The maximum length of a quick reply, in characters.
     pub choice_max_chars: usize,
-    /// How the channel gets an attachment.
+    /// The form in which the driver receives attachments.
     pub files: FileDelivery,
-    /// The channel shows locations on a map.
+    /// Whether the channel can show a location on a map.
     pub locations: bool,
-    /// The channel sends stickers.
+    /// Whether the channel can send stickers.
     pub stickers: bool,
 }
 
-/// How a channel gets the attachment of an outbound message.
+/// The form in which a channel driver receives the attachment of an outbound message.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum FileDelivery {
     /// The file's name and a download link are appended to the text.
     #[default]
     LinkInText,
-    /// The file has a `url` from which the provider downloads it.
+    /// The driver receives a signed URL, from which the provider downloads the file.
     Url,
-    /// The file has its `content`.
+    /// The driver receives the file's bytes.
     Content,
-    /// The file has only its name and media type.
+    /// The driver receives only the file's name and media type.
     NameOnly,
 }
 
@@ -254,7 +256,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn texts_are_cut_between_words_and_never_inside_a_character() {
+    fn text_is_split_at_word_and_character_boundaries() {
         assert_eq!(split_text("one two three", Some(8)), ["one two", "three"]);
         assert_eq!(split_text("納期はいつですか", Some(5)), ["納期はいつ", "ですか"]);
         assert_eq!(split_text("short", None), ["short"]);

@@ -31,26 +31,28 @@ use crate::{Account, RichContent};
 
 /// The timeout of one attempt to record a delivery result in the log.
 const RECORD_TIMEOUT: Duration = Duration::from_secs(10);
-/// The pause between two such attempts.
+/// The delay between attempts to record a delivery result.
 const RECORD_RETRY_INTERVAL: Duration = Duration::from_millis(100);
-/// How long customers can open a file that was sent to them, in seconds.
+/// The lifetime of an attachment's download link, in seconds.
 const FILE_LINK_TTL_S: u64 = 7 * 24 * 3_600;
 
-/// For so long somebody who takes part beside the customer is tried: what is said to the others waits behind it.
+/// How long delivery to an external participant is retried. It is limited because the conversation's later messages
+/// wait behind it.
 const EXTERNAL_RETRY_WINDOW: Duration = Duration::from_secs(600);
-/// Who speaks to somebody by a channel when nobody knows the name.
+/// The name that external participants see for a customer whose name is unknown or would reveal an address.
 const FALLBACK_SENDER_NAME: &str = "Customer";
 
-/// The sending side of one channel account.
+/// A sender that delivers the outbound messages of one channel account and records the results.
 pub struct ChannelSender {
     leader: Arc<LeaderContext>,
     pages: Arc<FeedCache>,
     tenant: TenantId,
     name: String,
     capabilities: Capabilities,
-    /// An error if the account's settings or secrets are invalid. Every message then fails with this reason.
+    /// The channel, or the reason that the account's settings or secrets are invalid. Every message then fails with
+    /// this reason.
     active: Result<ActiveChannel, String>,
-    /// Of events that are not with everybody yet: who has it, and since when it is tried with the others.
+    /// The progress of partially delivered events, by event number and recipient.
     tried: Mutex<HashMap<(u64, ChannelAddress), SendAttempt>>,
 }
 
@@ -61,8 +63,10 @@ enum SendAttempt {
 }
 
 impl ChannelSender {
+    /// Creates the sender for the channel account `name`.
+    ///
     /// # Errors
-    /// The resources cannot be read.
+    /// Returns an error if the account's secrets or the tenant's other accounts cannot be read.
     pub(crate) fn new(
         leader: Arc<LeaderContext>,
         pages: Arc<FeedCache>,
@@ -77,7 +81,7 @@ impl ChannelSender {
         });
         let mut capabilities = registry::capabilities(&account.settings);
         if capabilities.email_continuity {
-            // Two would answer twice: the first by name does it.
+            // Only the first account by name provides email continuity, so that replies are not sent twice.
             let before: Vec<String> = {
                 let state = leader.state.read();
                 let all = state.tenant(tenant).into_iter();
@@ -104,17 +108,18 @@ impl ChannelSender {
         })
     }
 
-    /// Whether a message is sent again when nobody knows whether it has left.
+    /// Returns whether a message whose outcome is unknown can safely be sent again.
     pub fn is_idempotent(&self) -> bool {
         self.active.is_ok() && self.capabilities.idempotent
     }
 
-    /// The message of an event, for each of this account's people who are to have it: the customer first.
+    /// Returns the messages that this account must send for a feed event, one per recipient. The customer's message
+    /// comes first.
     pub fn outbound_messages(&self, event: &OutboundEvent) -> Vec<OutboundMessage> {
         self.outbound_messages_when(event, false)
     }
 
-    /// Whether it is for this account if the customer of a chat turns out to have left before they saw it.
+    /// Returns whether this account would have to send the event if the customer left the live chat without reading it.
     pub fn wants_if_customer_leaves(&self, event: &OutboundEvent) -> bool {
         let follows_chats = self.capabilities.email_continuity || self.capabilities.is_notification_only();
         follows_chats && !self.outbound_messages_when(event, true).is_empty()
@@ -136,7 +141,7 @@ impl ChannelSender {
                 let (text, choices) = text_and_choices(&body);
                 let mut extras = RichContent::of(&body);
                 if author == Party::Customer {
-                    // It would go without their name, as if the house had sent it.
+                    // A sticker carries no sender name, so the customer's would appear to come from the business.
                     extras.sticker.clear();
                 }
                 (author, text, choices, extras, None)
@@ -166,7 +171,7 @@ impl ChannelSender {
         let Some(view) = tenant.conversation(entry.conversation) else {
             return Vec::new();
         };
-        // What programs answer on their own would be answered by others, and so on.
+        // Do not forward automatic replies, which could trigger more of them in a loop.
         let is_inbound = matches!(author, Party::Customer | Party::External { .. });
         let original = |file: &OutboundFile| is_inbound && file.name == ORIGINAL_EMAIL;
         let is_said = !tenant.is_automatic_reply(entry.conversation, entry.seq) && !file.as_ref().is_some_and(original);
@@ -175,7 +180,7 @@ impl ChannelSender {
             author => *author == Party::System,
         };
         let began_so = (view.attributes.get(AUTOMATIC)).is_some_and(|why| *why != Value::Bool(false));
-        // Two programs would go on for ever.
+        // Answering an automatic message automatically could loop forever.
         let is_for_customer = author != Party::Customer && is_said && !(is_automatic && began_so);
         let customer = match tenant.route(entry.conversation, entry.seq) {
             DeliveryState::Unsent(to) => Some(to.clone()),
@@ -189,7 +194,7 @@ impl ChannelSender {
             .filter(|external| !matches!(&author, Party::External { name } if *name == external.name))
             .map(|external| (Some(external.name.clone()), external.reach.clone()));
         let all = customer.map(|reach| (None, reach)).into_iter().chain(beside);
-        // Among several, it has to be said who speaks; nobody else speaks for the house.
+        // Prefix forwarded messages with the author's name, so that they do not appear to come from the business.
         let speaker = match &author {
             Party::External { name } => Some(name.clone()),
             Party::Customer => Some(self.name_for_others(tenant, &view)),
@@ -218,7 +223,8 @@ impl ChannelSender {
             .collect()
     }
 
-    /// What a customer is called to those who may not know where they are reached.
+    /// Returns the customer's name as shown to external participants. A name that looks like an email address or phone
+    /// number is hidden.
     fn name_for_others(&self, tenant: &Tenant, view: &ConversationView) -> String {
         let is_address = |name: &String| {
             let reach = tenant.reach(view.conversation);
@@ -229,7 +235,10 @@ impl ChannelSender {
         name.unwrap_or_else(|| FALLBACK_SENDER_NAME.to_owned())
     }
 
-    /// Where the customer has what is said: where they last wrote, or, when they have left the page of their chat, where they wanted to be told.
+    /// Returns the address at which the customer should receive a message, if any.
+    ///
+    /// This is the address that the customer last wrote from. For a customer who left a live chat without reading the
+    /// message, it is their push subscription or email address.
     fn customer_at(
         &self,
         tenant: &Tenant,
@@ -264,7 +273,8 @@ impl ChannelSender {
         })
     }
 
-    /// Sends it to all who are to have it, and has the log note what became of it.
+    /// Sends a feed event to each recipient that has not received it yet, and records the delivery results in the
+    /// replicated log.
     pub async fn send(&self, event: Arc<OutboundEvent>) -> DeliveryOutcome {
         let number = event.number;
         let all = self.outbound_messages(&event);
@@ -272,7 +282,7 @@ impl ChannelSender {
         for going in &all {
             let this = (number, going.to.clone());
             let tried = self.tried.lock().get(&this).copied();
-            // Another node may have sent it, and died before it told the others.
+            // A previous leader may have sent the customer's copy and failed before sending the others.
             let has_it = all.len() > 1 && going.external.is_none() && self.is_taken(going);
             if tried == Some(SendAttempt::Done) || has_it {
                 continue;
@@ -287,7 +297,7 @@ impl ChannelSender {
                     self.record_status(going, DeliveryStatus::Failed(why)).await;
                     SendAttempt::Done
                 }
-                // It says nothing of the account: others have another browser, another number.
+                // The failure may be specific to this recipient, so do not mark the whole account as unavailable.
                 Err((why, _)) if going.external.is_some() || self.capabilities.is_notification_only() => {
                     held = Some(why);
                     SendAttempt::Since(since)
@@ -322,7 +332,7 @@ impl ChannelSender {
             SendResult::Retry(why, retry_after_ms) => return Err((why, retry_after_ms)),
             SendResult::AddressGone(why) if !self.capabilities.is_notification_only() => DeliveryStatus::Failed(why),
             SendResult::AddressGone(why) => {
-                // The next answer finds another way to them.
+                // Remove the subscription, so that later replies can fall back to email.
                 let command = Command::SetPushSubscription {
                     conversation: going.conversation,
                     subscription: None,
@@ -331,7 +341,8 @@ impl ChannelSender {
                 DeliveryStatus::Failed(why)
             }
         };
-        // Any `Taken` removes the message from the outbox, so earlier parts are recorded only when the last one was accepted too.
+        // Any `Accepted` status removes the message from the outbox, so record earlier parts only if the last one was
+        // also accepted.
         if matches!(fate, DeliveryStatus::Accepted(_)) {
             for id in parts {
                 self.record_status(going, DeliveryStatus::Accepted(Some(provider_id(&self.name, &id))))
@@ -342,7 +353,8 @@ impl ChannelSender {
         Ok(())
     }
 
-    /// Returns the parts to send, converted to what the channel supports, or else the result of the attempt.
+    /// Converts a message to content that the channel supports and splits it into parts. An error is the final result
+    /// of this attempt.
     async fn prepare(
         &self,
         active: &ActiveChannel,
@@ -372,7 +384,8 @@ impl ChannelSender {
             .map_err(SendResult::Rejected)
     }
 
-    /// Sends parts in order until one is not accepted. The provider's ID of the last part is in the result, and the others are in `ids`.
+    /// Sends parts in order until one is not accepted. The result has the provider's ID of the last part, and `ids`
+    /// receives the others.
     async fn send_parts(&self, active: &ActiveChannel, parts: &[OutboundMessage], ids: &mut Vec<String>) -> SendResult {
         for message in parts {
             match active.channel.send(message).await {
@@ -421,7 +434,8 @@ impl ChannelSender {
         url.ok_or_else(|| format!("{} has no address yet", file.name))
     }
 
-    /// It was on its way when a server died.
+    /// Marks an event's messages as failed after a crash interrupted sending, so that the outcome is unknown. A message
+    /// to the customer that is already recorded as accepted is left unchanged.
     pub async fn record_unknown_outcome(&self, event: &OutboundEvent) {
         for going in self.outbound_messages(event) {
             if going.external.is_some() || !self.is_taken(&going) {
@@ -438,7 +452,7 @@ impl ChannelSender {
     }
 
     async fn record_status(&self, going: &OutboundMessage, fate: DeliveryStatus) {
-        // How far a message came is told of the customer; of others only that it did not.
+        // Full delivery status is tracked only for the customer. For external participants, only failures are recorded.
         let fate = match (&going.external, fate) {
             (None, fate) => fate,
             (Some(name), DeliveryStatus::Failed(why)) => DeliveryStatus::Missed(format!("{name}: {why}")),
@@ -457,7 +471,7 @@ impl ChannelSender {
             match noted.await {
                 Ok(Ok(_)) => return,
                 Ok(Err(why)) => {
-                    tracing::warn!(%conversation, seq, code = why.code(), "a delivery result was rejected");
+                    tracing::warn!(%conversation, seq, code = why.code(), "the command to record a delivery status was rejected");
                     return;
                 }
                 Err(_) => tokio::time::sleep(RECORD_RETRY_INTERVAL).await,

@@ -24,7 +24,7 @@ use runtime::problem::Problem;
 use crate::channel::AddressKind;
 use crate::registry;
 
-/// The attribute, and the customer field, with a phone number.
+/// The name of the conversation attribute and contact field that hold a phone number.
 const PHONE: &str = "phone";
 
 /// Implements [`ChannelDrivers`] with the [`registry`].
@@ -81,7 +81,8 @@ impl ChannelDrivers for RegisteredDrivers {
             address: address.clone(),
         };
         let owners = state.query(tenant, question).await?;
-        // Email replies and bounces name their conversation. Other services report only the address, so it must lead to this customer.
+        // Email replies and bounces identify their conversation. Other providers report only the address, so it must
+        // belong to this customer.
         let is_foreign = !owners.is_empty() && owners.iter().all(|owner| owner.customer != start.customer);
         if is_foreign && !capabilities.threaded {
             let detail =
@@ -96,7 +97,8 @@ impl ChannelDrivers for RegisteredDrivers {
             account: name.into(),
             address: address.into(),
         };
-        // The address may be one that a visitor merely claimed. Saving it would show them its real owner's later email.
+        // A visitor may have claimed an email address that is not theirs. Saving it would let them read the real
+        // owner's later email.
         let is_new = owners.is_empty() && !capabilities.threaded;
         Ok(Some(Recipient { reach, is_new }))
     }
@@ -125,7 +127,7 @@ impl ChannelDrivers for RegisteredDrivers {
     }
 }
 
-/// Returns the one active account of the conversation's channel, or the one that the caller named.
+/// Returns the account named `wanted`, or else the only active account of the conversation's channel.
 async fn choose_account(
     state: &AppState,
     tenant: TenantId,

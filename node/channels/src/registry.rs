@@ -57,8 +57,11 @@ pub fn register(driver: Driver) -> anyhow::Result<()> {
 
 /// Finds the driver of an account and deserializes its options.
 ///
+/// `at` is the JSON pointer to the account in the request, and prefixes the pointer in errors.
+///
 /// # Errors
-/// Returns `unknown_driver` or `invalid_value` (422). The pointer is `at`, the account's location in a request, followed by the field.
+/// Returns 422 `unknown_driver` if the driver is not registered, or 422 `invalid_value` if the options are invalid or a
+/// required secret is not listed.
 pub fn config_at(account: &ChannelAccount, at: &str) -> Result<Box<dyn ChannelConfig>, Problem> {
     let (name, options) = account.driver_options();
     let drivers = DRIVERS.read();
@@ -83,10 +86,11 @@ pub fn config_at(account: &ChannelAccount, at: &str) -> Result<Box<dyn ChannelCo
     Ok(config)
 }
 
-/// Returns the configuration of a stored account.
+/// Returns the driver configuration of a stored channel account.
 ///
 /// # Errors
-/// Returns `channel_misconfigured` (422) if the account was saved by a build with other drivers.
+/// Returns 422 `channel_misconfigured` if the driver is unknown or rejects the options, which can happen if a build
+/// with different drivers saved the account.
 pub fn config(account: &ChannelAccount) -> Result<Box<dyn ChannelConfig>, Problem> {
     config_at(account, "").map_err(|problem| Problem::unprocessable("channel_misconfigured", problem.detail))
 }
@@ -96,11 +100,11 @@ pub fn capabilities(account: &ChannelAccount) -> Capabilities {
     config(account).map(|config| config.capabilities()).unwrap_or_default()
 }
 
-/// An account that is ready to send and receive.
+/// A channel account that is ready to send and receive messages.
 pub struct ActiveChannel {
-    /// The account's `channel`, which is the name that rules and reports use.
+    /// The name of the account's channel, such as `sms`, as used in routing rules and reports.
     pub channel_name: String,
-    /// The account's options.
+    /// The account's driver-specific options.
     pub config: Box<dyn ChannelConfig>,
     /// The connection to the provider.
     pub channel: Box<dyn Channel>,
@@ -110,7 +114,7 @@ impl ActiveChannel {
     /// Builds the channel of `account` with its driver.
     ///
     /// # Errors
-    /// Returns the reason if the driver is unknown, or refuses the options or secrets.
+    /// Returns the reason if the driver is unknown or rejects the options or secrets.
     pub fn build(account: &Account) -> Result<Self, String> {
         let config = config(&account.settings).map_err(|problem| problem.detail)?;
         Ok(Self {

@@ -1,4 +1,4 @@
-//! The route at which providers deliver inbound messages and delivery receipts. See [`crate`].
+//! The webhook endpoint at which providers deliver inbound messages and delivery receipts.
 
 use std::sync::Arc;
 
@@ -26,21 +26,29 @@ use crate::channel::{DeliveryReceipt, DeliveryStatus as ReceiptStatus, RemoteFil
 use crate::registry::ActiveChannel;
 use crate::{Account, ChannelCache, is_permanent_error, receive, record_delivery_status};
 
-/// Attribute with the moment after which the service lets nobody answer until the customer writes again; the desk shows it.
+/// The conversation attribute that holds the end of the provider's reply window, in Unix milliseconds. The agent
+/// workspace displays it.
 const REPLY_DEADLINE: &str = "answer_until_ms";
 
-/// The routes of this file.
+/// Returns the routes for webhooks from messaging providers.
 pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new().routes(routes!(call)).routes(routes!(test_channel))
 }
 
-/// For the messaging service of a channel: what its customers say, and what became of answers. It is told that all is well when all of it is on disk at a
-/// majority of servers; otherwise it has to come again.
+/// Receives a webhook from a messaging provider.
+///
+/// The request contains inbound messages or delivery receipts, and is authenticated by the provider's signature. A 200
+/// response is sent only after they are committed. After a temporary failure, the provider should redeliver the
+/// webhook.
+///
+/// # Errors
+/// Returns 404 `unknown_channel` if the account does not exist, is misconfigured or does not accept webhooks, 401
+/// `bad_signature` if the signature is invalid, and 400 `invalid_webhook` if the payload cannot be parsed.
 #[utoipa::path(
     post, path = "/v1/channels/{tenant}/{channel}", tag = "channels", security(()),
-    params(("tenant" = String, Path, description = "`ten_…`"), ("channel" = String, Path, description = "The name of its resource")),
+    params(("tenant" = String, Path, description = "The tenant ID (`ten_…`)"), ("channel" = String, Path, description = "The name of the channel account")),
     request_body(content = Vec<u8>, content_type = "application/json"),
-    responses((status = 200, description = "Taken", body = String))
+    responses((status = 200, description = "The webhook was processed", body = String))
 )]
 pub async fn call(
     State(state): State<AppState>,
@@ -52,11 +60,18 @@ pub async fn call(
     process_payload(&state, at, query, &headers, &body).await
 }
 
-/// The same for services that call with parameters alone, or only ask whether the address is right.
+/// Receives a provider's `GET` webhook or URL verification request.
+///
+/// Use this for providers, such as SMS gateways, that send messages and delivery receipts as query parameters. A
+/// verification request is answered with its challenge as plain text.
+///
+/// # Errors
+/// Returns 404 `unknown_channel` if the account does not exist, is misconfigured or does not accept webhooks, 401
+/// `bad_signature` if the signature is invalid, and 400 `invalid_webhook` if the parameters cannot be parsed.
 #[utoipa::path(
     get, path = "/v1/channels/{tenant}/{channel}", tag = "channels", security(()),
-    params(("tenant" = String, Path, description = "`ten_…`"), ("channel" = String, Path, description = "The name of its resource")),
-    responses((status = 200, description = "Taken", body = String))
+    params(("tenant" = String, Path, description = "The tenant ID (`ten_…`)"), ("channel" = String, Path, description = "The name of the channel account")),
+    responses((status = 200, description = "The webhook was processed", body = String))
 )]
 pub async fn test_channel(
     State(state): State<AppState>,
@@ -80,9 +95,9 @@ async fn load(state: &AppState, tenant: TenantId, name: &str) -> Result<Arc<Acti
     let settings = settings.ok_or_else(|| unknown_channel(name))?;
     let mut secrets = load_secrets(state, tenant, settings.secrets()).await?;
     let account = Account::read(name, settings, |secret| Ok::<_, Problem>(secrets.remove(secret)))?;
-    // The caller is not authenticated yet, so only the log has the reason.
+    // The caller is not authenticated yet, so the reason is only logged.
     ActiveChannel::build(&account).map(Arc::new).map_err(|why| {
-        tracing::warn!(%tenant, channel = name, why, "the channel account is misconfigured, so its webhooks are refused");
+        tracing::warn!(%tenant, channel = name, why, "the channel account is misconfigured, so its webhooks are rejected");
         unknown_channel(name)
     })
 }
@@ -110,12 +125,12 @@ async fn process_payload(
         Err(WebhookError::Unsupported) => return Err(unknown_channel(&name)),
         Err(WebhookError::BadSignature) => {
             metrics::auth_failure("channel");
-            let detail = "this call is not signed by the channel's service";
-            tracing::info!(%tenant, channel = name, detail, "a call is refused");
+            let detail = "the webhook request does not have a valid signature from the channel's provider";
+            tracing::info!(%tenant, channel = name, detail, "rejected a provider's webhook request");
             return Err(Problem::new(StatusCode::UNAUTHORIZED, "bad_signature", detail));
         }
         Err(WebhookError::Malformed(why)) => {
-            tracing::warn!(%tenant, channel = name, why, "a webhook request cannot be parsed");
+            tracing::warn!(%tenant, channel = name, why, "failed to parse a provider's webhook request");
             metrics::channel_received(false);
             return Err(Problem::bad_request("invalid_webhook", why));
         }
@@ -140,8 +155,8 @@ async fn process_payload(
                     message.files.push((given, content));
                 }
                 Err(why) => {
-                    tracing::warn!(%tenant, channel = name, why, "a file that came with a message could not be had");
-                    // The agent can ask for it again.
+                    tracing::warn!(%tenant, channel = name, why, "failed to download an attachment of an inbound message");
+                    // Add a note, so that the agent can ask the customer to resend the file.
                     message.text += &format!("\n(a file could not be fetched: {why})");
                 }
             }
@@ -149,12 +164,12 @@ async fn process_payload(
         let taken = receive(state, tenant, (&name, &active.channel_name), message).await;
         metrics::channel_received(taken.is_ok());
         match taken {
-            // It would be refused for ever, and hold up what came with it.
+            // Drop the message. Redelivery would always fail and would block the other messages in the request.
             Err(problem) if is_permanent_error(&problem) => {
-                tracing::warn!(%tenant, channel = name, why = problem.detail, "a message is refused");
+                tracing::warn!(%tenant, channel = name, why = problem.detail, "dropped an invalid inbound message");
             }
             Err(problem) => {
-                tracing::warn!(%tenant, channel = name, why = problem.detail, "a message is not taken now, and has to come again");
+                tracing::warn!(%tenant, channel = name, why = problem.detail, "failed to store an inbound message; the provider must redeliver it");
                 return Err(problem);
             }
             Ok(_) => {}
@@ -162,17 +177,18 @@ async fn process_payload(
     }
     if payload.without_sender > 0 {
         let count = payload.without_sender;
-        tracing::warn!(%tenant, channel = name, count, "messages are lost: the webhook request names no sender");
+        tracing::warn!(%tenant, channel = name, count, "dropped inbound messages that have no sender in the webhook request");
         (0..count).for_each(|_| metrics::channel_received(false));
     }
     for receipt in payload.receipts {
         record_receipt(state, tenant, (&name, &active), receipt).await?;
     }
-    // Without a word: a gateway for text messages would send it to the customer.
+    // The body must be empty, because an SMS gateway would send it to the customer as a reply.
     Ok(StatusCode::OK.into_response())
 }
 
-/// Parameters of an address. Gateways for text messages write each in the alphabet that `charset` names.
+/// Decodes a query string. SMS gateways encode the `text` parameter in the character set that the `charset` parameter
+/// names.
 fn parameters(query: &str) -> Vec<(String, String)> {
     let parts = query.split('&').filter(|part| !part.is_empty());
     let parts = parts.map(|part| part.split_once('=').unwrap_or((part, "")));
@@ -182,7 +198,7 @@ fn parameters(query: &str) -> Vec<(String, String)> {
     let encoding = charset
         .and_then(|(_, label)| Encoding::for_label(label))
         .unwrap_or(UTF_8);
-    // Only what somebody wrote: the rest is numbers and keys.
+    // The other parameters are numbers and keys, which `charset` does not apply to.
     let decoded = |(name, value): (Vec<u8>, Vec<u8>)| {
         let encoding = if name == b"text" { encoding } else { UTF_8 };
         let value = encoding.decode_without_bom_handling(&value).0.into_owned();
@@ -244,7 +260,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_text_is_read_in_its_alphabet() {
+    fn text_parameter_is_decoded_with_its_charset() {
         let text = |query: &str| parameters(query).remove(0).1;
         assert_eq!(
             text("text=%7D%0D%67%1F%30%6F%FF%1F&charset=UTF-16BE&from=%2B81"),

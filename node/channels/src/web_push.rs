@@ -1,6 +1,6 @@
 //! The `push` driver: Web Push notifications (RFC 8030, 8291 and 8292) for customers who have left a live chat.
 //!
-//! The browser chooses the endpoint, so only those of the configured push services are called.
+//! The browser supplies the endpoint URL, so requests are sent only to the push services in `allowed_endpoints`.
 
 use std::time::Duration;
 
@@ -24,11 +24,11 @@ use crate::Account;
 use crate::channel::{AddressKind, Capabilities, Channel, ChannelConfig, SendResult};
 use crate::message::{ContentSupport, FileDelivery, OutboundMessage};
 
-/// A browser that is off for longer is not told any more; the message is in the chat.
+/// How long the push service retains a notification for an offline browser. The message itself remains in the chat.
 const NOTIFICATION_TTL: Duration = Duration::from_secs(24 * 3_600);
-/// Makers of browsers refuse signatures that hold for longer than a day.
+/// The lifetime of a VAPID token, in seconds. Push services reject tokens that are valid for more than 24 hours.
 const SIGNATURE_TTL_S: u64 = 12 * 3_600;
-/// Of what was said. The whole has to fit into four kilobytes.
+/// The maximum number of characters of the message shown in a notification. The whole payload must fit in 4 KB.
 const PREVIEW_CHARS: usize = 200;
 
 impl ChannelConfig for PushService {
@@ -66,17 +66,18 @@ fn secret(private: &str) -> Result<SecretKey, String> {
     SecretKey::from_slice(&bytes.map_err(|_| wrong)?).map_err(|_| wrong.to_owned())
 }
 
-/// What a browser has to be given for the notifications of an account, from its private key.
+/// Derives the VAPID public key that browsers need in order to subscribe. Both `private` and the result are
+/// base64url-encoded.
 ///
 /// # Errors
-/// It is no such key: in words.
+/// Returns an error if `private` is not a valid P-256 private key.
 pub fn public_key(private: &str) -> Result<String, String> {
     let point = secret(private)?.public_key().to_encoded_point(false);
     Ok(URL_SAFE_NO_PAD.encode(point.as_bytes()))
 }
 
 impl WebPushChannel {
-    /// Fails if the VAPID key is missing or malformed.
+    /// Creates the Web Push client. Fails if the VAPID key is missing or malformed.
     fn new(config: &PushService, account: &Account) -> Result<Self, String> {
         let private = account.secrets.get(&config.key).ok_or("its key is not there")?;
         let der = secret(private)?.to_pkcs8_der().map_err(|error| error.to_string())?;
@@ -87,7 +88,8 @@ impl WebPushChannel {
         })
     }
 
-    /// Whether it goes to a maker of browsers. A customer names it, and what stands before the host's end is not always the host.
+    /// Returns whether `endpoint` matches `allowed_endpoints`. The customer controls the URL, so wildcards are matched
+    /// against its parsed origin, and URLs with credentials are rejected.
     fn is_known_push_service(&self, endpoint: &Url) -> bool {
         let host = endpoint.origin().ascii_serialization() + "/";
         let is = |known: &String| match known.split_once('*') {
@@ -131,7 +133,8 @@ impl WebPushChannel {
 
 #[async_trait]
 impl Channel for WebPushChannel {
-    /// A notification shows only the text or the file name. The chat has the rest, so it is not converted to text.
+    /// Accepts quick replies and locations so that they are not converted to text. A notification shows only the text
+    /// or the file name.
     fn content(&self) -> ContentSupport {
         ContentSupport {
             choices_max: usize::MAX,
@@ -173,13 +176,13 @@ impl Channel for WebPushChannel {
         };
         let answer = match http.execute(request).await {
             Ok(answer) => answer,
-            // Twice the same notification is one: its tag is the same.
+            // A retry is safe, because the browser replaces a notification that has the same tag.
             Err(error) => return SendResult::Retry(short(&error), 0),
         };
         match answer.status().as_u16() {
             200..300 => SendResult::Accepted(None),
             404 | 410 => SendResult::AddressGone("they want no notifications any more".to_owned()),
-            // Made for another key than ours is now: the next answer goes another way.
+            // The subscription may belong to a previous VAPID key. Removing it lets later replies fall back to email.
             status @ (400 | 401 | 403) => SendResult::AddressGone(format!("the browser's maker says {status}")),
             status @ (408 | 429 | 500..600) => SendResult::Retry(format!("the browser's maker says {status}"), 0),
             status => SendResult::Rejected(format!("the browser's maker says {status}")),
@@ -195,9 +198,8 @@ mod tests {
 
     use super::*;
 
-    /// The keys are of RFC 8292's example.
     #[test]
-    fn browsers_are_told_the_key_that_goes_with_ours() {
+    fn public_key_is_derived_and_endpoints_are_restricted() {
         let account: ChannelAccount = serde_json::from_value(json!({
             "channel": "web_chat",
             "push": { "key": "vapid", "contact": "mailto:web@shop.example", "title": "Shop" },

@@ -1,5 +1,7 @@
-//! What the widget on other people's pages asks before anybody has said anything: what it looks like, whether somebody is there, and a token
-//! for a visitor whom nobody knows. Everything after that is what any customer may do.
+//! The endpoints specific to the embedded chat widget: its settings, agent availability, tokens for anonymous visitors
+//! and Web Push subscriptions.
+//!
+//! Once it has a token, the widget uses the ordinary customer API.
 
 use std::sync::Arc;
 
@@ -33,68 +35,70 @@ use utoipa_axum::routes;
 
 use crate::{registry, web_push};
 
-/// A visitor's token.
+/// The lifetime of a visitor token, in seconds.
 const TOKEN_TTL_S: u64 = 3_600;
-/// For so long after its end it still gets them another, as the same visitor.
+/// How long after its expiry a visitor token can still be exchanged for a new one with the same customer ID, in
+/// seconds.
 const RENEWAL_WINDOW_S: u64 = 30 * 24 * 3_600;
 
-/// The routes of this file.
+/// Returns the routes for widget settings, visitor tokens and Web Push subscriptions.
 pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new()
         .routes(routes!(get, issue_visitor_token))
         .routes(routes!(set_push_subscription))
 }
 
-/// What a page shows of a widget before anybody has opened it.
+/// The data that a web page needs to display the chat widget.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 pub struct WidgetResponse {
-    /// As the tenant has set it up.
+    /// The widget's appearance and behavior, as configured by the tenant.
     pub widget: Widget,
-    /// Whether anybody is there.
+    /// The current availability of agents for web chat.
     pub availability: Availability,
-    /// What a browser needs to be told of answers.
+    /// The settings for subscribing to Web Push notifications. Absent if the widget has no usable push account.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub notifications: Option<WebPushConfig>,
 }
 
-/// What a browser needs to be told of answers when the page is closed.
+/// The settings that a browser needs to subscribe to Web Push notifications of replies.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 pub struct WebPushConfig {
-    /// The account that sends them.
+    /// The name of the channel account that sends the notifications.
     pub account: String,
-    /// Its public key, as `applicationServerKey` wants it, in Base64 for URLs.
+    /// The account's base64url-encoded VAPID public key, for use as `applicationServerKey`.
     pub key: String,
-    /// The service worker of the site.
+    /// The location of the service worker script on the tenant's website.
     pub worker: String,
 }
 
-/// Who comes back.
+/// A request for a token for a new or returning widget visitor.
 #[derive(Debug, Default, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct VisitorTokenRequest {
-    /// An earlier token of theirs. It may have ended, up to thirty days ago: they are the same customer again.
+    /// The visitor's previous token. If it is valid or expired less than 30 days ago, the new token has the same
+    /// customer ID. Otherwise a new customer ID is generated.
     pub token: Option<String>,
 }
 
-/// A token for a visitor.
+/// A token issued to an anonymous widget visitor.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct VisitorToken {
-    /// A customer's.
+    /// A bearer token with the customer role, valid for one hour.
     pub token: String,
-    /// When it ends.
+    /// The time at which the token expires, in Unix milliseconds.
     pub expires_at_ms: u64,
 }
 
 /// A cache of widgets and their availability.
 pub type WidgetCache = ResourceCache<WidgetResponse>;
 
-/// Id of the key that signs the tokens of a tenant's visitors.
+/// Returns the ID of the key that signs a tenant's visitor tokens.
 fn kid(tenant: TenantId) -> String {
     format!("widget.{tenant}")
 }
 
 fn unknown(name: &str) -> Problem {
-    let detail = format!("there is no widget `{name}` of this tenant: a resource of the kind `widget` makes one");
+    let detail = format!("this tenant has no widget `{name}`: create a `widget` resource with that name");
     Problem::not_found("unknown_widget", detail)
 }
 
@@ -128,7 +132,7 @@ async fn load(state: &AppState, tenant: TenantId, name: &str) -> Result<Arc<Widg
     Ok(Arc::new(now))
 }
 
-/// What a browser needs for those of an account; `None`: they cannot be had as it is set.
+/// Returns the browser's Web Push settings for `account`, or `None` if it is not a push account with a valid key.
 async fn notifications(state: &AppState, tenant: TenantId, account: &str) -> Result<Option<WebPushConfig>, Problem> {
     let said: Option<ChannelAccount> = state.resource(tenant, account).await?;
     let Some(said) = said.and_then(|said| said.push) else {
@@ -143,14 +147,15 @@ async fn notifications(state: &AppState, tenant: TenantId, account: &str) -> Res
             worker: said.service_worker,
         }),
         Some(Err(why)) => {
-            tracing::warn!(%tenant, account, why, "there are no notifications");
+            tracing::warn!(%tenant, account, why, "Web Push is unavailable because the account's VAPID key is invalid");
             None
         }
         None => None,
     })
 }
 
-/// The origin of the page that asks, if it may have the widget; none for a program.
+/// Validates the `Origin` header against the widget's allowed origins and returns it. Returns `None` if the header is
+/// absent, as with non-browser clients.
 fn allowed_origin(headers: &HeaderMap, widget: &Widget) -> Result<Option<String>, Problem> {
     let Some(origin) = headers.get(header::ORIGIN) else {
         return Ok(None);
@@ -159,14 +164,18 @@ fn allowed_origin(headers: &HeaderMap, widget: &Widget) -> Result<Option<String>
     if widget.allows_origin(&origin) {
         return Ok(Some(origin));
     }
-    let detail = format!("pages of {origin} may not have this widget: add it to the `origins` of the resource");
+    let detail = format!("the origin {origin} is not allowed to embed this widget: add it to the widget's `origins`");
     Err(Problem::new(StatusCode::FORBIDDEN, "origin_not_allowed", detail))
 }
 
-/// What a page shows of a widget.
+/// Returns a widget's settings and the current agent availability.
+///
+/// # Errors
+/// Returns 404 `unknown_widget` if the tenant or widget does not exist, and 403 `origin_not_allowed` if the request's
+/// `Origin` is not in the widget's `origins`.
 #[utoipa::path(
     get, path = "/v1/widgets/{tenant}/{widget}", tag = "widget", security(()),
-    params(("tenant" = String, Path, description = "`ten_…`"), ("widget" = String, Path, description = "Its name")),
+    params(("tenant" = String, Path, description = "The tenant ID (`ten_…`)"), ("widget" = String, Path, description = "The name of the widget")),
     responses((status = 200, body = WidgetResponse))
 )]
 pub async fn get(
@@ -179,10 +188,16 @@ pub async fn get(
     Ok(axum::Json(WidgetResponse::clone(&widget)))
 }
 
-/// A token for a visitor of a page with the widget: a customer whom nobody knows yet. Pages of the same origin alone can use it.
+/// Issues a customer token for an anonymous widget visitor.
+///
+/// If the request has an `Origin` header, only pages from that origin can use the token.
+///
+/// # Errors
+/// Returns 404 `unknown_widget` if the tenant or widget does not exist, 403 `origin_not_allowed` if the origin is not
+/// in the widget's `origins`, and 429 `rate_limited` if the client's IP address requests too many tokens.
 #[utoipa::path(
     post, path = "/v1/widgets/{tenant}/{widget}", tag = "widget", security(()), request_body = VisitorTokenRequest,
-    params(("tenant" = String, Path, description = "`ten_…`"), ("widget" = String, Path, description = "Its name")),
+    params(("tenant" = String, Path, description = "The tenant ID (`ten_…`)"), ("widget" = String, Path, description = "The name of the widget")),
     responses((status = 200, body = VisitorToken))
 )]
 pub async fn issue_visitor_token(
@@ -217,7 +232,8 @@ pub async fn issue_visitor_token(
     }))
 }
 
-/// All visitors of one address together have what one customer has: whoever makes up visitors gains nothing by it.
+/// Applies a single customer's rate limit to all token requests from one IP address, so that creating new visitors
+/// cannot bypass it.
 fn check_rate_limit(
     state: &AppState,
     tenant: TenantId,
@@ -231,7 +247,7 @@ fn check_rate_limit(
     let allowance = state.rates.of(&Identity { tenant, who, signed });
     allowance.take(tokio::time::Instant::now()).map_err(|retry_after_ms| {
         metrics::rate_limited("requests");
-        let detail = "too many visitors come from this address at once";
+        let detail = "too many visitor token requests from this IP address: try again later";
         let problem = Problem::new(StatusCode::TOO_MANY_REQUESTS, "rate_limited", detail);
         Problem {
             retry_after_ms: Some(retry_after_ms),
@@ -246,7 +262,7 @@ struct PreviousVisitorClaims {
     exp: u64,
 }
 
-/// Whose token it was, if it is one of ours.
+/// Returns the customer ID in a visitor token, if the token was signed with `key` and is within the renewal window.
 fn previous_visitor(token: &str, key: &TenantKey) -> Option<String> {
     let mut validation = Validation::new(Algorithm::HS256);
     validation.validate_aud = false;
@@ -256,7 +272,7 @@ fn previous_visitor(token: &str, key: &TenantKey) -> Option<String> {
     (unix_now_s() < exp + RENEWAL_WINDOW_S).then_some(sub)
 }
 
-/// A change of the customer's Web Push subscription.
+/// A request to set or remove the customer's Web Push subscription.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct PushSubscriptionBody {
@@ -264,11 +280,16 @@ pub struct PushSubscriptionBody {
     pub subscription: Option<PushSubscription>,
 }
 
-/// Sets or removes the Web Push subscription that is notified of replies after the customer has left the page. For the customer only. No
-/// response contains the subscription. Fails with 404 `unknown_channel` if the account does not send notifications.
+/// Sets or removes the customer's Web Push subscription.
+///
+/// The subscription is notified of replies after the customer has left the page. It is never included in a response.
+///
+/// # Errors
+/// Returns 403 `forbidden` if the caller is not a customer, 404 `unknown_conversation` if the conversation does not
+/// exist or is not visible to the caller, and 404 `unknown_channel` if the account does not send push notifications.
 #[utoipa::path(
     put, path = "/v1/conversations/{conversation}/push-subscription", tag = "messages", request_body = PushSubscriptionBody,
-    params(("conversation" = String, Path, description = "`conv_…`")),
+    params(("conversation" = String, Path, description = "The conversation ID (`conv_…`)")),
     responses((status = 200, body = ReceiptBody))
 )]
 pub async fn set_push_subscription(

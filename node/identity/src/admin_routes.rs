@@ -1,4 +1,4 @@
-//! The login of a tenant's staff: an OpenID provider.
+//! The admin API for a tenant's single sign-on (SSO) configuration.
 
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -15,19 +15,24 @@ use utoipa_axum::routes;
 
 use crate::oidc::login_key_id;
 
-/// The routes of this file.
+/// Returns the admin routes that get, set and remove a tenant's single sign-on configuration.
 pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new().routes(routes!(get, put, remove))
 }
 
 fn no_login() -> Problem {
-    Problem::not_found("unknown_login", "the tenant has no login of a company")
+    Problem::not_found("unknown_login", "single sign-on is not configured for this tenant")
 }
 
-/// How a tenant's staff signs in, without the secrets.
+/// Returns a tenant's single sign-on (SSO) configuration.
+///
+/// The values of `client_secret` and `scim_token` are never returned.
+///
+/// # Errors
+/// Returns 404 `unknown_login` if the tenant has no single sign-on configuration.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/login", tag = "tenants",
-    params(("tenant" = String, Path, description = "`ten_…`")),
+    params(("tenant" = String, Path, description = "The tenant ID (`ten_…`)")),
     responses((status = 200, body = Login))
 )]
 pub async fn get(
@@ -49,11 +54,16 @@ pub async fn get(
     }))
 }
 
-/// Has a tenant's staff sign in by an OpenID provider, at `/v1/login?tenant=…`. The provider sends them back to `/v1/login/callback` of the
-/// public address: register that with it.
+/// Configures single sign-on (SSO) with an OpenID Connect provider.
+///
+/// Staff then sign in at `/v1/login?tenant=…`. Register `/v1/login/callback` on the cluster's public address as the
+/// redirect URI with the provider.
+///
+/// # Errors
+/// Returns 404 `unknown_tenant` if the tenant does not exist, and 422 `invalid` if a setting is invalid.
 #[utoipa::path(
     put, path = "/v1/admin/tenants/{tenant}/login", tag = "tenants", request_body = Login,
-    params(("tenant" = String, Path, description = "`ten_…`")),
+    params(("tenant" = String, Path, description = "The tenant ID (`ten_…`)")),
     responses((status = 204))
 )]
 pub async fn put(
@@ -83,10 +93,15 @@ pub async fn put(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// Ends it: who came by it is signed out at once.
+/// Removes a tenant's single sign-on (SSO) configuration.
+///
+/// All staff who signed in through it are signed out immediately.
+///
+/// # Errors
+/// Returns 404 `unknown_login` if the tenant has no single sign-on configuration.
 #[utoipa::path(
     delete, path = "/v1/admin/tenants/{tenant}/login", tag = "tenants",
-    params(("tenant" = String, Path, description = "`ten_…`")),
+    params(("tenant" = String, Path, description = "The tenant ID (`ten_…`)")),
     responses((status = 204))
 )]
 pub async fn remove(

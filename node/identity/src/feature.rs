@@ -1,4 +1,4 @@
-//! Connects this crate to a node.
+//! The [`Feature`] implementation that installs this crate on a node.
 
 use axum::Router;
 use axum::http::Extensions;
@@ -10,7 +10,7 @@ use utoipa_axum::router::OpenApiRouter;
 use crate::oidc::OidcClient;
 use crate::{admin_routes, routes, scim, staff_tokens};
 
-/// Single sign-on, SCIM and staff tokens.
+/// The node feature that provides single sign-on, SCIM provisioning and staff tokens.
 pub struct IdentityFeature {
     oidc: OidcClient,
 }

@@ -1,4 +1,25 @@
-//! Staff identity: single sign-on with OpenID Connect, provisioning with SCIM, and staff tokens.
+//! Staff identity: single sign-on (SSO) with OpenID Connect, provisioning with SCIM, and staff tokens.
+//!
+//! [`IdentityFeature`] installs the routes of all three on a node.
+//!
+//! # Example
+//!
+//! ```
+//! use std::sync::Arc;
+//!
+//! use engine::Feature;
+//! use identity::IdentityFeature;
+//! use runtime::config::NodeConfig;
+//!
+//! fn features(config: &NodeConfig) -> Vec<Arc<dyn Feature>> {
+//!     vec![Arc::new(IdentityFeature::new(config))]
+//! }
+//! ```
+//!
+//! # Out of scope
+//!
+//! This crate stores no user passwords, and supports neither SAML nor SCIM groups. The `engine` crate verifies the
+//! tokens of API requests, and `protocol` defines the access rules.
 
 pub mod admin_routes;
 mod feature;

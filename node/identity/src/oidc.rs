@@ -1,13 +1,14 @@
-//! Staff signs in with their company's account: OpenID Connect, by an authorization code with PKCE (RFC 7636).
+//! Single sign-on for staff, using the OpenID Connect authorization code flow with PKCE (RFC 7636).
 //!
 //! ```text
-//!   /v1/login?tenant=…  ──►  provider  ──►  /v1/login/callback?code=…  ──►  /workspace#token=…
-//!          └── cookie: what this browser has begun ──┘  code → ID token → agent and role → token of ours
+//! /v1/login?tenant=…  ──►  provider  ──►  /v1/login/callback?code=…  ──►  /workspace#token=…
+//!        └──── cookie: signed login attempt ────┘  code → ID token → agent and role → staff token
 //! ```
 //!
-//! Any node may finish what another has begun: the browser keeps it. The token is like every other of the tenant, and signed with a key
-//! of its own ([`login_key_id`]); whoever removes the login removes the key, and everybody who came by it is gone. Where the provider lets it be renewed, it is
-//! short ([`LoginSession`]).
+//! The attempt's state is stored in a cookie, so any node can finish a sign-in that another node started. The result is
+//! an ordinary staff token, signed with a dedicated key ([`login_key_id`]). Removing the tenant's SSO configuration
+//! removes that key, which revokes all such tokens. If the provider issues a refresh token, staff tokens are
+//! short-lived and are renewed through a [`LoginSession`].
 
 mod session;
 #[cfg(test)]
@@ -36,29 +37,31 @@ use tokio::sync::{OnceCell, Semaphore};
 
 pub use crate::oidc::session::LoginSession;
 
-/// Each question to a provider.
+/// The timeout of each request to an identity provider.
 const PROVIDER_TIMEOUT: Duration = Duration::from_secs(10);
-/// As long as somebody may take to type a password.
+/// The time that a user has to complete a sign-in at the identity provider, in seconds.
 pub const ATTEMPT_TTL_S: u64 = 600;
-/// How long a provider's description and keys are believed.
+/// How long a provider's discovery document is cached.
 const METADATA_TTL: Duration = Duration::from_secs(300);
-/// Questions to providers at a time: whoever asks us must not use up the connections of the node.
+/// The maximum number of concurrent requests to identity providers. It keeps unauthenticated clients from exhausting
+/// the node's connections.
 const CONCURRENT_REQUESTS_MAX: usize = 32;
-/// Clocks of different companies.
+/// The clock skew tolerated when validating an ID token, in seconds.
 const LEEWAY_S: u64 = 60;
 
-/// Id of the key that signs the tokens of a tenant's logins.
+/// Returns the ID of the key that signs a tenant's single sign-on tokens.
 pub fn login_key_id(tenant: TenantId) -> String {
     format!("login.{tenant}")
 }
 
-/// What a browser has begun, and brings back.
+/// The state of a sign-in in progress. It is stored in a signed cookie until the identity provider redirects the
+/// browser back.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct LoginAttempt {
     tenant: TenantId,
-    /// Until when it may be finished, Unix seconds.
+    /// The time at which the attempt expires, in Unix seconds.
     exp: u64,
-    /// Where the provider sends them back to: it must be the same in both steps.
+    /// The redirect URI, which must be the same in the authorization and token requests.
     back: String,
     state: String,
     nonce: String,
@@ -67,24 +70,24 @@ pub struct LoginAttempt {
 
 impl SignedToken for LoginAttempt {}
 
-/// Why somebody is not signed in.
+/// The reason that a single sign-on attempt or renewal failed.
 #[derive(Debug, thiserror::Error)]
 pub enum LoginError {
-    /// Nothing of it, or another one, was begun in this browser.
-    #[error("this sign-in was not begun in this browser, or too long ago: begin again")]
+    /// The callback does not match an unexpired sign-in attempt from this browser.
+    #[error("this sign-in attempt has expired or was started in another browser: sign in again")]
     InvalidState,
-    /// The provider says no.
+    /// The identity provider or this node declined the sign-in, for the given reason.
     #[error("{0}")]
     Denied(String),
-    /// It does not answer, or not as the standard wants it.
-    #[error("the login of your company does not work: {0}")]
+    /// The identity provider is unreachable, or returned an error or an invalid response.
+    #[error("single sign-on with your identity provider failed: {0}")]
     Provider(String),
-    /// Signed in there, and nobody here.
+    /// The identity provider authenticated the user, but the user is not allowed to access this tenant.
     #[error("{0}")]
     UnknownUser(String),
 }
 
-/// What is needed of the provider's own description.
+/// The required fields of a provider's OpenID Connect discovery document.
 #[derive(Debug, Deserialize)]
 struct ProviderMetadata {
     issuer: String,
@@ -100,29 +103,29 @@ struct ProviderMetadata {
 
 #[derive(Deserialize)]
 struct TokenResponse {
-    /// Not always with a renewal.
+    /// The ID token, which providers may omit from a refresh response.
     id_token: Option<String>,
     access_token: String,
     refresh_token: Option<String>,
 }
 
-/// Somebody is signed in.
+/// The result of a successful sign-in or token renewal.
 pub struct SignedIn {
-    /// For the desk.
+    /// The staff token that the agent workspace authenticates with.
     pub token: String,
-    /// To get another one; without it the token lasts as long as the sign-in.
+    /// The session with which the token can be renewed. If `None`, the token is valid for the whole session duration.
     pub session: Option<LoginSession>,
 }
 
 type IdTokenClaims = Map<String, Value>;
 
-/// What providers say of themselves, by issuer, and since when.
+/// Discovery documents by issuer, each with the time at which it was fetched.
 type MetadataCache = HashMap<String, (Instant, Arc<ProviderMetadata>)>;
 
-/// Signs staff in. Cheap to clone.
+/// An OpenID Connect client that signs in staff and issues their tokens. It is cheap to clone.
 #[derive(Clone, Debug)]
 pub struct OidcClient {
-    /// Made when somebody signs in: the certificates of the machine take their time.
+    /// The HTTP client, created on first use because loading the system's root certificates is slow.
     http: Arc<OnceCell<reqwest::Client>>,
     audience: String,
     issuer: Option<String>,
@@ -132,7 +135,8 @@ pub struct OidcClient {
 }
 
 impl OidcClient {
-    /// Tokens will be for `audience`, and from `issuer` if the node wants one named. Browsers reach this node by `scheme`.
+    /// Creates a client that issues staff tokens with the given `audience` and optional `issuer` claims. `scheme` is
+    /// `http` or `https`, as used by browsers to reach this node.
     pub fn new(audience: String, issuer: Option<String>, scheme: &'static str) -> Self {
         Self {
             http: Arc::default(),
@@ -144,12 +148,13 @@ impl OidcClient {
         }
     }
 
-    /// Whether cookies may travel by HTTPS alone.
+    /// Returns whether browsers reach this node over HTTPS, in which case cookies get the `Secure` attribute.
     pub fn is_secure(&self) -> bool {
         self.scheme == "https"
     }
 
-    /// Where the client of a request reaches this node, without a slash at the end; `None`: it names no host.
+    /// Returns this node's origin as the client sees it, such as `https://chat.example`. Returns `None` if the request
+    /// has no valid `Host` header.
     pub fn origin(&self, headers: &HeaderMap) -> Option<String> {
         let host = headers.get(header::HOST)?.to_str().ok()?;
         Some(format!("{}://{host}", self.scheme))
@@ -166,10 +171,12 @@ impl OidcClient {
         client.map_err(|error| LoginError::Provider(error.to_string()))
     }
 
-    /// Where to send the browser, and what it has to keep. `back` is where the provider sends it then.
+    /// Starts a sign-in. Returns the provider's authorization URL and the attempt to store in the browser. `back` is
+    /// the redirect URI.
     ///
     /// # Errors
-    /// The provider cannot be asked.
+    /// Returns [`LoginError::Provider`] if the provider's discovery document is unavailable or invalid, and
+    /// [`LoginError::Denied`] if too many requests to providers are in flight.
     pub async fn begin(
         &self,
         tenant: TenantId,
@@ -185,7 +192,7 @@ impl OidcClient {
             nonce: random_secret(),
             verifier: random_secret(),
         };
-        // Without it many providers renew nothing.
+        // Many providers issue a refresh token only for this scope.
         let offline = provider.scopes_supported.iter().any(|scope| scope == "offline_access");
         let scope = if offline {
             "openid email profile offline_access"
@@ -208,10 +215,13 @@ impl OidcClient {
         Ok((to.into(), attempt))
     }
 
-    /// For whom the provider has sent back with `code`.
+    /// Completes a sign-in by exchanging the authorization `code`, and issues a staff token signed with `key`.
     ///
     /// # Errors
-    /// What was begun is not this, the provider's answer proves nobody, or who it is may not work here.
+    /// - [`LoginError::InvalidState`] if `state` does not match the attempt.
+    /// - [`LoginError::Provider`] if a request to the provider fails or its ID token is missing or invalid.
+    /// - [`LoginError::UnknownUser`] if the user's email address is unverified or the user is in no allowed group.
+    /// - [`LoginError::Denied`] if too many requests to providers are in flight.
     pub async fn finish(
         &self,
         attempt: &LoginAttempt,
@@ -231,7 +241,7 @@ impl OidcClient {
         ];
         let tokens = self.exchange(&provider, login, form).await?;
         if tokens.id_token.is_none() {
-            return Err(LoginError::Provider("it sent no ID token".to_owned()));
+            return Err(LoginError::Provider("the provider returned no ID token".to_owned()));
         }
         let until_s = unix_now_s() + u64::from(login.session_hours) * 3_600;
         let (subject, role) = self.who(&provider, login, &tokens, Some(&attempt.nonce)).await?;
@@ -240,16 +250,19 @@ impl OidcClient {
             subject: subject.clone(),
             until_s,
         });
-        // What no browser would keep cannot be asked with again.
+        // A session that is too large for a cookie cannot be renewed.
         let session = session.filter(|session| session.seal(attempt.tenant, key).is_some());
         let token = self.token((attempt.tenant, key), (subject, role), session.is_some(), until_s)?;
         Ok(SignedIn { token, session })
     }
 
-    /// Another token, if the provider still vouches for them.
+    /// Issues a new staff token using the session's refresh token. The user's identity and groups are checked again.
     ///
     /// # Errors
-    /// It does not, or they may not work here any more.
+    /// - [`LoginError::Provider`] if the provider is unavailable, rejects the refresh token or sends an invalid
+    ///   response.
+    /// - [`LoginError::UnknownUser`] if the provider identifies a different user, or the user no longer has access.
+    /// - [`LoginError::Denied`] if too many requests to providers are in flight.
     pub async fn renew(
         &self,
         (tenant, key): (TenantId, &TenantKey),
@@ -265,12 +278,12 @@ impl OidcClient {
         let (subject, role) = self.who(&provider, login, &tokens, None).await?;
         if subject != session.subject {
             return Err(LoginError::UnknownUser(format!(
-                "this was the sign-in of {}",
+                "this session belongs to {}, but the identity provider returned a different user",
                 session.subject
             )));
         }
         let token = self.token((tenant, key), (subject, role), true, session.until_s)?;
-        // Many providers give another one each time, and take the old one no more.
+        // Many providers rotate refresh tokens and invalidate the previous one.
         let refresh_token = tokens.refresh_token.unwrap_or(session.refresh_token);
         let session = Some(LoginSession {
             refresh_token,
@@ -279,7 +292,7 @@ impl OidcClient {
         Ok(SignedIn { token, session })
     }
 
-    /// Whom the provider vouches for.
+    /// Verifies the provider's tokens, and returns the agent's name or ID and role.
     async fn who(
         &self,
         provider: &ProviderMetadata,
@@ -295,7 +308,7 @@ impl OidcClient {
             None => IdTokenClaims::new(),
         };
         let wanted = [&login.agent_claim, &login.groups_claim];
-        // Some providers tell only whom they signed in, and the rest when they are asked for it.
+        // Some providers put only the subject in the ID token, and return the other claims from the UserInfo endpoint.
         if let Some(endpoint) = &provider.userinfo_endpoint
             && wanted.iter().any(|name| !claims.contains_key(*name))
         {
@@ -303,7 +316,9 @@ impl OidcClient {
                 .ask(self.http().await?.get(endpoint).bearer_auth(&tokens.access_token))
                 .await?;
             if tokens.id_token.is_some() && more.get("sub") != claims.get("sub") {
-                return Err(LoginError::Provider("it told of somebody else".to_owned()));
+                return Err(LoginError::Provider(
+                    "the provider's UserInfo response and ID token have different subjects".to_owned(),
+                ));
             }
             more.into_iter()
                 .for_each(|(name, value)| _ = claims.entry(name).or_insert(value));
@@ -346,7 +361,10 @@ impl OidcClient {
         );
         let provider: ProviderMetadata = self.ask(self.http().await?.get(url)).await?;
         if provider.issuer != login.issuer {
-            let why = format!("it calls itself {}, and not {}", provider.issuer, login.issuer);
+            let why = format!(
+                "the provider reports the issuer {}, but {} is configured",
+                provider.issuer, login.issuer
+            );
             return Err(LoginError::Provider(why));
         }
         let provider = Arc::new(provider);
@@ -365,9 +383,9 @@ impl OidcClient {
         let knows = |method: &str| methods.iter().any(|known| known == method);
         let mut request = self.http().await?.post(&provider.token_endpoint);
         match &login.client_secret {
-            // What it must know when it does not say what it knows.
+            // `client_secret_basic` is the default if the provider lists no methods.
             Some(secret) if methods.is_empty() || knows("client_secret_basic") => {
-                // Both are encoded like a form before they are put together (RFC 6749, 2.3.1).
+                // The ID and secret are form-encoded before they are joined (RFC 6749, section 2.3.1).
                 request = request.basic_auth(form_encode(&login.client_id), Some(form_encode(secret)));
             }
             Some(secret) => form.extend([("client_id", login.client_id.as_str()), ("client_secret", secret)]),
@@ -379,7 +397,7 @@ impl OidcClient {
     async fn ask<T: DeserializeOwned>(&self, request: reqwest::RequestBuilder) -> Result<T, LoginError> {
         let Ok(_permit) = self.permits.try_acquire() else {
             return Err(LoginError::Denied(
-                "too many sign in at once: try again in a moment".to_owned(),
+                "too many sign-ins are in progress: try again in a moment".to_owned(),
             ));
         };
         let failed = |error: reqwest::Error| {
@@ -400,11 +418,11 @@ impl OidcClient {
             return Err(LoginError::Provider(why.trim_end().to_owned()));
         }
         serde_json::from_str(&text)
-            .map_err(|error| LoginError::Provider(format!("its answer is not readable: {error}")))
+            .map_err(|error| LoginError::Provider(format!("failed to parse the provider's response: {error}")))
     }
 }
 
-/// A text as forms, queries and the fragments of our pages have it.
+/// Encodes `text` as `application/x-www-form-urlencoded`, for use in a form, query string or URL fragment.
 pub(crate) fn form_encode(text: &str) -> String {
     reqwest::Url::parse_with_params("a:", [(text, "")])
         .ok()
@@ -412,17 +430,18 @@ pub(crate) fn form_encode(text: &str) -> String {
         .unwrap_or_default()
 }
 
-/// The claims of an ID token that the provider has signed, for us, for this attempt if it is the first (OpenID Connect Core 1.0, 3.1.3.7).
+/// Validates an ID token and returns its claims (OpenID Connect Core 1.0, section 3.1.3.7). `nonce` is `None` for a
+/// renewal.
 fn verify_id_token(
     token: &str,
     keys: &JwkSet,
     login: &Login,
     nonce: Option<&str>,
 ) -> Result<IdTokenClaims, LoginError> {
-    let wrong = |why: String| LoginError::Provider(format!("its ID token is not accepted: {why}"));
+    let wrong = |why: String| LoginError::Provider(format!("the provider's ID token is invalid: {why}"));
     let header = decode_header(token).map_err(|error| wrong(error.to_string()))?;
     let fits = |kid: &Option<String>| header.kid.is_none() || *kid == header.kid;
-    // Never a shared secret: whoever knows ours could sign for everybody.
+    // Reject symmetric keys, because anyone who knows the shared secret could forge tokens.
     let is_public = |algorithm: &AlgorithmParameters| !matches!(algorithm, AlgorithmParameters::OctetKey(_));
     let mut candidates = keys
         .keys
@@ -433,7 +452,7 @@ fn verify_id_token(
     validation.set_audience(&[&login.client_id]);
     validation.set_issuer(&[&login.issuer]);
     validation.set_required_spec_claims(&["exp", "aud", "iss", "sub"]);
-    let mut why = "its key is not among those of the provider".to_owned();
+    let mut why = "its signing key is not in the provider's key set".to_owned();
     let claims = candidates.find_map(|key| {
         let claims = DecodingKey::from_jwk(key).and_then(|key| decode::<IdTokenClaims>(token, &key, &validation));
         claims.map_err(|error| why = error.to_string()).ok()
@@ -441,32 +460,32 @@ fn verify_id_token(
     let claims = claims.ok_or_else(|| wrong(why))?.claims;
     let text = |name| claims.get(name).and_then(Value::as_str);
     if nonce.is_some() && text("nonce") != nonce {
-        return Err(wrong("it is of another sign-in".to_owned()));
+        return Err(wrong("its nonce does not match this sign-in attempt".to_owned()));
     }
     if text("azp").is_some_and(|party| party != login.client_id) {
-        return Err(wrong("it is for another application".to_owned()));
+        return Err(wrong("it was issued to another client".to_owned()));
     }
     Ok(claims)
 }
 
-/// Some providers write truth as a text.
+/// Returns whether a claim is `true` or `"true"`. Some providers encode booleans as strings.
 fn is_true(value: &Value) -> bool {
     value.as_bool().unwrap_or(value.as_str() == Some("true"))
 }
 
-/// The agent's name or id, and what they are here.
+/// Maps a user's claims to the agent's name or ID and role.
 fn who(claims: &IdTokenClaims, login: &Login) -> Result<(String, Role), LoginError> {
     let Some(subject) = claims.get(&login.agent_claim).and_then(Value::as_str) else {
         let why = format!(
-            "it does not tell `{}` of you, by which agents are known here",
+            "the provider did not return the `{}` claim, which identifies the agent",
             login.agent_claim
         );
         return Err(LoginError::Provider(why));
     };
-    // Who may write any address there could be anybody here.
+    // An unverified address would let a user impersonate any agent.
     if login.agent_claim == "email" && claims.get("email_verified").is_some_and(|verified| !is_true(verified)) {
         return Err(LoginError::UnknownUser(format!(
-            "{subject} is an address that nobody has confirmed"
+            "the identity provider has not verified the email address {subject}"
         )));
     }
     let groups: Vec<&str> = match claims.get(&login.groups_claim) {
@@ -481,6 +500,6 @@ fn who(claims: &IdTokenClaims, login: &Login) -> Result<(String, Role), LoginErr
     if login.agents.is_empty() || is_in(&login.agents) {
         return Ok((subject.to_owned(), Role::Agent));
     }
-    let why = format!("{subject} is in none of the groups that may work here");
+    let why = format!("{subject} is in none of the groups that are allowed to sign in");
     Err(LoginError::UnknownUser(why))
 }

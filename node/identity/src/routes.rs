@@ -1,4 +1,4 @@
-//! Staff comes by the login of their company: addresses that a browser visits, and no program. See [`crate::oidc`].
+//! The browser-facing endpoints of single sign-on. See [`crate::oidc`] for the flow.
 
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode, header};
@@ -20,12 +20,12 @@ use crate::oidc::{
     ATTEMPT_TTL_S, LoginAttempt, LoginError, LoginSession, OidcClient, SignedIn, form_encode, login_key_id,
 };
 
-/// What was begun.
+/// The name of the cookie that holds the signed [`LoginAttempt`].
 const ATTEMPT_COOKIE: &str = "kaiwa_login";
-/// What goes on.
+/// The name of the cookie that holds the encrypted [`LoginSession`].
 const SESSION_COOKIE: &str = "kaiwa_session";
 
-/// The routes of this file.
+/// Returns the public routes that start, complete and renew a single sign-on session.
 pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new()
         .routes(routes!(begin))
@@ -33,19 +33,21 @@ pub fn routes() -> OpenApiRouter<AppState> {
         .routes(routes!(renew))
 }
 
-/// Where they want to work.
+/// The query parameters for starting single sign-on.
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 pub struct LoginParams {
-    /// `ten_…`
+    /// The ID of the tenant to sign in to (`ten_…`).
     pub tenant: TenantId,
 }
 
-/// Sends a browser to the login of the tenant's company; from there it comes back, and to the desk. What is wrong is said on the desk's page.
+/// Starts single sign-on (SSO) with the tenant's identity provider.
+///
+/// Redirects the browser to the provider. On failure, redirects to the agent workspace, which displays the error.
 #[utoipa::path(
     get, path = "/v1/login", tag = "me", params(LoginParams), security(()),
-    responses((status = 303, description = "to the login of the tenant's company, or to the desk"))
+    responses((status = 303, description = "A redirect to the identity provider, or to the agent workspace on failure"))
 )]
 pub async fn begin(
     State(state): State<AppState>,
@@ -55,7 +57,7 @@ pub async fn begin(
     let begun = async {
         let (login, key) = login_of(&state, tenant)?;
         let origin = state.extension::<OidcClient>().origin(&headers);
-        let origin = origin.ok_or_else(|| LoginError::Denied("the request names no host".to_owned()))?;
+        let origin = origin.ok_or_else(|| LoginError::Denied("the request has no valid `Host` header".to_owned()))?;
         let back = format!("{origin}/v1/login/callback");
         let (to, attempt) = state.extension::<OidcClient>().begin(tenant, &login, back).await?;
         let attempt = attempt.sign(tenant, &key);
@@ -67,27 +69,29 @@ pub async fn begin(
     }
 }
 
-/// What the provider sends back with the browser. Providers add parameters of their own.
+/// The query parameters of the identity provider's redirect. Unknown parameters are ignored.
 #[derive(Debug, Default, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(default)]
 pub struct CallbackParams {
-    /// Of this attempt.
+    /// The `state` value from the authorization request, which identifies the sign-in attempt.
     pub state: String,
-    /// What the sign-in is exchanged for.
+    /// The authorization code to exchange for tokens.
     pub code: String,
-    /// Instead of it: why there is none.
+    /// The OAuth error code, which the provider sends instead of `code` if authorization failed.
     pub error: Option<String>,
-    /// The same, in words.
+    /// The provider's human-readable description of `error`.
     pub error_description: Option<String>,
-    /// Which provider it is (RFC 9207).
+    /// The provider's issuer identifier (RFC 9207). If present, it must match the configured issuer.
     pub iss: Option<String>,
 }
 
-/// Where the login of the tenant's company sends the browser back to.
+/// Completes single sign-on (SSO).
+///
+/// This is the OpenID Connect redirect URI to register with the identity provider.
 #[utoipa::path(
     get, path = "/v1/login/callback", tag = "me", params(CallbackParams), security(()),
-    responses((status = 303, description = "to the desk, signed in or told why not"))
+    responses((status = 303, description = "A redirect to the agent workspace, with a token or an error message in the URL fragment"))
 )]
 pub async fn callback(
     State(state): State<AppState>,
@@ -122,21 +126,28 @@ pub async fn callback(
     }
 }
 
-/// Another token.
+/// The response to a renewal of a single sign-on token.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct RenewTokenResponse {
-    /// Good for a quarter of an hour.
+    /// The new staff token. It is valid for 15 minutes, or until the session ends if that is sooner.
     pub token: String,
 }
 
-/// For the desk, before its token ends: another one, if the company still vouches for whoever signed in in this browser.
+/// Renews the staff token of a single sign-on (SSO) session.
+///
+/// The agent workspace calls this before its token expires. The session cookie authenticates the request, and the
+/// identity provider is asked to confirm that the user still has access.
+///
+/// # Errors
+/// Returns 401 `session_expired` if the session is missing or expired or the user no longer has access, and 502
+/// `login_unavailable` if the provider is unreachable or returns an error.
 #[utoipa::path(
     post, path = "/v1/login/renew", tag = "me", security(()),
     responses((status = 200, body = RenewTokenResponse))
 )]
 pub async fn renew(State(state): State<AppState>, headers: HeaderMap) -> Result<Response, Problem> {
     let renewed = async {
-        let over = || LoginError::Denied("this sign-in is over: sign in again".to_owned());
+        let over = || LoginError::Denied("your session has expired: sign in again".to_owned());
         let cookie = read_cookie(&headers, SESSION_COOKIE).ok_or_else(over)?;
         let (tenant, _) = tenant_of(cookie).ok_or_else(over)?;
         let (login, key) = login_of(&state, tenant)?;
@@ -148,7 +159,7 @@ pub async fn renew(State(state): State<AppState>, headers: HeaderMap) -> Result<
         Ok::<_, LoginError>((token, session_cookie(&state, session, (tenant, &key))))
     };
     let (token, session) = renewed.await.map_err(|why| match why {
-        // It may answer in a moment.
+        // The provider's failure may be temporary.
         LoginError::Provider(why) => Problem::new(StatusCode::BAD_GATEWAY, "login_unavailable", why),
         why => Problem::new(StatusCode::UNAUTHORIZED, "session_expired", why.to_string()),
     })?;
@@ -170,7 +181,9 @@ fn login_of(state: &AppState, tenant: TenantId) -> Result<(Login, TenantKey), Lo
     let key = directory.keys.get(&login_key_id(tenant)).map(|(_, key)| key.clone());
     let login = directory.logins.get(&tenant).cloned().zip(key);
     login.ok_or_else(|| {
-        LoginError::Denied("there is no login of a company here: ask for a link with a token".to_owned())
+        LoginError::Denied(
+            "single sign-on is not configured for this workspace: ask an administrator for a sign-in link".to_owned(),
+        )
     })
 }
 
@@ -203,7 +216,7 @@ fn redirect<const N: usize>(to: &str, cookies: [String; N]) -> Response {
 
 fn login_error(state: &AppState, why: &LoginError) -> Response {
     metrics::auth_failure("login");
-    tracing::info!(%why, "somebody was not signed in by the login of their company");
+    tracing::info!(%why, "a single sign-on attempt failed");
     let to = format!("/workspace#problem={}", form_encode(&why.to_string()));
     redirect(&to, [cookie(state, ATTEMPT_COOKIE, "", 0)])
 }

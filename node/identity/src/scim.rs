@@ -1,11 +1,11 @@
-//! Who joins and who leaves the company: SCIM 2.0 (RFC 7643, 7644), by which the company's directory keeps a tenant's agents.
+//! Agent provisioning with SCIM 2.0 (RFC 7643 and RFC 7644).
 //!
-//! ```text
-//!   company's directory ──► /scim/v2/ten_…/Users ──► an agent of the tenant: made, renamed, disabled, removed
-//! ```
+//! An identity provider creates, renames, disables and deletes a tenant's agents through `/scim/v2/{tenant}/Users`. A
+//! disabled agent's requests are rejected, and their WebSocket connections close immediately. Their conversations are
+//! handled as after a lost connection.
 //!
-//! Who is disabled is refused everywhere, and their sockets end at once; what they had goes on as if they had lost their connection. Of a
-//! user, the name, whether they are active and what they are called there are kept here; what else a directory sends is ignored. What an agent can do is set as ever.
+//! Only `userName`, `active` and `externalId` are stored, and other attributes are ignored. Other agent settings, such
+//! as queues and skills, are not managed through SCIM.
 
 use axum::Router;
 use axum::extract::{Path, Query as Asked, Request, State};
@@ -37,11 +37,11 @@ use crate::oidc::OidcClient;
 const USER_SCHEMA: &str = "urn:ietf:params:scim:schemas:core:2.0:User";
 const LIST_SCHEMA: &str = "urn:ietf:params:scim:api:messages:2.0:ListResponse";
 const ERROR_SCHEMA: &str = "urn:ietf:params:scim:api:messages:2.0:Error";
-/// Every node keeps it in memory.
+/// The maximum length of `externalId`, which every node holds in memory.
 const EXTERNAL_ID_MAX_BYTES: usize = 256;
 const MEDIA_TYPE: &str = "application/scim+json";
 
-/// `/scim/v2/{tenant}/…`, for the public listener.
+/// Returns the router that serves the SCIM API at `/scim/v2/{tenant}` on the public listener.
 pub fn router(state: AppState) -> Router {
     let routes = Router::new()
         .route("/ServiceProviderConfig", get(service_provider_config))
@@ -59,7 +59,7 @@ pub fn router(state: AppState) -> Router {
     Router::new().nest("/scim/v2/{tenant}", routes).with_state(state)
 }
 
-/// What went wrong, as SCIM says it.
+/// A SCIM error response (RFC 7644, section 3.12).
 struct ScimError {
     status: StatusCode,
     kind: Option<&'static str>,
@@ -109,7 +109,7 @@ fn answer(status: StatusCode, body: &Value) -> Response {
 
 type ScimResult = Result<Response, ScimError>;
 
-/// Lets in who has the tenant's key, as one who administers that tenant.
+/// Checks the tenant's SCIM bearer token, and runs the request as an administrator of that tenant.
 async fn authenticate(
     State(state): State<AppState>,
     Path(path): Path<Vec<(String, String)>>,
@@ -121,7 +121,7 @@ async fn authenticate(
     let directory = state.backend.metadata();
     let login = tenant.and_then(|tenant| directory.logins.get(&tenant));
     let key = login.and_then(|login| login.scim_token.clone());
-    // Compared as those of administrators are.
+    // Reuse the comparison for admin API keys.
     let name = "provisioning".to_owned();
     let known = AdminKeys::new(&Vec::from_iter(key.map(|key| AdminKey { name, key })));
     let provisioning = known.check(bearer(request.headers()).unwrap_or_default());
@@ -132,7 +132,7 @@ async fn authenticate(
         }
         _ => {
             metrics::auth_failure("provisioning");
-            let detail = "send the tenant's SCIM token: `Authorization: Bearer …`";
+            let detail = "the SCIM token is missing or invalid: send it as `Authorization: Bearer …`";
             ScimError::new(StatusCode::UNAUTHORIZED, None, detail).into_response()
         }
     }
@@ -142,7 +142,7 @@ async fn not_found() -> ScimError {
     ScimError::new(
         StatusCode::NOT_FOUND,
         None,
-        "there is nothing here: users are at /Users",
+        "unknown SCIM endpoint: users are managed at /Users",
     )
 }
 
@@ -168,7 +168,7 @@ async fn service_provider_config(
         "filter": {"supported": true, "maxResults": PAGE_MAX},
         "changePassword": no, "sort": no, "etag": no,
         "authenticationSchemes": [{
-            "type": "oauthbearertoken", "name": "SCIM token", "description": "`scim_token` of the tenant's login", "primary": true,
+            "type": "oauthbearertoken", "name": "SCIM token", "description": "The `scim_token` in the tenant's single sign-on configuration", "primary": true,
         }],
         "meta": {"resourceType": "ServiceProviderConfig", "location": format!("{}/ServiceProviderConfig", location(&state, &headers, who.tenant))},
     });
@@ -195,7 +195,7 @@ fn user_schema(base: &str) -> Value {
         "id": USER_SCHEMA, "name": "User", "description": "An agent of the tenant",
         "attributes": [
             attribute("userName", "string", true, "server", "The agent's name in the tenant"),
-            attribute("active", "boolean", false, "none", "Whether they may work"),
+            attribute("active", "boolean", false, "none", "Whether the agent is enabled"),
         ],
         "meta": {"resourceType": "Schema", "location": format!("{base}/Schemas/{USER_SCHEMA}")},
     })
@@ -237,12 +237,12 @@ async fn schema(
         false => Err(ScimError::new(
             StatusCode::NOT_FOUND,
             None,
-            format!("there is no schema {schema}"),
+            format!("the schema {schema} does not exist"),
         )),
     }
 }
 
-/// One request, with what all of them need.
+/// The context of an authenticated SCIM request.
 struct ScimContext {
     state: AppState,
     who: Identity,
@@ -301,7 +301,7 @@ impl ScimContext {
                 Vec::from_iter(found)
             }
             Some(None) => {
-                let detail = "filters are written `userName eq \"ann\"`";
+                let detail = "unsupported filter: use a single equality comparison, such as `userName eq \"ann\"`";
                 return Err(ScimError::new(StatusCode::BAD_REQUEST, Some("invalidFilter"), detail));
             }
         };
@@ -311,7 +311,7 @@ impl ScimContext {
         Ok(page(&users.collect::<Vec<_>>(), found.len(), start))
     }
 
-    /// By what the company's directory calls them. Somebody of the same name there may have been removed here.
+    /// Finds an agent by SCIM `externalId`, skipping deleted agents that had the same ID.
     async fn called(&self, external_id: &str) -> Result<Option<AgentRecord>, ScimError> {
         let directory = self.state.backend.metadata();
         for ((tenant, agent), member) in &directory.staff {
@@ -326,12 +326,12 @@ impl ScimContext {
     }
 
     async fn agent(&self, user: &str) -> Result<AgentRecord, ScimError> {
-        let unknown = || ScimError::new(StatusCode::NOT_FOUND, None, format!("there is no user {user}"));
+        let unknown = || ScimError::new(StatusCode::NOT_FOUND, None, format!("the user {user} does not exist"));
         let agent = user.parse().map_err(|_| unknown())?;
         self.found(query::Agent(agent)).await?.ok_or_else(unknown)
     }
 
-    /// Makes the agent what `wanted` says, and shows them.
+    /// Creates or updates an agent according to `wanted`, and responds with the SCIM user.
     async fn save(
         &self,
         agent: AgentId,
@@ -344,11 +344,11 @@ impl ScimContext {
         if is_other {
             let known = self.found(query::AgentByName(name.clone())).await?;
             if known.is_some_and(|other| other.agent != agent) {
-                let detail = format!("there is a user {name} already");
+                let detail = format!("a user named {name} already exists");
                 return Err(ScimError::new(StatusCode::CONFLICT, Some("uniqueness"), detail));
             }
         }
-        // First: who may not work is there for no moment without it.
+        // Store the disabled flag first, so that an inactive user is never enabled, even briefly.
         if wanted.active.is_some() || wanted.external_id.is_some() {
             let disabled = wanted.active.map(|active| !active);
             let member = (self.who.tenant, agent);
@@ -378,40 +378,40 @@ impl ScimContext {
     }
 }
 
-/// The name of an attribute: in any case, and with its schema before it if somebody likes.
+/// Normalizes an attribute name by removing the optional schema prefix and converting it to lowercase.
 fn normalize_attribute(attribute: &str) -> String {
     let attribute = attribute.trim();
     let plain = attribute.strip_prefix(USER_SCHEMA).unwrap_or(attribute);
     plain.trim_start_matches(':').to_ascii_lowercase()
 }
 
-/// What a directory wants a user to be; what it does not speak of stays.
+/// The requested changes to a SCIM user. Fields that are `None` remain unchanged.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct UserUpdate {
     name: Option<String>,
     active: Option<bool>,
-    /// `None` in it: there is none any more.
+    /// The new `externalId`. `Some(None)` removes it.
     external_id: Option<Option<String>>,
 }
 
 impl UserUpdate {
-    /// Takes one attribute. Some directories write truth as a text.
+    /// Applies one attribute to the update. `active` may be a string, because some providers encode booleans that way.
     fn take(&mut self, attribute: &str, value: &Value) -> Result<(), ScimError> {
         match normalize_attribute(attribute).as_str() {
             "username" => match value.as_str().filter(|name| !name.is_empty()) {
                 Some(name) => self.name = Some(name.to_owned()),
-                None => return Err(ScimError::invalid("`userName` is a text")),
+                None => return Err(ScimError::invalid("`userName` must be a non-empty string")),
             },
             "active" => {
                 let text = value.as_str().map(str::to_ascii_lowercase);
                 let said = text.as_deref().and_then(|text| text.parse().ok());
                 let active = value.as_bool().or(said);
-                self.active = Some(active.ok_or_else(|| ScimError::invalid("`active` is true or false"))?);
+                self.active = Some(active.ok_or_else(|| ScimError::invalid("`active` must be true or false"))?);
             }
             "externalid" => match value.as_str() {
                 Some(id) if id.len() > EXTERNAL_ID_MAX_BYTES => {
                     return Err(ScimError::invalid(format!(
-                        "`externalId` has at most {EXTERNAL_ID_MAX_BYTES} bytes"
+                        "`externalId` must be at most {EXTERNAL_ID_MAX_BYTES} bytes"
                     )));
                 }
                 id => self.external_id = Some(id.map(str::to_owned)),
@@ -426,7 +426,7 @@ impl UserUpdate {
             return Err(ScimError::new(
                 StatusCode::BAD_REQUEST,
                 Some("invalidSyntax"),
-                "a user is a JSON object",
+                "the user must be a JSON object",
             ));
         };
         let mut wanted = Self::default();
@@ -435,11 +435,11 @@ impl UserUpdate {
         }
         match wanted.name {
             Some(_) => Ok(wanted),
-            None => Err(ScimError::invalid("a user has a `userName`")),
+            None => Err(ScimError::invalid("`userName` is required")),
         }
     }
 
-    /// The operations of a PATCH. Without a path the value is a user of which only what changes is there.
+    /// Parses the operations of a `PATCH` request. The value of an operation without a `path` is a partial user.
     fn patch(body: &Value) -> Result<Self, ScimError> {
         let key = |name: &str| {
             let fields = body.as_object().into_iter().flatten();
@@ -449,7 +449,7 @@ impl UserUpdate {
                 .map(|(_, value)| value)
         };
         let operations = key("operations").and_then(Value::as_array);
-        let operations = operations.ok_or_else(|| ScimError::invalid("`Operations` is a list"))?;
+        let operations = operations.ok_or_else(|| ScimError::invalid("`Operations` must be an array"))?;
         let mut wanted = Self::default();
         for operation in operations {
             let word = operation["op"].as_str().unwrap_or_default().to_ascii_lowercase();
@@ -461,7 +461,7 @@ impl UserUpdate {
                     }
                 }
                 ("remove", Some(path)) if path.eq_ignore_ascii_case("username") => {
-                    let detail = "a user has a `userName`";
+                    let detail = "`userName` is required and cannot be removed";
                     return Err(ScimError::new(StatusCode::BAD_REQUEST, Some("mutability"), detail));
                 }
                 ("remove", Some(path)) if path.eq_ignore_ascii_case("externalid") => wanted.external_id = Some(None),
@@ -471,14 +471,14 @@ impl UserUpdate {
                     return Err(ScimError::new(
                         StatusCode::BAD_REQUEST,
                         Some("noTarget"),
-                        "`remove` needs a `path`",
+                        "a `remove` operation requires a `path`",
                     ));
                 }
                 _ => {
                     return Err(ScimError::new(
                         StatusCode::BAD_REQUEST,
                         Some("invalidSyntax"),
-                        "`op` is add, replace or remove",
+                        "`op` must be `add`, `replace` or `remove`",
                     ));
                 }
             }
@@ -487,7 +487,7 @@ impl UserUpdate {
     }
 }
 
-/// Which attributes of a user are wanted, or not; `id` and `schemas` always are.
+/// The comma-separated attributes to include in or exclude from a response. `id` and `schemas` are always included.
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 struct AttributeSelection {
@@ -531,7 +531,8 @@ impl Default for ListParams {
     }
 }
 
-/// `userName eq "ann"`: what directories ask before they make somebody.
+/// Parses a filter such as `userName eq "ann"` into the lowercase attribute name and the value. Only `eq` is supported,
+/// which providers use to look up a user before creating one.
 fn parse_filter(filter: &str) -> Option<(String, String)> {
     let (attribute, rest) = filter.trim().split_once(' ')?;
     let (operator, value) = rest.trim().split_once(' ')?;
@@ -551,7 +552,7 @@ async fn list(
     ScimContext::new(state, who, &headers).list(&asked, &wanted).await
 }
 
-/// A list that is asked for in a body: filters may be secret, or long.
+/// Lists users with the parameters in the request body, which suits long or sensitive filters.
 async fn search(
     State(state): State<AppState>,
     who: AuthenticatedIdentity,
@@ -588,7 +589,7 @@ async fn show(
     ))
 }
 
-/// The body, whatever its `Content-Type` calls it.
+/// Parses a request body as JSON, regardless of its `Content-Type`.
 fn read(body: &str) -> Result<Value, ScimError> {
     let malformed =
         |error: serde_json::Error| ScimError::new(StatusCode::BAD_REQUEST, Some("invalidSyntax"), error.to_string());
@@ -618,7 +619,7 @@ async fn replace(
     let desk = ScimContext::new(state, who, &headers);
     let record = desk.agent(&user).await?;
     let mut wanted = UserUpdate::whole(&read(&body)?)?;
-    // What a replacement does not speak of is as at the beginning.
+    // `PUT` resets omitted attributes to their defaults.
     wanted.active = wanted.active.or(Some(true));
     wanted.external_id = wanted.external_id.or(Some(None));
     desk.save(record.agent, &record.settings, wanted, StatusCode::OK).await
@@ -637,7 +638,8 @@ async fn patch(
     desk.save(record.agent, &record.settings, wanted, StatusCode::OK).await
 }
 
-/// Who still has conversations is disabled first, and removed when it is asked again: directories do.
+/// Disables and then deletes an agent. If the agent still has conversations, they remain disabled and the response is
+/// 409, so that the provider retries later.
 async fn remove(
     State(state): State<AppState>,
     who: AuthenticatedIdentity,
@@ -654,7 +656,7 @@ async fn remove(
         if !refusal.status.is_client_error() || refusal.status == StatusCode::TOO_MANY_REQUESTS {
             return Err(refusal);
         }
-        let detail = format!("they are disabled, and can be removed later: {}", refusal.detail);
+        let detail = format!("the user is disabled but cannot be deleted yet: {}", refusal.detail);
         return Err(ScimError::new(StatusCode::CONFLICT, None, detail));
     }
     Ok(StatusCode::NO_CONTENT.into_response())
@@ -665,13 +667,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn directories_say_it_in_their_own_ways() {
+    fn patch_accepts_provider_variations() {
         let patch = |body: Value| UserUpdate::patch(&body).ok();
         let disabled = Some(UserUpdate {
             active: Some(false),
             ..UserUpdate::default()
         });
-        // By the standard; as Entra ID says it; as Okta does.
+        // The standard form, then Entra ID's, then Okta's.
         assert_eq!(
             patch(json!({"Operations": [{"op": "replace", "path": "active", "value": false}]})),
             disabled
@@ -698,7 +700,7 @@ mod tests {
     }
 
     #[test]
-    fn filters_are_read() {
+    fn equality_filters_are_parsed() {
         let is = |attribute: &str, value: &str| Some((attribute.to_owned(), value.to_owned()));
         assert_eq!(parse_filter(r#"userName eq "ann""#), is("username", "ann"));
         assert_eq!(parse_filter(r#"userName Eq "a \"b\" c""#), is("username", r#"a "b" c"#));

@@ -1,4 +1,4 @@
-//! Tokens for staff that the cluster signs itself: for a tenant that has neither a login nor a server of its own yet.
+//! Staff tokens issued by the cluster, for tenants that have neither single sign-on nor their own token issuer.
 
 use axum::extract::State;
 use engine::http::caller::Administrator;
@@ -13,33 +13,40 @@ use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-/// The routes of this file.
+/// Returns the admin route that issues staff tokens.
 pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new().routes(routes!(issue))
 }
 
-/// How long a token holds.
+/// A request to issue a staff token for an agent.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct StaffTokenRequest {
-    /// Hours.
+    /// The lifetime of the token, in hours.
     #[schema(minimum = 1, maximum = 720, example = 12)]
     pub hours: u16,
 }
 
-/// A token for an agent.
+/// A staff token issued for an agent.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct StaffTokenResponse {
-    /// A supervisor's, if they are one. `/workspace#token=…` signs in with it.
+    /// The bearer token. It has the supervisor role if the agent is a supervisor. Open `/workspace#token=…` to sign in
+    /// with it.
     pub token: String,
-    /// When it ends.
+    /// The time at which the token expires, in Unix milliseconds.
     pub expires_at_ms: u64,
 }
 
-/// Signs a token for an agent, and notes that in the audit log. All such tokens end when the key `staff.ten_…` is removed.
+/// Issues a staff token for an agent.
+///
+/// The action is recorded in the audit log. To revoke all tokens issued this way, remove the tenant's signing key
+/// `staff.ten_…`.
+///
+/// # Errors
+/// Returns 404 `unknown_tenant` or `unknown_agent` if the tenant or agent does not exist.
 #[utoipa::path(
     post, path = "/v1/admin/tenants/{tenant}/agents/{agent}/token", tag = "settings", request_body = StaffTokenRequest,
-    params(("tenant" = String, Path, description = "`ten_…`"), ("agent" = String, Path, description = "`agt_…`")),
+    params(("tenant" = String, Path, description = "The tenant ID (`ten_…`)"), ("agent" = String, Path, description = "The agent ID (`agt_…`)")),
     responses((status = 200, body = StaffTokenResponse))
 )]
 pub async fn issue(
@@ -51,7 +58,7 @@ pub async fn issue(
     let Some(record) = state.query(tenant, query::Agent(agent)).await? else {
         return Err(Problem::not_found(
             "unknown_agent",
-            format!("there is no agent {agent}"),
+            format!("the agent {agent} does not exist"),
         ));
     };
     state.audit_change(&admin.within(tenant), "issue_token", agent).await?;

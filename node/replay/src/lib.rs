@@ -1,16 +1,39 @@
 //! Simulates recorded traffic under another routing policy.
 //!
 //! ```text
-//!   trace (arrivals, waits, service, presence) ──► people (work, patience) ──┐
-//!                                                                            ├─► simulation on the routing core ──► metrics ──► plot
-//!   the recorded policy, or a policy from a file ────────────────────────────┘
+//! trace (arrivals, waits, presence) ──► people (handling time, patience) ──┐
+//!                                                                          ├─► simulation ──► metrics ──► table, plot
+//! the recorded policy, or a policy from a file ────────────────────────────┘
 //! ```
 //!
-//! Every run sees the same customers. Values that the trace cannot contain, such as the patience of a customer who was answered, are
-//! drawn from a generator seeded with the conversation id.
+//! Every run has the same customers. Values that the trace cannot contain, such as the patience of a customer who was
+//! answered, are sampled with a generator seeded by the conversation ID.
 //!
-//! Agent presence, handling time and agent actions (pauses, transfers; see `scenario.rs`) are replayed as recorded. A comparison
-//! therefore does not show whether agents would work faster under another policy.
+//! # Example
+//!
+//! Compare an exported history with a simulation of the policy that it was exported with:
+//!
+//! ```
+//! use replay::metrics::recorded;
+//! use replay::people::People;
+//! use replay::simulation::{ReplayError, recorded_plan, simulate};
+//! use replay::table::table;
+//! use replay::trace::Trace;
+//!
+//! fn compare(trace: &Trace) -> Result<String, ReplayError> {
+//!     let people = People::of(&trace.conversations);
+//!     let plan = recorded_plan(trace)?;
+//!     // Agents take two seconds to accept an offer.
+//!     let simulated = simulate(trace, &people, &plan, 2_000)?;
+//!     Ok(table(&[recorded(trace), simulated]))
+//! }
+//! ```
+//!
+//! # Out of scope
+//!
+//! Agent presence, handling times and agent actions such as pauses and transfers are replayed as recorded. A comparison
+//! therefore does not show whether agents would behave differently under another policy. The crate does not export
+//! traces from a cluster or read them from disk.
 
 pub mod metrics;
 pub mod people;

@@ -1,4 +1,4 @@
-//! What is compared: waits, service level, occupancy, fairness.
+//! The metrics by which runs are compared: wait times, service level, occupancy and fairness.
 
 use std::collections::BTreeMap;
 use std::time::Instant;
@@ -11,74 +11,78 @@ use serde::Serialize;
 use super::people::{WaitOutcome, wait_ms};
 use super::trace::Trace;
 
-/// Length of a bar of the curves over time.
+/// The length of each time series interval (15 minutes), in milliseconds.
 pub const INTERVAL_MS: u64 = 15 * 60_000;
 
-/// One run, or what was recorded.
+/// The metrics of one simulation run, or of the recorded history.
 #[derive(Clone, Debug, Default, Serialize)]
 pub struct RunMetrics {
-    /// What it is.
+    /// The name of the run, as shown in tables and charts.
     pub name: String,
-    /// All queues together.
+    /// The metrics of all queues combined.
     pub all: Numbers,
-    /// By name of the queue where it was answered or ended; those that were never admitted under `-`.
+    /// The metrics of each queue, by queue name. Conversations that no queue admitted are listed under `-`.
     pub queues: BTreeMap<String, Numbers>,
-    /// Mean share of their time with work, of agents who were available; `None` where it is not known.
+    /// The fraction of agents' available time during which they had work, from 0 to 1. `None` for recorded history, or
+    /// if no agent was available.
     pub occupancy: Option<f64>,
-    /// Jain's index of the agents' occupancy: 1 is equal, 1/n is one for all.
+    /// Jain's fairness index of agent occupancy. It is 1 if work was spread evenly, and 1/n if one of n agents did all
+    /// of it. `None` if no agent had work or occupancy is unknown.
     pub fairness: Option<f64>,
-    /// Occupancy of each agent who was there, ascending.
+    /// The occupancy of each agent who was available, from 0 to 1, in ascending order.
     pub agents: Vec<f64>,
-    /// By quarter hour of arrival: (start, offered, within target, abandoned).
+    /// Conversation counts per 15-minute arrival interval, as
+    /// `(start time, offered, answered within the SLA threshold, abandoned)`.
     pub quarters: Vec<(Millis, u64, u64, u64)>,
-    /// Waits of the answered in milliseconds, ascending.
+    /// The wait times of answered conversations in milliseconds, in ascending order.
     #[serde(skip)]
     pub waits_ms: Vec<u64>,
-    /// Conversations that waited longer than is known that their customers would have.
+    /// The number of conversations whose simulated wait was longer than the customer is known to tolerate.
     pub beyond_known_patience: u64,
 }
 
-/// The numbers of a queue, or of all.
+/// Conversation counts and wait times for one queue, or for all queues combined.
 #[derive(Clone, Debug, Default, PartialEq, Serialize)]
 pub struct Numbers {
-    /// Came.
+    /// The number of conversations that arrived.
     pub offered: u64,
-    /// Met an agent.
+    /// The number of conversations that an agent answered.
     pub answered: u64,
-    /// Met one within the target.
+    /// The number of conversations answered within the queue's SLA threshold.
     pub within_target: u64,
-    /// Left before.
+    /// The number of conversations that the customer abandoned before they were answered.
     pub abandoned: u64,
-    /// Of these within the target.
+    /// The number of conversations abandoned within the queue's SLA threshold.
     pub abandoned_within: u64,
-    /// Closed, refused or taken offline before.
+    /// The number of conversations that were rejected, canceled or closed as offline before they were answered.
     pub turned_away: u64,
-    /// Mean wait of the answered.
+    /// The average speed of answer (ASA), which is the mean wait of answered conversations, in milliseconds.
     pub asa_ms: u64,
-    /// Of the answered.
+    /// The median wait of answered conversations, in milliseconds.
     pub p50_ms: u64,
-    /// Of the answered.
+    /// The 90th percentile wait of answered conversations, in milliseconds.
     pub p90_ms: u64,
-    /// Of the answered.
+    /// The 99th percentile wait of answered conversations, in milliseconds.
     pub p99_ms: u64,
-    /// Longest wait of all.
+    /// The longest wait of any conversation, answered or not, in milliseconds.
     pub longest_ms: u64,
 }
 
 impl Numbers {
-    /// Answered within the target of all but those who left before it (abandon ignored); `None` without anybody.
+    /// Returns the service level, `within_target / (answered + abandoned - abandoned_within)`, or `None` if the
+    /// denominator is 0.
     pub fn service_level(&self) -> Option<f64> {
         let of = self.answered + self.abandoned - self.abandoned_within;
         (of > 0).then(|| self.within_target as f64 / of as f64)
     }
 
-    /// Left, of all who came.
+    /// Returns the fraction of arriving conversations that were abandoned, or `None` if none arrived.
     pub fn abandonment(&self) -> Option<f64> {
         (self.offered > 0).then(|| self.abandoned as f64 / self.offered as f64)
     }
 }
 
-/// Names and targets of queues.
+/// The name and the SLA threshold in milliseconds of each queue.
 #[derive(Clone, Debug, Default)]
 pub struct Queues(pub BTreeMap<QueueId, (String, u64)>);
 
@@ -134,7 +138,7 @@ impl Tally {
     }
 }
 
-/// Gathers the figures of a run.
+/// A simulation observer that accumulates the [`RunMetrics`] of one run.
 pub struct Collector {
     queues: Queues,
     from_ms: Millis,
@@ -142,15 +146,15 @@ pub struct Collector {
     all: Tally,
     by_queue: BTreeMap<String, Tally>,
     quarters: BTreeMap<Millis, (u64, u64, u64)>,
-    /// (available, with work) in milliseconds.
+    /// Each agent's available time and busy time, in milliseconds.
     agents: BTreeMap<AgentId, (u64, u64)>,
     beyond: u64,
-    /// When the run is given up.
+    /// The wall-clock time at which the simulation is aborted. `None` means no limit.
     pub deadline: Option<Instant>,
 }
 
 impl Collector {
-    /// For a period.
+    /// Creates a collector that measures occupancy in the period from `from_ms` to `until_ms`.
     pub fn new(queues: Queues, from_ms: Millis, until_ms: Millis) -> Self {
         Self {
             queues,
@@ -179,7 +183,7 @@ impl Collector {
         quarter.2 += u64::from(fate == WaitOutcome::Left);
     }
 
-    /// All of it.
+    /// Computes the final metrics and labels them with `name`.
     pub fn finish(self, name: String) -> RunMetrics {
         let (all, waits_ms) = self.all.finish();
         let agents: Vec<(u64, u64)> = self.agents.into_values().filter(|(there, _)| *there > 0).collect();
@@ -241,7 +245,7 @@ impl Sink for Collector {
     }
 }
 
-/// What the trace itself says; occupancy is not in it.
+/// Computes the metrics of the recorded history without simulating it. Occupancy and fairness are not available.
 pub fn recorded(trace: &Trace) -> RunMetrics {
     let queues = Queues::of(&trace.setting.policy);
     let mut gatherer = Collector::new(queues, trace.from_ms, trace.until_ms);
@@ -254,7 +258,7 @@ pub fn recorded(trace: &Trace) -> RunMetrics {
 }
 
 impl Queues {
-    /// Of a policy.
+    /// Returns the names and SLA thresholds of the queues in `policy`.
     pub fn of(policy: &routing::settings::Policy) -> Self {
         let rows = policy.queues.iter();
         Self(

@@ -1,10 +1,10 @@
-//! What customers bring with them whatever the policy does: how much work they are and how long they would have waited.
+//! A model of each customer's handling time and patience, independent of the routing policy.
 //!
-//! Both are known of some and must be drawn for the others: of who was answered, how long they would have waited at most; of who
-//! left, how much work they would have been. Draws follow from the conversation's id, so that every policy meets the same people.
+//! A trace lacks the patience of customers who were answered, and the handling time of those who abandoned. These
+//! values are sampled with the conversation ID as the seed, so every policy is tested with the same customers.
 //!
-//! Patience is estimated by Kaplan and Meier (1958), since those who were answered are censored; a draw for one of them
-//! is conditional on having waited as long as they did.
+//! The waits of answered customers are right-censored observations of patience, so its distribution is estimated with
+//! the method of Kaplan and Meier (1958). Each sample is conditional on the time that the customer actually waited.
 
 use std::collections::BTreeMap;
 
@@ -14,19 +14,20 @@ use routing::random::SplitMix64;
 
 use super::trace::HistoryConversation;
 
-/// A queue with fewer abandonments than this is drawn from all queues together.
+/// The minimum number of observations for sampling from a single queue. Below it, the data of all queues is used.
 const ENOUGH: usize = 20;
 
-/// How one conversation's customer would behave.
+/// The simulated behavior of one conversation's customer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Person {
-    /// Work, in milliseconds.
+    /// The handling time of the conversation, in milliseconds.
     pub service_ms: u64,
-    /// Longest wait in milliseconds; `None`: nobody of the trace was seen to lose patience so late.
+    /// How long the customer waits before abandoning, in milliseconds. `None` if the trace gives no estimate, for
+    /// example because no customer abandoned after so long a wait.
     pub patience_ms: Option<u64>,
 }
 
-/// The people of a trace.
+/// The distributions of handling time and customer patience in a trace, overall and per queue.
 #[derive(Debug)]
 pub struct People {
     all: Sample,
@@ -35,15 +36,15 @@ pub struct People {
 
 #[derive(Debug, Default)]
 struct Sample {
-    /// Ascending.
+    /// The observed handling times, in ascending order.
     served_ms: Vec<u64>,
-    /// (wait, left), ascending.
+    /// The observed waits in milliseconds, in ascending order, each with whether the customer abandoned.
     waits: Vec<(u64, bool)>,
     survival: Vec<(u64, f64)>,
 }
 
 impl People {
-    /// What the conversations of a trace tell.
+    /// Estimates the distributions from recorded conversations.
     pub fn of(conversations: &[HistoryConversation]) -> Self {
         let mut people = Self {
             all: Sample::default(),
@@ -60,7 +61,8 @@ impl People {
         people
     }
 
-    /// The person of one conversation.
+    /// Returns the handling time and patience for a conversation. Values that were not observed are sampled
+    /// deterministically from the conversation ID.
     pub fn person(&self, of: &HistoryConversation) -> Person {
         let own = of.entered.and_then(|queue| self.by_queue.get(&queue));
         let left = |sample: &&Sample| sample.waits.iter().filter(|(_, left)| *left).count() >= ENOUGH;
@@ -99,7 +101,7 @@ impl Sample {
 
     fn finish(&mut self) {
         self.served_ms.sort_unstable();
-        // At equal times those who left come first: the others were still there when they did.
+        // Order abandonments first among ties, because the censored customers were still at risk at that time.
         self.waits.sort_unstable_by_key(|(waited_ms, left)| (*waited_ms, !left));
         let (mut survival, mut at_risk) = (1.0, self.waits.len());
         for (waited_ms, left) in &self.waits {
@@ -116,7 +118,8 @@ impl Sample {
         self.served_ms.get(at).copied().unwrap_or(0)
     }
 
-    /// The smallest time at which the share of those who wait on, of those who waited so long, falls to `u`.
+    /// Samples a patience by inverse transform. Returns the first time at which survival, conditional on having waited
+    /// `waited_ms`, is at most `u`.
     fn patience_ms(&self, waited_ms: u64, u: f64) -> Option<u64> {
         let after = self.survival.partition_point(|(at_ms, _)| *at_ms <= waited_ms);
         let now = after.checked_sub(1).map_or(1.0, |before| self.survival[before].1);
@@ -125,22 +128,22 @@ impl Sample {
     }
 }
 
-/// What became of somebody who came, as the reports count it.
+/// The outcome of a customer's wait, as counted in reports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WaitOutcome {
-    /// An agent had time for them.
+    /// An agent answered the conversation.
     Answered,
-    /// Left before.
+    /// The customer abandoned the conversation before it was answered.
     Left,
-    /// Closed, refused or taken offline before.
+    /// The conversation was rejected, canceled or closed as offline before it was answered.
     TurnedAway,
 }
 
 impl WaitOutcome {
-    /// Of a conversation that has ended.
+    /// Classifies an ended conversation by its answer time and close outcome.
     pub fn of(answered_at_ms: Option<Millis>, outcome: Option<CloseOutcome>) -> Self {
         match (answered_at_ms, outcome) {
-            // Before any word, even if an agent had taken them.
+            // An abandonment counts even if an agent had already accepted the conversation.
             (_, Some(CloseOutcome::Abandoned | CloseOutcome::ShortAbandoned)) => Self::Left,
             (Some(_), _) => Self::Answered,
             (None, _) => Self::TurnedAway,
@@ -148,13 +151,15 @@ impl WaitOutcome {
     }
 }
 
-/// Whether patience ended with the wait: who was silently gone when the agent came counts as answered, but had left.
+/// Returns whether the customer ran out of patience. This includes silent abandonments, which reports count as
+/// answered.
 fn has_left(of: &HistoryConversation) -> bool {
     WaitOutcome::of(of.answered_at_ms, of.outcome) == WaitOutcome::Left
         || of.outcome == Some(CloseOutcome::SilentAbandoned)
 }
 
-/// How long somebody waited, until they were answered or left; `None` when they never waited (refused, taken offline).
+/// Returns how long the customer waited until the conversation was answered or ended, in milliseconds. Returns `None`
+/// if it never waited, for example because it was closed as offline.
 pub fn wait_ms(of: &HistoryConversation) -> Option<u64> {
     if of.waited_ms.is_some() {
         return of.waited_ms;
@@ -167,12 +172,12 @@ pub fn wait_ms(of: &HistoryConversation) -> Option<u64> {
     Some(until_ms.saturating_sub(of.started_at_ms))
 }
 
-/// In [0, 1), from the id alone.
+/// Returns a uniform value in `[0, 1)` that is determined by the conversation ID and `stream`.
 fn draw(conversation: ConversationId, stream: u64) -> f64 {
     (seed(conversation, stream) >> 11) as f64 / (1_u64 << 53) as f64
 }
 
-/// A number that follows from the id alone; the streams are few: `stream` counts along one line of numbers.
+/// Returns output number `stream` of a generator seeded with the conversation ID. The cost is linear in `stream`.
 fn seed(conversation: ConversationId, stream: u64) -> u64 {
     let mut numbers = SplitMix64::new(conversation.0 as u64 ^ (conversation.0 >> 64) as u64);
     for _ in 0..stream {
@@ -215,9 +220,9 @@ mod tests {
     }
 
     #[test]
-    fn survival_counts_the_censored_as_kaplan_and_meier_do() {
-        // Of six, at 1: one leaves (5/6); at 2: one is answered; at 3: one of four leaves (× 3/4); at 4: answered; at 5: one of
-        // two leaves (× 1/2); at 6 answered.
+    fn survival_matches_kaplan_meier_estimate() {
+        // Of six customers, one abandons at time 1 (5/6), one of the remaining four at 3 (× 3/4), and one of the
+        // remaining two at 5 (× 1/2). The others are answered at 2, 4 and 6.
         let mut sample = Sample::default();
         let mut leaving = conversation(1, 1, true);
         leaving.ended_at_ms = Some(1_001);
@@ -235,13 +240,13 @@ mod tests {
             assert_eq!(is.0, wanted.0);
             assert!((is.1 - wanted.1).abs() < 1e-12, "{is:?} is not {wanted:?}");
         }
-        // Who was answered at 4 loses patience at 5 in half of the cases, and was never seen to otherwise.
+        // A customer answered at 4 would abandon at 5 with probability 1/2. Otherwise the patience is unknown.
         assert_eq!(sample.patience_ms(4, 0.6), Some(5));
         assert_eq!(sample.patience_ms(4, 0.4), None);
     }
 
     #[test]
-    fn who_was_silently_gone_is_answered_and_has_lost_patience() {
+    fn silent_abandonment_counts_as_answered_but_ends_patience() {
         let mut silent = conversation(1, 10, false);
         assert!(!has_left(&silent));
         silent.outcome = Some(CloseOutcome::SilentAbandoned);
@@ -262,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn people_are_the_same_each_time_and_keep_what_is_known() {
+    fn sampling_is_deterministic_and_preserves_observed_values() {
         let mut all: Vec<_> = (0..50).map(|n| conversation(n, 10 + n as u64, n % 2 == 0)).collect();
         for one in &mut all {
             if one.answered_at_ms.is_none() {

@@ -1,4 +1,4 @@
-//! Figures side by side, as one SVG picture: waits, service level over time, occupancy of agents, arrivals.
+//! SVG charts that compare runs by wait time, service level, agent occupancy and abandonment.
 
 use plotters::coord::Shift;
 use plotters::prelude::*;
@@ -6,7 +6,7 @@ use plotters::prelude::*;
 use super::metrics::{INTERVAL_MS, RunMetrics};
 
 const SIZE: (u32, u32) = (1_280, 880);
-/// Curves of at most so many points show them.
+/// The maximum number of points for which a curve is drawn with point markers.
 const MARKED: usize = 48;
 const COLOURS: [RGBColor; 6] = [
     RGBColor(90, 90, 90),
@@ -17,9 +17,9 @@ const COLOURS: [RGBColor; 6] = [
     RGBColor(180, 40, 60),
 ];
 
-/// What the library could not draw.
+/// An error from the charting library while rendering a comparison.
 #[derive(Debug, thiserror::Error)]
-#[error("the picture could not be drawn: {0}")]
+#[error("failed to render the chart: {0}")]
 pub struct PlotError(String);
 
 fn failed(error: impl std::fmt::Display) -> PlotError {
@@ -28,7 +28,11 @@ fn failed(error: impl std::fmt::Display) -> PlotError {
 
 type Area<'a> = DrawingArea<SVGBackend<'a>, Shift>;
 
-/// One picture of all runs.
+/// Renders an SVG document with four charts that compare `runs`: wait times, service level, agent occupancy, and
+/// arrivals and abandonments.
+///
+/// # Errors
+/// Returns an error if the charting library fails to lay out or draw a chart.
 pub fn svg(title: &str, runs: &[RunMetrics]) -> Result<String, PlotError> {
     let mut picture = String::new();
     {
@@ -59,7 +63,7 @@ struct Curve {
     points: Vec<(f64, f64)>,
 }
 
-/// A curve of each run, which has the same colour in every panel.
+/// Builds one curve per run, omitting empty ones. A run has the same color in every panel.
 fn curves(runs: &[RunMetrics], points: impl Fn(&RunMetrics) -> Vec<(f64, f64)>) -> Vec<Curve> {
     let curves = runs.iter().zip(COLOURS.iter().cycle()).map(|(run, colour)| Curve {
         name: run.name.clone(),
@@ -86,7 +90,7 @@ fn lines(area: &Area<'_>, panel: &Panel<'_>, curves: &[Curve]) -> Result<(), Plo
         .map_err(failed)?;
     for Curve { name, colour, points } in curves {
         let colour = *colour;
-        // Where they are few each is to be seen; one alone has no line.
+        // Mark the points of short curves, because a single point would otherwise be invisible.
         let dot = if points.len() <= MARKED { 3 } else { 0 };
         chart
             .draw_series(LineSeries::new(points.iter().copied(), colour.stroke_width(2)).point_size(dot))
@@ -103,7 +107,8 @@ fn lines(area: &Area<'_>, panel: &Panel<'_>, curves: &[Curve]) -> Result<(), Plo
         .map_err(failed)
 }
 
-/// Share of the answered who waited at most so long; up to the longest 99th percentile.
+/// Draws the cumulative distribution of the waits of answered conversations, up to the highest 99th percentile of any
+/// run.
 fn waits(area: &Area<'_>, runs: &[RunMetrics]) -> Result<(), PlotError> {
     let longest_s = runs.iter().map(|run| run.all.p99_ms).max().unwrap_or(0) as f64 / 1000.0;
     let curve = |run: &RunMetrics| -> Vec<(f64, f64)> {
@@ -116,9 +121,9 @@ fn waits(area: &Area<'_>, runs: &[RunMetrics]) -> Result<(), PlotError> {
             .collect()
     };
     let panel = Panel {
-        title: "Answered after at most",
+        title: "Cumulative distribution of wait time",
         x: "seconds",
-        y: "% of the answered",
+        y: "% of answered conversations",
         x_max: longest_s.max(1.0),
         y_max: 100.0,
     };
@@ -131,12 +136,12 @@ fn hours_from(runs: &[RunMetrics]) -> (u64, f64) {
     (first, (last.saturating_sub(first) + INTERVAL_MS) as f64 / 3_600_000.0)
 }
 
-/// Where the figures of a quarter hour are drawn: in its middle.
+/// Returns the midpoint of the interval that starts at `at`, in hours since `first`.
 fn middle_hour(at: u64, first: u64) -> f64 {
     (at - first + INTERVAL_MS / 2) as f64 / 3_600_000.0
 }
 
-/// Of those who came in a quarter hour, how many were answered within the target.
+/// Draws the percentage of each interval's arrivals that were answered within the SLA threshold.
 fn levels(area: &Area<'_>, runs: &[RunMetrics]) -> Result<(), PlotError> {
     let (first, hours) = hours_from(runs);
     let curve = |run: &RunMetrics| {
@@ -149,16 +154,16 @@ fn levels(area: &Area<'_>, runs: &[RunMetrics]) -> Result<(), PlotError> {
             .collect::<Vec<_>>()
     };
     let panel = Panel {
-        title: "Answered within the target, by quarter hour of arrival",
+        title: "Answered within the SLA, per 15 minutes",
         x: "hours",
-        y: "% of those who came",
+        y: "% of arrivals",
         x_max: hours,
         y_max: 100.0,
     };
     lines(area, &panel, &curves(runs, curve))
 }
 
-/// Each agent's share of time with work, from the least to the most.
+/// Draws the occupancy of each agent, in ascending order.
 fn agents(area: &Area<'_>, runs: &[RunMetrics]) -> Result<(), PlotError> {
     let most = runs.iter().map(|run| run.agents.len()).max().unwrap_or(0);
     let curve = |run: &RunMetrics| {
@@ -170,14 +175,14 @@ fn agents(area: &Area<'_>, runs: &[RunMetrics]) -> Result<(), PlotError> {
     let panel = Panel {
         title: "Occupancy of each agent",
         x: "agents, from the least to the most occupied",
-        y: "% of their time with work",
+        y: "% of available time spent busy",
         x_max: most.max(1) as f64,
         y_max: 100.0,
     };
     lines(area, &panel, &curves(runs, curve))
 }
 
-/// Who came and who left, by quarter hour.
+/// Draws the number of arrivals and abandonments in each interval.
 fn arrivals(area: &Area<'_>, runs: &[RunMetrics]) -> Result<(), PlotError> {
     let (first, hours) = hours_from(runs);
     let hour = |at: u64| middle_hour(at, first);
@@ -186,11 +191,11 @@ fn arrivals(area: &Area<'_>, runs: &[RunMetrics]) -> Result<(), PlotError> {
         quarters.map(|(at, _, _, left)| (hour(*at), *left as f64)).collect()
     });
     for curve in &mut all {
-        curve.name = format!("left: {}", curve.name);
+        curve.name = format!("abandoned: {}", curve.name);
     }
     if let Some(run) = runs.first() {
         all.push(Curve {
-            name: "came".to_owned(),
+            name: "arrivals".to_owned(),
             colour: BLACK,
             points: run.quarters.iter().map(|(at, n, ..)| (hour(*at), *n as f64)).collect(),
         });
@@ -201,7 +206,7 @@ fn arrivals(area: &Area<'_>, runs: &[RunMetrics]) -> Result<(), PlotError> {
         .map(|(_, n)| *n)
         .fold(1.0, f64::max);
     let panel = Panel {
-        title: "Came, and left without an answer, by quarter hour",
+        title: "Arrivals and abandonments, per 15 minutes",
         x: "hours",
         y: "conversations",
         x_max: hours,

@@ -1,7 +1,7 @@
-//! The same policy gives what happened. A contact centre lives two hours in which everything is done that can be done with a
-//! conversation; its transcripts become a trace, and the trace is run again as it was set.
+//! Tests that replaying a trace under its original policy reproduces the original metrics.
 //!
-//! Whoever adds a feature adds a line to [`everything`].
+//! A simulated contact center runs for two hours and exercises every conversation action. Its transcripts are converted
+//! to a trace, which is then replayed. When you add an action, add a case to [`everything`].
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -29,19 +29,19 @@ const SUPPORT: QueueId = QueueId(1);
 const SALES: QueueId = QueueId(2);
 const OFFICE: CalendarId = CalendarId(3);
 const AGENTS: u128 = 8;
-/// One who can always be asked in.
+/// An agent with ample capacity and no queues, who receives transfers and consults.
 const EXPERT: AgentId = AgentId(99);
-/// Thursday the 8th of January 1970, 09:00 UTC.
+/// Thursday, January 8, 1970, 09:00 UTC.
 const FROM_MS: Millis = (7 * 24 + 9) * HOUR_MS;
 const HOUR_MS: u64 = 3_600_000;
 const LASTS_MS: u64 = 2 * HOUR_MS;
 /// How long agents take to answer an offer.
 const ACCEPT_MS: u64 = 2_000;
 
-/// What is done with a conversation, and how it is asked for.
+/// The name of a test case, and a function that applies it to an arrival.
 type Treatment = (&'static str, fn(&mut Arrival));
 
-/// What is done with conversations, one after the other. Times in seconds.
+/// Returns a test case for each way of handling a conversation. Step delays are in seconds.
 fn everything() -> Vec<Treatment> {
     use StepAction::{Closes, HandsOver, Joins, Leaves, Pauses, Reopens, Resumes, Snoozes, Transfers};
     const LATER: StepAction = Snoozes {
@@ -63,7 +63,7 @@ fn everything() -> Vec<Treatment> {
             let (agent, wait_ms) = (EXPERT, 30_000);
             a.story = steps(&[(30, Transfers(TransferTarget::Agent { agent, wait_ms })), (40, Closes)]);
         }),
-        ("transferred warm", |a| {
+        ("warm transfer", |a| {
             let (agent, role) = (EXPERT, Role::Consult);
             a.story = steps(&[(20, Joins { agent, role }), (15, HandsOver { agent }), (40, Closes)]);
         }),
@@ -71,7 +71,7 @@ fn everything() -> Vec<Treatment> {
             let (agent, role) = (EXPERT, Role::Conference);
             a.story = steps(&[(20, Joins { agent, role }), (30, Leaves { agent }), (10, Closes)]);
         }),
-        ("put off by its agent", |a| {
+        ("snoozed by its agent", |a| {
             a.story = steps(&[(15, LATER), (45, Closes)])
         }),
         ("reopened", |a| {
@@ -86,12 +86,12 @@ fn everything() -> Vec<Treatment> {
                 },
             );
         }),
-        ("comes later", |a| {
+        ("scheduled", |a| {
             let at_ms = FROM_MS + HOUR_MS;
             let until = ScheduleUntil::At { at_ms };
             a.schedule = Some(Schedule { until, keep_age: false });
         }),
-        ("gives up", |a| a.patience = Patience::Closes(1_000)),
+        ("abandoned", |a| a.patience = Patience::Closes(1_000)),
     ]
 }
 
@@ -132,7 +132,7 @@ fn policy() -> Policy {
         calendars: BTreeMap::from([(OFFICE, calendar)]),
         ..Policy::default()
     };
-    policy::calendars::prepare(&mut policy, None, FROM_MS).expect("hours");
+    policy::calendars::prepare(&mut policy, None, FROM_MS).expect("the calendar is valid");
     policy
 }
 
@@ -166,7 +166,7 @@ fn agents() -> Vec<(AgentId, Arc<AgentSettings>)> {
     (1..=AGENTS).map(AgentId).chain([EXPERT]).map(agent).collect()
 }
 
-/// What a cluster keeps of the two hours, and what was really so.
+/// The data that a cluster would store during the run, and the run's actual metrics.
 struct Kept {
     entries: BTreeMap<ConversationId, Vec<Entry>>,
     archived: Vec<ConversationView>,
@@ -176,7 +176,7 @@ struct Kept {
 
 impl Sink for Kept {
     fn ended(&mut self, outcome: &Outcome) {
-        // Who was refused is in no transcript.
+        // Rejected conversations have no transcript, so a trace cannot contain them.
         if !matches!(outcome.end, End::Refused(_)) {
             self.really.ended(outcome);
         }
@@ -210,7 +210,7 @@ fn workload(of: &[Treatment]) -> Vec<Input> {
         let presence = PresenceChange::Available;
         act(FROM_MS, Command::SignIn { agent, presence });
     }
-    // Two go to lunch, one goes home and leaves what they have.
+    // Two agents take a lunch break. A third signs out with conversations still assigned.
     for agent in [AgentId(1), AgentId(2)] {
         let away = PresenceChange::Away("lunch".to_owned());
         act(FROM_MS + HOUR_MS / 2, Command::SetPresence { agent, presence: away });
@@ -249,9 +249,9 @@ fn workload(of: &[Treatment]) -> Vec<Input> {
     inputs
 }
 
-/// As it was, as it was recorded, and as it is replayed.
+/// Returns the metrics of the original run, of its trace, and of the replay of that trace.
 fn three_times(of: &[Treatment]) -> [RunMetrics; 3] {
-    let mut world = World::new(FROM_MS).expect("a world");
+    let mut world = World::new(FROM_MS).expect("the simulation starts");
     let policy = Box::new(policy());
     let activate = Command::ActivatePolicy {
         policy: policy.clone(),
@@ -259,10 +259,12 @@ fn three_times(of: &[Treatment]) -> [RunMetrics; 3] {
         by: Principal::Admin("test".to_owned()),
         note: String::new(),
     };
-    world.set_up(activate).expect("a sound policy");
+    world.set_up(activate).expect("the policy is valid");
     for (agent, settings) in agents() {
         let settings = AgentSettings::clone(&settings);
-        world.set_up(Command::PutAgent { agent, settings }).expect("an agent");
+        world
+            .set_up(Command::PutAgent { agent, settings })
+            .expect("the agent is valid");
     }
     let until_ms = FROM_MS + LASTS_MS;
     let mut kept = Kept {
@@ -271,9 +273,9 @@ fn three_times(of: &[Treatment]) -> [RunMetrics; 3] {
         presences: Vec::new(),
         really: Collector::new(Queues::of(&policy), FROM_MS, until_ms),
     };
-    world.run(workload(of), &mut kept).expect("a run");
+    world.run(workload(of), &mut kept).expect("the simulation succeeds");
     let mut views = kept.archived;
-    views.extend(world.tenant().expect("the tenant").conversations(None));
+    views.extend(world.tenant().expect("the tenant exists").conversations(None));
     let traced = views.iter().filter_map(|view| {
         view.ended_at_ms?;
         let entries = kept.entries.get(&view.conversation).map_or(&[][..], |all| all);
@@ -294,7 +296,13 @@ fn three_times(of: &[Treatment]) -> [RunMetrics; 3] {
         conversations,
     };
     let people = People::of(&trace.conversations);
-    let again = simulate(&trace, &people, &recorded_plan(&trace).expect("a plan"), ACCEPT_MS).expect("a run");
+    let again = simulate(
+        &trace,
+        &people,
+        &recorded_plan(&trace).expect("the plan is valid"),
+        ACCEPT_MS,
+    )
+    .expect("the simulation succeeds");
     [kept.really.finish("really".to_owned()), recorded(&trace), again]
 }
 
@@ -305,10 +313,8 @@ fn same(what: &str, of: &[Treatment]) {
         (level, all.asa_ms as f64 / 1_000.0, all.abandonment().unwrap_or(0.0))
     };
     let (was, told, is) = (of_all(&really), of_all(&recorded), of_all(&again));
-    let said = format!(
-        "{what}: (service level, ASA, abandonment) were {was:?}, are recorded as {told:?}, and replayed {is:?}"
-    );
-    eprintln!("{said}; busy {:?} and {:?}", really.occupancy, again.occupancy);
+    let said = format!("{what}: (service level, ASA, abandonment) actual {was:?}, recorded {told:?}, replayed {is:?}");
+    eprintln!("{said}; occupancy {:?} and {:?}", really.occupancy, again.occupancy);
     for other in [told, is] {
         assert!((was.0 - other.0).abs() <= 0.02, "{said}");
         assert!((was.1 - other.1).abs() <= 0.5 + was.1 / 50.0, "{said}");
@@ -317,20 +323,20 @@ fn same(what: &str, of: &[Treatment]) {
     let busy = really.occupancy.zip(again.occupancy).map(|(was, is)| (was - is).abs());
     assert!(
         busy.is_some_and(|off| off <= 0.02),
-        "{said}; busy {:?} and {:?}",
+        "{said}; occupancy {:?} and {:?}",
         really.occupancy,
         again.occupancy
     );
 }
 
 #[test]
-fn the_same_policy_gives_what_happened_whatever_was_done() {
+fn replay_reproduces_metrics_for_each_action() {
     for one in everything() {
         same(one.0, &[one, ("served", |_| {})]);
     }
 }
 
 #[test]
-fn the_same_policy_gives_two_hours_with_everything_in_them() {
+fn replay_reproduces_metrics_for_mixed_workload() {
     same("everything", &everything());
 }

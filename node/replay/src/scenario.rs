@@ -1,11 +1,12 @@
-//! What a transcript says was done with a conversation, in the steps that the simulator plays again.
+//! Converts a conversation's transcript into steps that the simulator can replay.
 
 use routing::command::{Schedule, ScheduleUntil, TransferTarget};
 use routing::event::{CloseOutcome, ConversationView, Entry, EntryKind, UnassignReason};
 use routing::ids::{AgentId, Millis};
 use routing::simulation::{Step, StepAction};
 
-/// How long an agent to whom it was transferred is waited for alone: transcripts do not say.
+/// How long a transferred conversation waits exclusively for the target agent. Transcripts do not record the actual
+/// value.
 const TRANSFER_WAIT_MS: u64 = 60_000;
 
 /// What happened in one conversation, as [`extract`] reads it from the transcript.
@@ -23,20 +24,23 @@ pub(super) struct Scenario {
 struct Extractor<'a> {
     extracted: Scenario,
     entries: &'a [Entry],
-    /// Begin of the time before the next step; `None`: nobody has it.
+    /// The time from which the next step's delay is measured, or `None` while no agent is assigned.
     since_ms: Option<Millis>,
-    /// Of that time, what somebody had it who lost it by no choice of theirs.
+    /// Handling time since the last step from assignments that ended involuntarily. It is added to the next step's
+    /// delay.
     over_ms: u64,
-    /// Began to wait.
+    /// The time at which the conversation started waiting.
     waits_since_ms: Millis,
-    /// With agents, so far.
+    /// The total time assigned to agents so far.
     held_ms: u64,
-    /// Who still takes part goes with its end.
+    /// Whether the conversation is closed. Participants who leave because it closed do not produce steps.
     closed: bool,
 }
 
-/// Everything that an agent chose to do is a step. What befell them (signed out, connection lost, no reply, no room) is none: it
-/// follows again from presences and policy, or does not.
+/// Extracts a scenario from a transcript, with one step for each deliberate agent action.
+///
+/// Involuntary events, such as an unassignment after a lost connection, are not steps. The simulation derives them
+/// again from the presence history and the policy.
 pub(super) fn extract(view: &ConversationView, entries: &[Entry]) -> Scenario {
     let mut extractor = Extractor {
         extracted: Scenario::default(),
@@ -49,7 +53,8 @@ pub(super) fn extract(view: &ConversationView, entries: &[Entry]) -> Scenario {
     };
     let mut epochs_known = 0;
     for (at, entry) in entries.iter().enumerate() {
-        // Each life, each loss and each offer has an epoch; a warm transfer has that of the loss alone.
+        // Every reopening, unassignment and offer advances the epoch. A warm transfer advances it only once. Any
+        // remaining epochs are failed offers.
         epochs_known += match entry.kind {
             EntryKind::Reopened | EntryKind::Left { .. } => 1,
             EntryKind::Joined { agent } if !extractor.was_there(at, agent) => 1,
@@ -63,7 +68,7 @@ pub(super) fn extract(view: &ConversationView, entries: &[Entry]) -> Scenario {
         waits_since_ms,
         ..
     } = extractor;
-    // Wrap-ups are in no transcript: what is left of the time with agents is theirs.
+    // Transcripts do not record wrap-up, so attribute the remaining handling time to it.
     let wrap_ms = view.served_ms.saturating_sub(held_ms);
     let last_close = extracted
         .steps
@@ -115,7 +120,7 @@ impl Extractor<'_> {
                         let what = self.transfer(at, at_ms);
                         self.step(at_ms, what);
                     }
-                    // The next entry says until when.
+                    // The next entry contains the schedule.
                     UnassignReason::Scheduled => return,
                     _ => {
                         let lasted_ms = at_ms.saturating_sub(self.since_ms.unwrap_or(at_ms));
@@ -128,7 +133,7 @@ impl Extractor<'_> {
             EntryKind::Scheduled { schedule } => {
                 let until_ms = match schedule.until {
                     ScheduleUntil::At { at_ms } => at_ms,
-                    // When they were back, it was theirs.
+                    // Treat the next assignment as the time at which the agent returned.
                     ScheduleUntil::AgentReturns { latest_ms, .. } => {
                         self.next_joined(at).map_or(latest_ms, |(_, joined_ms)| joined_ms)
                     }
@@ -173,7 +178,7 @@ impl Extractor<'_> {
         }
     }
 
-    /// What kind of transfer the entries behind it make it.
+    /// Determines the kind of the transfer at index `at` from the entries that follow it.
     fn transfer(&self, at: usize, at_ms: Millis) -> StepAction {
         let next = self.entries[at + 1..].iter().take_while(|entry| entry.at_ms == at_ms);
         for entry in next {
@@ -196,7 +201,7 @@ impl Extractor<'_> {
         later.find_map(|entry| Some((entry.kind.new_owner()?, entry.at_ms)))
     }
 
-    /// Whether who joins took part until that moment.
+    /// Returns whether `agent` was a participant until the moment of the entry at index `at`, as in a warm transfer.
     fn was_there(&self, at: usize, agent: AgentId) -> bool {
         let before = self.entries[..at].iter().rev();
         let mut now = before.take_while(|entry| entry.at_ms == self.entries[at].at_ms);

@@ -1,4 +1,4 @@
-//! One run: the people and the shifts of a trace under a policy, in the simulator that drives the real routing core.
+//! Runs a trace's customers and agent shifts under a policy, in a simulator that uses the production routing code.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -17,50 +17,61 @@ use super::trace::{HistoryConversation, Trace};
 use policy::calendars::{CalendarError, prepare};
 use policy::rules::{Classifier, RoutingOverrides, RuleContext, fallback_of, split_draw};
 
-/// More offers of one conversation that came to nothing are not played again.
+/// The maximum number of failed offers replayed for one conversation.
 const OFFERS_FAILED_MAX: u32 = 16;
 
-/// A policy to be tried.
+/// A routing policy and a set of agents to simulate.
 pub struct Plan {
-    /// What it is called in the comparison.
+    /// The name of the plan, as shown in comparisons and errors.
     pub name: String,
-    /// The policy; queues that the trace knows have the trace's ids.
+    /// The routing policy. Queues that also appear in the trace must have the trace's IDs.
     pub policy: Policy,
-    /// The agents; those that the trace knows have the trace's ids. Nobody of the trace's shifts is missing.
+    /// The agents and their settings. Agents must have the same IDs as in the trace, because presence changes of
+    /// unlisted agents are ignored.
     pub agents: Vec<(AgentId, Arc<AgentSettings>)>,
-    /// The rules are those of the trace: what they gave is taken as it was.
+    /// Whether to reuse each conversation's recorded queue, priority and skills instead of evaluating the routing
+    /// rules.
     pub as_classified: bool,
 }
 
 /// The reason why a replay failed.
 #[derive(Debug, thiserror::Error)]
 pub enum ReplayError {
-    /// The policy or an agent was refused, or the core would not be quiet.
+    /// The simulator rejected the policy or an agent, stalled, or exceeded its deadline.
     #[error("{name}: {error}")]
     Simulation {
-        /// Which plan.
+        /// The name of the plan that failed.
         name: String,
-        /// Why.
+        /// The error that the simulator returned.
         error: SimulationError,
     },
-    /// Opening hours cannot be made.
+    /// The business hours of a calendar could not be computed.
     #[error("{name}: calendar {calendar}: {error}")]
     Calendar {
-        /// Which plan.
+        /// The name of the plan that failed.
         name: String,
-        /// Which calendar.
+        /// The name of the invalid calendar.
         calendar: String,
-        /// Why.
+        /// The reason that the calendar is invalid.
         error: CalendarError,
     },
 }
 
-/// Runs a trace under a plan. `accept_ms`: how long agents take to answer an offer.
+/// Simulates a trace under a plan and returns the metrics. `accept_ms` is the time that agents take to respond to an
+/// offer.
+///
+/// # Errors
+/// Returns [`ReplayError::Simulation`] if the plan's policy or one of its agents is invalid, or if the simulation
+/// stalls.
 pub fn simulate(trace: &Trace, people: &People, plan: &Plan, accept_ms: u64) -> Result<RunMetrics, ReplayError> {
     simulate_until(trace, people, plan, accept_ms, None)
 }
 
-/// The same, given up at a deadline.
+/// Simulates a trace like [`simulate`], but aborts at the wall-clock `deadline`, if one is given.
+///
+/// # Errors
+/// Returns [`ReplayError::Simulation`] if the plan's policy or one of its agents is invalid, the simulation stalls, or
+/// the deadline passes.
 pub fn simulate_until(
     trace: &Trace,
     people: &People,
@@ -104,7 +115,7 @@ pub fn simulate_until(
             what: InputKind::Arrival(Box::new(arrival(people, conversation, classification, accept_ms))),
         });
     }
-    // Agents who were there to the end are there to the end.
+    // Run until the end of the period, so that occupancy includes idle time after the last arrival.
     inputs.push(Input {
         at_ms: trace.until_ms,
         what: InputKind::Nothing,
@@ -122,7 +133,7 @@ fn arrival(people: &People, of: &HistoryConversation, classification: Classifica
         after_ms: accept_ms,
         declines: declines.map(str::to_owned),
     };
-    // Who did not take it then does not take it now.
+    // Replay each recorded failed offer as a decline.
     let failed = of.offers_failed.min(OFFERS_FAILED_MAX) as usize;
     let mut replies = vec![reply(Some("as it was")); failed];
     replies.resize(failed + if accept_ms > 0 { 8 } else { 0 }, reply(None));
@@ -131,7 +142,7 @@ fn arrival(people: &People, of: &HistoryConversation, classification: Classifica
         attributes: of.attributes.clone(),
         service: Service::Takes(person.service_ms),
         patience: match (person.patience_ms, of.outcome) {
-            // Closed by a supervisor, or turned away: nothing is known of their patience.
+            // A canceled or offline conversation reveals nothing about the customer's patience.
             (None, Some(CloseOutcome::Canceled | CloseOutcome::Offline)) => Patience::Endless,
             (None, _) => Patience::AtLeast(super::people::wait_ms(of).unwrap_or(0)),
             (Some(patience_ms), _) => Patience::Closes(patience_ms),
@@ -139,20 +150,21 @@ fn arrival(people: &People, of: &HistoryConversation, classification: Classifica
         replies,
         story: of.story.clone(),
         schedule: of.schedule,
-        // The recorded service has the wrap-up in it.
+        // The recorded handling time already includes wrap-up.
         wrap_up_ms: Some(0),
         ..Arrival::new(of.conversation, of.channel.clone(), classification)
     }
 }
 
-/// As it was, or by the plan's rules; `None` when they give it no queue and the trace's is gone.
+/// Classifies a conversation as recorded or with the plan's rules. Returns `None` if the rules select no queue and the
+/// recorded queue is not in the plan.
 fn classification(
     classifier: &Classifier,
     plan: &Plan,
     fell_back_to: &[QueueId],
     of: &HistoryConversation,
 ) -> Option<Classification> {
-    // A trace does not say whom the rule preferred: the rule does, if it is this plan's too.
+    // A trace does not record the preferred agent, so take it from the plan's rule of the same name.
     let preferred_agent = |entered| {
         let mut rules = plan.policy.rules.iter();
         let rule = rules.find(|rule| of.rule.as_ref() == Some(&rule.name))?;
@@ -172,7 +184,7 @@ fn classification(
             selectors: of.selectors.clone(),
         })
     };
-    // Who was given a queue by name, not by a rule or the fallback, asks for it again.
+    // A conversation that requested its queue explicitly, bypassing the rules and the fallback, requests it again.
     let fell_back = of.entered.is_some_and(|queue| fell_back_to.contains(&queue));
     if (plan.as_classified || (of.rule.is_none() && !fell_back))
         && let Some(given) = as_recorded()
@@ -196,7 +208,7 @@ fn classification(
         split_draw(of.conversation),
     );
     let found = found.ok().map(|found| found.classification);
-    // Who falls back to the same queues keeps what they had asked for themselves.
+    // If the conversation falls back to the same queues as before, keep its recorded priority and skills.
     let is_the_same =
         |found: &Classification| of.rule.is_none() && found.rule.is_none() && found.queues == fell_back_to;
     match found.as_ref().is_some_and(is_the_same) {
@@ -205,8 +217,8 @@ fn classification(
     }
 }
 
-/// The trace's presences as what agents do. Presences that followed from another policy (away after missed offers) are
-/// taken as they were: who was not there then is not there now.
+/// Converts the trace's presence changes into agent commands. Changes that the original policy caused, such as going
+/// away after missed offers, are also replayed as recorded.
 fn shifts(trace: &Trace, plan: &Plan) -> Vec<Input> {
     let known: Vec<AgentId> = plan.agents.iter().map(|(agent, _)| *agent).collect();
     let mut now: BTreeMap<AgentId, Presence> = BTreeMap::new();
@@ -247,7 +259,7 @@ fn input(at_ms: Millis, command: Command) -> Input {
     }
 }
 
-/// What an agent does to become that.
+/// Returns the commands that change an agent's presence from `was` to `presence`.
 fn acts(agent: AgentId, was: &Presence, presence: &Presence) -> Vec<Command> {
     let wanted = match presence {
         Presence::Offline => return vec![Command::SignOut { agent }],
@@ -276,8 +288,8 @@ fn acts(agent: AgentId, was: &Presence, presence: &Presence) -> Vec<Command> {
     }
 }
 
-/// With the opening hours and the days of the trace's period. What a node has made begins when the calendar was saved, and what
-/// was over may have been forgotten since.
+/// Recomputes the policy's calendars from the start of the trace. The stored business hours may not cover the period,
+/// because they begin when the calendar was saved and past ones may have been pruned.
 fn in_period(trace: &Trace, name: &str, mut policy: Policy) -> Result<Policy, ReplayError> {
     let made = prepare(&mut policy, None, trace.from_ms);
     made.map_err(|(calendar, error)| ReplayError::Calendar {
@@ -288,9 +300,12 @@ fn in_period(trace: &Trace, name: &str, mut policy: Policy) -> Result<Policy, Re
     Ok(policy)
 }
 
-/// The plan that was in force: the trace's own setting, its classifications taken as they were.
+/// Returns the baseline plan, which uses the trace's own policy, agents and recorded classifications.
+///
+/// # Errors
+/// Returns [`ReplayError::Calendar`] if a calendar's business hours cannot be computed.
 pub fn recorded_plan(trace: &Trace) -> Result<Plan, ReplayError> {
-    let name = "as it was set".to_owned();
+    let name = "current policy".to_owned();
     Ok(Plan {
         policy: in_period(trace, &name, (*trace.setting.policy).clone())?,
         name,
@@ -299,8 +314,13 @@ pub fn recorded_plan(trace: &Trace) -> Result<Plan, ReplayError> {
     })
 }
 
-/// A policy of a file. Its queues take the ids of the trace's queues of the same name; without agents of its own, the trace's
-/// serve the queues of the same names. Says what of the trace's agents does not fit.
+/// Builds a plan from an alternative policy, such as one loaded from a tenant file.
+///
+/// Agents of the trace that are not in `agents` are added, with their queues matched by name. Also returns a warning
+/// for each of their queues and skills that `policy` does not define.
+///
+/// # Errors
+/// Returns [`ReplayError::Calendar`] if a calendar's business hours cannot be computed.
 pub fn plan_from_file(
     trace: &Trace,
     name: &str,
@@ -323,7 +343,7 @@ pub fn plan_from_file(
             match named.and_then(|named| ids.get(named)) {
                 Some(id) => _ = settings.queues.insert(*id, membership),
                 None => lost.push(format!(
-                    "{} serves {}, which is not in {name}",
+                    "agent {} is a member of queue {}, which is not defined in {name}",
                     settings.name,
                     named.unwrap_or("?")
                 )),
@@ -333,7 +353,7 @@ pub fn plan_from_file(
             let known = policy.skills.contains_key(skill);
             if !known {
                 lost.push(format!(
-                    "{} has the skill {}, which is not in {name}",
+                    "agent {} has the skill {}, which is not defined in {name}",
                     settings.name, skill.0
                 ));
             }

@@ -1,8 +1,8 @@
-//! Figures side by side, for a terminal.
+//! A plain-text table that compares the metrics of several runs.
 
 use super::metrics::{Numbers, RunMetrics};
 
-/// A row: what it is, and how it reads in the figures of all queues, or of one.
+/// A row's label, and the function that formats its value.
 type Row = (&'static str, fn(&Numbers) -> String);
 
 const ROWS: [Row; 11] = [
@@ -12,24 +12,24 @@ const ROWS: [Row; 11] = [
     ("turned away", |n| n.turned_away.to_string()),
     ("service level", |n| percent(n.service_level())),
     ("abandonment", |n| percent(n.abandonment())),
-    ("mean wait of the answered", |n| seconds(n.asa_ms)),
+    ("average speed of answer", |n| seconds(n.asa_ms)),
     ("median wait", |n| seconds(n.p50_ms)),
-    ("90 % waited at most", |n| seconds(n.p90_ms)),
-    ("99 % waited at most", |n| seconds(n.p99_ms)),
+    ("90th percentile wait", |n| seconds(n.p90_ms)),
+    ("99th percentile wait", |n| seconds(n.p99_ms)),
     ("longest wait", |n| seconds(n.longest_ms)),
 ];
 
-/// `93.1 %`
+/// Formats a fraction as a percentage, such as `93.1 %`, or `-` for `None`.
 fn percent(share: Option<f64>) -> String {
     share.map_or_else(|| "-".to_owned(), |share| format!("{:.1} %", share * 100.0))
 }
 
-/// `12.3 s`
+/// Formats milliseconds as seconds, such as `12.3 s`.
 fn seconds(ms: u64) -> String {
     format!("{:.1} s", ms as f64 / 1000.0)
 }
 
-/// All runs side by side, all queues and then each.
+/// Formats `runs` as a text table with one column per run. The totals come first, followed by a section for each queue.
 pub fn table(runs: &[RunMetrics]) -> String {
     let mut lines = vec![row("", runs.iter().map(|run| run.name.clone()))];
     lines.push(section("all queues"));

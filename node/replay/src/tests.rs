@@ -51,7 +51,8 @@ fn policy(names: &[(&str, QueueId)]) -> Policy {
     }
 }
 
-/// One agent; a customer each minute, each three minutes of work; every third lost patience after four minutes.
+/// Returns a trace with one available agent, one arrival per minute and a handling time of three minutes. Every third
+/// customer abandons after four minutes.
 fn trace() -> Trace {
     let conversations = (0..60_u64).map(|n| {
         let left = n % 3 == 2;
@@ -95,7 +96,7 @@ fn trace() -> Trace {
                 (AgentId(2), agent("noor", SUPPORT)),
             ],
         },
-        // Noor goes before it begins.
+        // Noor signs out before the period starts.
         presences: vec![
             (AgentId(2), 5, Presence::Available),
             (AgentId(1), 5, Presence::Available),
@@ -106,7 +107,7 @@ fn trace() -> Trace {
 }
 
 #[test]
-fn what_was_recorded_is_counted_as_it_was() {
+fn recorded_metrics_match_the_trace() {
     let figures = recorded(&trace());
     assert_eq!(
         (figures.all.offered, figures.all.answered, figures.all.abandoned),
@@ -118,7 +119,7 @@ fn what_was_recorded_is_counted_as_it_was() {
 }
 
 #[test]
-fn the_policy_that_was_in_force_gives_what_was_given_splits_and_preferences_too() {
+fn reclassifying_with_same_policy_preserves_splits_and_preferences() {
     const PILOT: QueueId = QueueId(2);
     let mut trace = trace();
     let part = |queue| Classification {
@@ -146,9 +147,9 @@ fn the_policy_that_was_in_force_gives_what_was_given_splits_and_preferences_too(
         Arc::make_mut(settings).queues = both.clone();
     }
     let people = People::of(&trace.conversations);
-    let run = |plan| simulate(&trace, &people, &plan, 0).expect("a run");
-    let was = run(recorded_plan(&trace).expect("a plan"));
-    let (plan, lost) = plan_from_file(&trace, "the same", policy, Vec::new()).expect("a plan");
+    let run = |plan| simulate(&trace, &people, &plan, 0).expect("the simulation succeeds");
+    let was = run(recorded_plan(&trace).expect("the plan is valid"));
+    let (plan, lost) = plan_from_file(&trace, "the same", policy, Vec::new()).expect("the plan is valid");
     assert_eq!(lost, Vec::<String>::new());
     let again = run(plan);
     assert_eq!((&again.waits_ms, &again.queues), (&was.waits_ms, &was.queues));
@@ -156,16 +157,19 @@ fn the_policy_that_was_in_force_gives_what_was_given_splits_and_preferences_too(
 }
 
 #[test]
-fn the_same_people_come_again_and_only_the_agents_of_the_trace_are_there() {
+fn replay_is_deterministic_and_follows_recorded_presence() {
     let trace = trace();
     let people = People::of(&trace.conversations);
-    let run = || simulate(&trace, &people, &recorded_plan(&trace).expect("a plan"), 0).expect("a run");
+    let run = || {
+        simulate(&trace, &people, &recorded_plan(&trace).expect("the plan is valid"), 0)
+            .expect("the simulation succeeds")
+    };
     let (first, again) = (run(), run());
     assert_eq!(first.waits_ms, again.waits_ms);
     assert_eq!(first.all, again.all);
     assert_eq!(first.all.offered, 60);
-    assert_eq!(first.agents.len(), 1, "noor is not there");
-    // One agent serves 20 an hour; no more can be answered while she is asked three times as much.
+    assert_eq!(first.agents.len(), 1, "noor is signed out");
+    // One agent can handle 20 conversations per hour, but 60 arrive.
     assert!(first.all.answered < 40, "{:?}", first.all);
     assert!(
         first.occupancy.is_some_and(|share| share > 0.95),
@@ -175,21 +179,22 @@ fn the_same_people_come_again_and_only_the_agents_of_the_trace_are_there() {
 }
 
 #[test]
-fn another_policy_meets_the_same_people() {
+fn alternative_policy_gets_the_same_arrivals() {
     let trace = trace();
     let people = People::of(&trace.conversations);
-    let before = simulate(&trace, &people, &recorded_plan(&trace).expect("a plan"), 0).expect("a run");
-    // A cap on the queue's length turns customers away who would have lost patience.
+    let before = simulate(&trace, &people, &recorded_plan(&trace).expect("the plan is valid"), 0)
+        .expect("the simulation succeeds");
+    // A queue length limit rejects customers who would otherwise have abandoned.
     let mut short = policy(&[("support", QueueId(9)), ("other", QueueId(8))]);
     if let Some(queue) = short.queues.get_mut(&QueueId(9)) {
         queue.length_max = 1;
     }
-    // The file's own id for the queue is the trace's: names were matched before.
-    let support = short.queues.remove(&QueueId(9)).expect("it is there");
+    // Give the queue the trace's ID, as callers do by matching names.
+    let support = short.queues.remove(&QueueId(9)).expect("the queue exists");
     short.queues.insert(SUPPORT, support);
-    let (plan, lost) = plan_from_file(&trace, "short", short, Vec::new()).expect("a plan");
+    let (plan, lost) = plan_from_file(&trace, "short", short, Vec::new()).expect("the plan is valid");
     assert_eq!(lost, Vec::<String>::new());
-    let after = simulate(&trace, &people, &plan, 0).expect("a run");
+    let after = simulate(&trace, &people, &plan, 0).expect("the simulation succeeds");
     assert_eq!(after.all.offered, before.all.offered);
     assert!(after.all.turned_away > 0 && before.all.turned_away == 0);
     assert!(
@@ -203,7 +208,7 @@ fn another_policy_meets_the_same_people() {
     let text = table::table(&runs);
     for word in [
         "recorded",
-        "as it was set",
+        "current policy",
         "short",
         "service level",
         "── support",
@@ -211,14 +216,14 @@ fn another_policy_meets_the_same_people() {
     ] {
         assert!(text.contains(word), "{word} is not in\n{text}");
     }
-    let picture = plot::svg("acme", &runs).expect("a picture");
+    let picture = plot::svg("acme", &runs).expect("the chart renders");
     assert!(picture.starts_with("<svg") && picture.contains("short"));
 }
 
 #[test]
-fn opening_hours_are_those_of_the_period() {
+fn business_hours_are_recomputed_for_the_trace_period() {
     const OFFICE: CalendarId = CalendarId(7);
-    // The trace begins on Thursday the 1st of January 1970 at 09:10 in Tokyo.
+    // The trace starts on Thursday, January 1, 1970, at 09:10 in Tokyo.
     let office = CalendarSettings {
         name: "office".to_owned(),
         time_zone: "Asia/Tokyo".to_owned(),
@@ -237,27 +242,27 @@ fn opening_hours_are_those_of_the_period() {
         policy.calendars.insert(OFFICE, calendar);
         policy
     };
-    // Saved after the period: what the node had made of it begins there.
+    // The calendar was saved after the period, so its computed hours do not cover the period.
     let mut trace = trace();
-    let saved = build(&office, trace.until_ms).expect("hours");
+    let saved = build(&office, trace.until_ms).expect("the calendar is valid");
     assert!(saved.hours.iter().all(|hours| hours.from_ms >= trace.until_ms));
     *trace.setting.policy = with(saved);
-    // A file says when it is open, not at which moments.
+    // A calendar from a file has weekly hours but no computed intervals.
     let of_a_file = Calendar {
         settings: office,
         ..Calendar::default()
     };
     let people = People::of(&trace.conversations);
-    let (by_file, _) = plan_from_file(&trace, "file", with(of_a_file), Vec::new()).expect("a plan");
-    for plan in [recorded_plan(&trace).expect("a plan"), by_file] {
-        let figures = simulate(&trace, &people, &plan, 0).expect("a run");
+    let (by_file, _) = plan_from_file(&trace, "file", with(of_a_file), Vec::new()).expect("the plan is valid");
+    for plan in [recorded_plan(&trace).expect("the plan is valid"), by_file] {
+        let figures = simulate(&trace, &people, &plan, 0).expect("the simulation succeeds");
         let in_time = trace
             .conversations
             .iter()
             .filter(|one| one.started_at_ms < 30 * MINUTE_MS);
         let in_time = in_time.count() as u64;
         assert_eq!((figures.all.offered, in_time), (60, 20), "{}", plan.name);
-        // Those that come after it has closed have no queue; those before are served or lose patience.
+        // Arrivals after closing time are rejected. Earlier ones are answered or abandoned.
         assert_eq!(
             figures.all.turned_away,
             60 - in_time,
@@ -270,7 +275,7 @@ fn opening_hours_are_those_of_the_period() {
 }
 
 #[test]
-fn a_new_rule_meets_those_who_fell_back() {
+fn new_rule_applies_to_conversations_that_used_the_fallback() {
     let (trace, sales) = (trace(), QueueId(5));
     let mut new = policy(&[("support", SUPPORT), ("sales", sales)]);
     let to_sales = Classification {
@@ -282,10 +287,13 @@ fn a_new_rule_meets_those_who_fell_back() {
         when: "true".to_owned(),
         parts: vec![(1, to_sales)],
     }];
-    let (plan, _) = plan_from_file(&trace, "new", new, Vec::new()).expect("a plan");
+    let (plan, _) = plan_from_file(&trace, "new", new, Vec::new()).expect("the plan is valid");
     let people = People::of(&trace.conversations);
     assert_eq!(
-        simulate(&trace, &people, &plan, 0).expect("a run").queues["sales"].offered,
+        simulate(&trace, &people, &plan, 0)
+            .expect("the simulation succeeds")
+            .queues["sales"]
+            .offered,
         60
     );
     let late = simulate_until(&trace, &people, &plan, 0, Some(std::time::Instant::now()));
@@ -296,16 +304,23 @@ fn a_new_rule_meets_those_who_fell_back() {
 }
 
 #[test]
-fn who_does_not_fit_is_named() {
-    let (plan, lost) = plan_from_file(&trace(), "new", policy(&[("sales", QueueId(5))]), Vec::new()).expect("a plan");
+fn agents_of_missing_queues_are_reported() {
+    let (plan, lost) =
+        plan_from_file(&trace(), "new", policy(&[("sales", QueueId(5))]), Vec::new()).expect("the plan is valid");
     assert_eq!(lost.len(), 2);
-    assert_eq!(lost[0], "mia serves support, which is not in new");
+    assert_eq!(
+        lost[0],
+        "agent mia is a member of queue support, which is not defined in new"
+    );
     assert!(plan.agents.iter().all(|(_, settings)| settings.queues.is_empty()));
 }
 
 #[test]
-fn a_trace_survives_its_file() {
+fn trace_round_trips_through_json() {
     let trace = trace();
-    let text = serde_json::to_string(&trace).expect("written");
-    assert_eq!(serde_json::from_str::<Trace>(&text).expect("read"), trace);
+    let text = serde_json::to_string(&trace).expect("the trace serializes");
+    assert_eq!(
+        serde_json::from_str::<Trace>(&text).expect("the trace deserializes"),
+        trace
+    );
 }

@@ -1,4 +1,4 @@
-//! A trace: what happened in a period, without a word of what was said.
+//! The trace format: an export of a tenant's routing history for a period, without message content.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -14,94 +14,97 @@ use utoipa::ToSchema;
 
 use super::scenario;
 
-/// Version of the file's format. Those before 2 have no stories: in them a pause is work.
+/// The current version of the trace file format. Version 1 has no `story` steps, so pauses count as handling time.
 pub const TRACE_FORMAT: u16 = 2;
 
-/// A period of a tenant, as a file.
+/// A tenant's routing history for one period, as exported to a file for replay.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Trace {
-    /// [`TRACE_FORMAT`].
+    /// The version of the file format. New traces use [`TRACE_FORMAT`].
     pub kaiwa_trace: u16,
-    /// Name of the tenant.
+    /// The name of the tenant whose history was exported.
     pub tenant: String,
-    /// First millisecond.
+    /// The start of the period (inclusive), in Unix milliseconds.
     pub from_ms: Millis,
-    /// First millisecond after it.
+    /// The end of the period (exclusive), in Unix milliseconds.
     pub until_ms: Millis,
-    /// What was set when the trace was exported.
+    /// The tenant's routing configuration at the time of the export.
     pub setting: Setting,
-    /// Changes of presence up to `until_ms`, in order of time: those before the period say who was there when it began.
+    /// Agent presence changes up to `until_ms`, as `(agent, time, new presence)` in chronological order. Changes before
+    /// `from_ms` determine the initial presence.
     pub presences: Vec<(AgentId, Millis, Presence)>,
-    /// Conversations that began in the period and have ended, in the order of their beginning.
+    /// The conversations that started in the period and have ended, ordered by start time.
     pub conversations: Vec<HistoryConversation>,
 }
 
-/// What was set.
+/// A tenant's routing configuration at the time of a history export.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct Setting {
-    /// All that decides routing but the agents.
+    /// The routing policy, including queues, rules, skills and calendars.
     #[schema(value_type = Object)]
     pub policy: Box<Policy>,
-    /// The agents.
+    /// The tenant's agents, as pairs of agent ID and settings.
     #[schema(value_type = Vec<serde_json::Value>)]
     pub agents: Vec<(AgentId, Arc<AgentSettings>)>,
 }
 
-/// One conversation, as it went.
+/// The routing history of one conversation, without message content.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct HistoryConversation {
-    /// Which.
+    /// The ID of the conversation.
     pub conversation: ConversationId,
-    /// Its channel.
+    /// The channel of the conversation, such as `web_chat`.
     pub channel: Channel,
-    /// When it began.
+    /// The time at which the conversation started, in Unix milliseconds.
     pub started_at_ms: Millis,
-    /// The rule that classified it.
+    /// The name of the routing rule that matched the conversation, if any.
     pub rule: Option<String>,
-    /// The first queue that admitted it; absent: none did.
+    /// The first queue that admitted the conversation, if any.
     pub entered: Option<QueueId>,
-    /// 0–9, as it was at the end.
+    /// The conversation's final priority, from 0 to 9.
     pub priority: u8,
-    /// What it asked for at the start.
+    /// The skills that the conversation required when it started.
     pub required: Vec<Requirement>,
-    /// What it wished for at the start.
+    /// The skills that the conversation preferred when it started.
     pub preferred: Vec<Requirement>,
-    /// What the agent had to be.
+    /// The conditions that an agent had to meet to be offered the conversation.
     #[schema(value_type = Vec<Object>)]
     pub selectors: Vec<Selector>,
-    /// Attributes, for the rules of another policy.
+    /// The conversation's attributes, for evaluating the routing rules of another policy.
     #[schema(value_type = Object)]
     pub attributes: BTreeMap<String, Value>,
-    /// Tags, for the rules of another policy.
+    /// The conversation's tags, for evaluating the routing rules of another policy.
     #[serde(default)]
     pub tags: BTreeSet<String>,
-    /// When it first met an agent.
+    /// The time at which an agent first answered the conversation, in Unix milliseconds. Null if it was never answered.
     pub answered_at_ms: Option<Millis>,
-    /// When it ended; of what was opened again, the first time.
+    /// The time at which the conversation was first closed, in Unix milliseconds.
     pub ended_at_ms: Option<Millis>,
-    /// How it ended then.
+    /// The outcome with which the conversation was first closed.
     pub outcome: Option<CloseOutcome>,
-    /// Time with agents, wrap-up too, all assignments and pauses together.
+    /// The total time that the conversation was assigned to agents, including pauses and wrap-up, in milliseconds.
     pub served_ms: u64,
-    /// Until it first met an agent or ended, without the time for which it was put off.
+    /// The wait until the conversation was first answered or ended, in milliseconds. Time before a scheduled start is
+    /// excluded.
     #[serde(default)]
     pub waited_ms: Option<u64>,
-    /// What was done with it; empty: served and closed.
+    /// The actions taken on the conversation, such as pauses and transfers, in order. Empty if it was only handled and
+    /// closed.
     #[serde(default)]
     #[schema(value_type = Vec<Object>)]
     pub story: Vec<Step>,
-    /// It began later than it came.
+    /// The schedule that delayed the conversation's entry into the queue, if any.
     #[serde(default)]
     #[schema(value_type = Option<Object>)]
     pub schedule: Option<Schedule>,
-    /// Offers of it that came to nothing: declined, not answered, taken back.
+    /// The number of offers to agents that were declined, timed out or were withdrawn.
     #[serde(default)]
     pub offers_failed: u32,
 }
 
 impl HistoryConversation {
-    /// As it went, from its transcript.
+    /// Builds the history of a conversation from its current state and its transcript.
     pub fn of(view: &ConversationView, entries: &[Entry]) -> Self {
         let mut traced = Self::from(view);
         let extracted = scenario::extract(view, entries);
@@ -116,7 +119,7 @@ impl HistoryConversation {
         traced
     }
 
-    /// Time for which it took somebody's capacity.
+    /// Returns how long the conversation used agent capacity, in milliseconds. Time spent paused or closed is excluded.
     pub fn work_ms(&self) -> u64 {
         let works = |step: &&Step| !matches!(step.what, StepAction::Resumes | StepAction::Reopens);
         match self.story.is_empty() {

@@ -1,4 +1,6 @@
-//! Mail is fetched out of a mailbox, where no mail server can bring it ([`crate::email::lmtp`]). What has been taken is marked as read there.
+//! Polls mailboxes over IMAP, for deployments without a mail server that can deliver over [LMTP](crate::email::lmtp).
+//!
+//! An email is marked as read after it has been committed.
 
 use std::collections::HashMap;
 use std::fmt::Debug;
@@ -25,20 +27,21 @@ use super::inbound::{IngestResult, MailboxCache, TenantMailbox, ingest};
 use super::{header_of, split_plus_address};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(10);
-/// A visit to a mailbox; what is left is fetched by the next.
+/// The time limit for one poll of a mailbox. The next poll fetches any remaining email.
 const POLL_TIMEOUT: Duration = Duration::from_secs(120);
 const FETCH_BATCH_SIZE: usize = 50;
-/// Unread mail from before is somebody else's, or long forgotten.
+/// The approximate age in seconds beyond which unread email is not imported.
 const AGE_MAX_S: u64 = 7 * 24 * 3_600;
-/// Headers that name whom a mail was for, the surest first.
+/// The headers that may contain the recipient's address.
 const RECIPIENT_HEADERS: [&str; 4] = ["delivered-to", "x-original-to", "to", "cc"];
 
-/// Looks after the mailboxes of tenants whose shard this node leads, until the process ends.
+/// Polls the IMAP mailboxes of the tenants whose shard this node leads, pausing 10 seconds between rounds. Never
+/// returns.
 pub async fn run(engine: Engine, state: AppState, boxes: Arc<MailboxCache>) {
     let mut troubles: HashMap<String, String> = HashMap::new();
     loop {
         sleep(POLL_INTERVAL).await;
-        // Most clusters have none: their tenants are not asked for it every time.
+        // Most clusters have no channel accounts, so avoid querying every tenant.
         if !engine.has_resources(ChannelAccount::KIND) {
             continue;
         }
@@ -52,27 +55,30 @@ pub async fn run(engine: Engine, state: AppState, boxes: Arc<MailboxCache>) {
         let all = boxes.all(&state).await.unwrap_or_default();
         let ours = all.iter().filter(|(_, one)| one.settings.imap.is_some() && leads(one));
         let visits = ours.map(async |(address, one)| {
-            // One mail that nobody thought of must not end it for all.
+            // A panic caused by one email must not stop the polling of other mailboxes.
             let visit = AssertUnwindSafe(timeout(POLL_TIMEOUT, poll_mailbox(&state, address, one))).catch_unwind();
             let done = match visit.await {
                 Ok(Ok(done)) => done,
-                Ok(Err(_)) => Err(anyhow::anyhow!("nothing came for {} s", POLL_TIMEOUT.as_secs())),
-                Err(_) => Err(anyhow::anyhow!("a mail could not be read: the log has the panic")),
+                Ok(Err(_)) => Err(anyhow::anyhow!(
+                    "the IMAP poll timed out after {} s",
+                    POLL_TIMEOUT.as_secs()
+                )),
+                Err(_) => Err(anyhow::anyhow!("processing an email panicked; see the log for details")),
             };
             (address, one, done)
         });
         for (address, one, done) in futures::future::join_all(visits).await {
             let why = done.err().map(|error| format!("{error:#}"));
-            // Once, not every ten seconds.
+            // Log an error only when it changes, not on every poll.
             match why {
                 Some(why) if troubles.get(address) != Some(&why) => {
-                    tracing::warn!(tenant = %one.tenant, account = one.account, why, "a mailbox cannot be read; it is tried again");
+                    tracing::warn!(tenant = %one.tenant, account = one.account, why, "failed to poll an IMAP mailbox; retrying");
                     troubles.insert(address.clone(), why);
                 }
                 Some(_) => {}
                 None => {
                     if troubles.remove(address).is_some() {
-                        tracing::info!(tenant = %one.tenant, account = one.account, "the mailbox is read again");
+                        tracing::info!(tenant = %one.tenant, account = one.account, "polling of the IMAP mailbox has recovered");
                     }
                 }
             }
@@ -82,7 +88,7 @@ pub async fn run(engine: Engine, state: AppState, boxes: Arc<MailboxCache>) {
 
 async fn poll_mailbox(state: &AppState, address: &str, one: &TenantMailbox) -> anyhow::Result<()> {
     let url: reqwest::Url = one.settings.imap.as_deref().unwrap_or_default().parse()?;
-    let host = url.host_str().context("`imap` names no server")?.to_owned();
+    let host = url.host_str().context("the `imap` URL has no host")?.to_owned();
     let is_plain = url.scheme() == "imap";
     let port = url.port().unwrap_or(if is_plain { 143 } else { 993 });
     let socket = TcpStream::connect((host.as_str(), port)).await?;
@@ -105,7 +111,10 @@ where
     S: AsyncRead + AsyncWrite + Unpin + Debug + Send,
 {
     let mut client = Client::new(socket);
-    client.read_response().await?.context("the server says nothing")?;
+    client
+        .read_response()
+        .await?
+        .context("the IMAP server sent no greeting")?;
     let password = match &one.settings.password {
         Some(name) => state.resource::<Secret>(one.tenant, name).await,
         None => Ok(None),
@@ -114,7 +123,7 @@ where
     let password = password.map(|secret| secret.value).unwrap_or_default();
     let user = one.settings.user.as_deref().unwrap_or(address);
     let session = client.login(user, password).await;
-    let mut session = session.map_err(|(error, _)| error).context("the login")?;
+    let mut session = session.map_err(|(error, _)| error).context("IMAP login failed")?;
     session.select("INBOX").await?;
     let since = imap_date(now_ms() / 1_000 - AGE_MAX_S);
     let mut new: Vec<u32> = session
@@ -124,7 +133,7 @@ where
         .collect();
     new.sort_unstable();
     for number in new.into_iter().take(FETCH_BATCH_SIZE) {
-        // Looking at it does not mark it.
+        // `PEEK` leaves the email unread.
         let found = session.uid_fetch(number.to_string(), "BODY.PEEK[]").await?;
         let found: Vec<_> = found.try_collect().await?;
         let Some(mail) = found.iter().find_map(|one| one.body()) else {
@@ -133,9 +142,9 @@ where
         let (to, sender) = envelope(mail, address);
         let flags = match ingest(state, one, (&to, &sender), mail).await {
             IngestResult::Accepted => "+FLAGS.SILENT (\\Seen)",
-            // For somebody to find there.
+            // Flag the email so that an administrator can find it in the mailbox.
             IngestResult::Rejected(_) => "+FLAGS.SILENT (\\Seen \\Flagged)",
-            IngestResult::Retry(why) => bail!("a mail was not taken: {why}"),
+            IngestResult::Retry(why) => bail!("failed to store an inbound email: {why}"),
         };
         let marked = session.uid_store(number.to_string(), flags).await?;
         marked.try_collect::<Vec<_>>().await?;
@@ -144,7 +153,7 @@ where
     Ok(())
 }
 
-/// As IMAP writes it: `3-Aug-2026`.
+/// Formats a Unix time in seconds as an IMAP date, such as `3-Aug-2026`.
 fn imap_date(unix_s: u64) -> String {
     const MONTHS: [&str; 12] = [
         "Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec",
@@ -154,7 +163,8 @@ fn imap_date(unix_s: u64) -> String {
     format!("{}-{month}-{}", date.day, date.year)
 }
 
-/// What a mail server would have said beside the mail: to which of the mailbox's addresses it went, and from whom.
+/// Reconstructs the SMTP envelope from an email's headers, and returns `(recipient, sender)`. A plus address of the
+/// mailbox is preferred as the recipient.
 fn envelope(mail: &[u8], mailbox: &str) -> (String, String) {
     let words = RECIPIENT_HEADERS.iter().filter_map(|name| header_of(mail, name));
     let words = words.flat_map(|header| {
@@ -164,7 +174,7 @@ fn envelope(mail: &[u8], mailbox: &str) -> (String, String) {
     let to = words
         .filter(|word| split_plus_address(word).0 == mailbox)
         .max_by_key(String::len);
-    // `<>` is a sender, too: what nobody may answer.
+    // `Return-Path: <>` is the null sender, and must not fall back to `From`.
     let sender = header_of(mail, "return-path").or_else(|| header_of(mail, "from"));
     let sender = sender.unwrap_or_default();
     let sender = sender
@@ -181,12 +191,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_day_is_written_as_imap_wants_it() {
+    fn date_uses_imap_format() {
         assert_eq!(imap_date(1_785_715_200), "3-Aug-2026");
     }
 
     #[test]
-    fn a_mail_tells_its_own_envelope() {
+    fn envelope_is_derived_from_headers() {
         let tagged = format!("support+{:032x}@shop.example", 42);
         let mail = format!("Return-Path: <>\r\nTo: Shop <support@shop.example>, <{tagged}>\r\n\r\nhello");
         let found = envelope(mail.as_bytes(), "support@shop.example");

@@ -1,4 +1,4 @@
-//! Where mail comes in, whoever brings it: [`crate::email::lmtp`] or [`crate::email::imap`].
+//! Inbound email processing, shared by [`crate::email::lmtp`] and [`crate::email::imap`].
 
 use std::collections::HashMap;
 use std::collections::hash_map::Entry;
@@ -20,7 +20,7 @@ use crate::{is_permanent_error, receive, record_delivery_status};
 #[derive(Clone, Debug)]
 pub(crate) struct TenantMailbox {
     pub tenant: TenantId,
-    /// The name of its resource.
+    /// The name of the channel account resource.
     pub account: String,
     pub channel: String,
     pub settings: EmailService,
@@ -38,7 +38,8 @@ impl MailboxCache {
         self.0.get_or_load((), Self::load(state)).await.ok()
     }
 
-    /// Like [`Self::all`], but never omits `address` because of the cache. An unknown address bounces the email for good.
+    /// Returns the mailboxes like [`Self::all`], but reloads them if `address` is not cached. A stale cache would
+    /// otherwise permanently bounce email to a new mailbox.
     pub(crate) async fn including(&self, state: &AppState, address: &str) -> Option<MailboxesByAddress> {
         let cached = self.all(state).await?;
         if cached.contains_key(address) {
@@ -68,12 +69,13 @@ impl MailboxCache {
                         channel: said,
                         settings: mail,
                     };
-                    // Whoever had it first keeps it: mail must not go to another tenant because a file was copied.
+                    // The first tenant by ID keeps the address, so that copying a configuration file cannot divert email to
+                    // another tenant.
                     match boxes.entry(address) {
                         Entry::Vacant(free) => _ = free.insert(one),
                         Entry::Occupied(taken) => tracing::warn!(
                             address = taken.key(), tenant = %taken.get().tenant, other = %tenant,
-                            "two resources have this address of a mailbox: the first one gets its mail"
+                            "two channel accounts have the same email address; only the first one receives its email"
                         ),
                     }
                 }
@@ -85,15 +87,16 @@ impl MailboxCache {
 
 /// The result of ingesting an email.
 pub(crate) enum IngestResult {
-    /// The email is committed.
+    /// The email was committed, or needed no action.
     Accepted,
-    /// The email can never be accepted, for this reason.
+    /// The email was permanently rejected for the given reason.
     Rejected(String),
-    /// The email must be redelivered, for this reason.
+    /// Processing failed temporarily for the given reason, and the email must be redelivered.
     Retry(String),
 }
 
-/// A mail to an address of a mailbox, from the envelope's `sender`.
+/// Parses a raw email and commits it as a message or a bounce. `address` and `sender` are the envelope's recipient and
+/// sender.
 pub(crate) async fn ingest(
     state: &AppState,
     to: &TenantMailbox,
@@ -117,12 +120,14 @@ pub(crate) async fn ingest(
             record_delivery_status(state, (*tenant, "mail"), sent, DeliveryStatus::Failed(why)).await
         }
         Some(ParsedEmail::Ignored) => {
-            tracing::info!(%tenant, account, "a mail of our own, or a report that says nothing new, is not taken as a customer's");
+            tracing::info!(%tenant, account, "ignored an email that is from the mailbox itself or is a status report without a failure");
             Ok(())
         }
         None => {
-            tracing::info!(%tenant, account, "a mail cannot be read, and nobody would see it");
-            return IngestResult::Rejected("this is no mail".to_owned());
+            tracing::info!(%tenant, account, "rejected an email that cannot be parsed or is a bounce of an unknown message");
+            return IngestResult::Rejected(
+                "the email cannot be parsed or is a bounce of an unknown message".to_owned(),
+            );
         }
     };
     metrics::channel_received(said.is_ok());
@@ -130,12 +135,12 @@ pub(crate) async fn ingest(
         Ok(()) => IngestResult::Accepted,
         Err(problem) => {
             let why = problem.detail.to_string();
-            // The same would be said of it for ever.
+            // Redelivery would fail in the same way.
             if is_permanent_error(&problem) {
-                tracing::warn!(%tenant, account, why, "a mail is refused");
+                tracing::warn!(%tenant, account, why, "rejected an inbound email");
                 return IngestResult::Rejected(why);
             }
-            tracing::warn!(%tenant, account, why, "a mail was not taken, and comes again");
+            tracing::warn!(%tenant, account, why, "failed to store an inbound email; it will be redelivered");
             IngestResult::Retry(why)
         }
     }

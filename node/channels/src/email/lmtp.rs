@@ -1,4 +1,6 @@
-//! Mail comes in by LMTP (RFC 2033), from the mail server in front. What it is told with 250 is on disk at a majority; with 451 it comes again by itself.
+//! An LMTP server (RFC 2033) that receives email from the operator's mail server.
+//!
+//! A 250 reply means that a quorum has committed the email. After a 451 reply, the mail server retries.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,13 +15,13 @@ use tokio::time::timeout;
 use super::inbound::{IngestResult, MailboxCache, TenantMailbox, ingest};
 use super::split_plus_address;
 
-/// A mail server says its next word within this time (RFC 5321, 4.5.3.2).
+/// The time to wait for more input from the client (RFC 5321, section 4.5.3.2).
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(300);
-/// No connection keeps its place for longer. A mail that had no 250 by then comes again.
+/// The maximum lifetime of a connection. The client redelivers any email that was not acknowledged by then.
 const SESSION_TIMEOUT: Duration = Duration::from_secs(1_800);
 const LINE_MAX: usize = 4_096;
 
-/// Takes mail until the process ends.
+/// Accepts LMTP connections on `listener` and commits the email that they deliver. Runs until the process exits.
 pub async fn serve(listener: Arc<TcpListener>, state: AppState, boxes: Arc<MailboxCache>) {
     let places = Arc::new(Semaphore::new(MAIL_CONNECTIONS_MAX));
     while let Ok(place) = Arc::clone(&places).acquire_owned().await {
@@ -37,7 +39,7 @@ pub async fn serve(listener: Arc<TcpListener>, state: AppState, boxes: Arc<Mailb
             let (from_server, to_server) = socket.into_split();
             let ended = timeout(SESSION_TIMEOUT, session.run(BufReader::new(from_server), to_server)).await;
             if let Err(error) = ended.unwrap_or_else(|late| Err(late.into())) {
-                tracing::debug!(%from, %error, "a mail server went away");
+                tracing::debug!(%from, %error, "an LMTP connection failed or timed out");
             }
             drop(place);
         });
@@ -48,7 +50,7 @@ struct LmtpSession {
     state: AppState,
     boxes: Arc<MailboxCache>,
     sender: Option<String>,
-    /// With the mailbox, and the address as it was given.
+    /// The accepted recipients, each as its mailbox and the address from `RCPT TO`.
     to: Vec<(TenantMailbox, String)>,
 }
 
@@ -56,7 +58,7 @@ fn one_line(text: &str) -> String {
     text.replace(['\r', '\n'], " ")
 }
 
-/// What stands between `<` and `>`.
+/// Returns the address between `<` and `>` in a `MAIL` or `RCPT` command.
 fn path(line: &str) -> Option<&str> {
     let (_, rest) = line.split_once('<')?;
     rest.split_once('>').map(|(path, _)| path)
@@ -105,16 +107,16 @@ impl LmtpSession {
                 "MAIL" => {
                     self.sender = path(&text).map(str::to_owned);
                     self.to.clear();
-                    "250 2.1.0 go on".to_owned()
+                    "250 2.1.0 sender OK".to_owned()
                 }
                 "RCPT" => self.recipient(path(&text).unwrap_or_default()).await,
-                "DATA" if self.to.is_empty() => "503 5.5.1 to whom?".to_owned(),
+                "DATA" if self.to.is_empty() => "503 5.5.1 no valid recipients".to_owned(),
                 "DATA" => {
-                    to.write_all(b"354 end with a dot\r\n").await?;
+                    to.write_all(b"354 end data with <CRLF>.<CRLF>\r\n").await?;
                     let Some(mail) = data(&mut from).await? else {
                         return Ok(());
                     };
-                    // One answer for each of them, in order.
+                    // LMTP requires one reply per recipient, in order.
                     let mut answers = Vec::new();
                     for recipient in std::mem::take(&mut self.to) {
                         answers.push(self.deliver_message(&mail, &recipient).await);
@@ -124,13 +126,13 @@ impl LmtpSession {
                 }
                 "RSET" => {
                     (self.sender, self.to) = (None, Vec::new());
-                    "250 2.0.0 forgotten".to_owned()
+                    "250 2.0.0 OK".to_owned()
                 }
-                "NOOP" => "250 2.0.0 here".to_owned(),
+                "NOOP" => "250 2.0.0 OK".to_owned(),
                 "QUIT" => {
                     return to.write_all(b"221 2.0.0 bye\r\n").await;
                 }
-                _ => "500 5.5.2 LHLO, MAIL, RCPT, DATA, RSET, NOOP and QUIT are known".to_owned(),
+                _ => "500 5.5.2 unknown command; use LHLO, MAIL, RCPT, DATA, RSET, NOOP or QUIT".to_owned(),
             };
             to.write_all(format!("{answer}\r\n").as_bytes()).await?;
         }
@@ -139,35 +141,36 @@ impl LmtpSession {
 
     async fn recipient(&mut self, address: &str) -> String {
         if self.sender.is_none() {
-            return "503 5.5.1 from whom?".to_owned();
+            return "503 5.5.1 send MAIL before RCPT".to_owned();
         }
         if self.to.len() >= MAIL_RECIPIENTS_MAX {
-            return "452 4.5.3 no more at once".to_owned();
+            return "452 4.5.3 too many recipients".to_owned();
         }
         let (mailbox, _) = split_plus_address(address);
         let Some(boxes) = self.boxes.including(&self.state, &mailbox).await else {
-            return "451 4.3.0 the cluster has no leader: come again".to_owned();
+            return "451 4.3.0 the cluster is unavailable; try again later".to_owned();
         };
         match boxes.get(&mailbox) {
             Some(known) => {
                 self.to.push((known.clone(), address.to_owned()));
-                "250 2.1.5 known".to_owned()
+                "250 2.1.5 recipient OK".to_owned()
             }
-            None => "550 5.1.1 no resource of the kind `channel` has this address".to_owned(),
+            None => "550 5.1.1 no mailbox is configured for this address".to_owned(),
         }
     }
 
     async fn deliver_message(&self, mail: &[u8], (mailbox, address): &(TenantMailbox, String)) -> String {
         let sender = self.sender.as_deref().unwrap_or_default();
         match ingest(&self.state, mailbox, (address, sender), mail).await {
-            IngestResult::Accepted => "250 2.0.0 on disk at a majority".to_owned(),
-            IngestResult::Rejected(why) => format!("554 5.6.0 refused: {}", one_line(&why)),
-            IngestResult::Retry(why) => format!("451 4.3.0 not taken: {}", one_line(&why)),
+            IngestResult::Accepted => "250 2.0.0 message accepted".to_owned(),
+            IngestResult::Rejected(why) => format!("554 5.6.0 message rejected: {}", one_line(&why)),
+            IngestResult::Retry(why) => format!("451 4.3.0 temporary failure: {}", one_line(&why)),
         }
     }
 }
 
-/// A mail, up to the line with the dot; `None`: it broke off, or is too large.
+/// Reads the content of a `DATA` command up to the terminating dot. Returns `None` if the connection closes or times
+/// out, or the email is too large.
 async fn data(from: &mut (impl AsyncBufReadExt + Unpin)) -> std::io::Result<Option<Vec<u8>>> {
     let (mut mail, mut next) = (Vec::new(), Vec::new());
     loop {
@@ -176,7 +179,7 @@ async fn data(from: &mut (impl AsyncBufReadExt + Unpin)) -> std::io::Result<Opti
         }
         match next.as_slice() {
             b".\r\n" | b".\n" => return Ok(Some(mail)),
-            // A dot at the beginning was doubled on its way.
+            // Undo dot-stuffing (RFC 5321, section 4.5.2).
             [b'.', rest @ ..] => mail.extend_from_slice(rest),
             all => mail.extend_from_slice(all),
         }
@@ -188,7 +191,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_mail_ends_with_its_dot() {
+    async fn data_ends_at_terminating_dot() {
         let raw = b"Subject: a\r\n\r\n..one\r\ntwo\r\n.\r\nQUIT\r\n";
         let mut from = BufReader::new(&raw[..]);
         let mail = data(&mut from).await.unwrap().unwrap();

@@ -19,8 +19,8 @@ fn text_of(came: &InboundMessage, name: &str) -> Option<String> {
 }
 
 #[test]
-fn mail_from_japan_is_read_as_it_was_written() {
-    // ISO-2022-JP with what its standard does not have and every program writes.
+fn iso_2022_jp_email_is_decoded() {
+    // ISO-2022-JP with vendor extensions that are nonstandard but widely used.
     let text = b"\x1b$B|b66\x1b(B \x1b$B-j\x1b(B \x1b$B-!\x1b(B \x1b(IC=D\x1b(B";
     let word = format!("=?ISO-2022-JP?B?{}?=", STANDARD.encode(text));
     let head = format!(
@@ -32,14 +32,14 @@ fn mail_from_japan_is_read_as_it_was_written() {
     assert_eq!(came.name.as_deref(), Some(right));
     assert_eq!(text_of(&came, SUBJECT).as_deref(), Some(right));
     assert_eq!(came.from, "hana@mail.example");
-    // Bytes as they came stay with it.
+    // The original bytes are stored as an attachment.
     let (name, original) = came.files.last().unwrap();
     assert_eq!(name, "mail.eml");
     assert!(original.ends_with(&[text, &b"\r\n"[..]].concat()));
 }
 
 #[test]
-fn subjects_are_read_raw_and_cut_inside_a_character() {
+fn raw_and_split_headers_are_decoded() {
     let raw = [b"Subject: ".to_vec(), SHIFT_JIS.encode("納期の件").0.into_owned()].concat();
     let raw = [&raw[..], b"\r\n\r\nhello"].concat();
     assert_eq!(header_of(&raw, "subject").as_deref(), Some("納期の件"));
@@ -59,7 +59,7 @@ fn subjects_are_read_raw_and_cut_inside_a_character() {
 }
 
 #[test]
-fn a_subject_is_about_the_same_thing_in_an_answer() {
+fn reply_prefixes_are_stripped_from_subject() {
     for subject in [
         "Order 7",
         "Re: Order 7",
@@ -73,12 +73,12 @@ fn a_subject_is_about_the_same_thing_in_an_answer() {
 }
 
 #[test]
-fn an_answer_finds_its_conversation() {
+fn reply_is_matched_to_its_conversation() {
     let id = ConversationId(0x0193_0000_0000_7000_8000_0000_0000_002a);
     let known = message_id(id, 7, "shop.example");
     let raw = format!("From: a@b.example\r\nReferences: <other@b.example>\r\n {known}\r\n\r\nyes");
     assert_eq!(said(raw.as_bytes()).thread, Some(id));
-    // Somebody else's writing before it is no id.
+    // Non-ASCII text before the host is not mistaken for a generated message ID.
     let raw = "From: a@b.example\r\nIn-Reply-To: <\u{e9}@shop.example>\r\n\r\nyes";
     assert_eq!(said(raw.as_bytes()).thread, None);
     let tagged = format!("Support+{:032x}@Shop.example", { id.0 });
@@ -90,7 +90,7 @@ fn an_answer_finds_its_conversation() {
 }
 
 #[test]
-fn a_form_names_its_customer() {
+fn reply_to_identifies_the_customer() {
     let raw =
         format!("From: Shop <{MAILBOX}>\r\nReply-To: Hana <hana@mail.example>\r\nSubject: A question\r\n\r\nhello");
     let came = said(raw.as_bytes());
@@ -98,7 +98,7 @@ fn a_form_names_its_customer() {
 }
 
 #[test]
-fn programs_are_told_from_people() {
+fn automatic_email_is_detected() {
     let why = |head: &str, sender: &str| {
         let raw = format!("From: a@b.example\r\n{head}\r\n\r\nhello");
         match read(raw.as_bytes(), sender, (MAILBOX, None)) {
@@ -124,7 +124,7 @@ fn programs_are_told_from_people() {
 }
 
 #[test]
-fn what_did_not_arrive_is_told_from_what_customers_write() {
+fn bounce_is_detected() {
     let id = ConversationId(42);
     let raw = format!(
         "From: MAILER-DAEMON@mx.example\r\nContent-Type: multipart/report; report-type=delivery-status; boundary=B\r\n\r\n\
@@ -182,7 +182,7 @@ fn going(to: &str) -> OutboundMessage {
 }
 
 #[tokio::test]
-async fn an_answer_looks_as_a_persons_and_comes_back_to_its_conversation() {
+async fn outbound_reply_has_threading_headers() {
     let about = (Some("納期".to_owned()), Some("<1@mail.example>".to_owned()));
     let mail = mailer().write(&going("hana@mail.example"), about).unwrap();
     let raw = mail.formatted();
@@ -201,7 +201,7 @@ async fn an_answer_looks_as_a_persons_and_comes_back_to_its_conversation() {
 }
 
 #[tokio::test]
-async fn addresses_that_only_telephone_companies_gave_away_are_reached() {
+async fn nonstandard_carrier_address_is_quoted() {
     let mail = mailer()
         .write(&going("taro..yamada.@docomo.ne.jp"), (None, None))
         .unwrap();
@@ -211,7 +211,7 @@ async fn addresses_that_only_telephone_companies_gave_away_are_reached() {
 }
 
 #[test]
-fn a_long_japanese_subject_is_several_words() {
+fn adjacent_iso_2022_jp_words_are_joined() {
     let word = |text: &str| format!("=?ISO-2022-JP?B?{}?=", STANDARD.encode(ISO_2022_JP.encode(text).0));
     let raw = format!(
         "Subject: {}\r\n {}\r\n {}\r\n\r\n",
@@ -223,7 +223,7 @@ fn a_long_japanese_subject_is_several_words() {
 }
 
 #[test]
-fn what_is_written_below_a_picture_is_read_too() {
+fn text_after_inline_image_is_included() {
     let raw = b"From: a@b.example\r\nContent-Type: multipart/mixed; boundary=B\r\n\r\n--B\r\nContent-Type: text/plain\r\n\r\nLook:\r\n\
         --B\r\nContent-Type: image/png\r\nContent-Disposition: inline; filename=pot.png\r\n\r\nPNG\r\n\
         --B\r\nContent-Type: text/plain\r\n\r\nCan I have another?\r\n--B--\r\n";

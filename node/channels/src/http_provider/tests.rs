@@ -1,4 +1,5 @@
-//! The resources in `ops/channels`, with calls as the services make them (their references, and their own libraries, in 2026).
+//! Tests of the sample configurations in `ops/channels`. The requests follow the providers' API references and SDKs as
+//! of 2026.
 
 use axum::http::HeaderValue;
 use routing::ids::FileId;
@@ -8,7 +9,7 @@ use super::*;
 use crate::message::OutboundFile;
 use crate::registry::ActiveChannel;
 
-/// The account of a shipped resource; every secret is its own name.
+/// Returns the account of a sample configuration. The value of each secret is its name.
 fn account(name: &str) -> Account {
     let (_, text) = bundled_providers()
         .into_iter()
@@ -97,15 +98,14 @@ fn texts(said: &WebhookPayload) -> Vec<(&str, &str)> {
 }
 
 #[test]
-fn every_shipped_resource_can_be_used() {
+fn every_bundled_provider_builds() {
     for (name, _) in bundled_providers() {
         ActiveChannel::build(&account(name)).unwrap();
     }
 }
 
-/// Each is made of the resource's own expressions.
 #[test]
-fn a_file_goes_out_as_each_service_takes_it() {
+fn attachments_use_each_providers_format() {
     let picture = json!({ "name": "cat.png", "media_type": "image/png", "url": "https://x/1" });
     let paper = json!({ "name": "bill.pdf", "media_type": "application/pdf", "url": "https://x/2" });
     let goes = |name: &str, file: &Value| service(name).made("U1", "hello", Some(file)).1;
@@ -148,9 +148,9 @@ fn a_file_goes_out_as_each_service_takes_it() {
 }
 
 #[test]
-fn line_signs_the_bytes_and_each_event_is_read_for_itself() {
+fn line_verifies_raw_body_and_parses_events_independently() {
     let line = service("line");
-    // A kind of source, and of message, that did not exist yesterday: `line-bot-sdk` 3.27 loses the whole event.
+    // Unknown source and message types must be tolerated. `line-bot-sdk` 3.27 drops such events.
     let body = json!({ "destination": "U0", "events": [
         { "type": "message", "source": { "type": "hologram", "userId": "U1" }, "message": { "id": "1", "type": "text", "text": "納期は？" } },
         { "type": "message", "source": { "type": "user", "userId": "U1" }, "message": { "id": "2", "type": "smell" } },
@@ -167,7 +167,7 @@ fn line_signs_the_bytes_and_each_event_is_read_for_itself() {
         said.messages[2].1[0].url,
         "https://api-data.line.me/v2/bot/message/4/content"
     );
-    // One more space, and it is somebody else's.
+    // One extra space invalidates the signature.
     assert!(
         read(
             &line,
@@ -181,7 +181,7 @@ fn line_signs_the_bytes_and_each_event_is_read_for_itself() {
 }
 
 #[test]
-fn whatsapp_asks_first_and_tells_what_became_of_answers() {
+fn whatsapp_challenge_messages_and_receipts_are_parsed() {
     let whatsapp = service("whatsapp");
     let asks = |token| {
         let query = [
@@ -224,7 +224,7 @@ fn whatsapp_asks_first_and_tells_what_became_of_answers() {
 }
 
 #[test]
-fn slack_signs_the_time_too() {
+fn slack_signature_covers_timestamp() {
     let slack = service("slack");
     let body = br#"{"type":"event_callback","event_id":"Ev1","event":{"type":"message","channel":"D1","user":"U1","text":"hi"}}"#;
     let call = |at: &str| {
@@ -246,7 +246,7 @@ fn slack_signs_the_time_too() {
 }
 
 #[test]
-fn telegram_and_messenger_are_read() {
+fn telegram_and_messenger_webhooks_are_parsed() {
     let telegram = service("telegram");
     let body = br#"{"update_id":1,"message":{"message_id":7,"from":{"id":5,"first_name":"Ann"},"chat":{"id":-5},"date":1,"text":"hi"}}"#;
     let header = |secret: &str| [("x-telegram-bot-api-secret-token", secret.to_owned())];
@@ -264,9 +264,10 @@ fn telegram_and_messenger_are_read() {
     assert_eq!(texts(&said), [("9", "hi")]);
 }
 
-/// A link that a customer shares must not make the servers call it, and with the account's token at that.
+/// Guards against SSRF: a link from a customer must not be fetched, because the request would carry the account's
+/// token.
 #[tokio::test]
-async fn files_are_fetched_from_the_service_alone() {
+async fn downloads_are_limited_to_allowed_hosts() {
     let messenger = service("messenger");
     for url in [
         "http://169.254.169.254/latest",
@@ -280,11 +281,11 @@ async fn files_are_fetched_from_the_service_alone() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_service_is_called_no_faster_than_it_allows() {
+async fn sends_respect_the_provider_rate_limit() {
     let whatsapp = service("whatsapp");
-    // A quiet time earns no rush.
+    // Idle time does not allow a burst.
     tokio::time::sleep(Duration::from_secs(60)).await;
     let began = Instant::now();
     futures::future::join_all((0..=160).map(|_| whatsapp.wait_for_rate_limit())).await;
-    assert_eq!(began.elapsed().as_secs(), 2, "80 in a second");
+    assert_eq!(began.elapsed().as_secs(), 2, "the limit is 80 requests per second");
 }

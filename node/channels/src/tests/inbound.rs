@@ -1,4 +1,5 @@
-//! Messages from asynchronous channels are always accepted, and a channel that no agent takes is reported.
+//! Tests that inbound messages on asynchronous channels are always accepted, and that channels without agents are
+//! reported.
 
 use serde_json::{Value, json};
 use testing::{AIKO, OWN_TENANT, QUEUE, TestNode, customer, supervisor};
@@ -17,7 +18,7 @@ async fn get(rig: &TestNode, rest: &str) -> Value {
     rig.admin("GET", &path(rest), None).await.ok()
 }
 
-/// Returns a tenant with an SMS account and a mailbox. Its only agent takes `web_chat` alone.
+/// Returns a node whose tenant has an SMS account and a mailbox. Its only agent handles only `web_chat`.
 async fn with_accounts() -> TestNode {
     let rig = crate::tests::rig().await;
     put(&rig, "resources/secret/key", json!({"value": "ours"})).await;
@@ -42,7 +43,7 @@ fn mailbox() -> Value {
 }
 
 #[tokio::test]
-async fn a_new_mailbox_is_known_at_once() {
+async fn new_mailbox_bypasses_stale_cache() {
     let (rig, boxes) = (crate::tests::rig().await, MailboxCache::default());
     assert!(boxes.all(&rig.state).await.unwrap().is_empty());
     let account = json!({"channel": "email", "email": mailbox()});
@@ -58,7 +59,7 @@ async fn both_are_queued(rig: &TestNode, sender: &str) {
     let got = TestNode::send(&rig.public, TestNode::request("GET", &url, None, None)).await;
     assert_eq!(got.status, 200, "{got:?}");
 
-    // LMTP and IMAP both deliver through `take`.
+    // LMTP and IMAP both deliver through `ingest`.
     let to = TenantMailbox {
         tenant: OWN_TENANT,
         account: "mailbox".to_owned(),
@@ -70,7 +71,7 @@ async fn both_are_queued(rig: &TestNode, sender: &str) {
     if let IngestResult::Retry(why) | IngestResult::Rejected(why) =
         ingest(&rig.state, &to, (&to.settings.address, &from), mail.as_bytes()).await
     {
-        panic!("the email was refused: {why}");
+        panic!("the email was rejected: {why}");
     }
     assert_eq!(waiting(rig).await, before + 2);
 }
@@ -110,7 +111,7 @@ async fn a_channel_without_agents_queues_its_messages_and_warns() {
         json!({"name": "aiko", "queues": [QUEUE]}),
     )
     .await;
-    assert_eq!(warned().await, [""; 0], "the default capacity takes every channel");
+    assert_eq!(warned().await, [""; 0], "the default capacity covers every channel");
     let status = &get(&rig, "channels").await["channels"][0];
     assert_eq!((&status["state"], status.get("warnings")), (&json!("running"), None));
 }

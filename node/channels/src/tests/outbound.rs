@@ -1,4 +1,4 @@
-//! Conversations that staff start on a channel, and replies that cannot be delivered.
+//! Tests of conversations that staff start on a channel, and of replies that cannot be delivered.
 
 use routing::channels::{ChannelAddress, DeliveryState, DeliveryStatus, SentMessage, provider_id};
 use routing::command::Command;
@@ -19,7 +19,7 @@ fn mailbox(paused: bool) -> Value {
     json!({"channel": "email", "paused": paused, "email": {"address": "help@shop.example", "smtp": "smtp://127.0.0.1:9"}})
 }
 
-/// Adds the account `gateway`, which knows customers by their Japanese phone numbers.
+/// Adds the account `gateway`, which identifies customers by Japanese phone numbers.
 async fn add_gateway(rig: &TestNode, channel: &str) {
     put(rig, "secret/key", json!({"value": "ours"})).await;
     let gateway = json!({"channel": channel, "http": {
@@ -76,7 +76,7 @@ async fn add_address(rig: &TestNode, customer: &str, channel: &str, address: &st
 }
 
 #[tokio::test]
-async fn a_start_without_a_route_is_refused() {
+async fn outbound_conversation_without_route_is_rejected() {
     let rig = crate::tests::rig().await;
     let refused = async |body: Value, status: u16, code: &str| {
         assert_eq!(start(&rig, "email", "kai", body).await.problem(), (status, code));
@@ -112,13 +112,13 @@ async fn a_start_without_a_route_is_refused() {
     let of_liv = start(&rig, "sms", "kai", json!({"to": {"address": "090-1111-2222"}})).await;
     assert_eq!(of_liv.problem(), (409, "address_in_use"));
     let by_customer = rig.post("/v1/conversations", &customer("kai"), to_kai).await;
-    assert_eq!(by_customer.status, 403, "customers cannot send mail to others");
+    assert_eq!(by_customer.status, 403, "customers cannot send email to others");
     let all = rig.get("/v1/conversations", &supervisor()).await.ok();
     assert_eq!(all["conversations"], json!([]));
 }
 
 #[tokio::test]
-async fn a_start_finds_the_account_and_the_address() {
+async fn outbound_conversation_resolves_account_and_address() {
     let rig = crate::tests::rig().await;
     put(&rig, "channel/help", mailbox(false)).await;
     put(&rig, "channel/old", mailbox(true)).await;
@@ -161,7 +161,7 @@ async fn a_start_finds_the_account_and_the_address() {
 }
 
 #[tokio::test]
-async fn the_answer_to_a_started_conversation_joins_it() {
+async fn customer_reply_joins_outbound_conversation() {
     let rig = crate::tests::rig().await;
     add_gateway(&rig, "sms").await;
     let id = id_of(start(&rig, "sms", "kai", json!({"to": {"address": "090-1234-5678"}})).await);
@@ -184,7 +184,7 @@ async fn writing_to_an_email_address_does_not_assign_it_to_the_customer() {
 #[tokio::test]
 async fn replies_fail_visibly_when_their_account_is_deleted() {
     let rig = crate::tests::rig().await;
-    // The rig's agents only take this channel.
+    // The test node's agents handle only this channel.
     add_gateway(&rig, "web_chat").await;
     let id = id_of(start(&rig, "web_chat", "kai", json!({"to": {"address": "090-1234-5678"}})).await);
     let aiko = agent("aiko");
@@ -212,7 +212,7 @@ async fn replies_fail_visibly_when_their_account_is_deleted() {
     assert_eq!(
         listed,
         failures[..1],
-        "the desk shows one notification per conversation, also after it was closed"
+        "the agent workspace shows one notification per conversation, also after it was closed"
     );
 }
 

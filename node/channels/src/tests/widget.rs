@@ -1,4 +1,4 @@
-//! The widget: whose pages may have it, and who its visitors are.
+//! Tests of the widget's origin check and visitor tokens.
 
 use axum::body::Body;
 use axum::http::Request;
@@ -21,7 +21,7 @@ async fn ask(rig: &TestNode, method: &str, name: &str, origin: &str, body: Value
 }
 
 #[tokio::test]
-async fn pages_of_the_tenant_have_it_and_their_visitors_are_known_again() {
+async fn widget_checks_origin_and_recognizes_returning_visitors() {
     let rig = crate::tests::rig().await;
     let widget = json!({ "kind": "widget", "name": "shop", "resource": { "origins": [SHOP], "color": "#1f6f5c" } });
     let path = format!("/v1/admin/tenants/{OWN_TENANT}/resources");
@@ -47,7 +47,7 @@ async fn pages_of_the_tenant_have_it_and_their_visitors_are_known_again() {
     assert_eq!(
         unverified_origin(&first).as_deref(),
         Some(SHOP),
-        "no other page can use it"
+        "the token must be bound to the page's origin"
     );
     let again = visit(json!({ "token": first })).await;
     let other = visit(json!({ "token": "made up" })).await;

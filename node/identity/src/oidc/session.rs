@@ -1,5 +1,7 @@
-//! A sign-in that goes on: tokens are short, and the provider says each time whether there is another. The browser keeps what the provider is
-//! asked with, sealed, in a cookie that no script reads; the cluster keeps nothing.
+//! Renewable single sign-on sessions.
+//!
+//! Staff tokens are short-lived, and each renewal is checked with the identity provider. The refresh token is stored in
+//! an encrypted `HttpOnly` cookie, so the cluster stores no session state.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -10,20 +12,20 @@ use routing::ids::TenantId;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 
-/// How long a token is good that can be renewed, in seconds.
+/// The lifetime of a renewable staff token, in seconds.
 pub(super) const TOKEN_TTL_S: u64 = 900;
-/// Browsers keep cookies of 4 KiB, with name and attributes.
+/// The maximum size of the session cookie's value. Browsers limit a cookie to 4 KiB, including its name and attributes.
 const COOKIE_MAX_BYTES: usize = 3_800;
 const ENCRYPTION_CONTEXT: &[u8] = b"kaiwa session";
 
-/// Of one browser.
+/// A renewable single sign-on session, stored in an encrypted browser cookie.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LoginSession {
-    /// With what the provider is asked.
+    /// The OAuth refresh token issued by the identity provider.
     pub refresh_token: String,
-    /// The agent's name or id, which must stay the same.
+    /// The agent's name or ID. A renewal fails if the provider returns a different one.
     pub subject: String,
-    /// When they have to sign in again, Unix seconds.
+    /// The time at which the session expires and the user must sign in again, in Unix seconds.
     pub until_s: u64,
 }
 
@@ -37,7 +39,7 @@ fn cipher(key: &TenantKey) -> Cipher {
 }
 
 impl LoginSession {
-    /// As a cookie's value; `None`: no browser would keep it.
+    /// Encrypts the session into a cookie value. Returns `None` if the result is too large for a cookie.
     pub fn seal(&self, tenant: TenantId, key: &TenantKey) -> Option<String> {
         let said = serde_json::to_vec(self).ok()?;
         let sealed = cipher(key).encrypt(ENCRYPTION_CONTEXT, said, 0);
@@ -45,7 +47,7 @@ impl LoginSession {
         Some(cookie).filter(|cookie| cookie.len() <= COOKIE_MAX_BYTES)
     }
 
-    /// Out of what [`Self::seal`] has made, if it is not over.
+    /// Decrypts a cookie value created by [`Self::seal`]. Returns `None` if it is invalid or the session has expired.
     pub fn open(cookie: &str, key: &TenantKey) -> Option<Self> {
         let (_, sealed) = tenant_of(cookie)?;
         let said = cipher(key)
@@ -63,7 +65,7 @@ mod tests {
     use engine::service::signed::new_key;
 
     #[test]
-    fn a_session_is_its_own_clusters_and_has_an_end() {
+    fn session_cookie_requires_its_key_and_expires() {
         let (tenant, key) = (TenantId(7), new_key(login_key_id(TenantId(7))));
         let session = |until_s, length| LoginSession {
             refresh_token: "r".repeat(length),
@@ -77,6 +79,10 @@ mod tests {
         assert_eq!(LoginSession::open(&cookie, &new_key(login_key_id(tenant))), None);
         let over = session(unix_now_s() - 1, 9).seal(tenant, &key).unwrap();
         assert_eq!(LoginSession::open(&over, &key), None);
-        assert_eq!(session(0, 4_000).seal(tenant, &key), None, "no browser keeps that");
+        assert_eq!(
+            session(0, 4_000).seal(tenant, &key),
+            None,
+            "the session is too large for a cookie"
+        );
     }
 }

@@ -1,4 +1,4 @@
-//! A small provider on loopback, which says what it is told to. `chaos-tests/browser/login.mjs` has a real one.
+//! Tests against a mock identity provider on loopback. `chaos-tests/browser/login.mjs` tests with a real provider.
 
 use std::sync::Arc;
 
@@ -46,7 +46,7 @@ fn login(issuer: &str) -> Login {
 }
 
 #[test]
-fn an_id_token_counts_for_whom_and_what_it_was_made_for() {
+fn id_token_signature_and_claims_are_validated() {
     let (ours, other) = (signer("one"), signer("one"));
     let login = login("https://login.example");
     let good = json!({
@@ -68,7 +68,7 @@ fn an_id_token_counts_for_whom_and_what_it_was_made_for() {
         assert!(!accepts(&claims), "{claim}");
     }
     assert!(verify_id_token(&ours.sign(&good), &keys(&other), &login, Some("n")).is_err());
-    // Whoever knows a client's secret could sign for everybody.
+    // Symmetric keys are rejected, because anyone who knows the client secret could forge tokens.
     let shared = json!({"keys": [{"kty": "oct", "kid": "one", "k": URL_SAFE_NO_PAD.encode("100 %")}]});
     let mut header = Header::new(Algorithm::HS256);
     header.kid = Some("one".to_owned());
@@ -77,11 +77,11 @@ fn an_id_token_counts_for_whom_and_what_it_was_made_for() {
 }
 
 #[test]
-fn groups_decide_who_works_here_and_as_what() {
+fn groups_determine_access_and_role() {
     let login = login("https://login.example");
     let who = |claims: Value| {
         let Value::Object(claims) = claims else {
-            panic!("an object")
+            panic!("the claims must be a JSON object")
         };
         who(&claims, &login).map_err(|why| why.to_string())
     };
@@ -104,7 +104,7 @@ fn groups_decide_who_works_here_and_as_what() {
             .contains("none of the groups")
     );
     let unconfirmed = json!({"email": "ann@shop", "email_verified": false, "groups": ["support"]});
-    assert!(who(unconfirmed).unwrap_err().contains("confirmed"));
+    assert!(who(unconfirmed).unwrap_err().contains("not verified"));
     assert_eq!(
         who(json!({"email": "ann@shop", "email_verified": "true", "groups": ["support"]})),
         ann(Role::Agent)
@@ -113,11 +113,11 @@ fn groups_decide_who_works_here_and_as_what() {
 }
 
 #[tokio::test]
-async fn who_comes_back_from_the_provider_gets_a_token() {
+async fn authorization_code_flow_issues_renewable_token() {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let issuer = format!("http://{}", listener.local_addr().unwrap());
     let signer = Arc::new(signer("one"));
-    // What the browser took along, and what the code was exchanged with.
+    // The nonce from the authorization URL, and the parameters of the latest token request.
     let (nonce, exchanged) = (Arc::new(Mutex::new(String::new())), Arc::new(Mutex::new(Vec::new())));
     let provider = {
         let described = json!({
@@ -158,7 +158,7 @@ async fn who_comes_back_from_the_provider_gets_a_token() {
     let (to, attempt) = logins.begin(TENANT, &login, REDIRECT_URI.to_owned()).await.unwrap();
     let to = reqwest::Url::parse(&to).unwrap();
     let asked: std::collections::BTreeMap<_, _> = to.query_pairs().into_owned().collect();
-    assert_eq!(asked["theme"], "dark", "what the provider's address has already stays");
+    assert_eq!(asked["theme"], "dark", "existing query parameters must be preserved");
     assert_eq!(
         [&asked["redirect_uri"], &asked["client_id"]],
         [REDIRECT_URI, "a client"]
@@ -172,7 +172,7 @@ async fn who_comes_back_from_the_provider_gets_a_token() {
     assert_eq!(tenant, TENANT);
     assert!(
         LoginAttempt::read(signed, &other_key).is_none(),
-        "anybody could have written it"
+        "an attempt signed with another key must be rejected"
     );
     let attempt = LoginAttempt::read(signed, &key).unwrap();
     let other = logins.finish(&attempt, ("another", "code"), &login, &key).await;
@@ -208,7 +208,7 @@ async fn who_comes_back_from_the_provider_gets_a_token() {
         ..next.clone()
     };
     let last = logins.renew((TENANT, &key), near_its_end, &login).await.unwrap();
-    assert!(lasts(&read(&last.token)) <= 60, "no token outlives the sign-in");
+    assert!(lasts(&read(&last.token)) <= 60, "a token must not outlive its session");
     let of_another = LoginSession {
         subject: "bob@shop".to_owned(),
         ..next

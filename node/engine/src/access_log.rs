@@ -8,13 +8,14 @@ use routing::command::Principal;
 use routing::ids::{ConversationId, TenantId};
 use runtime::limits::ACCESS_LOG_DEDUP_WINDOW;
 
-/// Evicting a view early only causes one more audit record.
+/// The cache's capacity. Evicting a view early only causes one more audit record.
 const VIEWS_MAX: u64 = 100_000;
 
-/// A view of a conversation by a principal.
+/// A view of a conversation's transcript, as `(tenant, viewer, conversation)`.
 pub type ConversationAccess = (TenantId, Principal, ConversationId);
 
-/// The views that this node recorded in the audit log within the last [`ACCESS_LOG_DEDUP_WINDOW`].
+/// A cache of the conversation views that this node recorded in the audit log within the last
+/// [`ACCESS_LOG_DEDUP_WINDOW`].
 #[derive(Debug)]
 pub struct AccessLogDedup(Cache<ConversationAccess, ()>);
 
@@ -34,12 +35,12 @@ impl AccessLogDedup {
         Self(cache)
     }
 
-    /// Returns whether the view was recorded recently.
+    /// Returns whether this view of a conversation was recently recorded in the audit log.
     pub fn has(&self, look: &ConversationAccess) -> bool {
         self.0.contains_key(look)
     }
 
-    /// Remembers that the view is in the audit log.
+    /// Marks a view of a conversation as recorded in the audit log.
     pub fn insert(&self, look: ConversationAccess) {
         self.0.insert(look, ());
     }

@@ -1,4 +1,5 @@
-//! Actors hold what may be lost; the log holds what may not.
+//! The actors that run on a shard's leader. They hold only data that can be rebuilt from the replicated state or from
+//! clients.
 //!
 //! ```text
 //!   apply ──► feed ──► ShardSupervisor ─┬─► QueueManager, one per tenant ──► decisions into the log
@@ -7,10 +8,10 @@
 //!                                       └─► Agent, while signed in ──► notifications; presence lease
 //! ```
 //!
-//! The supervisor of a shard lives as long as the node. Its children live while this node leads the shard: it starts
-//! them when leadership comes and stops them when it goes. A child that fails is started again from the state, a bounded
-//! number of times in a window; past that the shard's leadership is handed to another node. Conversation actors, the consumer and
-//! its subscriptions restart with a backoff of their own and never move the leadership.
+//! A shard's supervisor runs for the lifetime of the node. It starts its children when the node becomes the shard's
+//! leader and stops them when the term ends. A failed queue manager is restarted from the state, and repeated failures
+//! transfer leadership to another node. Agent actors, conversation actors, the consumer and its subscriptions each
+//! restart with backoff and never cause a leadership transfer.
 
 pub mod agent;
 pub mod calendars;

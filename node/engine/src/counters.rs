@@ -1,4 +1,5 @@
-//! Counts that any node adds to, kept in the log as the checkpoint of a resource: calls of a model, votes for an article.
+//! Replicated counters that any node can update, such as LLM calls or votes on a knowledge base article. Each is stored
+//! as JSON in a resource's checkpoint.
 
 use std::time::Duration;
 
@@ -17,19 +18,23 @@ use tokio::time::timeout;
 use crate::executor::CommandExecutor;
 use crate::query;
 
-/// For conflicts with other nodes: 20 attempts within about half a second.
+/// The backoff for conflicts with other nodes: 20 attempts within about half a second.
 const BACKOFF: ExponentialBuilder = ExponentialBuilder::new()
     .with_min_delay(Duration::from_millis(2))
     .with_max_delay(Duration::from_millis(25))
     .with_max_times(19)
     .with_jitter();
-/// Within a node one waits for the other, rather than propose what will be refused.
+/// Serializes updates within a node, which would otherwise conflict with each other.
 static WRITING: KeyedMutex<(TenantId, ResourceId)> = KeyedMutex::new();
-/// For those before it.
+/// The longest wait for earlier updates on this node.
 const WAIT_MAX: Duration = Duration::from_secs(5);
 const OVERLOADED: EngineError = EngineError::Overloaded { retry_after_ms: 1_000 };
 
-/// As it stands.
+/// Returns the counter of `resource` and the checkpoint that stores it. An empty or unparsable checkpoint yields
+/// `T::default()`.
+///
+/// # Errors
+/// Returns an error if the resource does not exist or the query fails.
 pub async fn read<T: DeserializeOwned + Default>(
     core: &dyn CommandExecutor,
     tenant: TenantId,
@@ -41,7 +46,12 @@ pub async fn read<T: DeserializeOwned + Default>(
     }
 }
 
-/// Changes it by compare-and-set; `false`: `change` has said no.
+/// Updates the counter of `resource` by compare-and-set, calling `change` again after each conflict. Returns `false`,
+/// and writes nothing, if `change` returns `false`.
+///
+/// # Errors
+/// Returns [`EngineError::Overloaded`] if the counter is too contended. Also fails if the resource does not exist or
+/// the cluster is unavailable.
 pub async fn change<T: Serialize + DeserializeOwned + Default>(
     core: &dyn CommandExecutor,
     tenant: TenantId,

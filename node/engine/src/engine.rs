@@ -1,6 +1,7 @@
-//! All that a face (REST, gateway, channel, command line) may do: commands in, queries out, on any node.
+//! The entry point for commands and queries. The REST API, the gateway and the features all use it, on any node.
 //!
-//! A command, and what it seldom waits for, are boxed: a future is as large as the largest thing in it, and is copied for every message.
+//! Commands and rarely awaited futures are boxed. A future is as large as its largest state, and one is copied for
+//! every message.
 
 pub mod agent_cache;
 mod leader;
@@ -52,18 +53,22 @@ use crate::store::log_codec::invalid_command;
 use crate::store::tables::{AUDIT, FEED, FileRef, feed_key};
 use crate::subscriptions::Subscriptions;
 
-/// Between tries of a command that was certainly not proposed, or that carries a key.
+/// The delay between retries of a query, or of a command that was not proposed or has an idempotency key.
 const RETRY_DELAY: Duration = Duration::from_millis(20);
-/// Between two reads of the directory for the sake of what is not in it.
+/// The minimum interval between metadata refreshes that are caused by failed lookups.
 const METADATA_READ_DELAY: Duration = Duration::from_millis(500);
 /// The delay between an applied entry and the wakeup of a feed reader.
 const FEED_BATCHING: Duration = Duration::from_millis(50);
 /// The longest wait for the feed on behalf of another node. A call cannot be canceled, so it may outlive its reader.
 const REMOTE_FEED_WAIT_MAX: Duration = Duration::from_secs(4);
-/// How long one try may take; a command with a key is then tried again, elsewhere if leadership moved.
+/// The timeout of one attempt of an idempotent command. The retry goes to the new leader if leadership has moved.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// A command as the log has it while `version` is on, if that version has it and it is not too large.
+/// Encodes a command for a log in which log version `version` is enabled.
+///
+/// # Errors
+/// Returns [`EngineError::NotSwitchedOn`] if the command needs a newer version, and [`Rejection::TooLarge`] if it
+/// exceeds the size limit.
 pub fn encoded(
     tenant: TenantId,
     key: Option<IdempotencyKey>,
@@ -75,8 +80,8 @@ pub fn encoded(
         return Err(EngineError::NotSwitchedOn { needs, on: version });
     }
     let what = match &command {
-        Command::ActivatePolicy { .. } => "the policy, in bytes as one command of the log,",
-        _ => "the command, in bytes,",
+        Command::ActivatePolicy { .. } => "the encoded policy size in bytes",
+        _ => "the command size in bytes",
     };
     let bytes = log_codec::encode(tenant, key, command).map_err(|is| too_large(what, is, JSON_COMMAND_MAX_BYTES))?;
     if bytes.len() > COMMAND_MAX_BYTES {
@@ -93,7 +98,8 @@ fn too_large(what: &str, is: usize, max: usize) -> EngineError {
     })
 }
 
-/// The engine of one node. A cheap clone.
+/// A node's handle for running commands and queries on any tenant. It forwards them to the shard's leader when
+/// necessary. Cheap to clone.
 #[derive(Clone)]
 pub struct Engine {
     inner: Arc<Inner>,
@@ -108,12 +114,12 @@ struct Inner {
     draining: AtomicBool,
     directory_read: tokio::sync::Mutex<Option<Instant>>,
     access_log_dedup: AccessLogDedup,
-    /// One search or report at a time.
+    /// Limits the node to one search or report at a time.
     searches: Semaphore,
 }
 
 impl Engine {
-    /// The engine over a started cluster.
+    /// Creates the engine for a cluster node that has already been started.
     pub fn new(shards: Shards, replicas: Replicas, subscriptions: Subscriptions) -> Self {
         Self {
             inner: Arc::new(Inner {
@@ -130,8 +136,15 @@ impl Engine {
         }
     }
 
-    /// Proposes a command to the tenant's shard and waits until it is applied. The reply is the acknowledgement:
-    /// what it says is on disk at a majority. A repeat of `key` gets the first answer.
+    /// Proposes a command to the tenant's shard and waits until it is applied.
+    ///
+    /// A receipt means that the command is durable on a quorum. The tenant's redaction rules are applied first.
+    /// Repeating a command with the same `key` returns the first result.
+    ///
+    /// # Errors
+    /// Returns [`EngineError::Rejected`] if the command is invalid in the current state, and
+    /// [`EngineError::OutcomeUnknown`] if it may or may not have been applied. Also fails if the tenant is unknown, the
+    /// command needs a newer log version, or the cluster is unavailable, overloaded or out of disk space.
     pub fn command(
         &self,
         tenant: TenantId,
@@ -167,8 +180,8 @@ impl Engine {
         result.map_err(EngineError::Rejected)
     }
 
-    /// Proposes until an answer is certain or the deadline has passed. What may have been done is tried again only when
-    /// a repeat does no harm.
+    /// Proposes until the outcome is known or the deadline passes. An unknown outcome is retried only if `repeatable`
+    /// is set.
     async fn propose(&self, shard: ShardId, group: u64, bytes: Bytes, repeatable: bool) -> Result<Bytes, EngineError> {
         let bytes = runtime::next_format::encode(bytes, || self.inner.shards.version(shard));
         let until = Instant::now() + COMMAND_DEADLINE;
@@ -188,7 +201,7 @@ impl Engine {
                 ProposeError::OutcomeUnknown => EngineError::OutcomeUnknown,
                 ProposeError::NoLeader(_) => EngineError::NoLeader,
                 ProposeError::Overloaded { retry_after_ms } => EngineError::Overloaded { retry_after_ms },
-                ProposeError::TooLarge => too_large("the command, in bytes,", bytes.len(), COMMAND_MAX_BYTES),
+                ProposeError::TooLarge => too_large("the command size in bytes", bytes.len(), COMMAND_MAX_BYTES),
                 ProposeError::DiskFull => EngineError::DiskFull,
                 ProposeError::Invalid(InvalidCommand::VersionNotEnabled { needs, on }) => {
                     EngineError::NotSwitchedOn { needs, on }
@@ -199,14 +212,18 @@ impl Engine {
         };
         let may_retry = |error: &EngineError| match error {
             EngineError::OutcomeUnknown => repeatable && left() > RETRY_DELAY,
-            // This node has seen the version switched on, so the leader is about to apply the switch too.
+            // This node has seen the version enabled, so the leader is about to apply that entry too.
             EngineError::NotSwitchedOn { .. } | EngineError::NoLeader => left() > RETRY_DELAY,
             _ => false,
         };
         attempt.retry(std::iter::repeat(RETRY_DELAY)).when(may_retry).await
     }
 
-    /// Whether the log would take the command now; nothing is proposed.
+    /// Checks that a command fits into the log, without proposing it.
+    ///
+    /// # Errors
+    /// Returns an error if the command is too large or needs a newer log version, the tenant is unknown, or the cluster
+    /// is unavailable.
     pub async fn check_command_size(
         &self,
         tenant: TenantId,
@@ -218,7 +235,8 @@ impl Engine {
         encoded(tenant, key, command, version).map(drop)
     }
 
-    /// The version that is on. What was switched on a moment ago may not be applied here yet: who needs it looks once more.
+    /// Returns the shard's enabled log version. If it is below `needs`, checks again after a read barrier, because the
+    /// local replica may lag.
     async fn version_for(&self, shard: ShardId, needs: u16) -> Result<u16, EngineError> {
         let on = self.inner.shards.version(shard);
         if needs <= on || !self.inner.shards.is_here(shard) {
@@ -228,7 +246,10 @@ impl Engine {
         Ok(self.inner.shards.version(shard))
     }
 
-    /// Forgets what is too old of the feeds and audit logs of this node's replicas. Blocks.
+    /// Deletes expired feed events and audit records from this node's replicas. Performs blocking I/O.
+    ///
+    /// # Errors
+    /// Returns an error if the row store fails.
     pub fn purge_old_feeds(&self) -> std::io::Result<()> {
         for (shard, state) in self.inner.replicas.states() {
             let kept = |(id, tenant): (TenantId, &Tenant)| [(id, FEED, tenant.feed().0), (id, AUDIT, tenant.audit().0)];
@@ -241,7 +262,7 @@ impl Engine {
         Ok(())
     }
 
-    /// Whether a tenant has any resource of this kind, as far as this node knows.
+    /// Returns whether any tenant with a replica on this node has a resource of this kind.
     pub fn has_resources(&self, kind: &str) -> bool {
         self.inner.replicas.states().iter().any(|(_, state)| {
             let state = state.read();
@@ -291,7 +312,7 @@ impl Engine {
         false
     }
 
-    /// Files of which everything is here, as far as this node knows, and which nobody has finished yet.
+    /// Returns the uploads on this node's replicas whose bytes have all arrived but which have not been finalized.
     pub fn unfinished_files(&self) -> Vec<FileRef> {
         let mut found = Vec::new();
         for (_, state) in self.inner.replicas.states() {
@@ -315,13 +336,16 @@ impl Engine {
         Q::unwrap_output(self.query_any(tenant, query.into()).await?)
     }
 
-    /// The type-erased form of [`Self::query`].
+    /// Runs a type-erased query. See [`Self::query`] for the typed form.
+    ///
+    /// # Errors
+    /// Returns an error if the tenant is unknown, the shard has no leader within the deadline, or the query fails.
     pub async fn query_any(&self, tenant: TenantId, query: AnyQuery) -> Result<AnyOutput, EngineError> {
         let shard = self.shard_of(tenant).await?;
         let until = Instant::now() + QUERY_DEADLINE;
         let for_leader = query.class() == QueryClass::Leader;
         let attempt = || async {
-            // Who leads is known without a replica, too.
+            // The leader is known even on a node without a replica.
             if for_leader || !self.inner.shards.is_here(shard) {
                 self.query_leader(tenant, shard, &query).await
             } else {
@@ -333,7 +357,11 @@ impl Engine {
         result.inspect_err(metrics::request_failed)
     }
 
-    /// Two short questions that any replica answers, the second after the first. With a replica here they share one read barrier.
+    /// Runs two short queries in order. On a node with a replica they share one read barrier. Neither may be a query
+    /// that only the leader can answer.
+    ///
+    /// # Errors
+    /// Returns an error if the tenant is unknown, the shard has no leader within the deadline, or either query fails.
     pub async fn query_both_any(
         &self,
         tenant: TenantId,
@@ -354,8 +382,8 @@ impl Engine {
 
     /// Answers from the local replica, after a read barrier.
     async fn query_locally(&self, tenant: TenantId, shard: ShardId, query: AnyQuery) -> Result<AnyOutput, EngineError> {
-        // Parts of files never change, and whoever asks for one has just asked, behind a barrier, whether the file is there: a part that is
-        // here is right. Only one that is not may be on its way.
+        // File parts are immutable, and the caller has just looked up the file behind a barrier. A part that is present
+        // is therefore correct. Only a missing part needs the barrier.
         if let Some(part) = query::FilePart::from_any(&query)
             && let Some(state) = self.inner.replicas.state(shard)
         {
@@ -389,7 +417,7 @@ impl Engine {
             let found = tokio::task::spawn_blocking(execute).await;
             return found.map_err(|error| EngineError::Internal(error.to_string()))?;
         }
-        // sled reads may touch the disk; they are short, and cached.
+        // sled reads may touch the disk, but they are short and usually cached.
         execute()
     }
 
@@ -429,8 +457,7 @@ impl Engine {
         codec::decode::<QueryReply>(&ask(QUERY).await?, cluster::limits::FRAME_MAX_BYTES).map_err(unreadable)?
     }
 
-    /// Where a tenant is. The local directory may be a little behind: who is not in it is looked for once more, behind a
-    /// read barrier.
+    /// Returns the tenant's shard. The local metadata may lag, so a miss is retried after a read barrier.
     async fn shard_of(&self, tenant: TenantId) -> Result<ShardId, EngineError> {
         for fresh in [false, true] {
             if fresh {
@@ -439,7 +466,8 @@ impl Engine {
             let place = self.inner.replicas.metadata().read().shard_of(tenant);
             if let Some(shard) = place {
                 if !self.inner.shards.is_here(shard) && !self.inner.agent_cache.has(tenant) {
-                    // It is tried again soon, and needed for names alone as long as nobody's rights change.
+                    // A failure is harmless. The load is retried soon, and until permissions change the cache only
+                    // provides names.
                     let _ = Box::pin(self.load_agents(tenant, None)).await;
                 }
                 return Ok(shard);
@@ -448,12 +476,13 @@ impl Engine {
         Err(EngineError::UnknownTenant)
     }
 
-    /// Agents of tenants that other nodes hold.
+    /// Returns the cache of agents for tenants that have no replica on this node.
     pub(crate) fn agent_cache(&self) -> &AgentCache {
         &self.inner.agent_cache
     }
 
-    /// Reads a tenant's agents from who leads its shard; `mark`: what that node said of them before.
+    /// Loads a tenant's agents from the shard's leader into the cache. `mark` is the leader and the permissions version
+    /// that it reported before this read.
     pub(crate) async fn load_agents(
         &self,
         tenant: TenantId,
@@ -478,7 +507,7 @@ impl Engine {
         Ok(())
     }
 
-    /// The local copy of the directory, as far as it has been applied here.
+    /// Returns this node's copy of the cluster metadata, which may lag behind the leader's.
     pub fn metadata(&self) -> Arc<ClusterMetadata> {
         self.inner.replicas.metadata().read().clone()
     }
@@ -488,10 +517,15 @@ impl Engine {
         self.inner.replicas.metadata_changes()
     }
 
-    /// Waits until the local copy of the directory is as new as it was anywhere a moment ago. For what is not found in it: a
-    /// node that has just started does not know yet what the cluster has known for long.
+    /// Brings the local cluster metadata up to date with a read barrier, at most once every 500 ms.
+    ///
+    /// Call this before treating a failed lookup as final, because a node that has just started may still be catching
+    /// up.
+    ///
+    /// # Errors
+    /// Returns an error if the metadata shard has no leader or this node is stopping.
     pub async fn refresh_metadata(&self) -> Result<(), EngineError> {
-        // Anybody may name what does not exist: that asks the leader now and then, not each time.
+        // Unauthenticated clients can cause failed lookups, so limit the rate of barriers.
         let mut last = self.inner.directory_read.lock().await;
         if last.is_none_or(|at| at.elapsed() >= METADATA_READ_DELAY) {
             self.barrier(METADATA_SHARD).await?;
@@ -500,12 +534,13 @@ impl Engine {
         Ok(())
     }
 
-    /// Grows when agents or keys have changed, as far as this node knows.
+    /// Returns a counter that increases whenever this node learns of a change to agents or token keys.
     pub fn permissions_version(&self) -> u64 {
         self.inner.replicas.rights().now()
     }
 
-    /// An agent's settings as this node has them, without asking anybody; `None`: there is no such agent here (yet, or any more).
+    /// Returns an agent's settings from the local replica or the agent cache, or `None` if the agent is unknown there.
+    /// The result may be stale.
     pub fn local_agent_settings(&self, tenant: TenantId, agent: AgentId) -> Option<Arc<AgentSettings>> {
         let shard = self.metadata().shard_of(tenant)?;
         if !self.inner.shards.is_here(shard) {
@@ -516,7 +551,8 @@ impl Engine {
         Some(view.settings)
     }
 
-    /// A conversation as this node's replica has it, without asking anybody: it may be behind.
+    /// Returns a conversation from the local replica without a read barrier, so it may be stale. Returns `None` if this
+    /// node has no replica or the conversation is unknown or archived.
     pub fn local_view(&self, tenant: TenantId, conversation: ConversationId) -> Option<ConversationView> {
         let shard = self.metadata().shard_of(tenant);
         let shard = shard.filter(|shard| self.inner.shards.is_here(*shard))?;
@@ -524,12 +560,17 @@ impl Engine {
         state.read().tenant(tenant)?.conversation(conversation)
     }
 
-    /// The key with this id, and whose it is (from the local copy of the directory).
+    /// Returns the token key with the ID `kid` and the tenant that owns it, from the local cluster metadata.
     pub fn tenant_key(&self, kid: &str) -> Option<(TenantId, TenantKey)> {
         self.metadata().keys.get(kid).cloned()
     }
 
-    /// Makes a tenant (in the shard with the fewest), or renames it.
+    /// Creates a tenant on the shard with the fewest tenants and initializes its encryption keys, or renames an
+    /// existing tenant.
+    ///
+    /// # Errors
+    /// Returns an error if the command is rejected, the cluster is not initialized or unavailable, or the outcome is
+    /// unknown.
     pub async fn put_tenant(
         &self,
         tenant: TenantId,
@@ -547,7 +588,8 @@ impl Engine {
         })
         .await?;
         self.command(tenant, key, Command::PutTenant { name }).await?;
-        // Before anybody can write anything: what is written without keys is never sealed. If this fails, the leader does it.
+        // Initialize the keys before any data arrives, because rows written without keys stay unencrypted. If this
+        // fails, the leader's retention worker does it.
         let begin = Command::InitializeKeys { seed: rand::random() };
         match self.propose_and_wait(tenant, None, Box::new(begin)).await {
             Err(EngineError::Rejected(Rejection::AlreadyExists { .. })) => Ok(()),
@@ -555,23 +597,38 @@ impl Engine {
         }
     }
 
-    /// Makes or replaces a key of a tenant.
+    /// Adds or replaces a key that verifies the tenant's tokens.
+    ///
+    /// # Errors
+    /// Returns an error if the tenant is unknown, another tenant has a key with the same ID, or the cluster is
+    /// unavailable.
     pub async fn put_key(&self, tenant: TenantId, key: TenantKey) -> Result<(), EngineError> {
         self.propose_metadata(MetadataCommand::PutKey { tenant, key }).await
     }
 
-    /// Removes a key of a tenant.
+    /// Removes the tenant's token key with the ID `kid`.
+    ///
+    /// # Errors
+    /// Returns an error if the tenant has no such key or the cluster is unavailable.
     pub async fn remove_key(&self, tenant: TenantId, kid: String) -> Result<(), EngineError> {
         self.propose_metadata(MetadataCommand::RemoveKey { tenant, kid }).await
     }
 
-    /// Changes the directory; this node knows it then.
+    /// Changes the cluster metadata and waits until the change is visible on this node.
+    ///
+    /// # Errors
+    /// Returns an error if the command is rejected or the metadata shard is unavailable.
     pub async fn update_metadata(&self, command: MetadataCommand) -> Result<(), EngineError> {
         self.propose_metadata(command).await?;
         self.barrier(METADATA_SHARD).await
     }
 
-    /// Proposes to the directory. All of its commands may be repeated.
+    /// Commits a change to the cluster metadata, without waiting for this node to apply it. Metadata commands are
+    /// idempotent, so an unknown outcome is retried.
+    ///
+    /// # Errors
+    /// Returns an error if the command is rejected or needs a newer log version, or if the metadata shard is
+    /// unavailable.
     pub async fn propose_metadata(&self, command: MetadataCommand) -> Result<(), EngineError> {
         let needs = command.since();
         let on = self.version_for(METADATA_SHARD, needs).await?;
@@ -586,7 +643,7 @@ impl Engine {
         }
     }
 
-    /// The cluster beneath: status, membership, bootstrap.
+    /// Returns the underlying Raft cluster, for status, membership changes and initialization.
     pub fn shards(&self) -> &Shards {
         &self.inner.shards
     }
@@ -596,22 +653,24 @@ impl Engine {
         self.inner.replicas.workers()
     }
 
-    /// Where sockets learn what happens.
+    /// Returns the registry through which this node's sockets receive live updates.
     pub fn subscriptions(&self) -> &Subscriptions {
         &self.inner.subscriptions
     }
 
-    /// What staff has looked at lately, by way of this node.
+    /// Returns the cache of conversation views that this node recently recorded in the audit log.
     pub fn access_log_dedup(&self) -> &AccessLogDedup {
         &self.inner.access_log_dedup
     }
 
-    /// This node drains: it takes no new connections and tells the old ones to go elsewhere.
+    /// Returns whether this node is draining, that is, refusing new connections and asking clients to reconnect
+    /// elsewhere.
     pub fn draining(&self) -> bool {
         self.inner.draining.load(Ordering::Relaxed)
     }
 
-    /// Fails readiness, hands leadership over, sends clients elsewhere. The process goes on until it is stopped.
+    /// Starts draining this node: fails the readiness check, transfers its leaderships and asks clients to reconnect
+    /// elsewhere. The process keeps running until it is stopped.
     pub async fn drain(&self) {
         if self.inner.draining.swap(true, Ordering::Relaxed) {
             return;
@@ -621,11 +680,11 @@ impl Engine {
             .propose_metadata(MetadataCommand::SetDraining { node, draining: true })
             .await
         {
-            tracing::warn!(%error, "the other nodes were not told of the drain");
+            tracing::warn!(%error, "failed to announce the drain to other nodes");
         }
         let is_alone = self.inner.shards.status().nodes.len() == 1;
         if !is_alone && let Err(error) = self.inner.shards.transfer_all_leaderships().await {
-            tracing::warn!(%error, "not every shard was handed over");
+            tracing::warn!(%error, "failed to transfer leadership of some shards");
         }
         let directory = self.metadata();
         let elsewhere = directory
@@ -636,13 +695,13 @@ impl Engine {
     }
 }
 
-/// Takes the frames of other nodes.
+/// The handler for the engine's RPCs and one-way frames from other nodes.
 pub struct NodeService {
-    /// This node's replicas.
+    /// The shard replicas on this node.
     pub replicas: Replicas,
-    /// This node's hub.
+    /// The subscriptions of this node's sockets, which receive pushes from leaders.
     pub subscriptions: Subscriptions,
-    /// The engine, once it is there.
+    /// The node's engine. It is set after the cluster has started.
     pub engine: Arc<std::sync::OnceLock<Engine>>,
 }
 
@@ -696,7 +755,7 @@ impl Service for NodeService {
             }
             QUERY_SETTINGS => log_codec::pack(&self.query(&body).await, REPLY_MAX_BYTES).unwrap_or_default(),
             _ => {
-                tracing::warn!(%from, kind, "a call of an unknown kind");
+                tracing::warn!(%from, kind, "received an RPC of an unknown kind");
                 Bytes::new()
             }
         }
@@ -709,7 +768,7 @@ impl Service for NodeService {
                 if let Ok(frame) = codec::decode::<SignalFrame>(&body, 2 * SIGNAL_MAX_BYTES)
                     && let Some(supervisor) = self.replicas.supervisor(ShardId(frame.shard))
                 {
-                    // Browsers repeat what gets no answer.
+                    // Browsers resend unanswered signals.
                     let _ = supervisor.post(SupervisorMessage::Signal(frame));
                 }
             }
@@ -717,11 +776,11 @@ impl Service for NodeService {
                 if let Ok(frame) = codec::decode::<TypingFrame>(&body, 1024)
                     && let Some(supervisor) = self.replicas.supervisor(ShardId(frame.shard))
                 {
-                    // Typing may be lost.
+                    // Typing indicators are best effort.
                     let _ = supervisor.post(SupervisorMessage::Typing(frame));
                 }
             }
-            _ => tracing::warn!(%from, kind, "a frame of an unknown kind"),
+            _ => tracing::warn!(%from, kind, "received a frame of an unknown kind"),
         }
     }
 }

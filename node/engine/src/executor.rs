@@ -14,25 +14,31 @@ use runtime::error::EngineError;
 use crate::access_log::AccessLogDedup;
 use crate::query::{self, AnyOutput, AnyQuery, Query, is_full};
 
-/// Carries out commands and answers queries: a node's engine, or what tests put in its place.
+/// An executor of commands and queries: a node's engine, or a test double.
 #[async_trait]
 pub trait CommandExecutor: Send + Sync + 'static {
-    /// [`crate::engine::Engine::command`].
+    /// Commits a command and returns its receipt. See [`crate::engine::Engine::command`].
+    ///
+    /// # Errors
+    /// Returns an error if the command is rejected, the cluster is unavailable, or the outcome is unknown.
     async fn command(
         &self,
         tenant: TenantId,
         key: Option<IdempotencyKey>,
         command: Command,
     ) -> Result<Receipt, EngineError>;
-    /// [`crate::engine::Engine::query_any`]. Callers use the typed `query` method of the trait object.
+    /// Runs a type-erased query. Callers normally use the typed `query` method of the trait object.
+    ///
+    /// # Errors
+    /// Returns an error if the tenant is unknown, the shard has no leader within the deadline, or the query fails.
     async fn query_any(&self, tenant: TenantId, query: AnyQuery) -> Result<AnyOutput, EngineError>;
-    /// An agent, as far as this node knows.
+    /// Returns an agent's settings from local, possibly stale data, or `None` if this node does not know the agent.
     fn agent_settings(&self, tenant: TenantId, agent: AgentId) -> Option<Arc<AgentSettings>>;
-    /// How an agent is called, as far as this node knows.
+    /// Returns an agent's name from local, possibly stale data, or `None` if this node does not know the agent.
     fn agent_name(&self, tenant: TenantId, agent: AgentId) -> Option<String> {
         Some(self.agent_settings(tenant, agent)?.name.clone())
     }
-    /// What staff has looked at lately; `None`: nobody keeps that, and each look is noted.
+    /// Returns the cache of recently audited conversation views, or `None` to audit every view.
     fn access_log_dedup(&self) -> Option<&AccessLogDedup> {
         None
     }
@@ -42,13 +48,16 @@ impl dyn CommandExecutor {
     /// Runs a query and returns its output.
     ///
     /// # Errors
-    /// See [`crate::engine::Engine::query`].
+    /// Returns an error if the tenant is unknown, the shard has no leader within the deadline, or the query fails.
     pub async fn query<Q: Query>(&self, tenant: TenantId, query: Q) -> Result<Q::Output, EngineError> {
         Q::unwrap_output(self.query_any(tenant, query.into()).await?)
     }
 }
 
-/// All resources of a kind, by name.
+/// Returns the current version of each of the tenant's resources of `kind`, ordered by name.
+///
+/// # Errors
+/// Returns an error if the tenant is unknown or a query fails.
 pub async fn list_resources(
     core: &dyn CommandExecutor,
     tenant: TenantId,

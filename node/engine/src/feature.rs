@@ -65,7 +65,7 @@ impl Dependency {
 /// Installs `features` and returns their state.
 ///
 /// # Errors
-/// A feature has a [`Dependency`] that none of them installs.
+/// Returns an error if a feature has a [`Dependency`] that none of the features installs.
 pub fn install_all(features: &[Arc<dyn Feature>]) -> anyhow::Result<Extensions> {
     let mut extensions = Extensions::new();
     for feature in features {

@@ -1,4 +1,4 @@
-//! What the feed of a tenant tells those outside: items as CloudEvents, and places in it.
+//! The public form of a tenant's event feed: CloudEvents and cursors.
 
 use protocol::access::Viewer;
 use protocol::conversation::TranscriptEntry;
@@ -11,41 +11,41 @@ use utoipa::ToSchema;
 
 use crate::query::FeedRecord;
 
-/// What happened, as a CloudEvent (version 1.0, in JSON).
+/// An event in a tenant's feed, in the CloudEvents 1.0 JSON format.
 #[derive(Clone, Debug, Serialize, ToSchema)]
 pub struct FeedEvent {
-    /// `1.0`.
+    /// The CloudEvents version. Always `1.0`.
     pub specversion: &'static str,
-    /// Its place in the feed; a cursor.
+    /// The event's ID. It is also a cursor for reading the events that follow.
     pub id: String,
-    /// The tenant.
+    /// The tenant's path, `/v1/admin/tenants/{tenant}`.
     pub source: String,
-    /// `conversation.started`, `conversation.` and the kind of an entry, `agent.presence`, `customer.changed`, `resource.changed` or
-    /// `policy.changed`.
+    /// The event type: `conversation.started`, `conversation.erased`, `conversation.` followed by the kind of a
+    /// transcript entry, `agent.presence`, `customer.changed`, `resource.changed` or `policy.changed`.
     #[serde(rename = "type")]
     #[schema(rename = "type")]
     pub kind: String,
-    /// The conversation, agent, customer or resource.
+    /// The ID of the conversation, agent or customer, `kind/name` for a resource, or `policy`.
     pub subject: String,
-    /// When, by RFC 3339.
+    /// The time of the event, in RFC 3339 format.
     pub time: String,
-    /// `application/json`.
+    /// The media type of `data`. Always `application/json`.
     pub datacontenttype: &'static str,
-    /// Of an entry, the entry as staff sees it.
+    /// The payload, which depends on `type`. For a transcript entry, it is the entry as staff see it.
     pub data: Value,
 }
 
-/// The feed of a tenant.
+/// A converter from one tenant's stored feed records to public events and cursors.
 #[derive(Clone, Debug)]
 pub struct Feed {
-    /// Whose.
+    /// The tenant that owns the feed.
     pub tenant: TenantId,
-    /// Of a cluster that was restored from a backup it is another one: its feed may tell other things under the same numbers.
+    /// A prefix of the cluster ID. It changes after a restore from a backup, when event numbers may be reused.
     incarnation: String,
 }
 
 impl Feed {
-    /// Of a tenant of this cluster.
+    /// Creates the converter for `tenant`. `cluster` is the cluster's ID, which ties cursors to this cluster.
     pub fn of(tenant: TenantId, cluster: Option<impl ToString>) -> Self {
         let cluster = cluster.map(|id| id.to_string()).unwrap_or_default();
         Self {
@@ -54,22 +54,23 @@ impl Feed {
         }
     }
 
-    /// The place behind an item, for those who come back.
+    /// Returns the cursor from which a client resumes reading after event `number`.
     pub fn cursor(&self, number: u64) -> String {
         format!("{}-{number}", self.incarnation)
     }
 
-    /// The number in a cursor; `Ok(None)`: it is of another incarnation.
+    /// Returns the event number in a cursor, or `None` if the cursor has another cluster ID, for example from before a
+    /// restore.
     ///
     /// # Errors
-    /// It is no cursor.
+    /// Returns an error if the cursor is malformed.
     pub fn number(&self, cursor: &str) -> Result<Option<u64>, std::num::ParseIntError> {
         let (incarnation, number) = cursor.split_once('-').unwrap_or_default();
         let number = number.parse()?;
         Ok((incarnation == self.incarnation).then_some(number))
     }
 
-    /// An item as those outside are told it.
+    /// Converts a stored feed record to its public CloudEvent.
     pub fn event(&self, record: FeedRecord) -> FeedEvent {
         let (kind, subject, data) = match record.item {
             FeedItem::Started {
@@ -133,7 +134,8 @@ fn unless_erased(customer: &CustomerId) -> Option<&str> {
     Some(customer.0.as_str()).filter(|customer| !customer.is_empty())
 }
 
-/// Whether somebody who wants these types wants this one: all, if none is named; `conversation` means all that begin so.
+/// Returns whether the event type `kind` matches the filter `types`. An empty filter matches everything, and a prefix
+/// such as `conversation` matches all `conversation.*` types.
 pub fn wants(types: &[String], kind: &str) -> bool {
     let is_of = |wanted: &String| {
         let rest = kind.strip_prefix(wanted.as_str());

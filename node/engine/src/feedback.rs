@@ -1,5 +1,7 @@
-//! What came of conversations: ratings, answers to surveys, orders. Each is a row ([`crate::store::tables::FEEDBACK`]) that is sealed with the key of its
-//! conversation, and forgotten with it. None of it is in the state, so it may come days later.
+//! Reads conversation feedback: ratings, survey answers and orders.
+//!
+//! Each item is a row in [`crate::store::tables::FEEDBACK`], encrypted with its conversation's key and erased with the
+//! conversation. Feedback is not part of the in-memory state, so it can arrive days after the conversation has closed.
 
 use routing::contacts::FeedbackKind;
 use routing::ids::{ConversationId, TenantId};
@@ -9,7 +11,10 @@ use crate::query;
 use crate::query::feedback::FeedbackRow;
 use crate::service::AppState;
 
-/// Gives `take` all that there is of the conversations from one id until another, in their order.
+/// Calls `take` for each feedback row of the conversations with IDs in `from..until`, in ID order. Skips erased rows.
+///
+/// # Errors
+/// Returns the first error from a query or from `take`.
 pub async fn each(
     state: &AppState,
     tenant: TenantId,
@@ -29,7 +34,10 @@ pub async fn each(
     }
 }
 
-/// All that has come of one conversation.
+/// Returns all ratings, survey answers and orders that are recorded for one conversation.
+///
+/// # Errors
+/// Returns an error if the tenant is unknown or a query fails.
 pub async fn of(state: &AppState, tenant: TenantId, id: ConversationId) -> Result<Vec<FeedbackKind>, Problem> {
     let mut all = Vec::new();
     let keep = |heard: FeedbackRow| {

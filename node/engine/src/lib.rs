@@ -1,6 +1,24 @@
-//! Hosts the routing state machine on the cluster and serves commands and queries. It knows no feature.
+//! Runs the routing state machine on the Raft cluster and serves commands and queries.
 //!
-//! Features plug in through [`Feature`] and use the services in [`AppState`]. See `ARCHITECTURE.md` for the path of a message.
+//! [`Engine`] commits commands and runs linearizable queries from any node. [`AppState`] adds authentication and access
+//! control for routes and workers. The [`actors`] on each shard's leader make routing decisions and run side effects.
+//! See `ARCHITECTURE.md` for the path of a message.
+//!
+//! The crate deliberately contains no product features, such as channels, webhooks or bots, and no listeners or routes.
+//! Features plug in through [`Feature`], and the `server` crate assembles them into a node.
+//!
+//! # Example
+//!
+//! ```no_run
+//! use engine::{Engine, query};
+//! use routing::ids::TenantId;
+//! use runtime::error::EngineError;
+//!
+//! async fn count_waiting(engine: &Engine, tenant: TenantId) -> Result<u64, EngineError> {
+//!     let queues = engine.query(tenant, query::Queues).await?;
+//!     Ok(queues.iter().map(|queue| queue.waiting).sum())
+//! }
+//! ```
 
 pub mod access_log;
 pub mod actors;

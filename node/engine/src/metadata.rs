@@ -1,4 +1,5 @@
-//! Shard 0: which tenants there are and in which shard, whose keys sign whose tokens, where nodes are reached.
+//! The cluster metadata in shard 0: tenants and their shards, token keys, SSO settings, node addresses and replica
+//! placement.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read, Write};
@@ -16,116 +17,144 @@ use runtime::limits::REQUEST_MAX_BYTES;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
-/// A tenant's place.
+/// A tenant's entry in the cluster metadata.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TenantRecord {
-    /// Which.
+    /// The tenant's ID.
     pub tenant: TenantId,
-    /// Its name.
+    /// The tenant's display name.
     pub name: String,
-    /// The shard that holds it.
+    /// The number of the shard that stores the tenant, starting at 1.
     pub shard: u32,
-    /// Grows when it moves.
+    /// The generation of the tenant's shard assignment. Always 1, because tenants do not move between shards yet.
     pub epoch: u64,
 }
 
-/// What the directory holds.
+/// The cluster-wide state that shard 0 replicates to every node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ClusterMetadata {
-    /// Tenants.
+    /// All tenants, by ID.
     pub tenants: BTreeMap<TenantId, TenantRecord>,
-    /// Keys by kid.
+    /// The keys that verify tokens, each with its owning tenant, by key ID (`kid`).
     pub keys: BTreeMap<String, (TenantId, TenantKey)>,
-    /// Public addresses (URL) of nodes, by node id.
+    /// The public URL of each node, by node ID.
     pub nodes: BTreeMap<u64, String>,
-    /// Nodes that drain: clients are not sent there.
+    /// The IDs of draining nodes. Clients are not redirected to them.
     pub draining: BTreeSet<u64>,
-    /// How the staff of tenants signs in, where that is by an OpenID provider.
+    /// The OpenID Connect settings of each tenant whose staff use single sign-on.
     pub logins: Logins,
-    /// What the directories of companies say of their people, where that is more than their names.
+    /// The provisioning data of agents who are disabled or have an external ID.
     pub staff: Staff,
-    /// Numbers of nodes that were removed. Another node with one of them would be believed to know what that one knew.
+    /// The IDs of removed nodes. They cannot be reused, because Raft would assume that the new node has the old node's
+    /// log.
     pub retired: BTreeSet<u64>,
-    /// Which nodes are to hold what.
+    /// The desired placement of shard replicas.
     pub placement: Placement,
 }
 
-/// How shards are placed on nodes.
+/// The settings that determine which nodes hold replicas of tenant shards.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Placement {
-    /// So many nodes hold each shard; `None`: as they were added, and nothing moves.
+    /// The number of replicas per shard. With `None`, replicas are never moved automatically.
     pub replicas: Option<u16>,
-    /// The zones of nodes that have said one.
+    /// The availability zone of each node that has reported one, by node ID.
     pub zones: BTreeMap<u64, String>,
-    /// Nodes that are being removed.
+    /// The IDs of nodes that are being removed, whose replicas are moved to other nodes.
     pub leaving: BTreeSet<u64>,
 }
 
 type Logins = BTreeMap<TenantId, Login>;
 type Staff = BTreeMap<(TenantId, AgentId), Member>;
 
-/// An agent, as the company's directory knows them.
+/// An agent's provisioning data, as set through SCIM or by an administrator.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Member {
-    /// They may do nothing any more.
+    /// Whether the agent is denied all access.
     pub disabled: bool,
-    /// What they are called there.
+    /// The agent's ID in the external identity provider, if any.
     pub external_id: Option<String>,
 }
 
-/// Input to shard 0's log.
+/// An idempotent change to the cluster metadata.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[allow(missing_docs)]
 pub enum MetadataCommand {
-    /// Makes a tenant in the shard with the fewest (of 1..=shards), or renames it.
+    /// Creates a tenant on the shard with the fewest tenants, or renames an existing tenant.
     PutTenant {
+        /// The tenant's ID.
         tenant: TenantId,
+        /// The tenant's display name.
         name: String,
+        /// The number of tenant shards. A new tenant is placed on one of `1..=shards`.
         shards: u32,
     },
+    /// Adds or replaces a token key. Rejected if the tenant is unknown or another tenant has a key with this ID.
     PutKey {
+        /// The tenant that owns the key.
         tenant: TenantId,
+        /// The key's ID, algorithm and material.
         key: TenantKey,
     },
+    /// Removes a token key. Rejected if the tenant has no key with this ID.
     RemoveKey {
+        /// The tenant that owns the key.
         tenant: TenantId,
+        /// The ID of the key to remove.
         kid: String,
     },
-    /// A node says where clients reach it.
+    /// Records a node's public URL and clears its draining flag.
     PutNode {
+        /// The node's ID.
         node: u64,
+        /// The URL at which clients reach the node.
         url: String,
     },
+    /// Sets whether a node is draining. Clients are not redirected to a draining node.
     SetDraining {
+        /// The node's ID.
         node: u64,
+        /// Whether the node is draining.
         draining: bool,
     },
-    /// `None`: there is none any more.
+    /// Sets or removes a tenant's single sign-on (OpenID Connect) settings.
     PutLogin {
+        /// The tenant whose staff use these settings.
         tenant: TenantId,
+        /// The new settings, or `None` to turn single sign-on off.
         login: Option<Login>,
     },
-    /// Changes what is given.
+    /// Updates an agent's provisioning data. Fields that are `None` stay unchanged.
     PutMember {
+        /// The agent's tenant.
         tenant: TenantId,
+        /// The agent to update.
         agent: AgentId,
+        /// Whether the agent is denied all access, or `None` to keep the current value.
         disabled: Option<bool>,
+        /// The agent's ID in the identity provider. `Some(None)` clears it, and `None` keeps it.
         external_id: Option<Option<String>>,
     },
-    /// Removes a node. Its id is never used again.
+    /// Removes a node from the metadata and prevents reuse of its ID.
     RetireNode {
+        /// The ID of the removed node.
         node: u64,
     },
+    /// Sets the number of replicas per tenant shard, which enables automatic placement.
     SetReplicas {
+        /// The desired number of nodes that hold each tenant shard.
         replicas: u16,
     },
-    /// A node says where it stands; empty: nowhere in particular.
+    /// Records a node's availability zone, which placement uses to spread replicas.
     SetZone {
+        /// The node's ID.
         node: u64,
+        /// The zone's name, or an empty string for no zone.
         zone: String,
     },
+    /// Sets whether a node is being removed. Placement moves replicas away from such a node.
     SetLeaving {
+        /// The node's ID.
         node: u64,
+        /// Whether the node is being removed.
         leaving: bool,
     },
 }
@@ -141,29 +170,29 @@ impl MetadataCommand {
     }
 }
 
-/// What shard 0 answers.
+/// The result of applying a [`MetadataCommand`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum MetadataReply {
-    /// Done.
+    /// The command was applied.
     Done,
-    /// The tenant's place.
+    /// The tenant was created or renamed. Holds its record, which names its shard.
     Placed(TenantRecord),
-    /// Refused.
+    /// The command was rejected and changed nothing.
     Refused(Rejection),
 }
 
 impl ClusterMetadata {
-    /// The shard that holds a tenant.
+    /// Returns the shard that stores `tenant`, or `None` if the tenant is unknown.
     pub fn shard_of(&self, tenant: TenantId) -> Option<ShardId> {
         self.tenants.get(&tenant).map(|place| ShardId(place.shard))
     }
 
-    /// Whether an agent may do nothing any more.
+    /// Returns whether an agent is disabled and must be denied all access.
     pub fn is_disabled(&self, tenant: TenantId, agent: AgentId) -> bool {
         self.staff.get(&(tenant, agent)).is_some_and(|member| member.disabled)
     }
 
-    /// Applies one command.
+    /// Applies one command to this copy of the metadata. A rejected command changes nothing.
     pub fn apply(&mut self, command: MetadataCommand) -> MetadataReply {
         match command {
             MetadataCommand::PutTenant { tenant, name, shards } => self.put_tenant(tenant, name, shards),
@@ -284,9 +313,10 @@ impl ClusterMetadata {
     }
 }
 
-/// The directory as a cluster state machine. Readers share `state`; it is replaced whole with every batch.
+/// The Raft state machine of the metadata shard. It publishes a new immutable [`ClusterMetadata`] after each batch.
 pub struct MetadataStateMachine {
-    /// Its own, from the first entry on: a replica that is opened again must not begin with what the one before it knew.
+    /// The state built from this replica's log. A reopened replica must not start from the state that its predecessor
+    /// published.
     own: Arc<ClusterMetadata>,
     state: SharedMetadata,
     rights: RightsVersion,
@@ -294,11 +324,12 @@ pub struct MetadataStateMachine {
     digest: u64,
 }
 
-/// The applied directory, for readers.
+/// A shared reference to the most recently applied cluster metadata.
 pub type SharedMetadata = Arc<RwLock<Arc<ClusterMetadata>>>;
 
 impl MetadataStateMachine {
-    /// A host whose readers share `state`; `rights` grow with each change of a key, and with who is disabled.
+    /// Creates an empty state machine that publishes to `state`. It increments `rights` whenever a token key or an
+    /// agent's provisioning data changes.
     pub fn new(state: SharedMetadata, rights: RightsVersion) -> Self {
         Self {
             own: Arc::default(),
@@ -309,7 +340,7 @@ impl MetadataStateMachine {
         }
     }
 
-    /// Signals `changes` whenever readers see a new state.
+    /// Makes the state machine signal `changes` whenever it publishes new metadata.
     pub fn notifying(self, changes: watch::Sender<()>) -> Self {
         Self { changes, ..self }
     }
@@ -365,20 +396,20 @@ impl StateMachine for MetadataStateMachine {
     }
 }
 
-/// What [`MetadataStateMachine`] wrote into a snapshot.
+/// Reads the cluster metadata from a snapshot of [`MetadataStateMachine`].
 ///
 /// # Errors
-/// It is no such state.
+/// Returns an error if reading fails or the snapshot is malformed.
 pub fn read_state(from: &mut dyn Read) -> io::Result<Arc<ClusterMetadata>> {
     let mut host = MetadataStateMachine::new(SharedMetadata::default(), RightsVersion::default());
     host.restore(from)?;
     Ok(host.own)
 }
 
-/// Writes the same with one tenant alone.
+/// Copies the metadata snapshot in `whole` to `to`, leaving out the data of all tenants except `tenant`.
 ///
 /// # Errors
-/// Either side fails, or it is no such state.
+/// Returns an error if reading or writing fails, or the snapshot is malformed.
 pub fn write_single_tenant(tenant: TenantId, whole: &mut dyn Read, to: &mut dyn Write) -> io::Result<()> {
     let mut host = MetadataStateMachine::new(SharedMetadata::default(), RightsVersion::default());
     host.restore(whole)?;
@@ -398,7 +429,7 @@ fn xxh3(first: &[u8], then: &[u8]) -> u64 {
     hasher.digest()
 }
 
-/// The directory's shard.
+/// The shard that stores the cluster metadata. Every node has a replica of it.
 pub const METADATA_SHARD: ShardId = ShardId(0);
 
 #[cfg(test)]
@@ -417,7 +448,7 @@ mod tests {
     }
 
     #[test]
-    fn tenants_spread_over_the_shards_and_keep_their_place() {
+    fn tenants_are_spread_over_shards_and_do_not_move() {
         let mut directory = ClusterMetadata::default();
         let put = |directory: &mut ClusterMetadata, n: u128| match directory.apply(MetadataCommand::PutTenant {
             tenant: TenantId(n),
@@ -435,7 +466,7 @@ mod tests {
     }
 
     #[test]
-    fn rights_are_looked_at_again_when_a_key_has_changed_and_only_then() {
+    fn rights_version_increases_only_when_keys_or_members_change() {
         let rights = RightsVersion::default();
         let mut host = MetadataStateMachine::new(SharedMetadata::default(), rights.clone());
         let mut index = 0;
@@ -474,7 +505,7 @@ mod tests {
     }
 
     #[test]
-    fn snapshots_are_read_back() {
+    fn snapshots_round_trip() {
         let login: Login =
             serde_json::from_str(r#"{"issuer": "https://login.example", "client_id": "kaiwa"}"#).unwrap();
         let (tenant, name) = (TenantId(1), "t".to_owned());

@@ -1,5 +1,5 @@
-//! Has the cluster hold its shards as the directory wants it: on so many nodes, in as many zones as there are. The node that leads the
-//! directory looks to it.
+//! Moves shard replicas until they match the replica count in the cluster metadata and are spread over zones. The
+//! leader of the metadata shard does this work.
 
 use std::time::{Duration, Instant};
 
@@ -10,9 +10,9 @@ use cluster::transport::NodeId;
 use crate::engine::Engine;
 use crate::metadata::{ClusterMetadata, METADATA_SHARD, MetadataCommand, Placement};
 
-/// Between two looks when nothing was to be done.
+/// The delay after a pass that moved nothing.
 const POLL_INTERVAL: Duration = Duration::from_secs(3);
-/// For others to take what a node holds that leaves. Who asks may ask again.
+/// How long a removal waits for the node's replicas to move. The request can be repeated after a timeout.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(540);
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -29,7 +29,8 @@ fn wanted(directory: &ClusterMetadata) -> Option<PlacementPolicy> {
     })
 }
 
-/// Looks to it whenever this node leads the directory.
+/// Moves replicas, one at a time, whenever this node leads the metadata shard. Replicas on a node that has been down
+/// for `replace_after` are replaced. Runs until the future is dropped.
 pub async fn run(engine: Engine, replace_after: Duration) {
     let mut placer = None;
     let mut changes = engine.metadata_changes();
@@ -54,9 +55,9 @@ pub async fn run(engine: Engine, replace_after: Duration) {
             }
         };
         match &step {
-            Ok(Some(Step::Add(shard, node))) => tracing::info!(%shard, %node, "the node holds the shard now"),
-            Ok(Some(Step::Remove(shard, node))) => tracing::info!(%shard, %node, "the node holds the shard no longer"),
-            Err(error) => tracing::warn!(%error, "a replica is not yet where it is wanted"),
+            Ok(Some(Step::Add(shard, node))) => tracing::info!(%shard, %node, "added a replica"),
+            Ok(Some(Step::Remove(shard, node))) => tracing::info!(%shard, %node, "removed a replica"),
+            Err(error) => tracing::warn!(%error, "failed to move a replica; will retry"),
             Ok(None) => {}
         }
         if !matches!(step, Ok(Some(_))) {
@@ -65,27 +66,30 @@ pub async fn run(engine: Engine, replace_after: Duration) {
     }
 }
 
-/// Says whether a node is being removed.
+/// Records in the cluster metadata whether `node` is being removed.
 ///
 /// # Errors
-/// The directory has no leader.
+/// Returns [`MembershipError::NoLeader`] if the change cannot be committed.
 pub async fn set_leaving(engine: &Engine, node: NodeId, leaving: bool) -> Result<(), MembershipError> {
     let command = MetadataCommand::SetLeaving { node: node.0, leaving };
     engine.propose_metadata(command).await.map_err(|error| {
-        tracing::warn!(%node, %error, "the directory was not told whether the node leaves");
+        tracing::warn!(%node, %error, "failed to record the node's removal status in the cluster metadata");
         MembershipError::NoLeader(METADATA_SHARD)
     })
 }
 
-/// Has others hold what a node holds that is removed, if there are enough of them.
+/// Marks `node` as being removed and waits until its tenant shards have moved to other nodes.
+///
+/// Does nothing if no replica count is set, and does not wait if too few other nodes exist.
 ///
 /// # Errors
-/// It holds some of it still. The cluster goes on with it, and whoever asks may ask again.
+/// Returns [`MembershipError::Timeout`] if the node still has a replica after nine minutes. The move continues, and the
+/// call can be repeated. Also fails if the metadata shard is unavailable.
 pub async fn empty(engine: &Engine, node: NodeId) -> Result<(), MembershipError> {
     let Some(replicas) = engine.metadata().placement.replicas else {
         return Ok(());
     };
-    // First of all, so that nothing is placed there any more.
+    // Mark the node first, so that no new replica is placed on it.
     set_leaving(engine, node, true).await?;
     if usize::from(replicas) >= engine.shards().status().nodes.len() {
         return Ok(());
@@ -97,7 +101,9 @@ pub async fn empty(engine: &Engine, node: NodeId) -> Result<(), MembershipError>
         match held {
             None => return Ok(()),
             Some((shard, _)) if Instant::now() >= until => {
-                let why = format!("node {node} still holds it; others take it over, ask again");
+                let why = format!(
+                    "node {node} still has a replica, which is being moved to another node; repeat the request"
+                );
                 return Err(MembershipError::Timeout(shard, why));
             }
             Some(_) => tokio::time::sleep(RETRY_INTERVAL).await,

@@ -56,7 +56,7 @@ pub use crate::query::resources::*;
 pub use crate::query::search::*;
 pub use crate::query::settings::*;
 
-/// A read-only request to a tenant's state. The list in this module generates the implementations.
+/// A read-only request to a tenant's state. The `queries!` macro in this module generates the implementations.
 pub trait Query: Into<AnyQuery> + Send + 'static {
     /// The result of the query.
     type Output: Send;
@@ -64,10 +64,10 @@ pub trait Query: Into<AnyQuery> + Send + 'static {
     /// Returns the query inside `query` if it has this type.
     fn from_any(query: &AnyQuery) -> Option<&Self>;
 
-    /// Erases the type of an output.
+    /// Wraps this query's output in the type-erased [`AnyOutput`].
     fn wrap_output(output: Self::Output) -> AnyOutput;
 
-    /// Restores the type of an output.
+    /// Extracts this query's output from a type-erased [`AnyOutput`].
     ///
     /// # Errors
     /// Returns [`EngineError::Internal`] if the output belongs to another type of query.

@@ -1,4 +1,4 @@
-//! The replicas on this node: their states, for readers, and their supervisors, for calls to the leader.
+//! The registry of this node's shard replicas, with their states and supervisors.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ use crate::store::applied_events::EventFeed;
 use crate::store::state_machine::{ShardStateMachine, SharedState};
 use crate::subscriptions::Subscriptions;
 
-/// All local replicas. A cheap clone.
+/// The registry of this node's shard replicas. Cheap to clone.
 #[derive(Clone)]
 pub struct Replicas {
     inner: Arc<Inner>,
@@ -44,12 +44,13 @@ struct Replica {
     supervisor: Option<Mailbox<SupervisorMessage>>,
 }
 
-/// Tells of replicas that were opened; as many as shards, each once.
+/// A stream of the tenant shards whose replicas were opened on this node. Each shard appears once.
 #[derive(Clone)]
 pub struct OpenedReplicas(Arc<Mutex<mpsc::UnboundedReceiver<ShardId>>>);
 
 impl Replicas {
-    /// None yet.
+    /// Creates an empty registry, and the stream to pass to [`Self::supervise`]. The metadata replica publishes to
+    /// `directory`.
     pub fn new(directory: SharedMetadata) -> (Self, OpenedReplicas) {
         let (opened, receiver) = mpsc::unbounded_channel();
         let inner = Inner {
@@ -67,7 +68,7 @@ impl Replicas {
         )
     }
 
-    /// Makes the state machines that the cluster replicates.
+    /// Returns the factory with which the cluster creates each shard's state machine.
     pub fn factory(&self) -> StateMachineFactory {
         let replicas = self.clone();
         Arc::new(move |shard| runtime::next_format::wrap(replicas.open(shard)))
@@ -80,7 +81,7 @@ impl Replicas {
         }
         let mut parts = self.inner.parts.write();
         let replica = parts.entry(shard).or_insert_with(|| {
-            // The other end lives as long as the node.
+            // The receiver lives as long as the node.
             let _ = self.inner.opened.send(shard);
             Replica {
                 state: Arc::new(RwLock::new(State::new())),
@@ -97,7 +98,7 @@ impl Replicas {
         ))
     }
 
-    /// Starts a supervisor for each replica, as they open.
+    /// Starts a supervisor for each tenant shard when its replica opens. Runs until the future is dropped.
     pub async fn supervise(self, shards: Shards, subscriptions: Subscriptions, sinks: Sinks, opened: OpenedReplicas) {
         for sink in sinks.iter() {
             runtime::metrics::register_effects(sink.kind());
@@ -128,12 +129,12 @@ impl Replicas {
         }
     }
 
-    /// The state of a local replica.
+    /// Returns the state of a tenant shard, or `None` if this node has never opened a replica of it.
     pub fn state(&self, shard: ShardId) -> Option<SharedState> {
         self.inner.parts.read().get(&shard).map(|replica| replica.state.clone())
     }
 
-    /// Those of all local replicas.
+    /// Returns the states of all tenant shards that this node has opened.
     pub fn states(&self) -> Vec<(ShardId, SharedState)> {
         let parts = self.inner.parts.read();
         parts
@@ -142,7 +143,7 @@ impl Replicas {
             .collect()
     }
 
-    /// The way to a shard's supervisor on this node.
+    /// Returns the mailbox of a shard's supervisor on this node, or `None` if it has not started.
     pub fn supervisor(&self, shard: ShardId) -> Option<Mailbox<SupervisorMessage>> {
         self.inner
             .parts
@@ -151,7 +152,7 @@ impl Replicas {
             .and_then(|replica| replica.supervisor.clone())
     }
 
-    /// Grows with what is applied here of agents and keys.
+    /// Returns the counter that increases when this node applies a change to agents or token keys.
     pub fn rights(&self) -> &RightsVersion {
         &self.inner.rights
     }
@@ -161,12 +162,12 @@ impl Replicas {
         &self.inner.workers
     }
 
-    /// Returns a receiver that is signaled when the applied directory may have changed.
+    /// Returns a receiver that is signaled when the cluster metadata may have changed.
     pub fn metadata_changes(&self) -> watch::Receiver<()> {
         self.inner.metadata_changes.subscribe()
     }
 
-    /// The applied directory.
+    /// Returns the cluster metadata that this node has applied.
     pub fn metadata(&self) -> &SharedMetadata {
         &self.inner.directory
     }

@@ -1,5 +1,5 @@
-//! KPIs of a period: rows that have left the state ([`crate::store::tables::REPORTS`]) and those that are still in it, added up into
-//! the groups that were asked for.
+//! Computes KPI reports. It sums the stored rows ([`crate::store::tables::REPORTS`]) and the recent rows in the state
+//! into the requested groups.
 
 pub mod wallboard;
 
@@ -19,72 +19,73 @@ use serde::{Deserialize, Serialize};
 use crate::store::state_machine::SharedState;
 use crate::store::tables::{REPORTS, read_plain, report_index, report_key};
 
-/// By what lines are told apart. None: one line for all.
+/// The dimensions by which a report is grouped. If none is set, the report has a single total line.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Grouping {
-    /// A line per quarter hour.
+    /// Whether to group by 15-minute interval.
     pub quarter: bool,
-    /// Per queue.
+    /// Whether to group by queue.
     pub queue: bool,
-    /// Per agent.
+    /// Whether to group by agent.
     pub agent: bool,
-    /// Per channel.
+    /// Whether to group by channel.
     pub channel: bool,
 }
 
-/// A question for KPIs.
+/// The period, grouping and filters of a KPI report.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReportQuery {
-    /// First quarter hour: the one that this moment is in.
+    /// The start of the period in Unix milliseconds. It is rounded down to a 15-minute interval.
     pub from_ms: Millis,
-    /// Quarter hours that begin before it.
+    /// The end of the period in Unix milliseconds. Intervals that start before it are included.
     pub until_ms: Millis,
-    /// Lines.
+    /// The dimensions by which the report's lines are grouped.
     pub by: Grouping,
-    /// Of this queue only.
+    /// The queue to restrict the report to, or `None` for all queues.
     pub queue: Option<QueueId>,
-    /// Of this agent only.
+    /// The agent to restrict the report to, or `None` for all agents.
     pub agent: Option<AgentId>,
-    /// Of this channel only.
+    /// The channel to restrict the report to, or `None` for all channels.
     pub channel: Option<Channel>,
 }
 
-/// Which line: `None` where lines are not told apart by it.
+/// The group that a report line covers. A field is `None` if the report is not grouped by it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct LineKey {
-    /// First moment of the quarter hour.
+    /// The start of the line's 15-minute interval, in Unix milliseconds.
     pub quarter_ms: Option<Millis>,
-    /// Queue; `Some(None)`: never admitted to one.
+    /// The line's queue. `Some(None)` groups conversations that never entered a queue.
     pub queue: Option<Option<QueueId>>,
-    /// Agent.
+    /// The line's agent, if the report is grouped by agent.
     pub agent: Option<AgentId>,
-    /// Channel.
+    /// The line's channel, if the report is grouped by channel.
     pub channel: Option<Channel>,
 }
 
-/// A line of a report.
+/// One line of a KPI report: a group and its summed metrics.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReportLine {
-    /// Which.
+    /// The interval, queue, agent and channel that the line covers.
     pub key: LineKey,
-    /// Name of the queue or agent, while it is there.
+    /// The current name of the line's queue or agent. `None` if the line has neither, or it was deleted.
     pub name: Option<String>,
-    /// What.
+    /// The metrics, summed over the line's group.
     pub figures: Metrics,
 }
 
 impl ReportQuery {
-    /// Agents' rows, not queues'.
+    /// Returns whether the report groups or filters by agent, and therefore uses per-agent rows.
     pub fn is_of_agents(&self) -> bool {
         self.by.agent || self.agent.is_some()
     }
 
-    /// Queues' rows: the same conversations are in agents' rows, by what the agents did.
+    /// Returns whether the report groups or filters by queue. Queue and agent rows count the same conversations, so
+    /// they are never summed together.
     pub fn is_of_queues(&self) -> bool {
         self.by.queue || self.queue.is_some()
     }
 
-    /// The line that a row belongs to, if to any.
+    /// Returns the line that a row belongs to, or `None` if the report excludes the row.
     fn line_of(&self, key: &RowKey) -> Option<LineKey> {
         if key.quarter_ms < quarter_hour_of(self.from_ms) || key.quarter_ms >= self.until_ms {
             return None;
@@ -95,7 +96,7 @@ impl ReportQuery {
             ..LineKey::default()
         };
         let (agent, channel) = match &key.subject {
-            // Waits, by queue: each stay in one; of the tenant: each customer once.
+            // Queue reports count each wait in a queue. Tenant-wide reports count each customer once.
             Subject::Visits { .. } if !self.is_of_queues() => return None,
             Subject::Customers { channel } if !self.is_of_agents() && !self.is_of_queues() => (None, Some(channel)),
             Subject::Queue { queue, channel } | Subject::Visits { queue, channel } if !self.is_of_agents() => {
@@ -106,7 +107,7 @@ impl ReportQuery {
                 (None, Some(channel))
             }
             Subject::Agent { agent, channel } if self.is_of_agents() => (Some(*agent), Some(channel)),
-            // Time has neither queue nor channel.
+            // Agent time has no queue or channel.
             Subject::Time { agent } if !self.is_of_queues() && !channels => (Some(*agent), None),
             _ => return None,
         };
@@ -126,14 +127,14 @@ impl ReportQuery {
     }
 }
 
-/// Lines being added up.
+/// An accumulator of report lines.
 struct ReportBuilder<'a> {
     question: &'a ReportQuery,
     lines: BTreeMap<LineKey, Metrics>,
 }
 
 impl<'a> ReportBuilder<'a> {
-    /// With all that the state has.
+    /// Creates a builder that contains the rows still in the state.
     fn of(tenant: &Tenant, question: &'a ReportQuery) -> Result<Self, EngineError> {
         let mut sheet = Self {
             question,
@@ -160,14 +161,17 @@ impl<'a> ReportBuilder<'a> {
         };
         self.lines.entry(line).or_default().add(figures);
         within(
-            "lines of a report (ask for a shorter period)",
+            "the number of report lines for this period",
             self.lines.len(),
             REPORT_LINES_MAX,
         )
     }
 }
 
-/// Refuses what is too much.
+/// Checks that the quantity `is` does not exceed `max`. `what` names the quantity in the error message.
+///
+/// # Errors
+/// Returns [`Rejection::TooLarge`] if the limit is exceeded.
 pub fn within(what: &str, is: usize, max: usize) -> Result<(), EngineError> {
     if is <= max {
         return Ok(());
@@ -179,7 +183,14 @@ pub fn within(what: &str, is: usize, max: usize) -> Result<(), EngineError> {
     }))
 }
 
-/// Answers a question. The state is read first: rows that leave it afterwards carry a later index and are passed over.
+/// Builds a KPI report from the state and the stored rows. Performs blocking I/O.
+///
+/// The state is read first. Rows that move to storage afterward have a later log index and are skipped, so nothing is
+/// counted twice.
+///
+/// # Errors
+/// Returns an error if the tenant is unknown, a row cannot be read, or the report exceeds [`REPORT_LINES_MAX`] lines or
+/// [`REPORT_ROWS_READ_MAX`] rows.
 pub fn read(
     state: &SharedState,
     rows: &dyn RowStore,
@@ -208,7 +219,7 @@ pub fn read(
         }
         looked_at += found.len();
         within(
-            "rows of a report (ask for a shorter period)",
+            "the number of rows to read for this period",
             looked_at,
             REPORT_ROWS_READ_MAX,
         )?;
@@ -223,12 +234,15 @@ pub fn read(
     Ok(sheet.lines(&names))
 }
 
-/// Of what the state alone has.
+/// Builds a KPI report from only the recent rows that are still in the tenant's state.
+///
+/// # Errors
+/// Returns an error if the report exceeds [`REPORT_LINES_MAX`] lines.
 pub fn kept(tenant: &Tenant, question: &ReportQuery) -> Result<Vec<ReportLine>, EngineError> {
     Ok(ReportBuilder::of(tenant, question)?.lines(&Names::of(tenant)))
 }
 
-/// What things are called now.
+/// The current names of a tenant's queues and agents.
 struct Names {
     queues: BTreeMap<QueueId, String>,
     agents: BTreeMap<AgentId, String>,
@@ -253,41 +267,41 @@ impl Names {
     }
 }
 
-/// The tenant now: the quarter hours that the state has, and who waits.
+/// A tenant's current backlog, and its KPIs for the current and the previous four 15-minute intervals.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LiveReport {
-    /// As of this moment of the log.
+    /// The time of the report, in Unix milliseconds.
     pub at_ms: Millis,
-    /// From the first quarter hour that is told of.
+    /// The start of the first 15-minute interval that the report covers, in Unix milliseconds.
     pub from_ms: Millis,
-    /// All queues together, with everybody's time.
+    /// The metrics of all queues combined, including the time of all agents.
     pub all: Metrics,
-    /// Jain's index of the agents' occupancy, in thousandths.
+    /// Jain's fairness index of the agents' occupancy, in thousandths. `None` without data.
     pub occupancy_jain_per_mille: Option<u64>,
-    /// Agents by presence: available, away, draining, disconnected, offline.
+    /// The number of agents per presence, in the order available, away, draining, disconnected, offline.
     pub agents: [u32; 5],
-    /// By id.
+    /// The tenant's queues, ordered by ID.
     pub queues: Vec<LiveQueue>,
 }
 
-/// A queue now.
+/// One queue's current backlog and recent KPIs.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LiveQueue {
-    /// Which.
+    /// The queue's ID.
     pub queue: QueueId,
-    /// What it is called.
+    /// The queue's name.
     pub name: String,
-    /// Of the quarter hours that are told of, with the time of its agents.
+    /// The queue's metrics for the report's period, including the time of its member agents.
     pub figures: Metrics,
-    /// Jain's index of its agents' occupancy, in thousandths.
+    /// Jain's fairness index of the member agents' occupancy, in thousandths. `None` without data.
     pub occupancy_jain_per_mille: Option<u64>,
-    /// Observed of its service.
+    /// The queue's observed statistics, such as mean handle time and customer patience.
     pub rates: QueueRates,
-    /// Those who wait: (priority, who waits, milliseconds that the first has waited), by priority.
+    /// The backlog as `(priority, waiting conversations, longest wait in milliseconds)`, ordered by priority.
     pub waiting: Vec<(u8, u32, u64)>,
 }
 
-/// Of a tenant's state.
+/// Builds the live report from a tenant's state as of `at_ms`.
 pub fn live(tenant: &Tenant, at_ms: Millis) -> LiveReport {
     let from_ms = quarter_hour_of(at_ms).saturating_sub(routing::limits::REPORT_INTERVALS_KEPT * QUARTER_HOUR_MS);
     let mut all = Metrics::default();
@@ -384,7 +398,7 @@ mod tests {
     }
 
     #[test]
-    fn queues_and_agents_are_never_added_up() {
+    fn queue_rows_and_agent_rows_are_never_summed() {
         let channel = Arc::new(Channel("chat".to_owned()));
         let queue = row(Subject::Queue {
             queue: Some(QueueId(1)),

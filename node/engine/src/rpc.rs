@@ -1,4 +1,5 @@
-//! Frames between nodes, beside those of the cluster itself. Kinds are append-only.
+//! The RPCs and one-way frames that engines exchange between nodes, in addition to the cluster's own. Kind numbers are
+//! append-only.
 
 use std::ops::Deref;
 use std::sync::Arc;
@@ -12,142 +13,156 @@ use serde::{Deserialize, Serialize};
 
 use crate::query::{AnyOutput, AnyQuery};
 
-/// Call: a query for who has a replica, or leads. [`QueryCall`] → [`QueryReply`].
+/// The RPC that runs a query on another node. It takes a [`QueryCall`] and returns a [`QueryReply`].
 pub const QUERY: u16 = 1000;
-/// Call: what a node listens to. [`ListenCall`] → [`ListenReply`].
+/// The RPC that registers a node's listeners with a shard's leader. It takes a [`ListenCall`] and returns a
+/// [`ListenReply`].
 pub const LISTEN: u16 = 1001;
-/// Frame: somebody types. [`TypingFrame`].
+/// The one-way frame that carries a [`TypingFrame`] to a shard's leader.
 pub const TYPING: u16 = 1003;
-/// Frame: things for a node's listeners. [`PushHead`], then each [`WirePush`] with its length before it.
+/// The one-way frame that carries pushes to a node's listeners. It holds a [`PushHead`], then each [`WirePush`] with a
+/// length prefix.
 pub const PUSHES: u16 = 1004;
 
-/// Call: a query whose output contains settings. [`QueryCall`] → [`QueryReply`] as deflated JSON, because settings
-/// have no binary encoding.
+/// The RPC for a query whose output contains settings. It takes a [`QueryCall`] and returns a [`QueryReply`] as
+/// deflated JSON, because settings have no binary encoding.
 pub const QUERY_SETTINGS: u16 = 1005;
 
-/// Call: whether agents have changed there. `()` → [`PermissionsVersion`].
+/// The RPC that polls a node for changes to agents. It takes `()` and returns a [`PermissionsVersion`].
 pub const RIGHTS: u16 = 1006;
 
-/// Call: the masks of a tenant have changed. Its [`TenantId`] → nothing, once the node has read them.
+/// The RPC that makes a node reload a tenant's redaction rules. It takes a [`TenantId`] and returns an empty reply
+/// after the reload.
 pub const REDACTION_RULES: u16 = 1007;
 
-/// Call: waits for a tenant's feed to grow. The [`TenantId`] and the last known number → whether the node could wait.
+/// The RPC that waits for new events in a tenant's feed. It takes the [`TenantId`] and the last known event number, and
+/// returns whether the node could wait.
 ///
 /// The caller treats any failure, including an unknown kind, as `false`.
 pub const WAIT_FOR_FEED: u16 = 1008;
 
-/// Frame: for the other end of a call between browsers. [`SignalFrame`].
+/// The one-way frame that carries a WebRTC [`SignalFrame`] to a shard's leader.
 pub const SIGNAL: u16 = 1010;
 
-/// What of the agents a node has applied: its process, and how often its rights have grown since that began. Another one means that
-/// something may have changed.
+/// The version of the agent permissions on a node, as `(process incarnation, change counter)`. A different value means
+/// that permissions may have changed.
 pub type PermissionsVersion = (u64, u64);
 
-/// A forwarded query.
+/// A query that is forwarded to another node.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct QueryCall {
-    /// Whose state.
+    /// The tenant whose state is queried.
     pub tenant: TenantId,
-    /// Where the asking node believes the tenant to be.
+    /// The tenant's shard according to the calling node's metadata.
     pub shard: u32,
-    /// What.
+    /// The query to run.
     pub query: AnyQuery,
 }
 
 /// The reply to a [`QueryCall`].
 pub type QueryReply = Result<AnyOutput, EngineError>;
 
-/// What can be followed.
+/// A source of live updates that a socket can subscribe to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Followed {
-    /// A conversation.
+    /// A conversation's entries, state changes and typing indicators.
     Conversation(ConversationId),
-    /// An agent's own stream.
+    /// An agent's stream of notifications, such as offers and assignments.
     Agent(AgentId),
 }
 
-/// How many sockets of a node follow something. Absolute, so that a repeated call does no harm.
+/// The number of sockets on one node that follow a conversation or agent. The counts are absolute, so reporting them is
+/// idempotent.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Listeners {
-    /// The conversation's customers.
+    /// The number of customer sockets that follow the conversation.
     pub customers: u32,
-    /// Agents and supervisors; for an agent's stream, the agent's connections.
+    /// The number of agent and supervisor sockets. For an agent's stream, this is the number of the agent's
+    /// connections.
     pub staff: u32,
 }
 
 impl Listeners {
-    /// Nobody.
+    /// Returns whether there are no listeners at all.
     pub fn none(self) -> bool {
         self.customers == 0 && self.staff == 0
     }
 }
 
-/// What a node listens to in a shard: a change, or (after `reset`) the first part of all.
+/// A node's report of its listener counts to a shard's leader. It also serves as a heartbeat.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct ListenCall {
-    /// Which shard.
+    /// The shard whose leader receives the report.
     pub shard: u32,
-    /// Of the listening process.
+    /// The ID of the reporting process, which changes when the node restarts.
     pub incarnation: u64,
-    /// Forget what this node listened to before.
+    /// Whether the leader must first discard the node's earlier counts. It is set on the first call of a full
+    /// registration.
     pub reset: bool,
-    /// The new counts.
+    /// The new listener counts of each conversation or agent that has changed.
     pub changes: Vec<(TenantId, Followed, Listeners)>,
 }
 
-/// The leader's answer.
+/// The reply to a [`ListenCall`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ListenReply {
-    /// Noted. So many pushes have been sent to the node in this term.
+    /// The leader recorded the listener counts.
     Noted {
         /// The leader's term.
         term: u64,
-        /// Number of the last push.
+        /// The number of the last push frame that the leader sent to the node in this term, or 0.
         sent: u64,
     },
-    /// This node does not lead the shard, or not yet.
+    /// The called node is not the shard's leader, or is not ready yet.
     NotLeader,
-    /// The leader knows nothing of this node, or lost pushes for it: send all, with `reset`.
+    /// The leader has no registration for the node or lost pushes to it. The node must register everything again with
+    /// `reset`.
     Unknown,
 }
 
-/// Head of a frame of pushes: who sent it, and its number in the row of frames from that leader to this node.
+/// The header of a frame of pushes. It lets the receiver detect lost frames and stale leaders.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PushHead {
-    /// Which shard.
+    /// The shard whose leader sent the frame.
     pub shard: u32,
-    /// Term of the leader.
+    /// The sending leader's Raft term.
     pub term: u64,
-    /// From 1, without gap.
+    /// The frame's sequence number for this node and term. Numbers start at 1 and have no gaps.
     pub number: u64,
 }
 
-/// Something for a node's listeners; what a sender has at hand it lends, see [`WirePushRef`].
+/// A live update that a shard's leader sends to a node's listeners. The type parameters allow a borrowed form,
+/// [`WirePushRef`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct WirePush<E = Arc<Entry>, V = Arc<ConversationView>, I = Arc<AgentItem>> {
-    /// Whose.
+    /// The tenant that the update belongs to.
     pub tenant: TenantId,
-    /// What.
+    /// The content of the update.
     pub what: WirePushKind<E, V, I>,
 }
 
-/// What a [`WirePush`] says.
+/// The content of a [`WirePush`].
 #[derive(Clone, Debug, Serialize, Deserialize)]
-#[allow(missing_docs)]
 pub enum WirePushKind<E = Arc<Entry>, V = Arc<ConversationView>, I = Arc<AgentItem>> {
+    /// A new transcript entry.
     Entry(E),
+    /// The new state of a conversation.
     Conversation(V),
+    /// A participant has read the conversation up to this sequence number.
     Read(ConversationId, Reader, Seq),
+    /// A participant started (`true`) or stopped (`false`) typing.
     Typing(ConversationId, Reader, bool),
+    /// A new item in an agent's stream.
     AgentItem(I),
+    /// A WebRTC signaling message from a participant.
     Signal(ConversationId, Reader, Arc<str>),
 }
 
-/// A [`WirePush`] as its sender has it, written the same way.
+/// A [`WirePush`] that borrows its content. Both have the same encoding.
 pub type WirePushRef<'a> = WirePush<&'a Entry, &'a ConversationView, &'a AgentItem>;
 
 impl WirePushRef<'_> {
-    /// As its receiver has it.
+    /// Clones the borrowed content into an owned [`WirePush`].
     pub fn owned(&self) -> WirePush {
         let what = match self.what {
             WirePushKind::Entry(entry) => WirePushKind::Entry(entry.clone().into()),
@@ -170,7 +185,7 @@ where
     V: Deref<Target = ConversationView>,
     I: Deref<Target = AgentItem>,
 {
-    /// Who follows what gets it.
+    /// Returns the conversation or agent whose listeners receive this push.
     pub fn followed(&self) -> Followed {
         match self {
             Self::Entry(entry) => Followed::Conversation(entry.conversation),
@@ -181,37 +196,38 @@ where
     }
 }
 
-/// For the other end of a call between browsers.
+/// A WebRTC signaling message for the other browser in a call. It bypasses the log.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct SignalFrame {
-    /// Which shard.
+    /// The shard that stores the conversation.
     pub shard: u32,
-    /// Whose.
+    /// The tenant that owns the conversation.
     pub tenant: TenantId,
-    /// Where.
+    /// The conversation that the call belongs to.
     pub conversation: ConversationId,
-    /// From whom.
+    /// The participant who sent the signal.
     pub who: Reader,
-    /// What; only browsers read it.
+    /// The signaling payload, which is opaque to the server.
     pub signal: Arc<str>,
 }
 
-/// Somebody types, or stopped.
+/// A typing indicator on its way to a shard's leader. It bypasses the log.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 pub struct TypingFrame {
-    /// Which shard.
+    /// The shard that stores the conversation.
     pub shard: u32,
-    /// Whose.
+    /// The tenant that owns the conversation.
     pub tenant: TenantId,
-    /// Where.
+    /// The conversation in which the participant is typing.
     pub conversation: ConversationId,
-    /// Who.
+    /// The participant who started or stopped typing.
     pub who: Reader,
-    /// Types, or stopped.
+    /// Whether the participant is typing now.
     pub typing: bool,
 }
 
-/// Takes a frame of [`crate::actors::fan_out::FanOut`] apart: who sent it, and its pushes; `None` for one of them that cannot be read, which is the last.
+/// Decodes a frame from [`crate::actors::fan_out::FanOut`] into its header and pushes. Returns `None` if the header is
+/// malformed. The iterator yields `None` for a malformed push and then ends.
 pub fn open_pushes(frame: &[u8]) -> Option<(PushHead, impl Iterator<Item = Option<WirePush>>)> {
     let (&length, rest) = frame.split_first()?;
     let (head, mut rest) = rest.split_at_checked(length as usize)?;

@@ -42,15 +42,15 @@ use crate::query::{self, Query};
 /// The services that routes and workers share. Cheap to clone.
 #[derive(Clone)]
 pub struct AppState {
-    /// Commands and queries; an [`crate::engine::Engine`].
+    /// The executor of commands and queries. In production it is an [`crate::engine::Engine`].
     pub backend: Arc<dyn Backend>,
-    /// Tokens and API keys.
+    /// The verifier of bearer tokens and admin API keys.
     pub authority: Arc<dyn Authenticator>,
     /// The claims of tokens that this cluster issues.
     pub token_claims: TokenClaims,
-    /// How fast customers and agents may ask; those of the gateway.
+    /// The request rate limits of customers and agents, shared with the WebSocket gateway.
     pub rates: RateLimiter,
-    /// The rules of all tenants; the node's only one, for its cache.
+    /// The evaluator of routing rules. All tenants share it and its cache of compiled rules.
     pub classifier: Arc<Classifier>,
     /// The state of each feature, by type. See [`crate::feature::Feature::install`].
     pub extensions: Arc<Extensions>,
@@ -74,36 +74,50 @@ impl From<&AuthSettings> for TokenClaims {
     }
 }
 
-/// What a handler gives back.
+/// The result of an HTTP handler: a JSON body, or a problem response.
 pub type Reply<T> = Result<axum::Json<T>, Problem>;
 
 impl AppState {
-    /// Returns the hook of the channels feature.
+    /// Returns the channel drivers that the channels feature installed.
+    ///
+    /// # Panics
+    /// Panics if no feature installed them.
     pub fn channel_drivers(&self) -> &Arc<dyn crate::service::addresses::ChannelDrivers> {
         self.extension()
     }
 
-    /// Returns the state that a feature installed.
+    /// Returns the state of type `T` that a feature installed.
     ///
     /// # Panics
-    /// No feature of this node installs a `T`. List another feature's `T` in [`crate::Feature::dependencies`] to fail at start instead.
+    /// Panics if no feature of this node installs a `T`. List another feature's `T` in [`crate::Feature::dependencies`]
+    /// to fail at startup instead.
     pub fn extension<T: Send + Sync + 'static>(&self) -> &T {
         let found = self.extensions.get();
         found.unwrap_or_else(|| panic!("no feature installs {}", std::any::type_name::<T>()))
     }
 
-    /// Runs a query and returns its output.
+    /// Runs a query on a tenant's state and returns its output.
+    ///
+    /// # Errors
+    /// Returns an error if the tenant is unknown, the cluster is unavailable, or the query fails.
     pub async fn query<Q: Query>(&self, tenant: TenantId, query: Q) -> Result<Q::Output, Problem> {
         Ok(self.backend.query(tenant, query).await?)
     }
 
-    /// The conversation as it is, whoever asks.
+    /// Returns a conversation without checking access.
+    ///
+    /// # Errors
+    /// Returns `unknown_conversation` (404) if the conversation does not exist. Also fails if the query fails.
     pub async fn view(&self, tenant: TenantId, conversation: ConversationId) -> Result<ConversationView, Problem> {
         let view = self.query(tenant, query::Conversation(conversation)).await?;
         view.ok_or_else(Problem::no_such_conversation)
     }
 
-    /// The conversation, if the caller may do this to it.
+    /// Checks that the caller may perform `action` on a conversation, and returns the conversation.
+    ///
+    /// # Errors
+    /// Returns `unknown_conversation` (404) if the conversation does not exist or is hidden from the caller, and
+    /// `forbidden` (403) if the action is not permitted. Also fails if the query fails.
     pub async fn authorize(
         &self,
         identity: &Identity,
@@ -113,7 +127,12 @@ impl AppState {
         commands::view(&*self.backend, identity, conversation, action).await
     }
 
-    /// The conversation, if the caller may read what was said in it. When it is not theirs, that is noted.
+    /// Checks that the caller may read a conversation's transcript, and returns the conversation. A read by a
+    /// non-participant is recorded in the audit log.
+    ///
+    /// # Errors
+    /// Returns `unknown_conversation` (404) if the conversation does not exist or is hidden from the caller. Also fails
+    /// if a query or the audit record fails.
     pub async fn authorize_read(
         &self,
         identity: &Identity,
@@ -122,7 +141,10 @@ impl AppState {
         commands::authorize_read(&*self.backend, identity, conversation).await
     }
 
-    /// What a resource of a tenant says now.
+    /// Returns the current version of the tenant's resource of type `T` with this name, or `None` if there is none.
+    ///
+    /// # Errors
+    /// Returns an error if the query fails or the stored resource cannot be parsed.
     pub async fn resource<T: Resource>(&self, tenant: TenantId, name: &str) -> Result<Option<T>, Problem> {
         let question = query::Resource {
             id: id_of::<T>(name),
@@ -134,13 +156,17 @@ impl AppState {
             .transpose()
     }
 
-    /// The conversation as the caller may see it.
+    /// Converts a conversation to its API representation, with only the fields that the caller may see.
     pub fn render_conversation(&self, identity: &Identity, view: &ConversationView) -> Conversation {
         let settings_of = |agent| self.backend.agent_settings(identity.tenant, agent);
         Conversation::of(view, identity.viewer()).with_agent(settings_of)
     }
 
-    /// What the tenant's rules make of a new conversation.
+    /// Applies the tenant's routing rules to a new conversation. Values in `wishes` override the rules.
+    ///
+    /// # Errors
+    /// Returns `no_queue` (422) if no queue is selected, and `too_large` (422) if there are too many queues or
+    /// requirements. Also fails if the cluster is unavailable.
     pub async fn classify(
         &self,
         identity: &Identity,
@@ -150,7 +176,11 @@ impl AppState {
         classify(self, identity.tenant, start, wishes).await
     }
 
-    /// Has carried out what a WebSocket client would say as this frame.
+    /// Authorizes and executes `frame` as if the caller had sent it over a WebSocket.
+    ///
+    /// # Errors
+    /// Returns an error if access is denied, the frame is not a command, the command is rejected, or the cluster is
+    /// unavailable.
     pub async fn execute(&self, identity: &Identity, key: RequestKey, frame: ClientFrame) -> Reply<ReceiptBody> {
         let asked = CommandRequest {
             frame,
@@ -161,8 +191,13 @@ impl AppState {
         Ok(axum::Json(receipt.into()))
     }
 
-    /// A key with which the cluster signs something for a tenant; made when it is first needed. Two nodes may do so at the same moment: what the
-    /// one that loses has signed is refused, and whoever has it asks again.
+    /// Returns the key `kid` with which the cluster signs values for a tenant, and creates it on first use.
+    ///
+    /// If two nodes create the key concurrently, the later one wins. Values signed with the other key fail verification
+    /// and must be requested again.
+    ///
+    /// # Errors
+    /// Returns an error if a new key cannot be stored in the cluster metadata.
     pub async fn signing_key(&self, tenant: TenantId, kid: String) -> Result<TenantKey, Problem> {
         if let Some((_, key)) = self.backend.metadata().keys.get(&kid) {
             return Ok(key.clone());
@@ -176,10 +211,14 @@ impl AppState {
         Ok(key)
     }
 
-    /// To be called before something is changed that is the tenant's and not in its log: its audit log has that first.
+    /// Records the action `did` on the target `to` in the tenant's audit log. Call this before changing tenant data
+    /// that is stored outside the tenant's shard.
+    ///
+    /// # Errors
+    /// Returns an error if the record cannot be committed.
     pub async fn audit_change(&self, by: &Identity, did: &str, to: impl ToString) -> Result<(), Problem> {
         let mut to = to.to_string();
-        // The address of a login may be longer than a record has room for.
+        // An SSO issuer URL can exceed the size limit of an audit record.
         to.truncate(to.floor_char_boundary(REMARK_MAX_BYTES));
         let command = Command::RecordChange {
             did: did.to_owned(),
@@ -189,7 +228,11 @@ impl AppState {
         commands::note(&*self.backend, by, command).await
     }
 
-    /// The same of whether an agent may work.
+    /// Records in the audit log that an agent is about to be disabled or enabled. Does nothing if the agent already has
+    /// that status.
+    ///
+    /// # Errors
+    /// Returns an error if the record cannot be committed.
     pub async fn audit_agent_access(&self, by: &Identity, agent: AgentId, disabled: bool) -> Result<(), Problem> {
         if self.backend.metadata().is_disabled(by.tenant, agent) == disabled {
             return Ok(());
@@ -198,7 +241,11 @@ impl AppState {
         self.audit_change(by, did, agent).await
     }
 
-    /// Notes of an agent what is given: whether they are disabled, and what the company's directory calls them.
+    /// Updates whether an agent is disabled, and the agent's ID in the identity provider. `None` leaves a value
+    /// unchanged.
+    ///
+    /// # Errors
+    /// Returns an error if the change to the cluster metadata cannot be committed.
     pub async fn update_member(
         &self,
         (tenant, agent): (TenantId, AgentId),
@@ -214,7 +261,10 @@ impl AppState {
         Ok(self.backend.update_metadata(command).await?)
     }
 
-    /// Removes an agent, and what is noted of them.
+    /// Removes an agent and clears the agent's provisioning data from the cluster metadata.
+    ///
+    /// # Errors
+    /// Returns an error if the removal is rejected or the cluster is unavailable.
     pub async fn remove_agent(&self, by: &Identity, key: RequestKey, agent: AgentId) -> Reply<ReceiptBody> {
         let removed = self.submit(by, key, Command::RemoveAgent { agent }).await?;
         let member = (by.tenant, agent);
@@ -224,7 +274,10 @@ impl AppState {
         Ok(removed)
     }
 
-    /// Has the command carried out; the receipt is the acknowledgement.
+    /// Commits a command under the caller's idempotency key and returns its receipt. It does not check access.
+    ///
+    /// # Errors
+    /// Returns an error if the command is rejected, the cluster is unavailable, or the outcome is unknown.
     pub async fn submit(&self, identity: &Identity, key: RequestKey, command: Command) -> Reply<ReceiptBody> {
         let key = Some(identity.key(key.instance, key.number));
         let receipt = commands::submit(&*self.backend, identity, key, command).await?;

@@ -1,9 +1,10 @@
-//! Where this node's sockets learn what happens.
+//! Delivers live updates to this node's sockets.
 //!
-//! A socket says what it follows; the hub tells the leader of the tenant's shard, once per node, and again whenever the
-//! leader or its term changes. What arrives is given to every socket that follows it. Delivery here is at most once and
-//! may have gaps: a socket repairs them by `seq`. It compares an entry's `prev` with the last that it has, reads what is
-//! missing with a query, drops what it has already, and does the same after every [`Push::Resync`].
+//! A socket follows conversations and agents. The node registers them with the leader of the tenant's shard, and
+//! registers again whenever the leader or term changes. Each push is passed to every socket that follows its subject.
+//!
+//! Delivery is at most once. A socket detects gaps by comparing an entry's `prev` with the last `seq` that it has, then
+//! queries the missing entries and drops duplicates. It also reads from its cursor after every [`Push::Resync`].
 
 pub mod inbox;
 mod registration;
@@ -31,39 +32,41 @@ use crate::rpc::{
     Followed, Listeners, PushHead, SIGNAL, SignalFrame, TYPING, TypingFrame, WirePush, WirePushKind, open_pushes,
 };
 
-/// What a socket is given.
+/// A live update or control message for a socket.
 #[derive(Clone, Debug)]
 pub enum Push {
-    /// A new entry of a followed conversation (all roles: the socket leaves out what its role may not see).
+    /// A new transcript entry of a followed conversation. The socket must filter out entries that its role may not see.
     Entry(Arc<Entry>),
-    /// A followed conversation's view changed.
+    /// The new state of a followed conversation.
     Conversation(Arc<ConversationView>),
-    /// A read cursor moved.
+    /// A participant has read the conversation up to this sequence number.
     Read(ConversationId, Reader, Seq),
-    /// Somebody types, or stopped; never in the log.
+    /// A participant started (`true`) or stopped (`false`) typing. This is never stored.
     Typing(ConversationId, Reader, bool),
-    /// For the other end of a call between browsers; never in the log.
+    /// A WebRTC signaling message from a participant. This is never stored.
     Signal(ConversationId, Reader, Arc<str>),
-    /// An item of the followed agent's stream.
+    /// A new item in the followed agent's stream.
     AgentItem(Arc<AgentItem>),
-    /// Pushes of this conversation come from now on, and some before may have been missed: read from the cursor on, and its view.
+    /// The subscription to this conversation is active, but earlier pushes may have been missed. The socket must reload
+    /// the conversation and read from its cursor.
     Resync(ConversationId),
-    /// Things may have been missed in the agent's stream: read from the cursor on.
+    /// Items of the agent's stream may have been missed. The socket must read from its cursor.
     ResyncAgent(AgentId),
-    /// This node drains: reconnect elsewhere, at the given URL (public address of another node), within a jittered time.
+    /// This node is draining. The client should reconnect after a random delay, to the given URL of another node if
+    /// there is one.
     Drain(Option<String>),
 }
 
-/// Who listens; decides what presence means.
+/// The role in which a socket follows a conversation. It determines whether the socket affects customer presence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum ListenAs {
-    /// The conversation's customer: their last connection's end is the customer's leaving.
+    /// The conversation's customer, who counts as gone after the last such socket closes.
     Customer,
-    /// An agent or supervisor: no presence follows from it.
+    /// An agent or supervisor, whose socket does not affect customer presence.
     Staff,
 }
 
-/// This node's hub. A cheap clone.
+/// The registry of the conversations and agents that this node's sockets follow. Cheap to clone.
 #[derive(Clone)]
 pub struct Subscriptions {
     inner: Arc<Inner>,
@@ -84,7 +87,7 @@ type Key = (TenantId, Followed);
 #[derive(Default)]
 struct Followers {
     by_key: HashMap<Key, Vec<Follower>>,
-    /// Every socket of the node, by the number of its following.
+    /// The inbox of every socket on this node, by subscription number.
     drains: HashMap<u64, Inbox>,
     shards: BTreeMap<ShardId, ShardRegistration>,
 }
@@ -95,7 +98,7 @@ struct Follower {
     to: Inbox,
 }
 
-/// Ends the following when dropped.
+/// A guard for a socket's subscription. Dropping it unsubscribes.
 pub struct Following {
     subscriptions: Subscriptions,
     key: Option<Key>,
@@ -109,7 +112,8 @@ impl Drop for Following {
 }
 
 impl Subscriptions {
-    /// A hub that looks tenants up in `directory`.
+    /// Creates an empty registry that finds tenants' shards in `directory`. `incarnation` must be unique to this run of
+    /// the process.
     pub fn new(incarnation: u64, directory: SharedMetadata) -> Self {
         Self {
             inner: Arc::new(Inner {
@@ -124,19 +128,21 @@ impl Subscriptions {
         }
     }
 
-    /// Tells this process from others of the same node.
+    /// Returns the ID that distinguishes this process from earlier runs of the same node.
     pub fn incarnation(&self) -> u64 {
         self.inner.incarnation
     }
 
-    /// Gives the hub its way to the leaders. Nothing is pushed before.
+    /// Connects the registry to the cluster, so that it can register with shard leaders. No pushes arrive before this
+    /// call.
     pub fn connect(&self, shards: Shards, workers: Workers) {
-        // A second connect would be the same node's.
+        // A second call would pass the same node's handles, so it is ignored.
         let _ = self.inner.workers.set(workers);
         let _ = self.inner.shards.set(shards);
     }
 
-    /// Follows a conversation. Pushes go to `to`, and [`Push::Resync`] as soon as the leader has noted it: read then.
+    /// Subscribes the inbox `to` to a conversation. It receives [`Push::Resync`] when the leader has registered the
+    /// subscription, and the caller should read the transcript then.
     pub fn follow_conversation(
         &self,
         tenant: TenantId,
@@ -147,13 +153,15 @@ impl Subscriptions {
         self.follow((tenant, Followed::Conversation(conversation)), listen_as, to)
     }
 
-    /// Follows an agent's stream, and is one of the agent's connections: when the last of all nodes is gone, the agent's
-    /// presence lease begins to run; when one is back in time, it ends.
+    /// Subscribes the inbox `to` to an agent's stream and counts it as one of the agent's connections.
+    ///
+    /// When the agent's last connection in the cluster closes, the presence lease starts to run out. A new connection
+    /// before it expires cancels it.
     pub fn follow_agent(&self, tenant: TenantId, agent: AgentId, to: Inbox) -> Following {
         self.follow((tenant, Followed::Agent(agent)), ListenAs::Staff, to)
     }
 
-    /// Somebody types in a conversation, or stopped: told to everybody else who follows it.
+    /// Sends a typing indicator to the conversation's followers through the shard's leader. Delivery is best effort.
     pub fn typing(&self, tenant: TenantId, conversation: ConversationId, who: Reader, typing: bool) {
         let (Some(shard), Some(shards)) = (self.shard_of(tenant), self.inner.shards.get()) else {
             return;
@@ -167,12 +175,13 @@ impl Subscriptions {
                 who,
                 typing,
             };
-            // Typing may be lost.
+            // Typing indicators are best effort.
             let _ = shards.send(leader, TYPING, codec::encode(&frame));
         }
     }
 
-    /// For the other end of a call between browsers. It may be lost, as typing may.
+    /// Sends a WebRTC signaling message to the conversation's followers through the shard's leader. Delivery is best
+    /// effort.
     pub fn signal(&self, tenant: TenantId, conversation: ConversationId, who: Reader, signal: &str) {
         if let (Some(shard), Some(shards)) = (self.shard_of(tenant), self.inner.shards.get())
             && let Some(leader) = shards.leadership(shard).and_then(|l| l.borrow().leader)
@@ -188,7 +197,7 @@ impl Subscriptions {
         }
     }
 
-    /// An inbox that receives [`Push::Drain`] when this node drains.
+    /// Registers a socket's inbox to receive [`Push::Drain`] when this node drains.
     pub fn watch_drain(&self, to: Inbox) -> Following {
         let number = self.next_number();
         self.inner.followers.lock().drains.insert(number, to);
@@ -199,7 +208,7 @@ impl Subscriptions {
         }
     }
 
-    /// Tells every socket to go elsewhere.
+    /// Asks every socket's client to reconnect, to the URL `elsewhere` if one is given.
     pub fn drain(&self, elsewhere: Option<String>) {
         for to in self.inner.followers.lock().drains.values() {
             // A socket whose inbox is full is closed soon anyway.
@@ -218,27 +227,28 @@ impl Subscriptions {
         }
     }
 
-    /// Takes a frame of pushes from a leader.
+    /// Decodes a frame of pushes from a shard's leader and delivers them to the subscribed sockets.
     pub fn deliver(&self, frame: &[u8]) {
         let Some((head, pushes)) = open_pushes(frame) else {
-            tracing::warn!("a frame of pushes could not be read");
+            tracing::warn!("failed to decode a push frame");
             return;
         };
-        // Read before the lock, which all sockets of the node share.
+        // Decode before taking the lock, which all sockets of the node share.
         self.take(head, pushes.collect::<Vec<_>>());
     }
 
-    /// The same of pushes that need no reading; `None`: one was lost.
+    /// Delivers decoded pushes to the subscribed sockets. A `None` item or a gap in frame numbers triggers a
+    /// resynchronization.
     pub fn take(&self, head: PushHead, pushes: impl IntoIterator<Item = Option<WirePush>>) {
         let mut followers = self.inner.followers.lock();
         if let Some(listening) = followers.shards.get_mut(&ShardId(head.shard)) {
             let (term, number) = listening.received;
             if head.term < term {
-                return; // of a leader that was replaced
+                return; // from a former leader
             }
             let expected = if head.term == term { number + 1 } else { 1 };
             listening.received = listening.received.max((head.term, head.number));
-            // A lower number was on its way when the leader told how many it had sent: nothing is missing.
+            // A lower number is a frame that was in flight when the leader reported its count, so nothing is missing.
             if head.number > expected {
                 listening.gap = true;
                 listening.wake.notify_one();
@@ -248,7 +258,7 @@ impl Subscriptions {
             match push {
                 Some(push) => followers.give(push),
                 None => {
-                    tracing::warn!("a push could not be read");
+                    tracing::warn!("failed to decode a push");
                     if let Some(listening) = followers.shards.get_mut(&ShardId(head.shard)) {
                         listening.gap = true;
                         listening.wake.notify_one();
@@ -337,8 +347,8 @@ impl Subscriptions {
 }
 
 impl Followers {
-    /// What a leader is told of a key. A customer who has come and gone since it was last told was here all the same: without
-    /// that, nobody would ever notice that they went.
+    /// Returns the listener counts to report for `key`. A customer who connected and disconnected since the last report
+    /// is first reported as present, so that the leader notices the departure.
     fn changes(&self, key: &Key, came: &BTreeSet<Key>) -> impl Iterator<Item = (TenantId, Followed, Listeners)> {
         let (tenant, followed) = *key;
         let now = self.listeners(key);
@@ -373,7 +383,7 @@ impl Followers {
         self.of(&key).for_each(|follower| follower.to.put(push.clone()));
     }
 
-    /// Has those of its followers read whose numbers `is_meant`.
+    /// Sends a resync to the followers of `key` whose numbers satisfy `is_meant`.
     fn resync(&self, key: &Key, is_meant: impl Fn(u64) -> bool) {
         for follower in self.of(key).filter(|follower| is_meant(follower.number)) {
             follower.to.put(match key.1 {
@@ -394,7 +404,7 @@ mod tests {
 
     const TENANT: TenantId = TenantId(1);
 
-    /// What the leader would be told now, as (customers, staff).
+    /// Returns the counts that would be reported to the leader now, as `(customers, staff)`.
     fn told(subscriptions: &Subscriptions, key: Key) -> Vec<(u32, u32)> {
         let followers = subscriptions.inner.followers.lock();
         let came = followers.shards[&ShardId(1)].came.clone();
@@ -405,7 +415,7 @@ mod tests {
     }
 
     #[test]
-    fn who_comes_and_goes_between_two_reports_was_here() {
+    fn brief_customer_connection_is_reported() {
         let directory = SharedMetadata::default();
         let place = crate::metadata::TenantRecord {
             tenant: TENANT,
@@ -424,17 +434,17 @@ mod tests {
         let customer = subscriptions.follow_conversation(TENANT, id, ListenAs::Customer, to);
         assert_eq!(told(&subscriptions, key), [(1, 1)]);
         drop(customer);
-        assert_eq!(told(&subscriptions, key), [(1, 1), (0, 1)], "came and went");
+        assert_eq!(
+            told(&subscriptions, key),
+            [(1, 1), (0, 1)],
+            "connected, then disconnected"
+        );
         drop(staff);
         assert_eq!(told(&subscriptions, key), [(1, 0), (0, 0)]);
         let mut followers = subscriptions.inner.followers.lock();
         let listening = followers.shards.get_mut(&ShardId(1)).unwrap();
         listening.came.clear();
         let left: Vec<Key> = listening.recently_left().collect();
-        assert_eq!(
-            left,
-            [key],
-            "a leader that is new is told of who left, and only of customers"
-        );
+        assert_eq!(left, [key], "only departed customers are reported to a new leader");
     }
 }

@@ -17,26 +17,27 @@ use super::mailbox::{Envelope, Mailbox};
 use super::supervisor_mailbox::SupervisorMessage;
 use crate::rpc::{WirePushKind, WirePushRef};
 
-/// Name in metrics.
+/// The value of the `actor_type` metric label for agent actors.
 pub const ACTOR_TYPE: &str = "agent";
 
-/// How long the last connection may be gone before the lease begins to run: a page reload is no loss.
+/// The delay between the loss of an agent's last connection and the start of the presence lease. It covers a page
+/// reload.
 const CONNECTION_GRACE: Duration = Duration::from_secs(1);
-/// The same for an agent whom a new leader finds signed in: time for every node to say who is connected.
+/// The time that nodes have to report an agent's connections after the actor starts, for example after a failover.
 const NEW_TERM_GRACE: Duration = Duration::from_secs(6);
 
-/// Messages of the actor.
+/// A message to an agent's actor.
 #[derive(Debug)]
 pub enum AgentMessage {
-    /// How many of the agent's connections a node has.
+    /// The number of connections that the agent now has on the given node.
     Connections(NodeId, u32),
-    /// An item of the agent's stream, to be pushed to their connections.
+    /// An item of the agent's event stream to push to the agent's connections.
     Notify(Arc<AgentItem>),
-    /// A grace is over.
+    /// The grace period with this number has expired. It is ignored if a newer one has started.
     GraceOver(u64),
 }
 
-/// The actor of one agent.
+/// The actor that tracks one agent's connections and sends notifications to them.
 pub struct Agent {
     leader: Arc<LeaderContext>,
     tenant: TenantId,
@@ -44,7 +45,7 @@ pub struct Agent {
     supervisor: Mailbox<SupervisorMessage>,
 }
 
-/// State of the actor.
+/// The state of an agent actor: connection counts per node and the number of the current grace period.
 #[derive(Default)]
 pub struct AgentState {
     nodes: BTreeMap<NodeId, u32>,
@@ -52,7 +53,7 @@ pub struct AgentState {
 }
 
 impl Agent {
-    /// The actor of one agent under a time of leading.
+    /// Creates the actor for `agent` in the leadership term of `leader`.
     pub fn new(
         leader: Arc<LeaderContext>,
         tenant: TenantId,
@@ -80,7 +81,7 @@ impl Agent {
         let (number, mailbox) = (state.graces, Mailbox::new(myself.clone(), ACTOR_TYPE));
         tokio::spawn(async move {
             tokio::time::sleep(grace).await;
-            // An actor that ended meanwhile has nobody to tell.
+            // The actor may have stopped in the meantime.
             let _ = mailbox.post(AgentMessage::GraceOver(number));
         });
     }
@@ -93,7 +94,7 @@ impl Agent {
             state.nodes.insert(node, count);
         }
         if !state.nodes.is_empty() {
-            state.graces += 1; // ends a grace that runs
+            state.graces += 1; // cancels a running grace period
             if matches!(self.presence(), Presence::Disconnected { .. }) {
                 self.leader
                     .propose(self.tenant, Command::ConnectionsBack { agent: self.agent });
@@ -115,7 +116,7 @@ impl Agent {
                 .propose(self.tenant, Command::ConnectionsLost { agent: self.agent }),
         }
         if state.nodes.is_empty() {
-            // A full mailbox only delays the end.
+            // If the mailbox is full, the actor is merely stopped later.
             let _ = self
                 .supervisor
                 .post(SupervisorMessage::AgentIdle(self.tenant, self.agent));

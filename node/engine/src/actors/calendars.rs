@@ -1,8 +1,9 @@
-//! On a shard's leader: sees to it that calendars and the tenants' days are made far enough ahead, and by the newest rules of time
-//! zones that a leader had.
+//! A worker on the shard's leader that extends each tenant's precomputed business hours and day boundaries, and
+//! rebuilds them when the time zone database is updated.
 //!
-//! It may be late by months without harm, and two of them do none: what is made depends on the settings and the rules alone, the state
-//! refuses it for what is no longer so, and older rules never take the place of newer ones.
+//! The worker can be months late without harm, and two overlapping leaders are safe. The result depends only on the
+//! settings and the time zone rules, the state rejects updates based on outdated settings, and an older database never
+//! overwrites results from a newer one.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,10 +20,10 @@ use runtime::limits::CALENDAR_POLL_INTERVAL;
 
 use super::leader_context::LeaderContext;
 
-/// How long one proposal may take; the next look makes it again.
+/// The timeout of one proposal. A failed proposal is retried on the next pass.
 const DEADLINE: Duration = Duration::from_secs(10);
 
-/// Looks at once and from time to time until the leadership ends.
+/// Extends the shard's calendars now and then every [`CALENDAR_POLL_INTERVAL`]. Runs until the future is dropped.
 pub async fn run(leader: Arc<LeaderContext>) {
     loop {
         let due = due(&leader.state.read(), now_ms(), &current());
@@ -30,10 +31,10 @@ pub async fn run(leader: Arc<LeaderContext>) {
             match leader.try_propose(tenant, Lane::Decision, &command, DEADLINE).await {
                 Ok(Ok(_)) => {}
                 Ok(Err(why)) => {
-                    tracing::warn!(shard = %leader.shard, %tenant, %why, "a calendar was not extended");
+                    tracing::warn!(shard = %leader.shard, %tenant, %why, "calendar update was rejected");
                 }
                 Err(error) => {
-                    tracing::warn!(shard = %leader.shard, %tenant, %error, "a calendar is not extended yet");
+                    tracing::warn!(shard = %leader.shard, %tenant, %error, "failed to update a calendar; will retry");
                 }
             }
         }
@@ -41,7 +42,8 @@ pub async fn run(leader: Arc<LeaderContext>) {
     }
 }
 
-/// What has to be extended, or made anew because the rules of time zones are newer than those that it was made by.
+/// Returns commands for the calendars and day boundaries that are about to run out or were built with an older time
+/// zone database.
 fn due(state: &State, now_ms: Millis, zones: &TimeZones) -> Vec<(TenantId, Command)> {
     let now_ms = now_ms.max(state.at_ms());
     let mut due = Vec::new();
@@ -49,12 +51,12 @@ fn due(state: &State, now_ms: Millis, zones: &TimeZones) -> Vec<(TenantId, Comma
         for (calendar, given, version, _) in tenant.calendars() {
             match of_calendar(zones, (calendar, given, version), now_ms) {
                 Ok(command) => due.extend(command.map(|command| (id, command))),
-                Err(error) => tracing::warn!(tenant = %id, %calendar, %error, "a calendar cannot be extended"),
+                Err(error) => tracing::warn!(tenant = %id, %calendar, %error, "cannot extend the calendar"),
             }
         }
         match of_days(zones, tenant.routing(), now_ms) {
             Ok(command) => due.extend(command.map(|command| (id, command))),
-            Err(error) => tracing::warn!(tenant = %id, %error, "the tenant's days cannot be extended"),
+            Err(error) => tracing::warn!(tenant = %id, %error, "cannot extend the tenant's day boundaries"),
         }
     }
     due
@@ -74,7 +76,8 @@ fn of_calendar(
         return Ok(None);
     };
     if made > zones.release() {
-        // The end of it is by older rules than the rest, so all of it is made anew by whoever has newer ones.
+        // The extension uses older rules than the rest of the calendar, so a leader with newer rules must rebuild all
+        // of it.
         let given = calendars::rebuild(zones, given, given.covered_until_ms, now_ms)?;
         return Ok(Some(Command::PutCalendar { calendar, given }));
     }
@@ -99,7 +102,8 @@ fn of_days(zones: &TimeZones, routing: &RoutingSettings, now_ms: Millis) -> Resu
         };
         return Ok(Some(Command::PutRouting { settings }));
     }
-    // Left to a leader with rules as new; should none come for half a year, days have 24 hours.
+    // Leave this to a leader with a database at least as new. If there is none for half a year, days default to 24
+    // hours.
     if made > zones.release() {
         return Ok(None);
     }
@@ -131,7 +135,7 @@ mod tests {
     const NOW_MS: Millis = 1_795_233_600_000;
     const OFFICE: CalendarId = CalendarId(7);
 
-    /// With an office and a day in this zone.
+    /// Returns a state whose calendar and day boundaries use `zone`.
     fn state_in(zone: &str) -> State {
         let now_ms = NOW_MS;
         let mut state = State::new();
@@ -172,7 +176,7 @@ mod tests {
         state
     }
 
-    /// Does what is due; how much that was.
+    /// Applies all due commands and returns their number.
     fn look(state: &mut State, now_ms: Millis, zones: &TimeZones) -> usize {
         let due = due(state, now_ms, zones);
         let count = due.len();
@@ -187,10 +191,10 @@ mod tests {
     }
 
     #[test]
-    fn newer_rules_of_time_zones_make_hours_anew_and_older_ones_leave_them() {
+    fn only_a_newer_time_zone_database_rebuilds_calendars() {
         let none: [&std::path::Path; 0] = [];
         let own = TimeZones::newest(none);
-        // A government moves Havana by some hours.
+        // Simulate a release that changes Havana's UTC offset.
         let folder = tempfile::tempdir().unwrap();
         std::fs::write(folder.path().join("tzdata.zi"), "# version 2999a\n").unwrap();
         std::fs::create_dir(folder.path().join("America")).unwrap();
@@ -202,7 +206,7 @@ mod tests {
         assert_eq!(
             look(&mut state, NOW_MS, &own),
             2,
-            "the calendar and the days say it now"
+            "the calendar and the day boundaries record the release"
         );
         assert_eq!(opens_ms(&state, NOW_MS), before_ms);
         assert_eq!(look(&mut state, NOW_MS, &newer), 2);
@@ -213,10 +217,11 @@ mod tests {
         let days = |state: &State| state.tenant(TENANT).unwrap().routing().day_starts_ms.clone();
         assert_eq!(days(&state), days(&tokyo));
         for zones in [&own, &newer] {
-            assert_eq!(look(&mut state, NOW_MS, zones), 0, "an older leader turns nothing back");
+            assert_eq!(look(&mut state, NOW_MS, zones), 0, "an older database reverts nothing");
         }
 
-        // An older leader has to go on alone: what is known stays, and is made anew once a newer one leads again.
+        // A leader with an older database keeps the existing hours and extends them. A newer leader then rebuilds the
+        // extension.
         let later_ms = NOW_MS + 300 * DAY_MS;
         let known_ms = opens_ms(&state, later_ms);
         assert_eq!(look(&mut state, later_ms, &own), 1);
@@ -226,7 +231,7 @@ mod tests {
         assert_eq!(look(&mut state, later_ms, &newer), 2);
         assert_ne!(opens_ms(&state, end_ms), wrong_ms);
 
-        // What an operator changes meanwhile is not taken back.
+        // A rebuild does not revert an operator's concurrent change.
         let (_, given, ..) = state.tenant(TENANT).unwrap().calendars().next().unwrap();
         let mut given = given.clone();
         given.settings.name = "before".to_owned();
@@ -244,10 +249,10 @@ mod tests {
     }
 
     #[test]
-    fn what_runs_out_is_extended_and_then_nothing_is_due() {
+    fn expiring_calendars_are_extended_once() {
         let (mut now_ms, mut state) = (NOW_MS, state_in("Europe/Berlin"));
         let zones = current();
-        // The first look records the release of the time zone database.
+        // The first pass records the release of the time zone database.
         look(&mut state, now_ms, &zones);
         assert!(due(&state, now_ms, &zones).is_empty());
         for _ in 0..3 {
@@ -259,10 +264,7 @@ mod tests {
                 .for_each(|(_, command)| apply(&mut state, now_ms, command));
             assert!(due(&state, now_ms, &zones).is_empty());
             let tenant = state.tenant(TENANT).unwrap();
-            assert!(
-                tenant.routing().day_starts_ms.len() < 450,
-                "days that are over are forgotten"
-            );
+            assert!(tenant.routing().day_starts_ms.len() < 450, "past days are dropped");
             assert!(
                 tenant
                     .calendars()

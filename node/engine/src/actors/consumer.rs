@@ -33,7 +33,7 @@ const BATCHES_MAX: usize = 1_024;
 /// The number of notifications that can wait for a subscription. Beyond it, they are replaced by [`Changes::overflowed`].
 const CHANGES_MAX: usize = 256;
 
-/// The consumer of one leadership term.
+/// The consumer of a shard's events during one leadership term. It runs and wakes the subscriptions of all sinks.
 pub struct Consumer {
     leader: Arc<LeaderContext>,
     supervisor: Mailbox<SupervisorMessage>,
@@ -52,7 +52,7 @@ struct TenantSubscriptions {
     changes: broadcast::Sender<Changes>,
 }
 
-/// Tells its subscription to stop when it is dropped.
+/// A handle to a running subscription. Dropping it stops the subscription.
 struct Running {
     /// The versions of the resource and of its dependencies.
     versions: Vec<u64>,
@@ -62,7 +62,7 @@ struct Running {
 type Tenants = HashMap<TenantId, TenantSubscriptions>;
 
 impl Consumer {
-    /// Starts the consumer as a worker that stops with the term.
+    /// Starts the event consumer as a background worker that stops when the leadership term ends.
     pub fn start(
         sinks: Sinks,
         metadata_changes: watch::Receiver<()>,
@@ -86,7 +86,7 @@ impl Consumer {
         consumer
     }
 
-    /// Passes on the batches that concern a subscription. Never waits.
+    /// Queues the event batches that are relevant to a subscription. Never blocks.
     pub fn offer(&self, batches: &[Arc<EventBatch>]) {
         let subscribed = self.subscribed.lock();
         let is_relevant =
@@ -115,7 +115,7 @@ impl Consumer {
                         self.notify(tenant, Changes::default(), &tenants);
                     }
                 }
-                // The directory records which agents are disabled.
+                // The cluster metadata records which agents are disabled.
                 Ok(()) = metadata_changes.changed() => {
                     for tenant in tenants.keys() {
                         self.notify(*tenant, Changes::default(), &tenants);
@@ -125,7 +125,7 @@ impl Consumer {
         }
     }
 
-    /// Events are published before the rows of their log entry are written.
+    /// Waits until the rows of log entry `index` are readable. Events are published before their rows are written.
     async fn wait_for_rows(&self, index: u64) {
         self.leader.shards.wait_until_applied(self.leader.shard, index).await;
     }
@@ -177,7 +177,7 @@ impl Consumer {
             tenants.remove(&tenant);
             return;
         }
-        // Before any subscription reads the state, so that it is notified of every later event.
+        // Insert before any subscription reads the state, so that it is notified of every later event.
         self.subscribed.lock().insert(tenant);
         let subscriptions = tenants.entry(tenant).or_insert_with(|| TenantSubscriptions {
             running: HashMap::new(),
@@ -241,7 +241,7 @@ impl Consumer {
         found
     }
 
-    /// Runs a subscription, and again with backoff after an error or a panic.
+    /// Runs a subscription and restarts it with backoff after an error or a panic.
     async fn supervise(self: Arc<Self>, sink: Arc<dyn Sink>, mut subscription: Subscription) {
         let (tenant, resource) = (subscription.tenant, subscription.resource.clone());
         let _exclusive = self.exclusive.lock((tenant, resource.clone())).await;

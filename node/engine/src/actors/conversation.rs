@@ -21,48 +21,52 @@ use super::mailbox::{Envelope, Mailbox};
 use super::supervisor_mailbox::{Effect, SupervisorMessage};
 use crate::rpc::{Listeners, WirePushKind, WirePushRef};
 
-/// Name in metrics.
+/// The value of the `actor_type` metric label for conversation actors.
 pub const ACTOR_TYPE: &str = "conversation";
 
-/// How long a customer's last connection may be gone before the customer counts as gone: a page reload is no leaving.
+/// The delay between the loss of a customer's last connection and marking the customer as gone. It covers a page
+/// reload.
 const CUSTOMER_GRACE: Duration = Duration::from_secs(2);
 /// How long the actor stays active after its last effect, because effects come in bursts.
 const LINGER: Duration = Duration::from_secs(5);
 /// The number of effects that can wait for one destination. Further ones are dropped, and their sink submits them again.
 const QUEUED_EFFECTS_MAX: usize = 16;
 
-/// Messages of the actor.
+/// A message to a conversation's actor.
 pub enum ConversationMessage {
-    /// How many sockets of a node listen.
+    /// The number of sockets on the given node that now follow the conversation.
     Listeners(NodeId, Listeners),
-    /// Somebody types.
+    /// A participant started (`true`) or stopped (`false`) typing.
     Typing(Reader, bool),
-    /// For the other end of a call between browsers.
+    /// A WebRTC signaling message from the given participant, to be relayed to the other browser.
     Signal(Reader, Arc<str>),
-    /// A customer came, when this was the count of comings and goings: back, unless they went again at once. A new leader is told of
-    /// those who left a moment ago as if they came and went.
+    /// The customer connected. Holds the presence change counter at that time, so the message is ignored if the
+    /// customer has since disconnected. Nodes report recently departed customers to a new leader as a connect followed
+    /// by a disconnect.
     CustomerCame(u64),
-    /// The grace of an absent customer is over.
+    /// The grace period of a disconnected customer has expired. Holds the presence change counter from its start.
     CustomerGraceOver(u64),
-    /// A side effect to run.
+    /// A side effect to run, such as an outbound delivery.
     Effect(Effect),
     /// The running effect for this destination has ended.
     EffectDone(Arc<ResourceId>),
-    /// No effect has arrived for a while.
+    /// The idle period after the last effect has passed, so the actor may be stopped.
     LingerOver,
 }
 
-/// The actor of one conversation.
+/// The actor that runs one conversation's side effects, tracks the customer's presence, and relays typing and call
+/// signals.
 pub struct Conversation {
     leader: Arc<LeaderContext>,
     tenant: TenantId,
     conversation: ConversationId,
     supervisor: Mailbox<SupervisorMessage>,
-    /// A customer has listened here and was not given up since. Outlives an actor that fails: who left just then is noticed.
+    /// Whether a customer has connected and has not been reported as gone. It survives a restart of the actor, so that
+    /// a disconnect during the restart is noticed.
     customer_seen: Arc<AtomicBool>,
 }
 
-/// State of the actor.
+/// The state of a conversation actor: listeners per node and queued effects per destination.
 #[derive(Default)]
 pub struct ConversationState {
     nodes: BTreeMap<NodeId, Listeners>,
@@ -79,7 +83,7 @@ impl ConversationState {
 }
 
 impl Conversation {
-    /// The actor of one conversation under a time of leading.
+    /// Creates the actor for `conversation` in the leadership term of `leader`.
     pub fn new(
         leader: Arc<LeaderContext>,
         tenant: TenantId,
@@ -128,7 +132,7 @@ impl Conversation {
         let (absence, mailbox) = (state.absences, Mailbox::new(myself.clone(), ACTOR_TYPE));
         tokio::spawn(async move {
             tokio::time::sleep(CUSTOMER_GRACE).await;
-            // An actor that ended meanwhile has nobody to tell.
+            // The actor may have stopped in the meantime.
             let _ = mailbox.post(ConversationMessage::CustomerGraceOver(absence));
         });
     }
@@ -193,11 +197,11 @@ impl Conversation {
         }
     }
 
-    /// Nobody listens and nothing is driven: the supervisor may end this actor.
+    /// Asks the supervisor to stop this actor if it has no listeners, effects or customer to track.
     fn report_if_idle(&self, state: &ConversationState) {
         let has_effects = !state.effects.is_empty() || state.linger.is_some();
         if !has_effects && state.nodes.is_empty() && !self.customer_seen.load(Ordering::Relaxed) {
-            // A full mailbox only delays the end.
+            // If the mailbox is full, the actor is merely stopped later.
             let _ = self
                 .supervisor
                 .post(SupervisorMessage::ConversationIdle(self.tenant, self.conversation));
@@ -213,7 +217,7 @@ impl Actor for Conversation {
     async fn pre_start(&self, myself: ActorRef<Self::Msg>, (): ()) -> Result<ConversationState, ActorProcessingErr> {
         let mut state = ConversationState::default();
         if self.customer_seen.load(Ordering::Relaxed) {
-            // The actor before this one failed; a customer who is still there is told of at once.
+            // The previous actor failed. If the customer is still connected, the supervisor reports that right away.
             Self::start_grace(&myself, &mut state);
         }
         Ok(state)

@@ -33,7 +33,7 @@ pub enum EffectError {
     Panicked,
 }
 
-/// Submits the effects of one subscription. Cheap to clone.
+/// A handle through which a subscription runs side effects on conversation actors. Cheap to clone.
 #[derive(Clone)]
 pub struct Effects {
     pub(super) supervisor: Mailbox<SupervisorMessage>,
@@ -44,14 +44,15 @@ pub struct Effects {
 }
 
 impl Effects {
-    /// Runs `attempt()` in a child task of the conversation's actor and returns its output. Activates the actor if necessary.
+    /// Runs `attempt()` in a child task of the conversation's actor and returns its output. Activates the actor if
+    /// necessary.
     ///
-    /// The effect starts after the conversation's earlier effects for the same resource have ended. Once started, it is canceled
-    /// only by the end of the leadership term, and not by a failure of the actor or by dropping this future. `attempt` is called
-    /// again, with backoff, after a panic.
+    /// The effect starts after the conversation's earlier effects for the same resource have ended. Once started, it is
+    /// canceled only by the end of the leadership term, and not by a failure of the actor or by dropping this future.
+    /// `attempt` is called again, with backoff, after a panic.
     ///
     /// # Errors
-    /// Returns an [`EffectError`] when the retries are used up.
+    /// Returns an [`EffectError`] if the actor is still unavailable, or `attempt` still panics, after three retries.
     pub async fn perform<T, F, Fut>(&self, conversation: ConversationId, attempt: F) -> Result<T, EffectError>
     where
         T: Send + 'static,

@@ -1,8 +1,8 @@
-//! Pushes from a shard's leader to the nodes that listen.
+//! Sends pushes from a shard's leader to the nodes whose sockets follow a conversation or an agent.
 //!
-//! What there is at a time for a node goes out as one frame. Frames to one node are numbered. The listening node sees a gap in
-//! the numbers, or learns from the reply to its sign of life that more was sent than came, and then reads again from its
-//! cursors: so a push may be lost, but not unnoticed.
+//! Pending pushes for a node are batched into one frame, and the frames to each node are numbered. A push can be lost,
+//! but the node detects the loss from a gap in the numbers or from the count in a heartbeat reply. Its sockets then
+//! read again from their cursors.
 
 use std::collections::BTreeMap;
 
@@ -16,12 +16,12 @@ use parking_lot::Mutex;
 use crate::rpc::{PUSHES, PushHead, WirePush, WirePushRef};
 use crate::subscriptions::Subscriptions;
 
-/// A frame with so much in it is sent without waiting for more.
+/// The size at which a frame is sent without waiting for the rest of the batch.
 const FRAME_FULL_BYTES: usize = 256 << 10;
-/// The same for this node's own hub, in pushes.
+/// The number of pushes at which a batch for the local node is delivered early.
 const OWN_FULL: usize = 1_024;
 
-/// One term's pushes of one shard.
+/// The sender of one shard's pushes during one leadership term. It numbers the frames to each node.
 pub struct FanOut {
     shards: Shards,
     subscriptions: Subscriptions,
@@ -36,18 +36,18 @@ struct Row {
     lost: bool,
 }
 
-/// Pushes that gather for their nodes; sent when dropped.
+/// A batch of pushes, grouped by destination node. The batch is sent when it is dropped.
 pub struct PushBatch<'a> {
     fan_out: &'a FanOut,
     frames: BTreeMap<NodeId, BytesMut>,
-    /// For this node itself: they need no frame.
+    /// Pushes for the local node, which need no encoding.
     own: Vec<WirePush>,
-    /// Room for one push.
+    /// A reusable buffer for encoding one push.
     encoded: Vec<u8>,
 }
 
 impl FanOut {
-    /// None sent yet.
+    /// Creates the sender for `shard` in `term`. Frame numbers start at 1.
     pub fn new(shards: Shards, subscriptions: Subscriptions, shard: ShardId, term: u64) -> Self {
         Self {
             shards,
@@ -58,7 +58,7 @@ impl FanOut {
         }
     }
 
-    /// Begins to gather.
+    /// Starts a batch of pushes, which is sent when it is dropped.
     pub fn gather(&self) -> PushBatch<'_> {
         PushBatch {
             fan_out: self,
@@ -79,7 +79,7 @@ impl FanOut {
         });
     }
 
-    /// Under the lock, so that the numbers leave in order.
+    /// Calls `leaves` with the next frame header, under the lock so that frames are sent in order.
     fn numbered(&self, node: NodeId, leaves: impl FnOnce(PushHead) -> bool) {
         let mut rows = self.rows.lock();
         let row = rows.entry(node).or_default();
@@ -91,7 +91,7 @@ impl FanOut {
         });
     }
 
-    /// Number of the last frame to the node, and whether one was lost on this side since the last question.
+    /// Returns the number of the last frame sent to `node`, and whether a send has failed since the previous call.
     pub fn sent_to(&self, node: NodeId) -> (u64, bool) {
         let mut rows = self.rows.lock();
         let row = rows.entry(node).or_default();
@@ -100,7 +100,7 @@ impl FanOut {
 }
 
 impl PushBatch<'_> {
-    /// For each of the nodes.
+    /// Adds `push` to the batch for each of `nodes`. A frame that becomes full is sent immediately.
     pub fn push(&mut self, nodes: impl Iterator<Item = NodeId>, push: &WirePushRef<'_>) {
         self.encoded.clear();
         for node in nodes {
@@ -162,7 +162,7 @@ mod tests {
     use routing::view::Presence;
 
     #[test]
-    fn what_is_gathered_comes_out_again() {
+    fn push_frames_round_trip() {
         let entry = Entry {
             conversation: ConversationId(7),
             seq: 3,
@@ -208,7 +208,7 @@ mod tests {
             panic!("{kinds:?}");
         };
         assert_eq!((&**first, &**last), (&entry, &item));
-        // However it is cut, it ends, and says that something is missing.
+        // Decoding a truncated frame terminates, and only its last item can be `None`.
         for cut in 1..whole.len() {
             if let Some((_, pushes)) = open_pushes(&whole[..cut]) {
                 let read: Vec<_> = pushes.collect();

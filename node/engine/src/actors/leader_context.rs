@@ -21,21 +21,21 @@ use crate::store::applied_events::EventFeed;
 use crate::store::log_codec;
 use crate::store::state_machine::SharedState;
 
-/// What a shard's actors need while this node leads it.
+/// The resources that a shard's actors share during one leadership term.
 pub struct LeaderContext {
-    /// The cluster.
+    /// The handle to the Raft cluster.
     pub shards: Shards,
-    /// Which shard.
+    /// The shard that this node leads.
     pub shard: ShardId,
-    /// In which term.
+    /// The Raft term of this leadership.
     pub term: u64,
-    /// Its state.
+    /// The shard's replicated state.
     pub state: SharedState,
-    /// Its events.
+    /// The stream of events from applied log entries.
     pub feed: EventFeed,
-    /// Pushes to listening nodes.
+    /// The sender of pushes to listening nodes.
     pub fan_out: FanOut,
-    /// Cancelled when leadership is lost.
+    /// A token that is canceled when the leadership term ends.
     pub ended: CancellationToken,
     /// Background workers that stop when leadership is lost.
     pub workers: Workers,
@@ -46,7 +46,11 @@ pub struct LeaderContext {
 }
 
 impl LeaderContext {
-    /// Proposes one command.
+    /// Proposes a command once and waits up to `deadline` for it to be applied. The inner result is the state machine's
+    /// receipt or rejection.
+    ///
+    /// # Errors
+    /// Returns a [`ProposeError`] if the command was not proposed or its outcome is unknown.
     pub async fn try_propose(
         &self,
         tenant: TenantId,
@@ -55,7 +59,7 @@ impl LeaderContext {
         deadline: Duration,
     ) -> Result<Result<Receipt, Rejection>, ProposeError> {
         let version = self.shards.version(self.shard);
-        // Actors decide and keep time: nothing of theirs is large, or newer than what is on.
+        // Actors propose only routing decisions and timers, which are small and need no newer log version.
         let bytes = log_codec::encode(tenant, None, command.clone()).map_err(|_| ProposeError::TooLarge)?;
         let bytes = runtime::next_format::encode(bytes, || version);
         let proposing = self.shards.propose(self.shard, tenant.0 as u64, lane, bytes, deadline);
@@ -67,7 +71,7 @@ impl LeaderContext {
         codec::decode(&proposed.reply, cluster::limits::FRAME_MAX_BYTES).map_err(|_| ProposeError::OutcomeUnknown)
     }
 
-    /// Proposes a command that an actor's knowledge calls for, until it is applied or refused or the leadership ends.
+    /// Proposes a command in a background task, retrying until it is applied or rejected or the leadership term ends.
     pub fn propose(self: &Arc<Self>, tenant: TenantId, command: Command) {
         let leader = self.clone();
         tokio::spawn(async move {
@@ -78,7 +82,7 @@ impl LeaderContext {
                 {
                     Ok(Ok(_)) => return,
                     Ok(Err(why)) => {
-                        tracing::debug!(shard = %leader.shard, code = why.code(), "an actor's command was refused");
+                        tracing::debug!(shard = %leader.shard, code = why.code(), "an actor's command was rejected");
                         return;
                     }
                     Err(_) => tokio::time::sleep(Duration::from_millis(100)).await,
@@ -87,7 +91,7 @@ impl LeaderContext {
         });
     }
 
-    /// The tenant's name, for labels.
+    /// Returns the tenant's name for metric labels, or its ID if the tenant is not in the cluster metadata.
     pub fn tenant_name(&self, tenant: TenantId) -> String {
         let directory = self.directory.read();
         directory

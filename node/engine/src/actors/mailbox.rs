@@ -1,5 +1,5 @@
-//! Bounded ways in. ractor's mailboxes have no bound and no length: every sender goes through a [`Mailbox`], which
-//! counts, measures and, when full, says so.
+//! Bounded actor mailboxes. ractor's own mailboxes are unbounded and do not expose their length, so every sender goes
+//! through a [`Mailbox`], which limits the depth and records metrics.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -8,7 +8,7 @@ use std::time::Instant;
 use ractor::ActorRef;
 use runtime::limits::MAILBOX_MAX;
 
-/// A place in a mailbox, free again when dropped.
+/// A slot in a mailbox, released on drop.
 #[derive(Debug)]
 struct MailboxSlot(Arc<AtomicUsize>);
 
@@ -18,7 +18,7 @@ impl Drop for MailboxSlot {
     }
 }
 
-/// A message and its place.
+/// A queued actor message. It occupies a mailbox slot until it is opened or dropped.
 #[derive(Debug)]
 pub struct Envelope<M> {
     message: M,
@@ -27,8 +27,8 @@ pub struct Envelope<M> {
 }
 
 impl<M> Envelope<M> {
-    /// Takes the message out: its place is free, and how long it waited is noted. Hold the second until the message is
-    /// handled.
+    /// Returns the message, releases its mailbox slot and records its queueing time. Hold the returned timer until the
+    /// message is handled.
     pub fn open(self, actor_type: &'static str) -> (M, HandlingTimer) {
         let began_at = Instant::now();
         runtime::metrics::actor_mailbox_wait(actor_type, began_at.duration_since(self.posted_at));
@@ -36,8 +36,8 @@ impl<M> Envelope<M> {
     }
 }
 
-/// A message that is being handled; notes how long that took when it is dropped.
-#[must_use = "what is not held measures nothing"]
+/// A guard that records the handling time of an actor message when it is dropped.
+#[must_use = "the handling time is recorded when the timer is dropped"]
 #[derive(Debug)]
 pub struct HandlingTimer {
     actor_type: &'static str,
@@ -50,7 +50,7 @@ impl Drop for HandlingTimer {
     }
 }
 
-/// A way into an actor. A cheap clone.
+/// A bounded sender of messages to an actor. Clones share the same capacity.
 pub struct Mailbox<M: Send + 'static> {
     actor: ActorRef<Envelope<M>>,
     actor_type: &'static str,
@@ -69,19 +69,20 @@ impl<M: Send + 'static> Clone for Mailbox<M> {
     }
 }
 
-/// Why a message was not taken; it was dropped.
+/// The reason that a message could not be posted to an actor. The message is dropped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum PostError {
-    /// The mailbox is at its bound.
+    /// The mailbox already holds [`MAILBOX_MAX`] messages.
     #[error("the mailbox is full")]
     Full,
-    /// The actor is no longer there.
-    #[error("the actor has ended")]
+    /// The actor has stopped or failed.
+    #[error("the actor has stopped")]
     Ended,
 }
 
 impl<M: Send + 'static> Mailbox<M> {
-    /// The way into `actor`.
+    /// Creates a sender for `actor` with its own capacity of [`MAILBOX_MAX`] messages. `actor_type` is the label in
+    /// metrics.
     pub fn new(actor: ActorRef<Envelope<M>>, actor_type: &'static str) -> Self {
         Self {
             actor,
@@ -91,7 +92,10 @@ impl<M: Send + 'static> Mailbox<M> {
         }
     }
 
-    /// Sends a message, unless the mailbox is full.
+    /// Sends a message to the actor without waiting.
+    ///
+    /// # Errors
+    /// Returns a [`PostError`] if the mailbox is full or the actor has stopped.
     pub fn post(&self, message: M) -> Result<(), PostError> {
         let waiting = self.depth.fetch_add(1, Ordering::Relaxed);
         let place = MailboxSlot(self.depth.clone());
@@ -108,12 +112,12 @@ impl<M: Send + 'static> Mailbox<M> {
             .map_err(|_| PostError::Ended)
     }
 
-    /// Messages that wait.
+    /// Returns the number of messages from this sender and its clones that the actor has not yet taken.
     pub fn depth(&self) -> usize {
         self.depth.load(Ordering::Relaxed)
     }
 
-    /// The actor itself.
+    /// Returns the underlying ractor reference, for example to stop or link the actor.
     pub fn actor(&self) -> &ActorRef<Envelope<M>> {
         &self.actor
     }

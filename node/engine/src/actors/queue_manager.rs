@@ -1,4 +1,4 @@
-//! The queue manager of one tenant: drives [`routing::queue_manager::QueueManager`] and proposes what it decides.
+//! The actor that drives one tenant's [`routing::queue_manager::QueueManager`] and proposes its decisions to the log.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,50 +22,51 @@ use super::mailbox::{Envelope, Mailbox};
 use crate::query::WaitStatus;
 use crate::store::applied_events::EventBatch;
 
-/// Name in metrics.
+/// The value of the `actor_type` metric label for queue managers.
 pub const ACTOR_TYPE: &str = "queue_manager";
 
 /// How long a decision may take before its outcome counts as unknown.
 const DECISION_DEADLINE: Duration = Duration::from_secs(5);
-/// How long the read barrier may take that tells what became of an unknown decision, before it is tried again.
+/// The timeout of one attempt at the read barrier that resolves unknown decisions.
 const BARRIER_DEADLINE: Duration = Duration::from_secs(2);
-/// Between two reports of the queues' figures.
+/// The interval between updates of the queue metrics.
 const METRICS_INTERVAL: Duration = Duration::from_secs(2);
-/// Every so many of them, the KPIs are reported too: they take a look at every conversation.
+/// KPIs are included in every nth metrics update, because they are more expensive to compute.
 const KPI_INTERVAL: u32 = 5;
 
-/// Messages of the actor.
+/// A message to a tenant's queue manager.
 #[derive(Debug)]
 pub enum QueueManagerMessage {
-    /// What the log recorded.
+    /// The events of an applied log entry.
     Events(Arc<EventBatch>),
-    /// What became of a decision.
+    /// The outcome of a proposed decision.
     Settled(DecisionId, DecisionOutcome),
-    /// A deadline has come.
+    /// The queue manager's next timer is due.
     Wake,
-    /// Report the figures.
+    /// A periodic request to update the queue metrics.
     Figures,
-    /// Why it waits still, or why not for that agent.
+    /// A request to explain why a conversation is still waiting, or why it is not offered to the given agent.
     Why(ConversationId, Option<AgentId>, oneshot::Sender<Option<WaitDiagnosis>>),
-    /// Where it stands in its queue.
+    /// A request for a conversation's queue position and estimated wait. The reply is `None` if it is not waiting.
     Waiting(ConversationId, oneshot::Sender<Option<WaitStatus>>),
-    /// Whether somebody serves the queue, and how long who came now would wait.
+    /// A request for whether a queue is staffed, and for a new conversation's estimated wait. If a channel and
+    /// classification are given, only matching agents count.
     Newcomer(
         QueueId,
         Option<(Channel, Box<Classification>)>,
         oneshot::Sender<(bool, Option<WaitEstimate>)>,
     ),
-    /// How many more conversations those who are available in a queue could take.
+    /// A request for the number of additional conversations that a queue's available agents could take.
     Room(QueueId, oneshot::Sender<u32>),
 }
 
-/// The actor of one tenant's queue manager.
+/// The actor that makes one tenant's routing decisions on the shard's leader.
 pub struct QueueManager {
     leader: Arc<LeaderContext>,
     tenant: TenantId,
 }
 
-/// State of the actor.
+/// The state of a queue manager actor: its routing indexes, decisions in flight and timers.
 pub struct QueueManagerState {
     decider: Decider,
     started_at_index: u64,
@@ -75,9 +76,9 @@ pub struct QueueManagerState {
     barrier_runs: bool,
     wake: Option<(u64, JoinHandle<()>)>,
     figures: JoinHandle<()>,
-    /// Tenant's name and queues' names as last reported.
+    /// The tenant and queue names in the last metrics update, used to remove stale series.
     reported: (String, BTreeMap<QueueId, String>),
-    /// Reports so far.
+    /// The number of metrics updates so far.
     reports: u32,
 }
 
@@ -92,12 +93,12 @@ impl Drop for QueueManagerState {
 }
 
 impl QueueManager {
-    /// The actor of one tenant under a time of leading.
+    /// Creates the queue manager for `tenant` in the leadership term of `leader`.
     pub fn new(leader: Arc<LeaderContext>, tenant: TenantId) -> Self {
         Self { leader, tenant }
     }
 
-    /// Proposes what should be proposed now, and sleeps until the next deadline.
+    /// Proposes the decisions that are due and schedules the next wakeup.
     fn pump(&self, myself: &ActorRef<Envelope<QueueManagerMessage>>, state: &mut QueueManagerState) {
         let now_ms = self.leader.shards.now_ms(self.leader.shard);
         let room = DECISIONS_IN_FLIGHT.saturating_sub(state.in_flight);
@@ -132,7 +133,7 @@ impl QueueManager {
                 Ok(Err(rejection)) => DecisionOutcome::Rejected(rejection),
                 Err(ProposeError::OutcomeUnknown) => DecisionOutcome::Unknown,
                 Err(_) => {
-                    // Certainly not proposed; a moment, so that a shard without a leader is not hammered.
+                    // The command was not proposed. Back off briefly, because the shard may have no leader.
                     tokio::time::sleep(Duration::from_millis(50)).await;
                     DecisionOutcome::NotProposed
                 }
@@ -140,8 +141,8 @@ impl QueueManager {
             if let DecisionOutcome::Rejected(why) = &settled
                 && matches!(why, Rejection::TooLarge { .. } | Rejection::Invalid { .. })
             {
-                // Others are races that were lost; this one would be lost for ever.
-                tracing::error!(%tenant, kind, code = why.code(), error = %why, "a decision is malformed: a fault of this program");
+                // Other rejections are lost races. This one would recur on every retry.
+                tracing::error!(%tenant, kind, code = why.code(), error = %why, "the queue manager made an invalid decision; this is a bug");
             }
             runtime::metrics::assign_decision(
                 kind,
@@ -152,10 +153,10 @@ impl QueueManager {
                     DecisionOutcome::Unknown => "unknown",
                 },
             );
-            // Settlements are as many as decisions in flight, which are bounded: they go in past the mailbox's count.
+            // A new `Mailbox` bypasses the capacity limit. That is safe because decisions in flight are bounded.
             let _ = Mailbox::new(myself, ACTOR_TYPE).post(QueueManagerMessage::Settled(decision.id, settled));
         });
-        // A first look here, so that decisions stand before the proposer in their order: tasks would overtake each other.
+        // Poll once here so that decisions reach the proposer in order. Spawned tasks could be reordered.
         let mut nobody_wakes = Context::from_waker(Waker::noop());
         if settling.as_mut().poll(&mut nobody_wakes).is_pending() {
             tokio::spawn(settling);
@@ -172,7 +173,8 @@ impl QueueManager {
         }
     }
 
-    /// A read barrier tells what became of unknown decisions; its mark comes back through the feed, behind every event.
+    /// Starts a read barrier to resolve decisions with an unknown outcome. Its marker arrives through the feed after
+    /// all earlier events.
     fn begin_barrier(&self, state: &mut QueueManagerState) {
         if state.barrier_runs || state.unknown.is_empty() {
             return;
@@ -263,7 +265,7 @@ impl QueueManager {
     }
 }
 
-/// Where a waiting conversation stands.
+/// Returns the queue position and estimated wait of a conversation, or `None` if it is not waiting.
 fn place(decider: &Decider, conversation: ConversationId) -> Option<WaitStatus> {
     Some(WaitStatus {
         position: decider.position(conversation)?,
@@ -278,7 +280,7 @@ impl Actor for QueueManager {
 
     async fn pre_start(&self, myself: ActorRef<Self::Msg>, (): ()) -> Result<QueueManagerState, ActorProcessingErr> {
         let (started_at_index, decider) = {
-            // Both under the lock: every later event is still to come.
+            // Read both under the lock, so that every later event still arrives through the feed.
             let shared = self.leader.state.read();
             let index = self.leader.feed.last_index();
             let views = shared.tenant(self.tenant).map(|t| t.views()).unwrap_or_default();
@@ -323,7 +325,7 @@ impl Actor for QueueManager {
                 return Ok(());
             }
             QueueManagerMessage::Why(conversation, agent, reply) => {
-                // Who asked may have gone.
+                // The caller may have stopped waiting for the reply.
                 state.decider.pass_time(self.leader.shards.now_ms(self.leader.shard));
                 let _ = reply.send(state.decider.explain(conversation, agent));
                 return Ok(());

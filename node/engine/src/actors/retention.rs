@@ -1,6 +1,7 @@
-//! On a shard's leader: sees to it that tenants have keys for what is kept of people, and forgets what their rules keep no longer.
+//! A worker on the shard's leader that initializes tenants' encryption keys and purges conversations whose retention
+//! period has expired.
 //!
-//! Two of them do no harm: there is one first seed, and what is forgotten is forgotten again.
+//! Two overlapping leaders are safe, because only the first seed is accepted and purging is idempotent.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,30 +15,33 @@ use runtime::error::EngineError;
 use super::leader_context::LeaderContext;
 use crate::query::Replica;
 
-/// The delay before a tenant without keys gets them here. Whoever creates a tenant normally adds them first.
+/// The delay before this worker initializes a tenant's keys. Tenant creation normally does so first.
 const KEYS_DELAY: Duration = Duration::from_secs(1);
 /// With [`KEYS_DELAY`], the retention rules are applied once a minute.
 const RULES_INTERVAL: Duration = Duration::from_secs(59);
-/// How long one proposal may take; the next look makes it again.
+/// The timeout of one proposal. A failed proposal is retried on the next pass.
 const DEADLINE: Duration = Duration::from_secs(10);
-/// What is kept no longer is forgotten an hour's worth at a time.
+/// The granularity of purges: one hour.
 const STEP_MS: Millis = 3_600_000;
 const DAY_MS: Millis = 24 * STEP_MS;
 
-/// Looks at once and from time to time until the leadership ends.
+/// Initializes missing tenant keys and applies retention rules, now and then once a minute. Runs until the future is
+/// dropped.
 pub async fn run(leader: Arc<LeaderContext>) {
     loop {
         let mut due = without_keys(&leader);
         let lacks_keys = !due.is_empty();
         match expired(&leader) {
             Ok(old) => due.extend(old),
-            Err(error) => tracing::warn!(shard = %leader.shard, %error, "it is not known yet what is kept no longer"),
+            Err(error) => tracing::warn!(shard = %leader.shard, %error, "failed to read retention rules; will retry"),
         }
         for (tenant, command) in due {
             match leader.try_propose(tenant, Lane::Decision, &command, DEADLINE).await {
                 Ok(Ok(_)) => {}
-                Ok(Err(why)) => tracing::debug!(shard = %leader.shard, %tenant, %why, "nothing is forgotten now"),
-                Err(error) => tracing::warn!(shard = %leader.shard, %tenant, %error, "nothing is forgotten yet"),
+                Ok(Err(why)) => tracing::debug!(shard = %leader.shard, %tenant, %why, "retention command was rejected"),
+                Err(error) => {
+                    tracing::warn!(shard = %leader.shard, %tenant, %error, "retention command failed; will retry")
+                }
             }
         }
         if !lacks_keys {
@@ -48,7 +52,7 @@ pub async fn run(leader: Arc<LeaderContext>) {
     }
 }
 
-/// The first keys of those that have none.
+/// Returns a command to initialize the keys of each tenant that has none.
 fn without_keys(leader: &LeaderContext) -> Vec<(TenantId, Command)> {
     let state = leader.state.read();
     let without = state.tenants().filter(|(_, tenant)| !tenant.keys().any());
@@ -57,7 +61,7 @@ fn without_keys(leader: &LeaderContext) -> Vec<(TenantId, Command)> {
         .collect()
 }
 
-/// What rules keep no longer, and is not forgotten yet.
+/// Returns a purge command for each retention rule that has an expired period left to purge.
 fn expired(leader: &LeaderContext) -> Result<Vec<(TenantId, Command)>, EngineError> {
     let (now_ms, tenants) = {
         let state = leader.state.read();
@@ -72,7 +76,7 @@ fn expired(leader: &LeaderContext) -> Result<Vec<(TenantId, Command)>, EngineErr
             let Some(Ok(said)) = said else { continue };
             let rule = said.number(&resource.resource.name);
             let before_ms = now_ms.saturating_sub(Millis::from(said.retention_days) * DAY_MS) / STEP_MS * STEP_MS;
-            // The newest that there can be among them.
+            // Check the newest possible conversation ID before the cutoff.
             let Some(newest_ms) = before_ms.checked_sub(1) else {
                 continue;
             };

@@ -33,33 +33,35 @@ pub trait Sink: Send + Sync + 'static {
 
     /// Serves one resource, starting from its checkpoint and the current state.
     ///
-    /// Return when the subscription is stopping, after finishing the work in flight: the next run for the same resource waits
-    /// for this one. Returning earlier means that there is nothing to do until the resource changes. The future is dropped when
-    /// the leadership term ends.
+    /// Return when the subscription is stopping, after finishing the work in flight: the next run for the same resource
+    /// waits for this one. Returning earlier means that there is nothing to do until the resource changes. The future
+    /// is dropped when the leadership term ends.
     ///
     /// # Errors
-    /// After an error or a panic, the consumer calls `run` again with backoff.
+    /// Returns an error if the sink cannot continue. After an error or a panic, the consumer calls `run` again with
+    /// backoff.
     async fn run(&self, subscription: &mut Subscription) -> anyhow::Result<()>;
 }
 
-/// What has changed in a tenant. It can be empty, for example after a change to an agent or a checkpoint.
+/// A notification of changes in a tenant. It can be empty, for example after a change to an agent or a checkpoint.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Changes {
     /// Conversations that have new entries or a new state. May contain duplicates.
     pub conversations: Vec<ConversationId>,
-    /// Notifications were dropped, so any conversation may have changed.
+    /// Whether notifications were dropped, in which case any conversation may have changed.
     pub overflowed: bool,
 }
 
-/// One resource's view of its tenant's events.
+/// The context in which a [`Sink`] serves one resource, such as a webhook. It provides change notifications and the
+/// tenant's event feed.
 pub struct Subscription {
     /// The current leadership term.
     pub leader: Arc<LeaderContext>,
     /// The tenant that owns the resource.
     pub tenant: TenantId,
-    /// The resource.
+    /// The resource that this subscription serves.
     pub resource: ResourceId,
-    /// Hands effects to conversation actors.
+    /// The handle for running side effects on conversation actors.
     pub effects: Effects,
     /// Whether this run follows a change to the resource or its dependencies, as opposed to a failure or a new term.
     pub reconfigured: bool,
@@ -101,7 +103,7 @@ impl Subscription {
     /// [`Self::changed`].
     ///
     /// # Errors
-    /// The tenant does not exist, or its rows cannot be read.
+    /// Returns an error if the tenant does not exist or its rows cannot be read.
     pub async fn read_feed(&self, after: u64, limit: usize) -> Result<Vec<FeedRecord>, EngineError> {
         // The read itself never yields, and a sink may be days behind.
         tokio::task::yield_now().await;
@@ -139,7 +141,7 @@ impl<T> Default for PerTenant<T> {
 }
 
 impl<T> PerTenant<T> {
-    /// Returns the tenant's value, and creates it if nobody holds one.
+    /// Returns the tenant's shared value, or creates it if no reference to it is alive.
     pub fn get_or_create(&self, tenant: TenantId, create: impl FnOnce() -> T) -> Arc<T> {
         let mut values = self.0.lock();
         let existing = values.get(&tenant).and_then(Weak::upgrade);

@@ -1,4 +1,5 @@
-//! One per shard on every node: starts the shard's actors when leadership comes, stops them when it goes.
+//! The supervisor of a local shard replica. It starts the shard's actors when this node becomes the leader and stops
+//! them when the term ends.
 
 mod agents;
 mod conversations;
@@ -40,31 +41,31 @@ use crate::store::applied_events::{EventBatch, EventFeed, EventFeedUpdate};
 use crate::store::state_machine::SharedState;
 use crate::subscriptions::Subscriptions;
 
-/// Name in metrics.
+/// The value of the `actor_type` metric label for shard supervisors.
 pub const ACTOR_TYPE: &str = "supervisor";
-/// Between looks for silent nodes.
+/// The interval between checks for listening nodes that have timed out.
 const TICK: Duration = Duration::from_millis(500);
-/// Conversations per tenant that one sample of the invariants looks at.
+/// The number of conversations per tenant that one invariant sample checks.
 const INVARIANT_ROWS: usize = 64;
 
-/// What the supervisor is made of.
+/// The actor that starts, restarts and stops one shard's actors as leadership changes.
 #[derive(Clone)]
 pub struct ShardSupervisor {
-    /// The cluster.
+    /// The handle to the Raft cluster.
     pub shards: Shards,
-    /// This node's own listeners.
+    /// The subscriptions of this node's own sockets.
     pub subscriptions: Subscriptions,
-    /// Which shard.
+    /// The supervised shard.
     pub shard: ShardId,
-    /// Its state.
+    /// The shard's replicated state.
     pub state: SharedState,
-    /// Its events.
+    /// The stream of events from the shard's applied log entries.
     pub feed: EventFeed,
-    /// Names of tenants.
+    /// The cluster metadata, which provides tenant names.
     pub directory: SharedMetadata,
-    /// Signaled when the directory may have changed.
+    /// A receiver that is signaled when the cluster metadata may have changed.
     pub metadata_changes: watch::Receiver<()>,
-    /// Figures of all shards together.
+    /// The actor gauges, which all shards of this node share.
     pub figures: ActorMetrics,
     /// The node's background workers.
     pub workers: Workers,
@@ -72,12 +73,12 @@ pub struct ShardSupervisor {
     pub sinks: Sinks,
 }
 
-/// State of the actor.
+/// The state of a shard's supervisor: the current term's actors and the recent failures.
 pub struct SupervisorState {
     myself: Mailbox<SupervisorMessage>,
     actors: Option<ShardActors>,
     restarts: Restarts,
-    /// The last conversation whose invariants were looked at.
+    /// The cursor of the invariant sampling.
     checked_until: ConversationId,
 }
 
@@ -96,7 +97,7 @@ impl ShardSupervisor {
     }
 
     async fn begin_term(&self, term: u64, state: &mut SupervisorState) {
-        tracing::info!(shard = %self.shard, term, "leading: actors start");
+        tracing::info!(shard = %self.shard, term, "became leader; starting actors");
         self.feed.open();
         let leader = Arc::new(LeaderContext {
             shards: self.shards.clone(),
@@ -145,7 +146,7 @@ impl ShardSupervisor {
 
     fn end_term(&self, state: &mut SupervisorState) {
         let Some(actors) = state.actors.take() else { return };
-        tracing::info!(shard = %self.shard, term = actors.leader.term, "no longer leading: actors stop");
+        tracing::info!(shard = %self.shard, term = actors.leader.term, "leadership term ended; stopping actors");
         drop(actors);
         self.report(None);
     }
@@ -161,13 +162,13 @@ impl ShardSupervisor {
                     .insert(tenant, Mailbox::new(actor, crate::actors::queue_manager::ACTOR_TYPE));
             }
             Err(error) => {
-                tracing::error!(shard = %self.shard, %error, "a queue manager did not start");
+                tracing::error!(shard = %self.shard, %error, "failed to start a queue manager");
                 self.schedule_restart(&state.myself);
             }
         }
     }
 
-    /// Starts the actor of something followed, and tells it who listens.
+    /// Starts the actor of a conversation or an agent and sends it the current listener counts.
     async fn start_followed(&self, tenant: TenantId, followed: Followed, state: &mut SupervisorState) {
         let (supervisor, myself) = (state.myself.actor().get_cell(), state.myself.clone());
         let Some(actors) = &mut state.actors else { return };
@@ -204,7 +205,7 @@ impl ShardSupervisor {
                 }),
         };
         if let Err(error) = started {
-            tracing::error!(shard = %self.shard, %error, "an actor did not start");
+            tracing::error!(shard = %self.shard, %error, "failed to start an actor");
             self.schedule_restart(&state.myself);
         }
         let listeners: Vec<_> = actors
@@ -223,14 +224,14 @@ impl ShardSupervisor {
                 let Some(term) = state.actors.as_ref().map(|actors| actors.leader.term) else {
                     return;
                 };
-                tracing::warn!(shard = %self.shard, "events were lost between the state and its actors: starting again");
+                tracing::warn!(shard = %self.shard, "actors may have missed events; restarting them from the state");
                 self.end_term(state);
                 self.begin_term(term, state).await;
             }
             EventFeedUpdate::Batches(batches) => {
                 if let Some(actors) = &state.actors {
                     actors.consumer.offer(&batches);
-                    // All that there is goes out together.
+                    // Send all pushes in one batch.
                     let mut gathering = actors.leader.fan_out.gather();
                     for event in batches.iter().flat_map(|batch| &batch.events) {
                         actors.push(event, &mut gathering);
@@ -245,7 +246,7 @@ impl ShardSupervisor {
 
     async fn batch(&self, batch: Arc<EventBatch>, state: &mut SupervisorState) {
         let Some(actors) = &mut state.actors else { return };
-        // What is said decides nothing: no queue manager is woken for that alone.
+        // Transcript entries and read cursors do not affect routing, so they do not wake a queue manager.
         let deciding = batch
             .events
             .iter()
@@ -274,7 +275,7 @@ impl ShardSupervisor {
             self.start_queue_manager(tenant, state).await;
         }
         if lost {
-            // A queue manager that missed an event must not go on: it begins again from the state.
+            // A queue manager that missed an event has stale indexes and must restart from the state.
             Box::pin(self.fed(EventFeedUpdate::StartAgain, state)).await;
         }
     }
@@ -348,19 +349,19 @@ impl ShardSupervisor {
             .map(|(node, _)| *node)
             .collect();
         for node in silent {
-            tracing::info!(shard = %self.shard, %node, "a listening node is silent: its connections count as gone");
+            tracing::info!(shard = %self.shard, %node, "listening node timed out; treating its connections as closed");
             actors.forget(node);
         }
         self.report(state.actors.as_ref());
         self.sample_invariants(state);
     }
 
-    /// What the tests check after every command, a running leader checks on a few rows now and then.
+    /// Checks the state's invariants on a few conversations. Tests check all of them after every command.
     fn sample_invariants(&self, state: &mut SupervisorState) {
         let (checked, next) = invariants::check_some(&self.state.read(), state.checked_until, INVARIANT_ROWS);
         state.checked_until = next;
         if let Err(violation) = checked {
-            tracing::error!(shard = %self.shard, %violation, "an invariant does not hold");
+            tracing::error!(shard = %self.shard, %violation, "state invariant violated");
             runtime::metrics::invariant_violation(violation.letter);
         }
     }
@@ -458,7 +459,7 @@ impl Actor for ShardSupervisor {
             SupervisorMessage::Feed(fed) => self.fed(fed, state).await,
             SupervisorMessage::Listen(node, call, reply) => {
                 let answer = self.listen(node, call, state).await;
-                // A node that stopped waiting asks again.
+                // A node that has timed out calls again.
                 let _ = reply.send(answer);
             }
             SupervisorMessage::Typing(frame) => {
@@ -467,14 +468,14 @@ impl Actor for ShardSupervisor {
                     .as_ref()
                     .and_then(|c| c.conversations.get(&(frame.tenant, frame.conversation)))
                 {
-                    // Typing may be lost.
+                    // Typing indicators are best effort.
                     let _ = actor.post(ConversationMessage::Typing(frame.who, frame.typing));
                 }
             }
             SupervisorMessage::Signal(frame) => {
                 let at = (frame.tenant, frame.conversation);
                 if let Some(actor) = state.actors.as_ref().and_then(|c| c.conversations.get(&at)) {
-                    // Browsers repeat what gets no answer.
+                    // Browsers resend unanswered signals.
                     let _ = actor.post(ConversationMessage::Signal(frame.who, frame.signal));
                 }
             }
@@ -503,7 +504,7 @@ impl Actor for ShardSupervisor {
             }
             SupervisorMessage::Ask(tenant, question) => {
                 if let Some(manager) = state.actors.as_ref().and_then(|c| c.queue_managers.get(&tenant)) {
-                    // A full mailbox drops the question with its way back, and the asker hears of it.
+                    // A full mailbox drops the request and its reply channel, which the caller sees as an error.
                     let _ = manager.post(question);
                 }
             }

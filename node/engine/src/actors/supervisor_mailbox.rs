@@ -16,35 +16,35 @@ use super::queue_manager::QueueManagerMessage;
 use crate::rpc::{ListenCall, ListenReply, SignalFrame, TypingFrame};
 use crate::store::applied_events::EventFeedUpdate;
 
-/// Messages of a shard's supervisor.
+/// A message to a shard's supervisor.
 pub enum SupervisorMessage {
-    /// Leadership changed.
+    /// The shard's leader or term changed.
     Leadership(Leadership),
-    /// Events, or a reason to start again.
+    /// Applied events, or a request to restart the actors from the state.
     Feed(EventFeedUpdate),
-    /// What a node listens to.
+    /// A node's report of the conversations and agents that its sockets follow.
     Listen(NodeId, ListenCall, oneshot::Sender<ListenReply>),
-    /// Somebody types.
+    /// A typing indicator to relay to a conversation's listeners.
     Typing(TypingFrame),
-    /// For the other end of a call between browsers.
+    /// A WebRTC signaling message to relay to a conversation's listeners.
     Signal(SignalFrame),
     /// A side effect for a conversation's actor.
     Effect(TenantId, ConversationId, Effect),
     /// The backoff after the failure of a conversation's actor has passed.
     RestartConversation(TenantId, ConversationId),
-    /// Nobody listens to a conversation and its actor drives nothing.
+    /// A conversation's actor has no listeners or effects and can be stopped.
     ConversationIdle(TenantId, ConversationId),
-    /// An agent has no connection.
+    /// An agent has no connections, so the agent's actor can be stopped.
     AgentIdle(TenantId, AgentId),
     /// The backoff of this failed agent actor is over.
     RestartAgent(TenantId, AgentId, ActorId),
-    /// A question to a tenant's queue manager.
+    /// A request to forward to a tenant's queue manager.
     Ask(TenantId, QueueManagerMessage),
-    /// Look for silent nodes.
+    /// A periodic timer that expires unresponsive nodes, updates metrics and samples invariants.
     Tick,
 }
 
-/// An effect on its way through the conversation's actor. Dropping it tells the sink to submit it again.
+/// A side effect that is queued for a conversation's actor. If it is dropped before it runs, the sink submits it again.
 pub struct Effect {
     /// The resource that the effect belongs to. Effects of one conversation and destination run one at a time, in order.
     pub(super) destination: Arc<ResourceId>,
@@ -60,6 +60,6 @@ pub(super) async fn wait_for_capacity(to: &Mailbox<SupervisorMessage>) {
 
 pub(super) async fn post_when_ready(to: &Mailbox<SupervisorMessage>, message: SupervisorMessage) {
     wait_for_capacity(to).await;
-    // To one that failed there is nothing to say: its successor begins from the state.
+    // If the supervisor has failed, its replacement starts from the state and does not need the message.
     let _ = to.post(message);
 }

@@ -1,4 +1,5 @@
-//! What the shard's leader counts of its events. Each event is counted once in the cluster: by who leads when it is applied.
+//! Metrics that the shard's leader derives from events. Only the leader counts an event, so it is counted once per
+//! cluster.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -17,7 +18,8 @@ use runtime::metrics;
 
 use crate::reports::LiveReport;
 
-/// Names for labels, and targets, of the queues of a shard.
+/// A recorder of metrics for a shard's events. It caches the tenant names and queue settings that labels and SLA
+/// thresholds need.
 #[derive(Default)]
 pub struct EventMetrics {
     tenants: HashMap<TenantId, String>,
@@ -25,7 +27,7 @@ pub struct EventMetrics {
 }
 
 impl EventMetrics {
-    /// Learns the names that a state has now.
+    /// Creates a recorder with the tenant names and queue settings that are currently in `state`.
     pub fn of(state: &State) -> Self {
         let mut measures = Self::default();
         for (id, tenant) in state.tenants() {
@@ -47,7 +49,7 @@ impl EventMetrics {
         }
     }
 
-    /// Counts one event. `name` gives the name of a tenant that came after the start.
+    /// Updates the metrics for one event. `name` supplies the name of a tenant that was created after this recorder.
     pub fn count(&mut self, TenantEvent { tenant, event }: &TenantEvent, name: impl FnOnce() -> String) {
         let tenant = *tenant;
         match event {
@@ -104,7 +106,7 @@ fn answered(tenant: &str, queue: &QueueSettings, waited_ms: u64) {
     }
 }
 
-/// The gauges of one queue.
+/// Sets one queue's gauges for depth, oldest wait, agents and slots.
 pub fn report_queue(tenant: &str, queue: &str, figures: &QueueMetrics, now_ms: u64) {
     for (priority, depth) in (0u8..).zip(figures.depth) {
         metrics::queue_depth(tenant, queue, priority, u64::from(depth));
@@ -133,7 +135,7 @@ pub fn report_queue(tenant: &str, queue: &str, figures: &QueueMetrics, now_ms: u
     );
 }
 
-/// The KPIs of a tenant's last quarter hours. What there is nothing to tell of is NaN.
+/// Sets the KPI gauges of a tenant and its queues from a live report. A ratio without observations is NaN.
 pub fn report_kpis(tenant: &str, live: &LiveReport) {
     let share = |ratio: Ratio| ratio.of as f64 / ratio.all as f64;
     let thousandths = |of: Option<u64>| of.map_or(f64::NAN, |of| of as f64 / 1_000.0);
@@ -164,14 +166,14 @@ pub fn report_kpis(tenant: &str, live: &LiveReport) {
     }
 }
 
-/// Actors of all shards together, by type: (how many, messages in their mailboxes).
+/// The number of actors and queued messages per actor type, summed over this node's shards. Clones share the counts.
 #[derive(Clone, Default)]
 pub struct ActorMetrics(Arc<Mutex<BTreeMap<&'static str, ByShard>>>);
 
 type ByShard = BTreeMap<ShardId, (usize, usize)>;
 
 impl ActorMetrics {
-    /// Replaces one shard's figures and reports the sums.
+    /// Sets one shard's actor count and total mailbox depth for `actor_type`, and updates the node-wide gauges.
     pub fn report(&self, shard: ShardId, actor_type: &'static str, count: usize, depth: usize) {
         let mut types = self.0.lock();
         let shards = types.entry(actor_type).or_default();

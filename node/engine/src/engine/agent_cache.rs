@@ -1,8 +1,8 @@
-//! Agents of tenants whose shard is held by other nodes, as its leader has them. What they are called and what they may do is asked with
-//! every frame, which cannot wait for another node.
+//! A cache of agent settings for tenants that have no replica on this node. Agents' names and permissions are needed
+//! for every WebSocket frame, which is too often to ask another node.
 //!
-//! A roster is read when something of the tenant is asked for here, and again when its leader says that agents have changed there. It is
-//! forgotten when nobody has asked for a while.
+//! A tenant's agents are loaded on its first request to this node, and reloaded when the shard's leader reports a
+//! change. Unused entries expire.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -18,16 +18,15 @@ use tokio::sync::Notify;
 use crate::engine::Engine;
 use crate::rpc::{PermissionsVersion, RIGHTS};
 
-/// Between two questions to the leaders: what an agent may do no longer ends within a second.
+/// The interval between polls of the leaders. It lets a revoked permission take effect within a second.
 const POLL_INTERVAL: Duration = Duration::from_millis(400);
-/// For a leader to answer.
 const RPC_TIMEOUT: Duration = Duration::from_secs(1);
-/// Since somebody asked last.
+/// The idle time after which a tenant's entry is evicted.
 const CACHE_TTL: Duration = Duration::from_secs(600);
 
 pub(crate) type Agents = BTreeMap<AgentId, Arc<AgentSettings>>;
 
-/// Those that are known here.
+/// The cached agents, by tenant.
 #[derive(Default)]
 pub(crate) struct AgentCache {
     by_tenant: Mutex<HashMap<TenantId, TenantAgents>>,
@@ -36,13 +35,13 @@ pub(crate) struct AgentCache {
 
 struct TenantAgents {
     agents: Agents,
-    /// Who had them so, and as of when.
+    /// The leader that supplied the agents, and its permissions version at that time.
     mark: Option<(NodeId, PermissionsVersion)>,
     used: Instant,
 }
 
 impl AgentCache {
-    /// Whether the tenant's is known.
+    /// Returns whether the tenant's agents are cached.
     pub(crate) fn has(&self, tenant: TenantId) -> bool {
         self.by_tenant.lock().contains_key(&tenant)
     }
@@ -58,7 +57,7 @@ impl AgentCache {
         cached.agents.get(&agent).cloned()
     }
 
-    /// Whether anything is other than it was.
+    /// Stores a tenant's agents and returns whether they differ from the cached ones.
     pub(crate) fn put(&self, tenant: TenantId, agents: Agents, mark: Option<(NodeId, PermissionsVersion)>) -> bool {
         let mut agent_cache = self.by_tenant.lock();
         let before = agent_cache.get(&tenant);
@@ -68,7 +67,7 @@ impl AgentCache {
         is_new
     }
 
-    /// Tenants whose agents may have changed since they were read from `leader`.
+    /// Returns the tenants whose agents may have changed since they were loaded from `leader`.
     fn stale_tenants(&self, leader: NodeId, mark: PermissionsVersion, tenants: &[TenantId]) -> Vec<TenantId> {
         let agent_cache = self.by_tenant.lock();
         let is_behind = |tenant: &&TenantId| {
@@ -85,7 +84,7 @@ impl AgentCache {
     }
 }
 
-/// Keeps them as their leaders have them.
+/// Refreshes the agent cache by polling shard leaders for changes. Runs until the future is dropped.
 pub async fn run(engine: Engine) {
     loop {
         while engine.agent_cache().is_empty() {
@@ -115,9 +114,9 @@ pub async fn run(engine: Engine) {
                 continue;
             };
             for tenant in engine.agent_cache().stale_tenants(leader, mark, &tenants) {
-                // Read after the mark: it is at least as new.
+                // The agents are read after the version, so they are at least as new.
                 if let Err(error) = engine.load_agents(tenant, Some((leader, mark))).await {
-                    tracing::debug!(%tenant, %error, "its agents are not known anew yet");
+                    tracing::debug!(%tenant, %error, "failed to refresh the agent cache; will retry");
                 }
             }
         }

@@ -1,10 +1,12 @@
-//! What a tenant has hidden of what people write, before it is a command of the log ([`Redactor`]). Every way in leads through here.
+//! Applies a tenant's redaction rules ([`Redactor`]) to user-written text before it enters the log. Every client
+//! command passes through here.
 //!
-//! No other node is asked for a message. One that has a replica of the tenant sees there whether the masks are still those that it knows;
-//! another reads them again after [`CACHE_TTL`]. Who changes them is answered when every node that can be reached has them.
+//! The rules are cached, so a message normally needs no call to another node. A node with a replica validates its cache
+//! against that replica. Other nodes reload the rules after [`CACHE_TTL`]. A change to the rules is acknowledged after
+//! every reachable node has loaded it.
 //!
-//! Who repeats a command under its key after the masks have changed may be told `key_reused`: it says something else by then. Nothing is done
-//! twice.
+//! A command that is retried after the rules have changed may be redacted differently and fail with `key_reused`. It is
+//! never applied twice.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -28,15 +30,15 @@ use crate::executor::list_resources;
 use crate::query::feedback::SURVEY_INVITATION;
 use crate::rpc::REDACTION_RULES;
 
-/// By a node without a replica of the tenant, which may not have been reached when they were changed.
+/// How long a node without a replica trusts its cached rules. It may have missed the broadcast of a change.
 const CACHE_TTL: Duration = Duration::from_secs(1);
-/// For a node to read them when they were changed.
+/// How long a node may take to reload changed rules.
 const BROADCAST_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// How many there are, and the version of the newest: after each change it is another.
+/// The number of redaction rules and the version of the newest. Every change to the rules changes this pair.
 type RulesVersion = (usize, u64);
 
-/// Those that this node has read, also of tenants who have none.
+/// The redaction rules that this node has loaded, including the empty sets.
 #[derive(Default)]
 pub(super) struct RedactionCache(RwLock<HashMap<TenantId, Known>>);
 
@@ -44,7 +46,7 @@ struct Known {
     redaction_rules: Arc<Redactor>,
     mark: RulesVersion,
     asked: Instant,
-    /// The version of all resources at which this node's replica last had that mark.
+    /// The tenant's resources version at which `mark` was last confirmed against the local replica.
     held_at: AtomicU64,
 }
 
@@ -66,8 +68,8 @@ fn mark(versions: impl Iterator<Item = u64>) -> RulesVersion {
     versions.fold((0, 0), |(count, newest), version| (count + 1, newest.max(version)))
 }
 
-/// What people have written in it. Where somebody wants to be called back is none of that: a long number there is a telephone's. Nor is what
-/// a signed token says.
+/// Returns the user-written text in a command. It excludes callback numbers, which a rule could mistake for a sensitive
+/// number, and attributes from signed tokens.
 fn user_text(command: &mut Command) -> Vec<&mut String> {
     let text = |value| match value {
         &mut Value::Text(ref mut text) => Some(text),
@@ -115,7 +117,7 @@ fn initial_user_text<'a>(
     texts.chain(message.map(|body| &mut body.text)).collect()
 }
 
-/// To a survey.
+/// Returns the free-text answers of a survey response.
 fn answers(told: &mut ContactUpdate) -> Vec<&mut String> {
     if let ContactUpdate::Feedback(feedback) = told
         && let FeedbackKind::Survey { comments: words, .. } = &mut feedback.kind
@@ -125,7 +127,7 @@ fn answers(told: &mut ContactUpdate) -> Vec<&mut String> {
     Vec::new()
 }
 
-/// Whether it changes masks.
+/// Returns whether the command changes a redaction rule.
 pub(super) fn changes_rules(command: &Command) -> bool {
     let Command::ChangeResources { changes, .. } = command else {
         return false;
@@ -134,7 +136,7 @@ pub(super) fn changes_rules(command: &Command) -> bool {
 }
 
 impl Engine {
-    /// Hides what the tenant wants hidden.
+    /// Applies the tenant's redaction rules to the command in place.
     pub(super) async fn redact(
         &self,
         tenant: TenantId,
@@ -165,7 +167,7 @@ impl Engine {
         holds.then(|| known.redaction_rules.clone())
     }
 
-    /// Reads them behind a barrier: this node's replica may be behind when it begins.
+    /// Loads the rules behind a read barrier, because the local replica may lag, and caches them.
     async fn load_redaction_rules(&self, tenant: TenantId) -> Result<Arc<Redactor>, EngineError> {
         let asked = Instant::now();
         let resources = list_resources(self, tenant, RedactionRule::KIND).await?;
@@ -190,15 +192,15 @@ impl Engine {
         Ok(redaction_rules)
     }
 
-    /// They have changed.
+    /// Discards and reloads the tenant's cached rules after a change.
     pub(super) async fn refresh_redaction_rules(&self, tenant: TenantId) {
         self.inner.redaction_rules.0.write().remove(&tenant);
         if let Err(error) = self.load_redaction_rules(tenant).await {
-            tracing::debug!(%tenant, %error, "its masks are read with the next message");
+            tracing::debug!(%tenant, %error, "failed to reload redaction rules; will retry on the next message");
         }
     }
 
-    /// Has every node read them, this one too: its own replica may be behind.
+    /// Makes every node reload the tenant's rules. That includes this node, whose replica may lag.
     pub(super) async fn broadcast_redaction_rules(&self, tenant: TenantId) {
         let tell = async |node| {
             let told = self
@@ -206,7 +208,7 @@ impl Engine {
                 .shards
                 .call(node, REDACTION_RULES, codec::encode(&tenant), BROADCAST_TIMEOUT);
             if let Err(error) = told.await {
-                tracing::warn!(%tenant, %node, %error, "this node has the new masks when it has caught up");
+                tracing::warn!(%tenant, %node, %error, "failed to notify a node of new redaction rules; it will load them when it catches up");
             }
         };
         let directory = self.metadata();
@@ -222,7 +224,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_people_write_is_found() {
+    fn user_text_excludes_token_attributes_and_callback_numbers() {
         let conversation = ConversationId(1);
         let text = |text: &str| Value::Text(text.to_owned());
         let said = [

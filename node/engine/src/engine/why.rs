@@ -1,5 +1,5 @@
-//! Why a conversation went to whom it went, and why it still waits; the words are [`routing::explanation`]'s, the names are the
-//! tenant's.
+//! Explains why a conversation was routed to an agent or is still waiting. [`routing::explanation`] writes the
+//! sentences, and this module supplies the tenant's agent and queue names.
 
 use routing::event::{ConversationView, Phase};
 use routing::explanation::{self, Offer, explain_assignment, explain_not_chosen, explain_waiting};
@@ -9,7 +9,8 @@ use routing::state::Tenant;
 
 use crate::query::RoutingExplanation;
 
-/// Of a waiting conversation (`waiting`), why not yet; of any other, why so, and why not `asked`. `now_ms`: the log's time.
+/// Explains why a conversation is still waiting if `waiting` is set. Otherwise explains its assignment, and why `asked`
+/// was not chosen. `now_ms` is the log's time.
 pub(crate) fn explain_routing(
     tenant: &Tenant,
     now_ms: Millis,
@@ -48,15 +49,16 @@ pub(crate) fn explain_routing(
 
 fn decided(tenant: &Tenant, view: &ConversationView, asked: Option<AgentId>) -> Vec<String> {
     let chosen = view.explanation.as_deref().and_then(|why| {
-        // It may be somebody else's by now, given by hand; and of a batch the best for one need not have got it.
+        // The conversation may have been reassigned manually, and batch assignment may not have chosen its top
+        // candidate.
         let among = |agent: &AgentId| why.best.iter().any(|(best, _)| best == agent);
         let agent = view.agent.filter(among).or(why.best.first().map(|(best, _)| *best))?;
         Some((why, agent, view.queue?))
     });
     let Some((why, agent, queue)) = chosen else {
         return vec![match view.phase {
-            Phase::Scheduled => "It is put off; nothing has been decided yet.".to_owned(),
-            _ => "It was not decided by the queue manager: by hand, or not yet.".to_owned(),
+            Phase::Scheduled => "The conversation is snoozed and has not been routed yet.".to_owned(),
+            _ => "The conversation was assigned manually or has not been routed yet.".to_owned(),
         }];
     };
     let membership = tenant
@@ -81,7 +83,7 @@ fn decided(tenant: &Tenant, view: &ConversationView, asked: Option<AgentId>) -> 
     sentences
 }
 
-/// What of an agent's settings keeps them from a conversation of a queue.
+/// Returns the requirements of the conversation and its queue that the agent's settings do not meet.
 fn lacking(tenant: &Tenant, view: &ConversationView, queue: QueueId, asked: AgentId) -> Vec<FailedPredicate> {
     let Some(agent) = tenant.agent(asked) else {
         return vec![FailedPredicate::Unknown];

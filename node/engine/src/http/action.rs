@@ -1,4 +1,4 @@
-//! One act on one conversation, as most of the routes take it: who, on which, under which key, and what the body says of it.
+//! The extractor for routes that perform an action on one conversation.
 
 use axum::extract::{FromRequest, FromRequestParts, Request};
 use protocol::access::{Action, Identity};
@@ -16,14 +16,14 @@ use crate::service::receipt::ReceiptBody;
 use crate::service::request_key::RequestKey;
 use crate::service::{AppState, Reply};
 
-/// An act and the body of its request.
+/// An extractor for an action on a conversation. It holds the request's context and its parsed JSON body.
 pub struct ActionRequest<T>(pub ActionContext, pub T);
 
-/// Who acts on which conversation.
+/// The caller, conversation and idempotency key of a request that acts on a conversation.
 pub struct ActionContext {
-    /// Who.
+    /// The authenticated caller.
     pub identity: Identity,
-    /// Of the path.
+    /// The conversation ID from the request path.
     pub conversation: ConversationId,
     key: RequestKey,
     state: AppState,
@@ -49,22 +49,32 @@ impl<T: ToSchema + DeserializeOwned + 'static> FromRequest<AppState> for ActionR
 }
 
 impl ActionContext {
-    /// The number of its idempotency key, as frames have it.
+    /// Returns the sequence number of the request's idempotency key, for use in a [`ClientFrame`].
     pub fn number(&self) -> u64 {
         self.key.number
     }
 
-    /// The conversation, if they may do this to it.
+    /// Checks that the caller may perform `action` on the conversation, and returns the conversation.
+    ///
+    /// # Errors
+    /// Returns `unknown_conversation` (404) if the conversation does not exist or is hidden from the caller, and
+    /// `forbidden` (403) if the action is not permitted. Also fails if the query fails.
     pub async fn authorize(&self, action: Action) -> Result<ConversationView, Problem> {
         self.state.authorize(&self.identity, action, self.conversation).await
     }
 
-    /// Has it carried out, as a WebSocket client's frame is.
+    /// Authorizes and executes `frame` as if the caller had sent it over a WebSocket.
+    ///
+    /// # Errors
+    /// Returns an error if access is denied, the command is rejected, or the cluster is unavailable.
     pub async fn execute(self, frame: ClientFrame) -> Reply<ReceiptBody> {
         self.state.execute(&self.identity, self.key, frame).await
     }
 
-    /// Has a command carried out for which there is no frame: see [`Self::authorize`].
+    /// Commits a command that has no WebSocket frame. It does not check access, so call [`Self::authorize`] first.
+    ///
+    /// # Errors
+    /// Returns an error if the command is rejected or the cluster is unavailable.
     pub async fn submit(self, command: Command) -> Reply<ReceiptBody> {
         self.state.submit(&self.identity, self.key, command).await
     }

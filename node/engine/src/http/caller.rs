@@ -1,4 +1,4 @@
-//! Who calls, from the headers: tokens, API keys, idempotency keys.
+//! Extractors that read bearer tokens, API keys and idempotency keys from request headers.
 
 use std::sync::Arc;
 
@@ -21,20 +21,20 @@ use crate::service::auth::{AuthError, VerifiedToken};
 use crate::service::backend::{Authenticator, Backend};
 use crate::service::request_key::RequestKey;
 
-/// A customer, agent or supervisor, by their token.
+/// An extractor that requires the bearer token of a customer, agent or supervisor.
 pub struct Caller(pub Identity);
 
-/// An agent or supervisor, by their token.
+/// An extractor that requires the bearer token of an agent or supervisor.
 pub struct Staff(pub Identity);
 
-/// A supervisor, by their token.
+/// An extractor that requires the bearer token of a supervisor.
 pub struct Supervisor(pub Identity);
 
-/// An administrator, by the name of their API key.
+/// An extractor that requires an admin API key. It holds the key's name.
 pub struct Administrator(pub String);
 
 impl Administrator {
-    /// As one who acts in a tenant.
+    /// Returns the identity under which this administrator acts in `tenant`.
     pub fn within(self, tenant: TenantId) -> Identity {
         Identity {
             tenant,
@@ -44,9 +44,9 @@ impl Administrator {
     }
 }
 
-/// The header's name.
+/// The `Idempotency-Key` header, whose value has the form `<instance>-<number>`.
 pub const IDEMPOTENCY_KEY: HeaderName = HeaderName::from_static("idempotency-key");
-/// The header of an API key, beside `Authorization: Bearer`.
+/// The `X-Api-Key` header, an alternative to `Authorization: Bearer` for admin API keys.
 pub const API_KEY: HeaderName = HeaderName::from_static("x-api-key");
 
 impl<S: Send + Sync> FromRequestParts<S> for RequestKey {
@@ -59,13 +59,13 @@ impl<S: Send + Sync> FromRequestParts<S> for RequestKey {
         value.to_str().ok().and_then(Self::parse).ok_or_else(|| {
             Problem::bad_request(
                 "bad_idempotency_key",
-                "Idempotency-Key is written <instance>-<number>: two unsigned 64-bit integers",
+                "Idempotency-Key must have the form <instance>-<number>, with two unsigned 64-bit integers",
             )
         })
     }
 }
 
-/// The token or key of `Authorization: Bearer …`.
+/// Returns the credential in the `Authorization: Bearer` header, or `None` if it is missing or empty.
 pub fn bearer(headers: &HeaderMap) -> Option<&str> {
     let (scheme, token) = headers.get(AUTHORIZATION)?.to_str().ok()?.split_once(' ')?;
     let token = token.trim();
@@ -73,7 +73,7 @@ pub fn bearer(headers: &HeaderMap) -> Option<&str> {
 }
 
 impl From<AuthError> for Problem {
-    /// Counts it, too: whoever is refused is told by this.
+    /// Converts the error and counts it in the authentication failure metric.
     fn from(error: AuthError) -> Self {
         metrics::auth_failure(error.reason());
         let code = match &error {
@@ -87,8 +87,13 @@ impl From<AuthError> for Problem {
     }
 }
 
-/// What a token proves. A key that is not known here is looked for once more when the local directory is up to date: a client
-/// that comes back as soon as a node has started is not sent away for good.
+/// Verifies a bearer token. The inner result reports whether the token is valid.
+///
+/// If the signing key is unknown, refreshes the cluster metadata and tries once more, so that a node that has just
+/// started does not reject valid tokens.
+///
+/// # Errors
+/// Returns an error if the cluster metadata cannot be refreshed.
 pub async fn verify(
     authority: &dyn Authenticator,
     backend: &dyn Backend,
@@ -103,7 +108,12 @@ pub async fn verify(
     }
 }
 
-/// Finds the agent whom a token names; a customer is who the token says. For the gateway too.
+/// Resolves a verified token to an identity. A staff token is looked up among the tenant's agents, while a customer
+/// token needs no lookup.
+///
+/// # Errors
+/// Returns `forbidden` (403) if the agent is unknown or disabled, or if the token claims the supervisor role for an
+/// agent who is not a supervisor. Also fails if the query fails.
 pub async fn identify(backend: &dyn Backend, verified: VerifiedToken) -> Result<Identity, Problem> {
     let VerifiedToken {
         tenant,
@@ -130,7 +140,7 @@ pub async fn identify(backend: &dyn Backend, verified: VerifiedToken) -> Result<
     let who = match role {
         Role::Supervisor if !settings.supervisor => {
             return Err(Problem::forbidden(
-                "the token says supervisor, but the agent is not one: set `supervisor = true` in the agent's settings",
+                "the token has the supervisor role, but the agent is not a supervisor: set `supervisor = true` in the agent's settings",
             ));
         }
         Role::Supervisor => IdentityKind::Supervisor { agent, settings },
@@ -151,11 +161,14 @@ impl FromRequestParts<AppState> for Caller {
     }
 }
 
-/// Counts a request of theirs.
+/// Counts one request against the caller's rate limit.
+///
+/// # Errors
+/// Returns `rate_limited` (429), with a retry delay, if the limit is exceeded.
 pub fn check_rate_limit(state: &AppState, identity: &Identity) -> Result<(), Problem> {
     state.rates.of(identity).take(Instant::now()).map_err(|retry_after_ms| {
         metrics::rate_limited("requests");
-        let detail = "too many requests at once; this goes for all connections together";
+        let detail = "too many requests; the rate limit is shared by all of your connections";
         Problem {
             retry_after_ms: Some(retry_after_ms),
             ..Problem::new(StatusCode::TOO_MANY_REQUESTS, "rate_limited", detail)
@@ -163,12 +176,15 @@ pub fn check_rate_limit(state: &AppState, identity: &Identity) -> Result<(), Pro
     })
 }
 
-/// Supervisors only.
+/// Checks that the caller is a supervisor or an administrator.
+///
+/// # Errors
+/// Returns `forbidden` (403) for any other caller.
 pub fn require_supervisor(identity: &Identity) -> Result<(), Problem> {
     if identity.oversees() {
         return Ok(());
     }
-    Err(Problem::forbidden("not permitted: this needs a supervisor"))
+    Err(Problem::forbidden("not permitted: this action requires a supervisor"))
 }
 
 impl FromRequestParts<AppState> for Supervisor {
@@ -186,7 +202,7 @@ impl FromRequestParts<AppState> for Staff {
     async fn from_request_parts(parts: &mut Parts, state: &AppState) -> Result<Self, Problem> {
         let Caller(identity) = Caller::from_request_parts(parts, state).await?;
         match identity.who {
-            IdentityKind::Customer(_) => Err(Problem::forbidden("this is for staff")),
+            IdentityKind::Customer(_) => Err(Problem::forbidden("this action requires an agent or supervisor")),
             _ => Ok(Self(identity)),
         }
     }
@@ -198,7 +214,7 @@ impl FromRequestParts<AppState> for Administrator {
     async fn from_request_parts(parts: &mut Parts, state: &AppState) -> Result<Self, Problem> {
         let given = parts.headers.get(API_KEY).and_then(|value| value.to_str().ok());
         let Some(key) = given.or_else(|| bearer(&parts.headers)) else {
-            let detail = "an API key is needed: `Authorization: Bearer <key>` or `X-Api-Key: <key>`";
+            let detail = "an API key is required: send `Authorization: Bearer <key>` or `X-Api-Key: <key>`";
             return Err(Problem::unauthenticated("unauthenticated", detail));
         };
         Ok(Self(state.authority.api_key(key)?))

@@ -1,4 +1,5 @@
-//! Reading requests: bodies, path and query parameters, each mistake with a code and a place.
+//! Extractors for request bodies, path parameters and query parameters. Invalid input is reported with an error code
+//! and its location.
 
 use std::time::Duration;
 
@@ -17,17 +18,18 @@ use serde::{Deserialize, Deserializer};
 use tokio::time::timeout;
 use utoipa::ToSchema;
 
-/// The JSON body of a request, of at most `MOST` bytes. An empty one is read as `{}`, but for PUT: nothing is replaced by nothing by mistake.
+/// An extractor for a JSON body of at most `MOST` bytes. An empty body is read as `{}`, except in a PUT request, where
+/// it is rejected so that it cannot clear a resource by accident.
 pub struct JsonBody<T, const MOST: usize = REQUEST_MAX_BYTES>(pub T);
 
-/// Reads a moment in the query, Unix milliseconds.
+/// Deserializes a query parameter that holds a timestamp in Unix milliseconds.
 ///
 /// # Errors
-/// No number, or more than [`JSON_WHOLE_MAX`].
+/// Returns an error if the value is not an unsigned integer or exceeds [`JSON_WHOLE_MAX`].
 pub fn moment<'de, D: Deserializer<'de>>(from: D) -> Result<u64, D::Error> {
     let ms = u64::deserialize(from)?;
     if ms > JSON_WHOLE_MAX {
-        let why = format!("{ms} is no moment: Unix milliseconds are wanted, at most {JSON_WHOLE_MAX}");
+        let why = format!("{ms} is not a valid timestamp: expected Unix milliseconds, at most {JSON_WHOLE_MAX}");
         return Err(de::Error::custom(why));
     }
     Ok(ms)
@@ -36,7 +38,7 @@ pub fn moment<'de, D: Deserializer<'de>>(from: D) -> Result<u64, D::Error> {
 /// Deserializes an optional integer query parameter within the range that the OpenAPI description declares.
 ///
 /// # Errors
-/// The value is not an integer, or exceeds [`JSON_WHOLE_MAX`].
+/// Returns an error if the value is not an unsigned integer or exceeds [`JSON_WHOLE_MAX`].
 pub fn optional_integer<'de, D: Deserializer<'de>>(from: D) -> Result<Option<u64>, D::Error> {
     match u64::deserialize(from)? {
         number @ ..=JSON_WHOLE_MAX => Ok(Some(number)),
@@ -46,13 +48,13 @@ pub fn optional_integer<'de, D: Deserializer<'de>>(from: D) -> Result<Option<u64
     }
 }
 
-/// The JSON body of a request as it is, for a type that is known only when it is looked at.
+/// An extractor for an untyped JSON body, for handlers that determine the schema at run time.
 pub struct RawJsonBody(pub Item);
 
-/// The version that `If-Match` names.
+/// Returns the version number in the `If-Match` header, or `None` if the header is absent.
 ///
 /// # Errors
-/// It names none.
+/// Returns `bad_if_match` (400) if the header is not a version number.
 pub fn if_match(headers: &HeaderMap) -> Result<Option<u64>, Problem> {
     let Some(given) = headers.get(header::IF_MATCH) else {
         return Ok(None);
@@ -61,13 +63,14 @@ pub fn if_match(headers: &HeaderMap) -> Result<Option<u64>, Problem> {
     let version = text.parse();
     version
         .map(Some)
-        .map_err(|_| Problem::bad_request("bad_if_match", "`If-Match` is a version, like \"3\""))
+        .map_err(|_| Problem::bad_request("bad_if_match", "`If-Match` must be a version number, such as \"3\""))
 }
 
-/// The parameters in the path.
+/// An extractor for path parameters that rejects invalid values with `bad_id` (400).
 pub struct PathParams<T>(pub T);
 
-/// The parameters in the query.
+/// An extractor for query parameters that rejects invalid input with `unknown_parameter`, `bad_id` or `bad_parameter`
+/// (400).
 pub struct QueryParams<T>(pub T);
 
 impl<S: Send + Sync, T: ToSchema + DeserializeOwned + 'static, const MOST: usize> FromRequest<S> for JsonBody<T, MOST> {
@@ -86,7 +89,7 @@ impl<S: Send + Sync> FromRequest<S> for RawJsonBody {
     }
 }
 
-/// The body of a request, of at most `most` bytes, that says that it is JSON.
+/// Reads a request body of at most `most` bytes and checks that its content type is JSON.
 async fn read_json(request: Request, most: usize) -> Result<Bytes, Problem> {
     let declared = request
         .headers()
@@ -101,7 +104,7 @@ async fn read_json(request: Request, most: usize) -> Result<Bytes, Problem> {
     match (bytes.is_empty(), replaces, typed) {
         (true, true, _) => Err(Problem::bad_request(
             "missing_body",
-            "a body is needed; `{}` is the empty one",
+            "a request body is required; send `{}` for an empty object",
         )),
         (true, false, _) => Ok(Bytes::from_static(b"{}")),
         (false, _, false) => Err(Problem::new(
@@ -113,16 +116,20 @@ async fn read_json(request: Request, most: usize) -> Result<Bytes, Problem> {
     }
 }
 
-/// Until a body of so many bytes is here: the same speed is asked of all that are large.
+/// Returns the time allowed for receiving a body of this size: [`BODY_DEADLINE`] for each [`REQUEST_MAX_BYTES`],
+/// rounded up.
 pub fn deadline(bytes: usize) -> Duration {
     BODY_DEADLINE * u32::try_from(bytes.div_ceil(REQUEST_MAX_BYTES).max(1)).unwrap_or(u32::MAX)
 }
 
-/// A body of at most `most` bytes, if it is here in time.
+/// Reads a complete request body of at most `most` bytes within the given time.
+///
+/// # Errors
+/// Returns `body_too_slow` (408), `body_too_large` (413), or `body_unreadable` (400) if the body ends early.
 pub async fn whole(body: Body, most: usize, within: Duration) -> Result<Bytes, Problem> {
     let read = timeout(within, to_bytes(body, most)).await;
     let read = read.map_err(|_| {
-        let detail = format!("a request's body must be here within {} s", within.as_secs());
+        let detail = format!("the request body was not received within {} s", within.as_secs());
         Problem::new(StatusCode::REQUEST_TIMEOUT, "body_too_slow", detail)
     })?;
     read.map_err(|error| {
@@ -130,7 +137,7 @@ pub async fn whole(body: Body, most: usize, within: Duration) -> Result<Bytes, P
         if source.is_some_and(|source| source.to_string().contains("length limit")) {
             too_large(most)
         } else {
-            Problem::bad_request("body_unreadable", "the body ended early")
+            Problem::bad_request("body_unreadable", "the request body ended unexpectedly")
         }
     })
 }
@@ -139,7 +146,7 @@ fn too_large(most: usize) -> Problem {
     Problem::new(
         StatusCode::PAYLOAD_TOO_LARGE,
         "body_too_large",
-        format!("a request's body is at most {most} bytes"),
+        format!("the request body exceeds the limit of {most} bytes"),
     )
 }
 
@@ -151,7 +158,11 @@ fn is_json(headers: &HeaderMap) -> bool {
     essence == "application/json" || (essence.starts_with("application/") && essence.ends_with("+json"))
 }
 
-/// Reads JSON by the schema of its type, which is what the API's description says; everything that is wrong is told, with its place.
+/// Parses JSON and validates it against the OpenAPI schema of `T`.
+///
+/// # Errors
+/// Returns `malformed_json` (400) for a syntax error. Otherwise returns a problem that lists each schema violation with
+/// its location.
 pub fn parse<T: ToSchema + DeserializeOwned + 'static>(bytes: &[u8]) -> Result<T, Problem> {
     let mut faults = Vec::new();
     let read = schema_reader::read(&parse_tree(bytes)?, &NoNames, &mut faults);
@@ -168,11 +179,11 @@ fn parse_tree(bytes: &[u8]) -> Result<Item, Problem> {
             .take(300)
             .collect();
         let place = format!("{text}, at line {}, column {}", error.line(), error.column());
-        Problem::bad_request("malformed_json", format!("this is not JSON: {place}"))
+        Problem::bad_request("malformed_json", format!("the request body is not valid JSON: {place}"))
     })
 }
 
-/// serde's errors are texts; their beginnings are fixed by `serde::de::Error`. A test holds each of them.
+/// Maps a serde error message to an error code by its prefix. `serde::de::Error` defines the prefixes.
 fn error_code(text: &str) -> &'static str {
     const SERDE_ERROR_PREFIXES: [(&str, &str); 7] = [
         ("unknown field", "unknown_field"),
@@ -245,15 +256,21 @@ impl<S: Send + Sync, T: DeserializeOwned> FromRequestParts<S> for QueryParams<T>
     }
 }
 
-/// The number of rows of a page.
+/// Returns the page size for a `limit` query parameter. The default is 100, or `max` if that is smaller.
+///
+/// # Errors
+/// Returns `bad_parameter` (400) if the limit is not between 1 and `max`.
 pub fn page_limit(wanted: Option<usize>, max: usize) -> Result<usize, Problem> {
     match wanted.unwrap_or(100.min(max)) {
         limit if (1..=max).contains(&limit) => Ok(limit),
-        _ => Err(Problem::bad_request("bad_parameter", format!("limit: 1 to {max}"))),
+        _ => Err(Problem::bad_request(
+            "bad_parameter",
+            format!("limit: must be between 1 and {max}"),
+        )),
     }
 }
 
-/// The answer for a tenant that the directory does not have.
+/// Returns the `unknown_tenant` (404) error response.
 pub fn unknown_tenant() -> Problem {
     Problem::not_found("unknown_tenant", "there is no such tenant")
 }
@@ -266,7 +283,7 @@ mod tests {
     use runtime::limits::TENANT_MAX_BYTES;
 
     #[test]
-    fn a_large_body_has_the_time_that_it_takes() {
+    fn body_deadline_scales_with_size() {
         assert_eq!(deadline(0), BODY_DEADLINE);
         assert_eq!(deadline(REQUEST_MAX_BYTES), BODY_DEADLINE);
         let bits_per_s = 8 * TENANT_MAX_BYTES as u64 / deadline(TENANT_MAX_BYTES).as_secs();
@@ -274,7 +291,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_body_that_never_ends_is_not_waited_for() {
+    async fn stalled_body_times_out() {
         let body = Body::from_stream(stream::pending::<std::io::Result<Bytes>>());
         let problem = whole(body, 10, Duration::from_millis(20)).await.unwrap_err();
         assert_eq!((problem.status, problem.code), (408, "body_too_slow"));

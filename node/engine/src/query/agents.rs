@@ -21,13 +21,13 @@ use crate::store::tables::{PRESENCES, presence_key, read_plain};
 pub struct AgentRecord {
     /// The agent's ID.
     pub agent: AgentId,
-    /// The agent's settings.
+    /// The agent's name, skills, queue memberships and capacity.
     pub settings: Arc<AgentSettings>,
     /// The current presence.
     pub presence: Presence,
-    /// The number of conversations held, per channel.
+    /// The number of conversations that the agent holds, per channel.
     pub load: BTreeMap<Channel, u16>,
-    /// The capacity units in use.
+    /// The capacity units that the agent's conversations occupy.
     pub used: u32,
     /// The sequence number of the last item in the agent's stream.
     pub agent_seq: u64,
@@ -110,7 +110,7 @@ impl SearchAgents {
         replica.with_tenant(|tenant| self.read(tenant))
     }
 
-    /// Computes the output from a tenant's state.
+    /// Returns the page of matching agents directly from a tenant's state, without a read barrier.
     pub fn read(&self, tenant: &Tenant) -> Vec<AgentRecord> {
         let after = self.after.unwrap_or(AgentId(0));
         let matching = tenant.agents().filter(|view| {
@@ -130,13 +130,13 @@ pub fn matches_search(search: &str, name: &str, id: impl ToString) -> bool {
 /// Returns an agent's stream after a cursor, and a snapshot of the agent's conversations.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct AgentEvents {
-    /// The agent.
+    /// The agent whose stream is read.
     pub agent: AgentId,
     /// The sequence number of the last known item. `u64::MAX` returns only the snapshot.
     pub after: u64,
 }
 
-/// The output of [`AgentEvents`].
+/// The output of [`AgentEvents`]: an agent's new stream items and current conversations.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AgentStream {
     /// All items after the cursor. Empty if `gap` is set.
@@ -156,7 +156,7 @@ impl AgentEvents {
         replica.with_tenant(|tenant| self.read(tenant))
     }
 
-    /// Computes the output from a tenant's state.
+    /// Returns the agent's stream and conversations directly from a tenant's state, without a read barrier.
     pub fn read(&self, tenant: &Tenant) -> AgentStream {
         let view = tenant.agent(self.agent);
         let (agent_seq, presence) = view.map_or((0, Presence::Offline), |view| (view.agent_seq, view.presence));
@@ -188,9 +188,9 @@ impl Mentions {
 /// Returns the presence changes of a period in order, as `(agent, time, new presence)`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct PresenceChanges {
-    /// The start of the period, inclusive.
+    /// The start of the period in Unix milliseconds, inclusive.
     pub from_ms: Millis,
-    /// The end of the period, exclusive.
+    /// The end of the period in Unix milliseconds, exclusive.
     pub until_ms: Millis,
     /// The maximum number of changes.
     pub limit: usize,

@@ -36,7 +36,7 @@ impl Contacts {
     }
 }
 
-/// Returns the contacts that have an address.
+/// Returns the contacts that have the given address, such as an email address or phone number.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ContactsByAddress {
     /// The channel of the address.
@@ -54,7 +54,7 @@ impl ContactsByAddress {
 /// Returns a page of a contact's conversations, newest first.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ContactHistory {
-    /// All IDs of the contact.
+    /// The contact's customer IDs, including merged ones.
     pub customers: Vec<CustomerId>,
     /// The last ID of the previous page.
     pub before: Option<ConversationId>,

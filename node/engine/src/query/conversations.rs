@@ -40,7 +40,7 @@ pub enum ConversationFilter {
     All,
     /// A customer's conversations.
     Customer(CustomerId),
-    /// An agent's conversations.
+    /// The conversations that an agent is involved in, for example as assignee, offer recipient or participant.
     Agent(AgentId),
     /// The conversations that are waiting or offered in a queue.
     Queue(QueueId),
@@ -73,9 +73,9 @@ impl Conversations {
 /// The period is widened by the allowed clock skew. Filter by `started_at_ms` for exact bounds.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ClosedConversations {
-    /// The start of the period, inclusive.
+    /// The start of the period in Unix milliseconds, inclusive.
     pub from_ms: Millis,
-    /// The end of the period, exclusive.
+    /// The end of the period in Unix milliseconds, exclusive.
     pub until_ms: Millis,
     /// The last ID of the previous page.
     pub after: Option<ConversationId>,
@@ -114,7 +114,8 @@ impl ClosedConversations {
     }
 }
 
-/// Returns the lowest conversation ID of a moment. IDs are UUIDv7, so they sort by the clock of the gateway that made them.
+/// Returns the lowest conversation ID with the timestamp `at_ms`. IDs are UUIDv7, so they sort by the clock of the node
+/// that generated them.
 pub fn dated_from(at_ms: Millis) -> ConversationId {
     ConversationId(u128::from(at_ms.min((1 << 48) - 1)) << 80)
 }

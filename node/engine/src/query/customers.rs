@@ -1,4 +1,5 @@
-//! Customers, as their rows tell: nothing of them is in memory, however many there are.
+//! Builds contact profiles from stored rows. Contacts are never held in memory, so their number does not affect memory
+//! use.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
@@ -19,18 +20,18 @@ use crate::store::tables::{
     ADDRESSES, CUSTOMERS, Decryptor, address_key, customer_key, customer_number, fact_key, visit_key,
 };
 
-/// What is known of a customer.
+/// A contact's profile, combined from all customer IDs that were merged into it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Profile {
-    /// The id that stands for them.
+    /// The contact's primary customer ID.
     pub customer: CustomerId,
-    /// Other ids that have stood for the same person.
+    /// The other customer IDs that were merged into this contact.
     pub others: Vec<CustomerId>,
-    /// Fields, by name.
+    /// The contact's custom fields, by name. The primary ID's value wins over those of merged IDs.
     pub fields: BTreeMap<String, Value>,
-    /// Where they are reached.
+    /// The contact's addresses, as `(channel, address)`.
     pub addresses: BTreeSet<(Channel, String)>,
-    /// When something was last told of them; 0: never.
+    /// The time of the last update in Unix milliseconds, or 0 if the contact was never updated.
     pub changed_at_ms: Millis,
 }
 
@@ -45,7 +46,7 @@ impl Paged for Profile {
     }
 }
 
-/// What one id says.
+/// The accumulated updates of one customer ID.
 #[derive(Default)]
 struct ContactFacts {
     fields: BTreeMap<String, Value>,
@@ -78,7 +79,7 @@ impl ContactFacts {
                     false => _ = self.addresses.remove(&address),
                 }
             }
-            // It is in the rows of both.
+            // A merge is stored in the rows of both IDs.
             ContactUpdate::Merge { other, merged } if fact.customer == *of => match merged {
                 true => _ = self.others.insert(other),
                 false => _ = self.others.remove(&other),
@@ -88,13 +89,13 @@ impl ContactFacts {
                 false if self.part_of.as_ref() == Some(&fact.customer) => self.part_of = None,
                 false => {}
             },
-            // It has a table of its own.
+            // Feedback has its own table.
             ContactUpdate::Feedback(_) => {}
         }
     }
 }
 
-/// Rows of the customers of a tenant.
+/// A reader of one tenant's contact rows.
 pub(crate) struct CustomerRows<'a> {
     pub rows: &'a dyn RowStore,
     pub decryptor: &'a Decryptor,
@@ -102,14 +103,14 @@ pub(crate) struct CustomerRows<'a> {
     pub tenant: TenantId,
 }
 
-/// The first key behind all that begin so.
+/// Returns an exclusive upper bound for the keys that start with `prefix`.
 fn prefix_end(mut prefix: Vec<u8>) -> Vec<u8> {
     prefix.extend([0xff; 4]);
     prefix
 }
 
 impl CustomerRows<'_> {
-    /// All rows of a table from one key to another.
+    /// Calls `told` for each contact update in a key range of `table`.
     fn each(
         &self,
         table: u8,
@@ -132,7 +133,7 @@ impl CustomerRows<'_> {
         self.decryptor.keys().customer(customer)
     }
 
-    /// Whose number it is; `None`: they are forgotten.
+    /// Returns the customer ID for a customer number, or `None` if the customer was erased.
     pub(crate) fn whose(&self, number: CustomerNumber) -> io::Result<Option<CustomerId>> {
         let from = customer_key(self.tenant, number);
         let first = self
@@ -143,7 +144,7 @@ impl CustomerRows<'_> {
             .map_or(Ok(None), |(key, row)| self.owner(number, key, row))
     }
 
-    /// Of whom a row of the table is.
+    /// Returns the customer ID that a row of the customers table belongs to.
     fn owner(&self, number: CustomerNumber, key: &[u8], row: &[u8]) -> io::Result<Option<CustomerId>> {
         if key >= &visit_key(self.tenant, number, ConversationId(u128::MAX))[..] {
             return self.decryptor.open(row);
@@ -162,7 +163,8 @@ impl CustomerRows<'_> {
         Ok(told)
     }
 
-    /// The customer for whom an id stands, with what was told of all of their ids; what was told of the one that stands for them counts more.
+    /// Returns the contact that a customer ID belongs to, with the data of all merged IDs. The primary ID's fields take
+    /// precedence.
     pub(crate) fn profile(&self, customer: &CustomerId) -> io::Result<Option<Profile>> {
         let (mut main, mut told) = (customer.clone(), self.facts(customer)?);
         let mut seen = BTreeSet::from([main.clone()]);
@@ -198,7 +200,7 @@ impl CustomerRows<'_> {
         Ok(Some(profile))
     }
 
-    /// The newest that this id has begun.
+    /// Returns the newest conversation that this customer ID started.
     fn started_by(&self, customer: &CustomerId) -> io::Result<Option<ConversationId>> {
         Ok(self.visits(customer, None, 1)?.into_iter().next())
     }
@@ -211,7 +213,7 @@ impl CustomerRows<'_> {
     ) -> io::Result<Vec<ConversationId>> {
         let number = self.number(customer);
         let key = |id| visit_key(self.tenant, number, ConversationId(id));
-        // The newest is the first.
+        // Keys sort newest first.
         let from = before.map_or(key(u128::MAX), |before| key(before.0.saturating_sub(1)));
         let until = [key(0).as_slice(), &[0]].concat();
         let found = self.rows.scan(self.shard, CUSTOMERS, &from, &until, limit)?;
@@ -219,7 +221,7 @@ impl CustomerRows<'_> {
         Ok(found.iter().filter_map(id).collect())
     }
 
-    /// What these ids have begun, the newest first.
+    /// Returns the conversations that these customer IDs started, newest first.
     pub(crate) fn history(
         &self,
         customers: &[CustomerId],
@@ -235,7 +237,8 @@ impl CustomerRows<'_> {
         Ok(all)
     }
 
-    /// In an order that means nothing, and stays; who is part of another is shown as that one, and only there.
+    /// Returns a page of contacts in an arbitrary but stable order. Merged IDs appear only within their primary
+    /// contact.
     pub(crate) fn list(&self, after: Option<CustomerId>, limit: usize) -> io::Result<Vec<Profile>> {
         let mut from = match after {
             Some(after) => prefix_end(customer_key(self.tenant, self.number(&after))),
@@ -263,7 +266,7 @@ impl CustomerRows<'_> {
         page_read(std::iter::from_fn(|| next().transpose()), limit)
     }
 
-    /// Whoever was last said to be reached there.
+    /// Returns the contacts that currently have this address.
     pub(crate) fn at(&self, channel: &Channel, address: &str) -> io::Result<Vec<Profile>> {
         let key = |index| address_key(self.tenant, channel, address, index, 0);
         let mut whose = BTreeSet::new();

@@ -14,28 +14,28 @@ use serde::{Deserialize, Serialize};
 use super::{Paged, internal, page_read};
 use crate::store::tables::{Decryptor, FEEDBACK, feedback_key};
 
-/// The attribute that says what a conversation is about, beside its tags.
+/// The conversation attribute that counts as a topic in addition to the tags.
 const TOPIC: &str = "topic";
 
-/// Where a row is: its conversation, and a number that follows from what it is.
+/// The position of a feedback row, as `(conversation, number)`. The number identifies the rating, survey or order.
 pub type Position = (ConversationId, u64);
 
-/// A row, with what reports tell lines apart by.
+/// A rating, survey response or order, with the conversation properties by which reports group it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FeedbackRow {
-    /// What.
+    /// The rating, survey response or order.
     pub feedback: Feedback,
-    /// When its conversation began.
+    /// The time at which the conversation started, in Unix milliseconds.
     pub started_at_ms: Millis,
-    /// Where that was last.
+    /// The conversation's last queue, if it had one.
     pub queue: Option<QueueId>,
-    /// Its channel.
+    /// The conversation's channel.
     pub channel: Channel,
-    /// Its tags, and its attribute `topic`.
+    /// The conversation's tags and the value of its `topic` attribute.
     pub topics: Vec<String>,
 }
 
-/// Rows in the order of their positions; `None`: it is forgotten. Empty: there are no more.
+/// A page of feedback rows, ordered by position. An erased row is `None`, and an empty page marks the end.
 pub type FeedbackPage = Vec<(Position, Option<FeedbackRow>)>;
 
 impl Paged for (Position, Option<FeedbackRow>) {
@@ -66,7 +66,7 @@ impl FeedbackRow {
     }
 }
 
-/// Answers [`super::Feedback`].
+/// Executes the [`super::Feedback`] query.
 pub(crate) fn page(
     (rows, decryptor): (&dyn RowStore, &Decryptor),
     (shard, tenant): (ShardId, TenantId),
@@ -87,5 +87,6 @@ pub(crate) fn page(
     page_read(read, PAGE_MAX)
 }
 
-/// The attribute of such a message that names its survey. Masks leave the message alone: they would take its link for a secret.
+/// The attribute that marks an outbound message as a survey invitation and names the survey. Such messages are exempt
+/// from redaction, because a rule could mistake the link for a secret.
 pub const SURVEY_INVITATION: &str = "staff.asks.survey";

@@ -13,7 +13,7 @@ use crate::store::tables::{FILE_PARTS, FILES, file_key, part_key};
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct File(pub FileId);
 
-/// The output of [`File`].
+/// The upload status and metadata of a file, as returned by [`File`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum FileState {
     /// The upload is in progress.
@@ -34,7 +34,7 @@ impl File {
 /// Returns one part of a file that is stored in the cluster.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct FilePart {
-    /// The file.
+    /// The file to read from.
     pub file: FileId,
     /// The byte offset at which the part starts.
     pub offset: u64,

@@ -12,20 +12,21 @@ use serde::{Deserialize, Serialize};
 /// Explains how a conversation was routed, or why it is still waiting.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Explain {
-    /// The conversation.
+    /// The conversation whose routing is explained.
     pub conversation: ConversationId,
-    /// An agent for whom to explain why the conversation was not offered.
+    /// An optional agent. If set, the explanation says why the conversation was not offered to this agent.
     pub agent: Option<AgentId>,
 }
 
-/// The output of [`Explain`].
+/// An explanation of how a conversation was routed or why it is waiting, as returned by [`Explain`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RoutingExplanation {
     /// The recorded decision, if the conversation was routed.
     pub decided: Option<Arc<Explanation>>,
     /// The position in the queue, starting at 1, if the conversation is waiting.
     pub position: Option<u64>,
-    /// Each predicate with the number of agents that it excludes. For a single agent, the failing predicates with count 1.
+    /// Each routing requirement with the number of agents that it excludes. If the query names an agent, the
+    /// requirements that this agent fails, each with a count of 1.
     pub removed: Vec<(String, u32)>,
     /// A one-sentence summary.
     pub summary: String,
@@ -36,11 +37,11 @@ pub struct RoutingExplanation {
 /// Returns a conversation's position in its queue, or `None` if it is not waiting.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct QueuePosition {
-    /// The conversation.
+    /// The conversation to look up.
     pub conversation: ConversationId,
 }
 
-/// The output of [`QueuePosition`].
+/// A waiting conversation's queue position and estimated wait, as returned by [`QueuePosition`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WaitStatus {
     /// The position in the queue, starting at 1.
@@ -66,11 +67,11 @@ impl From<WaitStatus> for Waiting {
 pub struct Availability {
     /// The conversation's channel.
     pub channel: Channel,
-    /// The conversation's classification.
+    /// The queues, priority and requirements that the routing rules chose for the conversation.
     pub classification: Box<Classification>,
 }
 
-/// The output of [`Availability`].
+/// The predicted queue, staffing and wait of a new conversation, as returned by [`Availability`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QueueAvailability {
     /// The queue that would accept the conversation, and its business hours.
@@ -85,7 +86,7 @@ pub struct QueueAvailability {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct QueueCapacity(pub QueueId);
 
-/// The output of [`QueueCapacity`].
+/// A queue's backlog and free agent capacity, as returned by [`QueueCapacity`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SpareCapacity {
     /// Whether the queue is open.
@@ -94,6 +95,6 @@ pub struct SpareCapacity {
     pub waiting: u32,
     /// The number of conversations that the available agents could still take.
     pub free: u32,
-    /// The average handle time, or 0 if none was observed.
+    /// The average handle time in milliseconds, or 0 if none was observed.
     pub handle_ms: u64,
 }

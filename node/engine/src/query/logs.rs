@@ -22,7 +22,7 @@ pub struct Feed {
     pub limit: usize,
 }
 
-/// The output of [`Feed`].
+/// A page of a tenant's event feed and the range of retained events, as returned by [`Feed`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FeedPage {
     /// The number of the oldest retained event.
@@ -38,9 +38,9 @@ pub struct FeedPage {
 pub struct FeedRecord {
     /// The event's number. Numbers start at 1 and have no gaps.
     pub number: u64,
-    /// The event's time.
+    /// The time of the event, in Unix milliseconds.
     pub at_ms: Millis,
-    /// The event.
+    /// The kind of event and the conversation, agent, customer or resource that it concerns.
     pub item: FeedItem,
     /// The transcript entry that the event refers to, unless it is erased.
     pub entry: Option<Entry>,

@@ -17,7 +17,7 @@ pub trait Paged {
     fn text_bytes(&self) -> usize;
 }
 
-/// Collects the first page of `rows`.
+/// Collects rows into a page until it has `limit` rows or reaches [`PAGE_TEXT_BYTES`] of text.
 pub fn page_of<T: Paged>(rows: impl Iterator<Item = T>, limit: usize) -> Vec<T> {
     let Ok(page) = page_read(rows.map(Ok::<_, Infallible>), limit);
     page
@@ -41,7 +41,7 @@ pub fn page_read<T: Paged, E>(rows: impl Iterator<Item = Result<T, E>>, limit: u
     Ok(page)
 }
 
-/// Returns whether more rows may follow this page.
+/// Returns whether a page has reached its row or size limit, in which case more rows may follow.
 pub fn is_full<T: Paged>(page: &[T], limit: usize) -> bool {
     page.len() >= limit || page.iter().map(Paged::text_bytes).sum::<usize>() >= PAGE_TEXT_BYTES
 }

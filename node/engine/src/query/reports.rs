@@ -9,7 +9,7 @@ use super::replica::Replica;
 use crate::reports::wallboard::{WallboardSnapshot, build_wallboard};
 use crate::reports::{self, LiveReport, ReportLine, ReportQuery};
 
-/// Returns the metrics of a period.
+/// Returns the KPIs of a period, filtered and grouped as the [`ReportQuery`] specifies.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Report(pub ReportQuery);
 
@@ -19,7 +19,7 @@ impl Report {
     }
 }
 
-/// Returns the current metrics.
+/// Returns a tenant's recent KPIs, agent presence counts and queue backlogs.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct LiveMetrics;
 
@@ -31,10 +31,11 @@ impl LiveMetrics {
     }
 }
 
-/// Returns the data of the wallboard.
+/// Returns a wallboard snapshot of a tenant's queues, agents and longest waits.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Wallboard {
-    /// The caller's clock. The log's clock does not advance while the shard is idle.
+    /// The caller's time in Unix milliseconds. It is needed because the log's clock does not advance while the shard is
+    /// idle.
     pub now_ms: Millis,
 }
 

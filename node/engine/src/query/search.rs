@@ -14,13 +14,13 @@ use serde::{Deserialize, Serialize};
 use super::page::Paged;
 use super::replica::Replica;
 
-/// Searches transcripts, newest first, for a limited time.
+/// Searches transcripts, newest first. The search stops after a time limit and returns a cursor for continuing.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Search {
     /// The words that a conversation must all contain. Without words every conversation matches, with the customer's
     /// closing comment as its excerpt.
     pub text: String,
-    /// Only conversations that started before this one.
+    /// The cursor from the previous result. Only conversations that started before this one are searched.
     pub before: Option<ConversationId>,
     /// The maximum number of conversations.
     pub limit: usize,
@@ -44,7 +44,7 @@ impl Search {
 /// The conversations that an agent may read, in addition to those that the agent handled last.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SearchScope {
-    /// The agent.
+    /// The agent who is searching.
     pub agent: AgentId,
     /// The conversations that the agent is involved in now.
     pub conversations: BTreeSet<ConversationId>,
@@ -63,7 +63,7 @@ impl SearchScope {
     }
 }
 
-/// The output of [`Search`].
+/// The matching conversations and the continuation cursor of a [`Search`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SearchResult {
     /// The matches, newest first.
@@ -75,7 +75,7 @@ pub struct SearchResult {
 /// A conversation that contains all search words.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SearchHit {
-    /// The conversation.
+    /// The matching conversation.
     pub view: ConversationView,
     /// The matching entries, those with the most search words first.
     pub excerpts: Vec<Excerpt>,
@@ -92,7 +92,7 @@ impl Paged for SearchHit {
 pub struct Excerpt {
     /// The entry's sequence number.
     pub seq: Seq,
-    /// The entry's time.
+    /// The time of the entry, in Unix milliseconds.
     pub at_ms: Millis,
     /// The text around the match.
     pub text: String,

@@ -29,7 +29,8 @@ pub struct QueueRecord {
     pub settings: Arc<QueueSettings>,
     /// The number of waiting conversations.
     pub waiting: u64,
-    /// When the oldest waiting conversation started to wait.
+    /// The time at which the oldest waiting conversation started to wait, in Unix milliseconds. `None` if the queue is
+    /// empty.
     pub oldest_since_ms: Option<Millis>,
 }
 
@@ -61,7 +62,7 @@ impl Skills {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Rules;
 
-/// The output of [`Rules`].
+/// The rules and resources that classify a new conversation, as returned by [`Rules`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RuleSet {
     /// The routing rules, in order.
@@ -70,7 +71,7 @@ pub struct RuleSet {
     pub fallback: Option<Classification>,
     /// The retention rules, ordered by name.
     pub retention: Vec<ResourceVersion>,
-    /// The first assistant by name.
+    /// The tenant's assistant resource, if any. With several, the first by name.
     pub assistant: Option<ResourceVersion>,
 }
 
@@ -94,7 +95,7 @@ impl Rules {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Settings;
 
-/// The output of [`Settings`].
+/// A tenant's routing policy and agents, as returned by [`Settings`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TenantSettings {
     /// The active routing policy.
@@ -119,7 +120,7 @@ pub struct Policy {
     pub version: Option<u64>,
 }
 
-/// The output of [`Policy`].
+/// One version of a tenant's routing policy, as returned by [`Policy`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct VersionedPolicy {
     /// The version number.
@@ -156,7 +157,7 @@ pub struct PolicyVersionRecord {
     pub version: u64,
     /// The log index at which the version became active.
     pub index: u64,
-    /// When the version became active.
+    /// The time at which the version became active, in Unix milliseconds.
     pub at_ms: Millis,
     /// The author, if the command named one.
     pub by: Option<Principal>,

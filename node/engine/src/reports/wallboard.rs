@@ -1,4 +1,5 @@
-//! Queues, agents and the longest waits of this moment. Its cost goes by the number of agents and queues, however many customers wait.
+//! Builds the wallboard of current queues, agents and longest waits. The cost depends on the number of agents and
+//! queues, and not on the backlog.
 
 use std::collections::BTreeMap;
 
@@ -11,41 +12,47 @@ use utoipa::ToSchema;
 
 use super::{LiveReport, live};
 
-/// A tenant now.
+/// A snapshot of a tenant's queues, agents and longest waits for the wallboard.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[allow(missing_docs)]
 pub struct WallboardSnapshot {
+    /// The recent KPIs of the tenant and its queues.
     pub live: LiveReport,
+    /// The current counts across all queues.
     pub counts: BoardCounts,
-    /// In the order of those of `live`.
+    /// The current status of each queue, in the same order as `live.queues`.
     pub queues: Vec<WallboardQueue>,
+    /// Up to [`WALLBOARD_AGENTS_MAX`] agents. Offline agents are left out first.
     pub agents: Vec<BoardAgent>,
+    /// The longest-waiting conversations, longest first. At most [`WALLBOARD_LONGEST_WAITS`].
     pub longest: Vec<BoardWaiting>,
 }
 
-/// A queue now.
+/// One queue's current status on the wallboard.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[allow(missing_docs)]
 pub struct WallboardQueue {
+    /// Whether the queue is currently open.
     pub open: bool,
+    /// The queue's SLA threshold: the longest wait that counts as answered in time, in milliseconds.
     pub sla_threshold_ms: u64,
+    /// The conversation that has waited longest, or `None` if the queue is empty.
     pub first: Option<ConversationId>,
+    /// The queue's current conversation and agent counts.
     pub counts: BoardCounts,
 }
 
-/// What goes on at this moment.
+/// The current conversation and agent counts of a queue or a whole tenant.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(as = WallboardCounts)]
 pub struct BoardCounts {
-    /// Customers without an agent, those who are being offered included.
+    /// The number of conversations that are waiting for an agent, including those with a pending offer.
     pub waiting: u32,
-    /// Of them, offered to an agent who has not answered yet.
+    /// The number of waiting conversations that are offered to an agent who has not responded yet.
     pub offers: u32,
-    /// Conversations that agents have, or wrap up.
+    /// The number of conversations that are assigned to an agent or in wrap-up.
     pub serving: u32,
-    /// Agents who take conversations, whether they have room or not.
+    /// The number of available agents, including those at capacity.
     pub available: u32,
-    /// How long the first of those who wait has waited.
+    /// The longest current wait in milliseconds, or null if no conversation is waiting.
     pub longest_wait_ms: Option<u64>,
 }
 
@@ -53,31 +60,31 @@ pub struct BoardCounts {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(as = WallboardAgent)]
 pub struct BoardAgent {
-    /// Who.
+    /// The agent's ID.
     pub id: AgentId,
-    /// What they are called.
+    /// The agent's name.
     pub name: String,
-    /// Presence.
+    /// The agent's current presence.
     pub presence: Presence,
-    /// Conversations that they have or are offered.
+    /// The number of conversations that are assigned or offered to the agent.
     pub load: u32,
 }
 
-/// Somebody who waits.
+/// A waiting conversation on the wallboard.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[schema(as = WallboardWaiting)]
 pub struct BoardWaiting {
-    /// Which.
+    /// The ID of the waiting conversation.
     pub conversation: ConversationId,
-    /// Whose.
+    /// The ID of the waiting customer.
     pub customer: String,
-    /// Where.
+    /// The queue in which the conversation is waiting.
     pub queue: QueueId,
-    /// For how long.
+    /// The time that the conversation has waited so far, in milliseconds.
     pub waited_ms: u64,
 }
 
-/// Of a tenant's state.
+/// Builds the wallboard from a tenant's state as of `at_ms`.
 pub fn build_wallboard(tenant: &Tenant, at_ms: Millis) -> WallboardSnapshot {
     let live = live(tenant, at_ms);
     let mut available: BTreeMap<QueueId, u32> = BTreeMap::new();

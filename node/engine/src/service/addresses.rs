@@ -21,17 +21,18 @@ pub fn normalize_email(address: String) -> String {
     }
 }
 
-/// Who writes from an address of whom nothing is known.
+/// Returns the deterministic customer ID, `channel:address`, for a sender who is not a known contact. An overlong
+/// address is replaced by its hash.
 pub fn generated_customer_id(channel: &str, address: &str) -> CustomerId {
     let name = format!("{channel}:{address}");
     CustomerId(match name.len() <= CUSTOMER_MAX_BYTES {
         true => name,
-        // Longer than any provider's; the same for the same.
+        // No provider has addresses this long. The hash keeps the ID stable.
         false => format!("{channel}:{:016x}", provider_id(channel, address)),
     })
 }
 
-/// How the messages of a conversation that staff start reach the customer.
+/// The channel account and address through which an outbound conversation reaches the customer.
 #[derive(Debug, Default, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct Destination {
@@ -42,37 +43,43 @@ pub struct Destination {
     /// address in the customer's profile.
     #[schema(min_length = 1, max_length = 254, example = "hana@example.org")]
     pub address: Option<String>,
-    /// Set this if your own application or webhook delivers the messages of this channel. kaiwa then sends nothing and needs no account.
+    /// Whether your own application or webhook delivers the messages of this channel. If so, kaiwa sends nothing and
+    /// needs no account.
     pub external: bool,
 }
 
 /// The account and address that a new conversation's messages are sent to.
 pub struct Recipient {
-    /// The account and address.
+    /// The channel account to send from and the customer's address.
     pub reach: ChannelAddress,
     /// Whether the address must be saved to the customer's profile.
     pub is_new: bool,
 }
 
-/// What the API needs to know about channel drivers. The channels feature installs it as an `Arc<dyn ChannelDrivers>`.
+/// The operations on channel drivers that the API needs. The channels feature installs an implementation as an
+/// `Arc<dyn ChannelDrivers>`.
 #[async_trait]
 pub trait ChannelDrivers: Send + Sync {
-    /// Checks an account's driver options before the account is saved. `at` is the account's JSON pointer in the request.
+    /// Checks an account's driver options before the account is saved. `at` is the account's JSON pointer in the
+    /// request.
     ///
     /// # Errors
-    /// `unknown_driver` or `invalid_value` (422).
+    /// Returns `unknown_driver` or `invalid_value` (422) if the driver or its options are invalid.
     fn validate(&self, account: &ChannelAccount, at: &str) -> Result<(), Problem>;
 
     /// Returns `address` in the form in which the account's inbound messages carry it.
     fn normalize_address(&self, account: &ChannelAccount, address: String) -> String;
 
-    /// Resolves `to` for `start`. Returns `None` if the conversation needs no channel account: a web chat, a callback, or `to.external`.
+    /// Resolves the destination `to` of a new outbound conversation. Returns `None` if the conversation needs no
+    /// channel account: a web chat, a callback, or `to.external`.
     ///
-    /// Also replaces a merged customer ID in `start` with the main one, and copies the subject to where the mailer reads it.
+    /// Also replaces a merged customer ID in `start` with the primary one, and copies the subject to where the mailer
+    /// reads it.
     ///
     /// # Errors
-    /// `no_channel_account`, `ambiguous_channel_account`, `no_address`, `ambiguous_address`, `invalid_address` and `invalid_value` (422).
-    /// `channel_paused` and `address_in_use` (409).
+    /// Returns `no_channel_account`, `ambiguous_channel_account`, `no_address`, `ambiguous_address`, `invalid_address`
+    /// or `invalid_value` (422) if the destination cannot be resolved. Returns `channel_paused` or `address_in_use`
+    /// (409) if it cannot be used.
     async fn resolve_recipient(
         &self,
         state: &AppState,
@@ -81,7 +88,11 @@ pub trait ChannelDrivers: Send + Sync {
         to: Destination,
     ) -> Result<Option<Recipient>, Problem>;
 
-    /// Prepares for sending. A new address is saved to the customer's profile first, so that replies and receipts find the conversation.
+    /// Returns the address to send to. A new address is first saved to the customer's profile, so that replies and
+    /// receipts find the conversation.
+    ///
+    /// # Errors
+    /// Returns an error if the address cannot be saved.
     async fn register_recipient(
         &self,
         state: &AppState,
@@ -96,7 +107,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_address_is_always_the_same_customer() {
+    fn generated_customer_id_is_stable_and_bounded() {
         assert_eq!(generated_customer_id("line", "U1").0, "line:U1");
         let long = "x".repeat(200);
         assert_eq!(

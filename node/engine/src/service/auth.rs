@@ -1,9 +1,12 @@
-//! Who calls: tokens of customers, agents and supervisors, and keys of administrators.
+//! Authentication of customers, agents and supervisors by token, and of administrators by API key.
 //!
-//! A token is a JWT. Its header names a key (`kid`); the key belongs to one tenant, has exactly one algorithm (HS256 or
-//! EdDSA) and verifies tokens of that tenant alone. What the header says about the algorithm is compared with the key's,
-//! never believed. Claims: `sub`, `tenant` (`ten_…`), `role` (`customer`, `agent`, `supervisor`), `aud`, `exp`, and, if
-//! there, `nbf`, `iss`, `attributes` (what the tenant vouches for: `{"vip": true}`) and `origin` (of pages that may use it).
+//! A token is a JWT whose header names a key (`kid`). Each key belongs to one tenant, has exactly one algorithm (HS256
+//! or EdDSA) and verifies only that tenant's tokens. The header's `alg` is not trusted and must match the key's
+//! algorithm.
+//!
+//! The required claims are `sub`, `tenant` (`ten_…`), `role` (`customer`, `agent` or `supervisor`), `aud` and `exp`.
+//! `iss` is required if issuers are configured. The optional claims are `nbf`, `attributes` (trusted values such as
+//! `{"vip": true}`) and `origin` (the web origin that may use the token).
 
 #[cfg(test)]
 mod tests;
@@ -25,36 +28,36 @@ use serde::Deserialize;
 use sha2::{Digest, Sha256};
 use subtle::ConstantTimeEq;
 
-/// Longest token, in bytes.
+/// The maximum length of a token, in bytes.
 pub const TOKEN_MAX_BYTES: usize = 4 << 10;
 
-/// What a token proves.
+/// The claims of a token whose signature and validity period have been verified.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct VerifiedToken {
-    /// The tenant, by the key and the token alike.
+    /// The tenant in the token, which also owns the signing key.
     pub tenant: TenantId,
-    /// The role.
+    /// The caller's role: customer, agent or supervisor.
     pub role: Role,
-    /// The `sub`: a customer's id, or an agent's name or id.
+    /// The `sub` claim: a customer's ID, or an agent's name or ID.
     pub subject: String,
-    /// The agent, where the `sub` is an id (`agt_…`); a name is looked up by the caller.
+    /// The agent's ID, if `sub` is one (`agt_…`). Otherwise the caller must look the agent up by name.
     pub agent: Option<AgentId>,
-    /// What else it says of them (`attributes`); a customer's conversations have it.
+    /// The trusted values in the `attributes` claim. They are copied to the conversations that a customer starts.
     pub attributes: Attributes,
-    /// Pages of this origin may use it, beside those that the configuration allows.
+    /// A web origin that may use the token, in addition to the configured origins.
     pub origin: Option<String>,
-    /// When the token ends, Unix seconds. A socket closes then (1008).
+    /// The token's expiry time, in Unix seconds. A WebSocket is then closed with code 1008.
     pub expires_at_s: u64,
-    /// By which key; a socket closes when it is no longer that.
+    /// The key that signed the token. A WebSocket is closed when that key is replaced or removed.
     pub signed_by: SignedBy,
 }
 
-/// The key of a token, as it was when the token was checked.
+/// The ID and fingerprint of the key that verified a token. It is used to detect key rotation.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SignedBy {
-    /// Its id.
+    /// The key's ID, from the token's `kid` header.
     pub kid: String,
-    /// Tells it from another key with the same id, and nothing of its material.
+    /// A fingerprint that distinguishes keys with the same ID without holding their material.
     mark: u64,
 }
 
@@ -68,79 +71,81 @@ impl SignedBy {
         }
     }
 
-    /// Whether this is still the key.
+    /// Returns whether `key` has the same ID, algorithm and material as the key that verified the token.
     pub fn is(&self, key: &TenantKey) -> bool {
         *self == Self::key(key)
     }
 }
 
-/// Why a token, or an admin key, was refused. `reason` is stable; the text tells the caller nothing of keys.
+/// The reason that a token or admin API key was rejected. The messages reveal nothing about the keys.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AuthError {
-    /// No credentials at all.
-    #[error("no token: send `Authorization: Bearer …`")]
+    /// The request has no credentials.
+    #[error("a token is required: send `Authorization: Bearer …`")]
     Missing,
-    /// Longer than [`TOKEN_MAX_BYTES`].
+    /// The token is longer than [`TOKEN_MAX_BYTES`].
     #[error("the token is longer than {TOKEN_MAX_BYTES} bytes")]
     TooLong,
-    /// Not a JWT.
+    /// The token is not a well-formed JWT. Holds a description of the defect.
     #[error("the token is not a JWT: {0}")]
     Malformed(&'static str),
-    /// `alg` is neither HS256 nor EdDSA (`none` included).
-    #[error("the token's algorithm is not allowed: HS256 and EdDSA are")]
+    /// The token's `alg` is neither HS256 nor EdDSA. This includes `none`.
+    #[error("the token's algorithm is not allowed: use HS256 or EdDSA")]
     AlgorithmNotAllowed,
-    /// `alg` is not that of the key.
-    #[error("the token's algorithm is not that of its key")]
+    /// The token's `alg` differs from the algorithm of its key.
+    #[error("the token's algorithm does not match its key")]
     AlgorithmMismatch,
-    /// The header asks for extensions (`crit`).
-    #[error("the token asks for extensions (`crit`) that are not understood")]
+    /// The token's header lists critical extensions (`crit`), which are not supported.
+    #[error("the token requires unsupported extensions (`crit`)")]
     CriticalHeader,
-    /// No `kid`.
-    #[error("the token's header names no key (`kid`)")]
+    /// The token's header has no valid key ID (`kid`).
+    #[error("the token's header has no key ID (`kid`)")]
     KeyIdMissing,
-    /// No such key.
-    #[error("the token's key (`kid`) is not known")]
+    /// No tenant has a key with the token's `kid`.
+    #[error("the token's key (`kid`) is unknown")]
     UnknownKey,
-    /// The key in the directory cannot be used.
-    #[error("the token's key cannot be used")]
+    /// The stored key's material is not valid for its algorithm.
+    #[error("the token's key cannot be used to verify signatures")]
     UnusableKey,
-    /// The signature is wrong.
-    #[error("the token's signature is wrong")]
+    /// The token's signature does not match its content and key.
+    #[error("the token's signature is invalid")]
     BadSignature,
-    /// The key belongs to another tenant than the token says.
+    /// The signing key does not belong to the tenant in the `tenant` claim.
     #[error("the token's key belongs to another tenant")]
     OtherTenant,
-    /// Past `exp`.
+    /// The time in the token's `exp` claim has passed.
     #[error("the token has expired")]
     Expired,
-    /// Before `nbf`.
+    /// The time in the token's `nbf` claim has not been reached.
     #[error("the token is not valid yet")]
     NotYetValid,
-    /// `aud` is another.
+    /// The token's `aud` claim does not match the configured audience.
     #[error("the token is for another audience (`aud`)")]
     WrongAudience,
-    /// `iss` is another.
+    /// The token's `iss` claim is not one of the configured issuers.
     #[error("the token is from another issuer (`iss`)")]
     WrongIssuer,
-    /// A claim is missing.
-    #[error("the token lacks the claim `{0}`")]
+    /// The token lacks the named required claim.
+    #[error("the token is missing the claim `{0}`")]
     ClaimMissing(&'static str),
-    /// A claim is there, but is not what it should be.
-    #[error("the token's claim `{0}` is not what it should be")]
+    /// The named claim has the wrong type or an invalid value.
+    #[error("the token's claim `{0}` is invalid")]
     ClaimInvalid(&'static str),
-    /// The key of the admin API is not known.
-    #[error("the API key is not known")]
+    /// The API key matches none of the configured admin keys.
+    #[error("the API key is invalid")]
     UnknownAdminKey,
-    /// Valid, but the agent is not (or no longer) one of the tenant.
-    #[error("the tenant has no agent with the name or id in the token's `sub`: add one, also for a supervisor")]
+    /// The token is valid, but its subject is not an agent of the tenant.
+    #[error(
+        "the tenant has no agent with the name or ID in the token's `sub`: create the agent first (supervisors are agents too)"
+    )]
     UnknownAgent,
-    /// The agent is one of the tenant, and may do nothing any more.
+    /// The token is valid, but its agent has been disabled.
     #[error("this agent is disabled")]
     Disabled,
 }
 
 impl AuthError {
-    /// Label of `kaiwa_auth_failures_total`, and detail of the problem document.
+    /// Returns the stable `reason` label for the `kaiwa_auth_failures_total` metric.
     pub fn reason(&self) -> &'static str {
         match self {
             Self::Missing => "missing",
@@ -167,7 +172,7 @@ impl AuthError {
     }
 }
 
-/// Verifies tokens. Cheap to make; holds no keys.
+/// A JWT verifier for the configured audience, issuers and clock leeway. It holds no keys.
 #[derive(Clone, Debug)]
 pub struct Verifier {
     audience: String,
@@ -175,7 +180,7 @@ pub struct Verifier {
     leeway_s: u64,
 }
 
-/// Only what decides which key to take; the rest of the header is not believed.
+/// The JWT header fields that are checked before the signature. Other fields are ignored.
 #[derive(Deserialize)]
 struct HeaderClaims {
     alg: String,
@@ -186,7 +191,7 @@ struct HeaderClaims {
 type Claims = serde_json::Map<String, serde_json::Value>;
 
 impl Verifier {
-    /// By the settings.
+    /// Creates a verifier from the node's authentication settings.
     pub fn new(settings: &AuthSettings) -> Self {
         Self {
             audience: settings.audience.clone(),
@@ -195,8 +200,12 @@ impl Verifier {
         }
     }
 
-    /// Verifies a token. `lookup` gives the key of a `kid` and the tenant that owns it
-    /// ([`crate::engine::Engine::tenant_key`]).
+    /// Verifies a token and returns its claims. `lookup` returns the key for a `kid` and the tenant that owns it, like
+    /// [`crate::engine::Engine::tenant_key`].
+    ///
+    /// # Errors
+    /// Returns an [`AuthError`] if the token is malformed, its key is unknown, or its signature, validity period or
+    /// claims are invalid.
     pub fn verify(
         &self,
         token: &str,
@@ -283,7 +292,7 @@ impl Verifier {
     }
 }
 
-/// The `origin` that a token names. Nothing is checked: whoever answers a request does that.
+/// Returns a token's `origin` claim without verifying the token. The request's handler must still authenticate it.
 pub fn unverified_origin(token: &str) -> Option<String> {
     let claims = URL_SAFE_NO_PAD.decode(token.split('.').nth(1)?).ok()?;
     let claims: Claims = serde_json::from_slice(&claims).ok()?;
@@ -293,12 +302,12 @@ pub fn unverified_origin(token: &str) -> Option<String> {
 fn header_of(token: &str) -> Result<HeaderClaims, AuthError> {
     let mut parts = token.split('.');
     let (Some(header), Some(_), Some(_), None) = (parts.next(), parts.next(), parts.next(), parts.next()) else {
-        return Err(AuthError::Malformed("it has three parts, separated by dots"));
+        return Err(AuthError::Malformed("expected three parts separated by dots"));
     };
     let json = URL_SAFE_NO_PAD
         .decode(header)
         .map_err(|_| AuthError::Malformed("its header is not base64url"))?;
-    serde_json::from_slice(&json).map_err(|_| AuthError::Malformed("its header is not the JSON of one"))
+    serde_json::from_slice(&json).map_err(|_| AuthError::Malformed("its header is not a valid JWT header"))
 }
 
 fn text<'a>(claims: &'a Claims, name: &'static str) -> Result<&'a str, AuthError> {
@@ -325,7 +334,7 @@ fn refusal(kind: &ErrorKind) -> AuthError {
         ErrorKind::MissingRequiredClaim(name) => AuthError::ClaimMissing(known(name).unwrap_or("?")),
         ErrorKind::InvalidClaimFormat(name) => AuthError::ClaimInvalid(known(name).unwrap_or("?")),
         ErrorKind::InvalidEddsaKey | ErrorKind::InvalidKeyFormat => AuthError::UnusableKey,
-        _ => AuthError::Malformed("its payload or signature cannot be read"),
+        _ => AuthError::Malformed("its payload or signature cannot be decoded"),
     }
 }
 
@@ -336,11 +345,11 @@ fn jwt_algorithm(algorithm: KeyAlgorithm) -> Algorithm {
     }
 }
 
-/// Names of keys, and the SHA-256 of each.
+/// The name and SHA-256 digest of each API key.
 type Digests = Vec<(String, [u8; 32])>;
 
-/// Keys of the admin API, as digests: they are compared in constant time, whatever their length.
-/// Clones are the same.
+/// The admin API keys. They are stored as digests, so that comparisons take constant time regardless of length. Clones
+/// share the same set.
 #[derive(Clone)]
 pub struct AdminKeys {
     digests: Arc<RwLock<Digests>>,
@@ -355,7 +364,7 @@ impl fmt::Debug for AdminKeys {
 }
 
 impl AdminKeys {
-    /// By the settings.
+    /// Creates the key set from the configured admin keys.
     pub fn new(keys: &[AdminKey]) -> Self {
         let known = Self {
             digests: Arc::default(),
@@ -364,13 +373,17 @@ impl AdminKeys {
         known
     }
 
-    /// These are the keys from now on.
+    /// Replaces all keys in this set and its clones, for example after a configuration reload.
     pub fn replace(&self, keys: &[AdminKey]) {
         let digest = |key: &AdminKey| (key.name.clone(), Sha256::digest(key.key.as_bytes()).into());
         *self.digests.write() = keys.iter().map(digest).collect();
     }
 
-    /// Name of the key that was presented. Every key is looked at, so that the time tells nothing.
+    /// Returns the name of the API key that matches `presented`. Compares against every key to avoid a timing side
+    /// channel.
+    ///
+    /// # Errors
+    /// Returns [`AuthError::Missing`] if `presented` is empty, and [`AuthError::UnknownAdminKey`] if no key matches.
     pub fn check(&self, presented: &str) -> Result<String, AuthError> {
         if presented.is_empty() {
             return Err(AuthError::Missing);

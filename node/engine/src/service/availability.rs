@@ -1,4 +1,4 @@
-//! What a customer who starts a conversation now can expect.
+//! Predicts the opening hours, staffing and wait for a customer who starts a conversation now.
 
 use policy::rules::RoutingOverrides;
 use protocol::access::Identity;
@@ -12,25 +12,27 @@ use super::AppState;
 use super::commands::Start;
 use crate::query::{self, QueueAvailability};
 
-/// What a customer who came now would find.
+/// The opening hours, staffing and estimated wait for a conversation that starts now.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct Availability {
-    /// It is open.
+    /// Whether the queue is open now.
     pub open: bool,
-    /// When it opens: as long as it is closed, and that is known.
+    /// The next opening time, in Unix milliseconds. Present only if the queue is closed and the time is known.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub opens_at_ms: Option<u64>,
-    /// A conversation that began now would wait for an agent, or for the opening. If not, it would be refused, or end with `text`.
+    /// Whether a new conversation would be queued, to wait for an agent or for the queue to open. Otherwise it would be
+    /// rejected, or closed with `text`.
     pub can_wait: bool,
-    /// The queue is open, and an available agent (busy or not) has the channel and the skills that the conversation would need.
+    /// Whether the queue is open and an available agent, busy or not, has the channel and skills that the conversation
+    /// would need.
     pub staffed: bool,
-    /// Half of those who come now wait no longer than this; absent: not known.
+    /// The estimated median wait, in milliseconds. Absent if there is no estimate.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub p50_ms: Option<u64>,
-    /// Nine of ten wait no longer.
+    /// The estimated 90th percentile of the wait, in milliseconds. Absent if there is no estimate.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub p90_ms: Option<u64>,
-    /// What they would be told at once, as long as nobody can serve them.
+    /// The automatic message that the customer would receive because the conversation cannot be served now, if any.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub text: Option<String>,
 }
@@ -50,16 +52,21 @@ impl From<QueueAvailability> for Availability {
     }
 }
 
-/// What awaits a customer who begins now.
+/// Predicts the availability for a conversation that the calling customer would start now with this channel and these
+/// attributes.
+///
+/// # Errors
+/// Returns `forbidden` (403) if the caller is not a customer. Also fails if the attributes are not permitted, the
+/// routing rules select no queue, or the cluster is unavailable.
 pub async fn prospect(
     state: &AppState,
     identity: &Identity,
     channel: Channel,
     attributes: Attributes,
 ) -> Result<Availability, Problem> {
-    let customer = identity
-        .customer()
-        .ok_or_else(|| Problem::forbidden("this is for customers; staff look at the queues"))?;
+    let customer = identity.customer().ok_or_else(|| {
+        Problem::forbidden("availability requires a customer token; staff can list the queues instead")
+    })?;
     let mut start = Start::new(identity, customer.clone(), channel, attributes, None)?;
     let classification = state
         .classify(identity, &mut start, &RoutingOverrides::default())

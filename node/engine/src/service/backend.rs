@@ -1,4 +1,4 @@
-//! What the routes need of the rest of the node, as traits, so that they can be tried without a cluster.
+//! The traits through which routes use the rest of the node, so that they can be tested without a cluster.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -26,35 +26,97 @@ use crate::metadata::{ClusterMetadata, MetadataCommand};
 use crate::placement;
 use crate::query::{AnyOutput, AnyQuery, Query};
 
-/// The engine, and the cluster beneath it. See [`Engine`] and [`cluster::shards::Shards`] for what each call means.
+/// The engine and cluster operations that routes use. [`Engine`] implements it, and tests substitute an in-memory
+/// version.
 #[async_trait]
-#[allow(missing_docs)]
 pub trait Backend: CommandExecutor {
+    /// Checks that a command fits into the log, without proposing it.
+    ///
+    /// # Errors
+    /// Returns an error if the command is too large or needs a newer log version, the tenant is unknown, or the cluster
+    /// is unavailable.
     async fn check_command_size(
         &self,
         tenant: TenantId,
         key: Option<IdempotencyKey>,
         command: Command,
     ) -> Result<(), EngineError>;
+    /// Returns this node's copy of the cluster metadata, which may lag behind the leader's.
     fn metadata(&self) -> Arc<ClusterMetadata>;
+    /// Brings the local cluster metadata up to date. Call this before treating a failed lookup as final.
+    ///
+    /// # Errors
+    /// Returns an error if the metadata shard has no leader or this node is stopping.
     async fn refresh_metadata(&self) -> Result<(), EngineError>;
+    /// Creates a tenant, or renames an existing one.
+    ///
+    /// # Errors
+    /// Returns an error if the command is rejected or the cluster is unavailable.
     async fn put_tenant(&self, tenant: TenantId, key: Option<IdempotencyKey>, name: String) -> Result<(), EngineError>;
+    /// Adds or replaces a key that verifies the tenant's tokens.
+    ///
+    /// # Errors
+    /// Returns an error if the tenant is unknown, another tenant has a key with the same ID, or the cluster is
+    /// unavailable.
     async fn put_key(&self, tenant: TenantId, key: TenantKey) -> Result<(), EngineError>;
+    /// Removes the tenant's token key with the ID `kid`.
+    ///
+    /// # Errors
+    /// Returns an error if the tenant has no such key or the cluster is unavailable.
     async fn remove_key(&self, tenant: TenantId, kid: String) -> Result<(), EngineError>;
+    /// Changes the cluster metadata and waits until the change is visible on this node.
+    ///
+    /// # Errors
+    /// Returns an error if the command is rejected or the metadata shard is unavailable.
     async fn update_metadata(&self, command: MetadataCommand) -> Result<(), EngineError>;
+    /// Creates a cluster from `nodes` with the given number of shards, and returns its ID.
+    ///
+    /// # Errors
+    /// Returns an error if this node is not in `nodes`, a node is unreachable, incompatible or in another cluster, or a
+    /// shard fails to start.
     async fn init(&self, nodes: BTreeMap<NodeId, PeerAddress>, shards: u32) -> Result<ClusterId, InitError>;
+    /// Returns this node's view of the cluster's members and shards.
     fn status(&self) -> ClusterStatus;
+    /// Returns a conversation from the local replica without a read barrier, or `None` if it is not available locally.
     fn local_view(&self, _: TenantId, _: ConversationId) -> Option<ConversationView> {
         None
     }
+    /// Waits until the tenant's feed may have events after the number `_after`. Returns `false` if waiting is not
+    /// possible.
     async fn wait_for_feed(&self, _tenant: TenantId, _after: u64) -> bool {
         false
     }
+    /// Adds a running node to the cluster, and cancels a pending removal of it.
+    ///
+    /// # Errors
+    /// Returns an error if the node is unreachable, incompatible or in another cluster, a shard has no leader, or a
+    /// step times out.
     async fn add_node(&self, node: NodeId, address: PeerAddress) -> Result<(), MembershipError>;
+    /// Moves a node's replicas to other nodes if necessary, removes the node from the cluster and retires its ID.
+    ///
+    /// # Errors
+    /// Returns an error if the removal would put a quorum at risk, a shard has no leader, or a step times out.
     async fn remove_node(&self, node: NodeId) -> Result<(), MembershipError>;
+    /// Transfers the leadership of a shard to the voter `to`.
+    ///
+    /// # Errors
+    /// Returns an error if `to` is not a voter or does not take over in time, or if the shard has no leader.
     async fn transfer_leader(&self, shard: ShardId, to: NodeId) -> Result<(), MembershipError>;
+    /// Finalizes a rolling upgrade by enabling log version `to`, or the newest supported version if `to` is `None`.
+    /// Returns the enabled version.
+    ///
+    /// # Errors
+    /// Returns an error if a node does not support the version or does not respond in time.
     async fn enable_version(&self, to: Option<u16>) -> Result<u16, MembershipError>;
+    /// Starts a backup of a shard with the rows written after log index `after`. Pass 0 for a full backup.
+    ///
+    /// # Errors
+    /// Returns an error if this node has no up-to-date replica of the shard or the snapshot fails.
     async fn back_up(&self, shard: ShardId, after: u64) -> Result<BackupStream, BackupError>;
+    /// Returns the number of local rows in `table` whose keys start with `prefix`, and their size in bytes.
+    ///
+    /// # Errors
+    /// Returns an error if the row store cannot be read.
     fn count_rows(&self, shard: ShardId, table: u8, prefix: &[u8]) -> std::io::Result<(u64, u64)>;
 }
 
@@ -62,13 +124,13 @@ impl dyn Backend {
     /// Runs a query and returns its output.
     ///
     /// # Errors
-    /// See [`crate::engine::Engine::query`].
+    /// Returns an error if the tenant is unknown, the shard has no leader within the deadline, or the query fails.
     pub async fn query<Q: Query>(&self, tenant: TenantId, query: Q) -> Result<Q::Output, EngineError> {
         Q::unwrap_output(self.query_any(tenant, query.into()).await?)
     }
 }
 
-/// Pieces of a backup, as they come.
+/// A stream of the chunks of a shard's backup. It ends after the first error.
 pub type BackupStream = mpsc::Receiver<std::io::Result<Bytes>>;
 
 #[async_trait]
@@ -165,12 +227,12 @@ impl Backend for Engine {
             placement::set_leaving(self, node, false).await?;
         }
         removed?;
-        // Clients are not sent there any more; the node itself is gone from every shard already.
+        // The node has already left every shard. This stops redirecting clients to it and retires its ID.
         if let Err(error) = self
             .propose_metadata(MetadataCommand::RetireNode { node: node.0 })
             .await
         {
-            tracing::warn!(%node, %error, "the directory still names a node that was removed");
+            tracing::warn!(%node, %error, "failed to delete the removed node from the cluster metadata");
         }
         Ok(())
     }
@@ -193,21 +255,29 @@ impl Backend for Engine {
     }
 }
 
-/// Checks tokens and API keys.
+/// A verifier of bearer tokens and admin API keys.
 pub trait Authenticator: Send + Sync + 'static {
-    /// What a bearer token proves.
+    /// Verifies a bearer token and returns its claims.
+    ///
+    /// # Errors
+    /// Returns an [`AuthError`] if the token is malformed, its key is unknown, or its signature, validity period or
+    /// claims are invalid.
     fn token(&self, bearer: &str) -> Result<VerifiedToken, AuthError>;
-    /// The name of the API key.
+    /// Verifies an admin API key and returns its configured name.
+    ///
+    /// # Errors
+    /// Returns an [`AuthError`] if the key is empty or unknown.
     fn api_key(&self, key: &str) -> Result<String, AuthError>;
 }
 
-/// The authority of a node: keys of tenants from the directory, API keys from the configuration.
+/// The production [`Authenticator`]. It takes token keys from the cluster metadata and API keys from the node's
+/// configuration.
 pub struct NodeAuthenticator {
-    /// How tokens are verified.
+    /// The verifier of token signatures and claims.
     pub verifier: Verifier,
-    /// API keys.
+    /// The admin API keys from the node's configuration.
     pub admin_keys: AdminKeys,
-    /// Where tenants' keys are.
+    /// The engine, which provides the tenants' token keys.
     pub engine: Engine,
 }
 

@@ -1,4 +1,4 @@
-//! What the tenant's rules make of a new conversation, and what operators are told of it.
+//! Applies a tenant's routing and retention rules to a new conversation.
 
 use std::sync::Arc;
 
@@ -26,7 +26,7 @@ pub trait Labeler: Send + Sync {
     /// Adds attributes such as language and intent to `start`.
     ///
     /// # Errors
-    /// The cluster is unavailable. A failing model is not an error.
+    /// Returns an error if the cluster is unavailable. A failure of the LLM is not an error.
     async fn label(
         &self,
         core: &dyn CommandExecutor,
@@ -46,7 +46,12 @@ pub trait Labeler: Send + Sync {
     );
 }
 
-/// By the rules as they are now, which also say how long it is kept; the caller's `wishes` go before them.
+/// Applies the tenant's routing rules to a new conversation, with the values in `wishes` overriding them. Also encodes
+/// the matching retention rule in `start.conversation`.
+///
+/// # Errors
+/// Returns `no_queue` (422) if no queue is selected, and `too_large` (422) if there are too many queues or
+/// requirements. Also fails if the cluster is unavailable.
 pub async fn classify(
     state: &AppState,
     tenant: TenantId,
@@ -78,7 +83,7 @@ pub async fn classify(
     if let Some((assistant, labeler)) = labeler {
         labeler.escalate(core, tenant, assistant, start, &mut classification);
     }
-    // The id says for ever which rule keeps it.
+    // The conversation's ID permanently records its retention rule.
     let queue = classification.queues.first();
     let kept_by = retention.iter().find_map(|rule| {
         let said: RetentionRule = serde_json::from_str(rule.body.as_deref()?).ok()?;
@@ -89,7 +94,7 @@ pub async fn classify(
     Ok(classification)
 }
 
-/// Gives the classification; the rules that failed are counted and told to the log, by the tenant's name in `directory`.
+/// Logs and counts the rules that failed to evaluate, and returns the classification.
 fn report(classified: Classified, tenant: TenantId, directory: &ClusterMetadata) -> Classification {
     log_failed_rules(&classified, tenant);
     if !classified.failed.is_empty() {

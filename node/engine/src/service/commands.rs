@@ -1,5 +1,5 @@
-//! From what somebody asks for, by REST or WebSocket, to a command of the log: who may, as whom, under which epoch. Both servers say it as
-//! a [`ClientFrame`], and what comes of it is the same.
+//! Authorizes client requests and converts them to log commands. The REST API and the WebSocket gateway both express a
+//! request as a [`ClientFrame`], so they behave identically.
 
 mod on_conversation;
 mod reroute;
@@ -28,49 +28,54 @@ use super::request_key::RequestKey;
 use crate::executor::CommandExecutor;
 use crate::query::{self, SearchScope, is_full};
 
-/// A request, with what is known already.
+/// A client's request for a command, with the context that its connection already has.
 pub struct CommandRequest {
-    /// What.
+    /// The frame that describes the requested action.
     pub frame: ClientFrame,
-    /// Of the idempotency key; the frame has its number.
+    /// The instance part of the idempotency key. The frame carries the number part.
     pub instance: u64,
-    /// The view that a connection has, of a conversation that this caller may see.
+    /// The connection's cached view of the conversation, if any. It can save a query during authorization.
     pub known: Option<Arc<ConversationView>>,
 }
 
-/// A conversation that is about to begin.
+/// The parameters of a new conversation, before it is classified.
 pub struct Start {
-    /// Proposed here; a repeat, or a customer who has one already, gets another.
+    /// The proposed conversation ID. The receipt has a different ID if the request is a duplicate or continues an
+    /// existing conversation.
     pub conversation: ConversationId,
-    /// Whose.
+    /// The customer in the conversation.
     pub customer: CustomerId,
-    /// By which channel.
+    /// The channel on which the conversation takes place.
     pub channel: Channel,
-    /// What the rules look at; see [`Start::new`].
+    /// The conversation's initial attributes, which routing rules can test.
     pub attributes: std::collections::BTreeMap<String, routing::command::Value>,
-    /// The tags that it starts with.
+    /// The conversation's initial tags.
     pub tags: std::collections::BTreeSet<String>,
-    /// The first message.
+    /// The conversation's first message, if any.
     pub message: Option<Text>,
-    /// Begins to wait later.
+    /// When the conversation enters its queue, or `None` for immediately.
     pub schedule: Option<ScheduledFor>,
-    /// Where the customer can be called back.
+    /// The contact details for calling the customer back, if a callback was requested.
     pub callback: Option<String>,
-    /// A message by a channel begins one only where there is none that it continues.
+    /// The open conversation that an inbound message continues. A new conversation starts only if there is none.
     pub unless: Option<ContinueTarget>,
 }
 
-/// Which of the customer's open conversations.
+/// The choice of which open conversation an inbound message continues.
 #[derive(Clone, Copy, Debug)]
 pub enum ContinueTarget {
-    /// This one.
+    /// The conversation with this ID, such as the one that an email thread refers to.
     Thread(ConversationId),
-    /// The last by the same channel.
+    /// The customer's most recent open conversation on the same channel.
     Last,
 }
 
 impl Start {
-    /// With the attributes that this caller may set.
+    /// Creates the parameters of a conversation with a new ID, and checks that the caller may set the attributes and
+    /// schedule.
+    ///
+    /// # Errors
+    /// Returns an error if the caller may not set one of the attributes or the schedule's `keep_age`.
     pub fn new(
         identity: &Identity,
         customer: CustomerId,
@@ -93,7 +98,7 @@ impl Start {
         })
     }
 
-    /// What rules look at.
+    /// Returns the properties of the new conversation that routing rules can test.
     pub fn situation(&self) -> RuleContext<'_> {
         RuleContext {
             attributes: &self.attributes,
@@ -103,7 +108,7 @@ impl Start {
         }
     }
 
-    /// As a command, with what the rules have made of it.
+    /// Returns the command that starts the conversation with the given classification.
     pub fn command(self, classification: Classification) -> Command {
         Command::StartConversation {
             conversation: self.conversation,
@@ -135,7 +140,11 @@ impl Start {
     }
 }
 
-/// Asks for a conversation's view, and whether the caller may do this to it.
+/// Checks that the caller may perform `action` on a conversation, and returns the conversation.
+///
+/// # Errors
+/// Returns `unknown_conversation` (404) if the conversation does not exist or is hidden from the caller, and
+/// `forbidden` (403) if the action is not permitted. Also fails if the query fails.
 pub async fn view(
     core: &dyn CommandExecutor,
     identity: &Identity,
@@ -149,7 +158,14 @@ pub async fn view(
     Ok(view)
 }
 
-/// The view of a conversation for somebody who is about to read what was said in it. When it is not theirs, the audit log has that first.
+/// Checks that the caller may read a conversation's transcript, and returns the conversation.
+///
+/// Agents may also read closed conversations that they handled last or whose customer they are serving now. A read by a
+/// non-participant is first recorded in the audit log.
+///
+/// # Errors
+/// Returns `unknown_conversation` (404) if the conversation does not exist or is hidden from the caller. Also fails if
+/// a query or the audit record fails.
 pub async fn authorize_read(
     core: &dyn CommandExecutor,
     identity: &Identity,
@@ -165,7 +181,12 @@ pub async fn authorize_read(
     Ok(view)
 }
 
-/// The same for whoever wants to hear what comes: what is over and was an agent's has nothing more to say.
+/// Checks that the caller may subscribe to a conversation's live updates, and returns the conversation. Unlike
+/// [`authorize_read`], it does not extend access to an agent's closed conversations.
+///
+/// # Errors
+/// Returns `unknown_conversation` (404) if the conversation does not exist or is hidden from the caller. Also fails if
+/// the query or the audit record fails.
 pub async fn authorize_follow(
     core: &dyn CommandExecutor,
     identity: &Identity,
@@ -176,7 +197,11 @@ pub async fn authorize_follow(
     Ok(view)
 }
 
-/// Somebody is about to be shown what was said in a conversation: when it is not theirs, the audit log has that first.
+/// Records in the audit log that the caller is about to read a transcript, unless the caller is a participant or the
+/// view was recorded recently.
+///
+/// # Errors
+/// Returns an error if the record cannot be committed.
 pub async fn audit_view(
     core: &dyn CommandExecutor,
     identity: &Identity,
@@ -197,7 +222,8 @@ pub async fn audit_view(
     Ok(())
 }
 
-/// What is closed, and was an agent's last or was begun by a customer whom they serve now: so that nobody has to say anything twice.
+/// Returns a closed conversation if the agent handled it last or is serving its customer now, so that customers need
+/// not repeat themselves.
 async fn is_related_history(
     core: &dyn CommandExecutor,
     identity: &Identity,
@@ -215,7 +241,7 @@ async fn is_related_history(
     Ok(Some(view).filter(|_| is_theirs))
 }
 
-/// Whether a closed conversation was an agent's when it ended.
+/// Returns whether `agent` was the assignee when the conversation closed.
 async fn was_last_assignee(
     core: &dyn CommandExecutor,
     tenant: TenantId,
@@ -238,7 +264,11 @@ async fn was_last_assignee(
     }
 }
 
-/// What an agent may read beside what they may see; `None`: who oversees the tenant needs none, and customers have none.
+/// Returns the scope of conversations that an agent may search and read. Returns `None` for supervisors and
+/// administrators, who may read everything, and for customers.
+///
+/// # Errors
+/// Returns an error if a query fails.
 pub async fn search_scope(core: &dyn CommandExecutor, identity: &Identity) -> Result<Option<SearchScope>, Problem> {
     let (tenant, after) = (identity.tenant, u64::MAX);
     let Some(agent) = identity.agent().filter(|_| !identity.oversees()) else {
@@ -263,10 +293,10 @@ pub async fn search_scope(core: &dyn CommandExecutor, identity: &Identity) -> Re
     }))
 }
 
-/// Records a command in the audit log.
+/// Commits a command that writes an audit record, under an idempotency key generated by this node.
 ///
 /// # Errors
-/// The command was rejected, or its outcome is unknown.
+/// Returns an error if the command is rejected, the cluster is unavailable, or the outcome is unknown.
 pub async fn note(core: &dyn CommandExecutor, identity: &Identity, command: Command) -> Result<(), Problem> {
     let RequestKey { instance, number } = RequestKey::own();
     let key = identity.key(instance, number);
@@ -274,7 +304,13 @@ pub async fn note(core: &dyn CommandExecutor, identity: &Identity, command: Comm
     Ok(())
 }
 
-/// Checks and carries out. Beginnings are classified first, and come as [`Start::command`] to [`submit`].
+/// Authorizes a client's frame, converts it to a command and commits it.
+///
+/// New conversations take another path: classify them, then pass [`Start::command`] to [`submit`].
+///
+/// # Errors
+/// Returns `invalid_frame` (400) if the frame is not a command. Also fails if access is denied, the command is
+/// rejected, or the cluster is unavailable.
 pub async fn execute(
     core: &dyn CommandExecutor,
     identity: &Identity,
@@ -288,7 +324,12 @@ pub async fn execute(
     submit(core, identity, key, command).await
 }
 
-/// Has a command carried out. A refusal tells its giver no more than they may know.
+/// Commits a command on behalf of the caller, without checking access. If the command reopens a conversation whose
+/// queue was deleted, the conversation is rerouted first.
+///
+/// # Errors
+/// Returns an error if the command is rejected, the cluster is unavailable, or the outcome is unknown. A rejection that
+/// concerns a conversation hidden from the calling agent is replaced with `unknown_conversation`.
 pub fn submit(
     core: &dyn CommandExecutor,
     identity: &Identity,
@@ -296,7 +337,7 @@ pub fn submit(
     command: Command,
 ) -> impl Future<Output = Result<Receipt, Problem>> {
     let (tenant, conversation) = (identity.tenant, redact_errors::named(&command));
-    // Outside of the future, which would keep room for the command.
+    // Done outside the future, which would otherwise have to be large enough to hold the command.
     let retry = reroute::may_reopen(&command).then(|| Box::new((key.clone(), command.clone())));
     let applied = core.command(tenant, key, command);
     async move {
@@ -319,7 +360,7 @@ pub fn submit(
 fn of_agent(identity: &Identity, frame: ClientFrame) -> Result<Command, Problem> {
     let agent = identity
         .agent()
-        .ok_or_else(|| Problem::forbidden("this is for agents"))?;
+        .ok_or_else(|| Problem::forbidden("this action requires an agent"))?;
     match frame {
         ClientFrame::SignIn { presence, .. } => Ok(Command::SignIn {
             agent,
@@ -335,7 +376,7 @@ fn of_agent(identity: &Identity, frame: ClientFrame) -> Result<Command, Problem>
 }
 
 fn not_a_command() -> Problem {
-    Problem::bad_request("invalid_frame", "this is not a command")
+    Problem::bad_request("invalid_frame", "the frame is not a command")
 }
 
 async fn on_conversation(
@@ -346,16 +387,17 @@ async fn on_conversation(
 ) -> Result<Command, Problem> {
     let (action, given) = required_action(&frame);
     permit(identity, action)?;
-    // Fenced by agent and epoch, or by the agent's own part: the state checks.
+    // The state authorizes these itself, by agent and epoch or by the agent's role in the conversation.
     let fenced = (given.is_some() || by_own_name(&frame)) && identity.agent().is_some();
     let view = match known {
         _ if fenced => None,
         Some(view) if permit_on(identity, action, &view).is_ok() => Some(view),
-        // What the connection knows may be old; a plain agent's acts that lack only an epoch are left to the state.
+        // The connection's view may be stale. For an agent's action that lacks only an epoch, check visibility here and
+        // leave the rest to the state.
         _ if matches!(identity.who, IdentityKind::Agent { .. }) && by_author(&frame) => {
             match Box::pin(self::view(core, identity, conversation, Action::Read)).await {
                 Ok(view) => Some(Arc::new(view)),
-                // Perhaps the repeat of what a participant said before they left.
+                // This may be a retry of a message that a participant sent before leaving.
                 Err(problem) if problem.status == 404 && matches!(frame, ClientFrame::Message { .. }) => None,
                 Err(problem) => return Err(problem),
             }
@@ -374,7 +416,7 @@ async fn on_conversation(
     request.command(frame)
 }
 
-/// What a frame does, and the epoch that it names.
+/// Returns the permission that a frame requires, and the epoch in the frame.
 fn required_action(frame: &ClientFrame) -> (Action, Option<Epoch>) {
     match frame {
         ClientFrame::Message { epoch, .. } => (Action::PostMessage, *epoch),
@@ -406,7 +448,7 @@ fn required_action(frame: &ClientFrame) -> (Action, Option<Epoch>) {
     }
 }
 
-/// Acts whose agent and epoch the state compares.
+/// Returns whether the state checks this frame's agent and epoch against the assignment.
 fn by_author(frame: &ClientFrame) -> bool {
     matches!(
         frame,
@@ -423,7 +465,7 @@ fn by_author(frame: &ClientFrame) -> bool {
     )
 }
 
-/// Acts under the agent's own name, whose part in the conversation the state looks up.
+/// Returns whether the state checks this frame against the agent's role in the conversation.
 fn by_own_name(frame: &ClientFrame) -> bool {
     matches!(
         frame,
@@ -437,6 +479,6 @@ fn by_own_name(frame: &ClientFrame) -> bool {
 /// Logs a warning for each rule that could not be evaluated.
 pub(crate) fn log_failed_rules(classified: &Classified, tenant: TenantId) {
     for (rule, why) in &classified.failed {
-        tracing::warn!(%tenant, %rule, %why, "a rule failed and was passed over");
+        tracing::warn!(%tenant, %rule, %why, "skipped a routing rule that failed to evaluate");
     }
 }

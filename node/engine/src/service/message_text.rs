@@ -3,10 +3,10 @@
 use protocol::frames::Text;
 use serde_json::Value;
 
-/// Messages that are more than a text (`node/web/README.md`).
+/// The media type of rich messages with choices, cards or forms. `node/web/README.md` describes the format.
 pub const RICH: &str = "application/vnd.kaiwa.rich+json";
 
-/// What is said in a message: its text, and answers to choose among. What a channel cannot show is written out.
+/// Returns a message's plain text and its quick-reply choices. Cards and form fields are rendered as text.
 pub fn text_and_choices(body: &Text) -> (String, Vec<String>) {
     let said: Option<Value> = (body.media_type == RICH)
         .then(|| serde_json::from_str(&body.text).ok())
@@ -30,7 +30,7 @@ pub fn text_and_choices(body: &Text) -> (String, Vec<String>) {
     )
 }
 
-/// The file with all that a mail said, its headers too. It is for staff, and goes to nobody else.
+/// The name of the attachment that holds a complete inbound email, including its headers. Only staff can access it.
 pub const ORIGINAL_EMAIL: &str = "mail.eml";
 
 #[cfg(test)]
@@ -38,7 +38,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_channel_cannot_show_is_written_out() {
+    fn rich_content_is_rendered_as_plain_text() {
         let rich = Text {
             text: r#"{"text": "Which?", "choices": ["Blue", "Red"], "cards": [{"title": "Mug", "text": "€ 9"}]}"#
                 .to_owned(),

@@ -16,7 +16,10 @@ use super::AppState;
 use crate::executor::list_resources;
 use crate::query::{self, is_full};
 
-/// What these resources of the kind `secret` say, by their names.
+/// Loads the tenant's `secret` resources with the given names. Names that do not exist are left out.
+///
+/// # Errors
+/// Returns an error if a query fails or a secret cannot be parsed.
 pub async fn load_secrets(
     state: &AppState,
     tenant: TenantId,
@@ -31,7 +34,10 @@ pub async fn load_secrets(
     Ok(secrets)
 }
 
-/// What is set in a tenant: what decides routing, and its agents.
+/// Returns the tenant's active routing policy and the settings of all its agents.
+///
+/// # Errors
+/// Returns an error if the tenant is unknown or the query fails.
 pub async fn routing_config(state: &AppState, tenant: TenantId) -> Result<(Policy, Agents), Problem> {
     let query::TenantSettings { policy, agents } = state.query(tenant, query::Settings).await?;
     let agents = agents.into_iter().map(|(id, agent)| (id, AgentSettings::clone(&agent)));
@@ -39,6 +45,9 @@ pub async fn routing_config(state: &AppState, tenant: TenantId) -> Result<(Polic
 }
 
 /// Returns the linter's findings about the tenant's channel accounts under `policy`.
+///
+/// # Errors
+/// Returns an error if the channel accounts cannot be listed.
 pub async fn channel_findings(
     state: &AppState,
     tenant: TenantId,
@@ -52,7 +61,11 @@ pub async fn channel_findings(
     Ok(lint_channels(policy, agents, &accounts))
 }
 
-/// A page of what the caller may see of a transcript after `after`, and after what the next begins, if there may be one.
+/// Returns a page of the transcript entries after `after` that the caller may see, and the cursor of the next page if
+/// there may be one. It does not check access to the conversation itself.
+///
+/// # Errors
+/// Returns an error if a query fails.
 pub async fn visible_entries(
     state: &AppState,
     identity: &Identity,
@@ -75,14 +88,17 @@ pub async fn visible_entries(
             .map(|entry| entry.named(|agent| state.backend.agent_name(identity.tenant, agent)))
             .collect();
         match last {
-            // A page of which the caller may see nothing is not the end.
+            // Skip a page in which every entry is hidden from the caller.
             Some(last) if full && entries.is_empty() && last > after => after = last,
             _ => return Ok((entries, last.filter(|_| full))),
         }
     }
 }
 
-/// The whole of it but what was said.
+/// Returns a conversation's whole transcript except messages, notes and whispers.
+///
+/// # Errors
+/// Returns an error if a query fails.
 pub async fn lifecycle_entries(
     state: &AppState,
     tenant: TenantId,

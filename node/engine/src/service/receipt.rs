@@ -1,4 +1,4 @@
-//! Conversations, attributes, receipts.
+//! Request and response bodies that several routes share.
 
 use routing::command::Override;
 use routing::event::Receipt;
@@ -7,18 +7,18 @@ use routing::settings::Requirement;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
-/// The acknowledgement of a command: what it says is on disk at a majority.
+/// The acknowledgment of a command. It means that the command is durably stored on a quorum of nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
 pub struct ReceiptBody {
-    /// When.
+    /// The time at which the command was recorded, in Unix milliseconds.
     pub at_ms: u64,
-    /// The conversation that it made or touched.
+    /// The conversation that the command created or acted on, if any.
     pub conversation: Option<ConversationId>,
-    /// The entry that it made; of resources, their version.
+    /// The sequence number of the transcript entry that the command wrote, or the new version if it changed resources.
     pub seq: Option<u64>,
-    /// The epoch that it made or confirmed.
+    /// The epoch of the offer or assignment that the command created or acted on, if any.
     pub epoch: Option<u64>,
-    /// A repeat: this is the first answer.
+    /// Whether the request was a duplicate. If so, this is the original receipt and nothing was applied again.
     pub repeated: bool,
 }
 
@@ -34,22 +34,22 @@ impl From<Receipt> for ReceiptBody {
     }
 }
 
-/// What changes, at once.
+/// A manual change to how a conversation is routed. It takes effect immediately.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 #[schema(as = Correction)]
 pub enum Change {
-    /// Raise or lower, 0–9.
+    /// Sets the conversation's priority, from 0 to 9.
     Priority(u8),
-    /// To the front, before every priority.
+    /// Moves the conversation to the front of its queue, ahead of all priorities.
     Expedite,
-    /// To another queue; the age is kept.
+    /// Moves the conversation to another queue. It keeps its waiting time.
     Move(QueueId),
-    /// What it asks for from now on, in the place of what it asked for; the age and the place are kept.
+    /// Replaces the conversation's skill requirements. It keeps its waiting time and position.
     Skills {
-        /// Needed; none: any agent of the queue will do.
+        /// The skills that an agent must have. If empty, any agent in the queue qualifies.
         required: Vec<Requirement>,
-        /// Wished.
+        /// The skills that are preferred in an agent but not required.
         #[serde(default)]
         preferred: Vec<Requirement>,
     },
@@ -66,6 +66,6 @@ impl From<Change> for Override {
     }
 }
 
-/// What a note came to.
+/// An empty JSON object, returned by operations that have no result.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct Empty {}

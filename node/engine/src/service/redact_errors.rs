@@ -1,5 +1,8 @@
-//! What a refusal may tell. The state fences agents itself (see [`protocol::access`]), and its refusals say how a conversation stands: to an agent who
-//! may not see it and was never told of it, a conversation that is there and one that is not give the same answer.
+//! Prevents rejections from leaking information about conversations.
+//!
+//! The state authorizes some agent commands itself (see [`protocol::access`]), and its rejections reveal the
+//! conversation's status. An agent who cannot see a conversation and was never notified of it gets the same error as
+//! for one that does not exist.
 
 use std::future::Future;
 
@@ -13,8 +16,11 @@ use runtime::error::EngineError;
 
 use crate::query::{self, AnyOutput, AnyQuery, Query};
 
-/// The refusal of a command about a conversation, as the one who gave it may hear it. Who had to do with the conversation a while ago hears
-/// the truth (`stale_epoch`, `offer_taken`, `not_a_participant`). `ask`: a query in the identity's tenant.
+/// Returns the error that the caller may see for a failed command on `conversation`. `ask` runs a query in the caller's
+/// tenant.
+///
+/// An agent who can see the conversation or was recently involved in it gets the original rejection, such as
+/// `stale_epoch` or `offer_taken`. Other agents get `unknown_conversation`.
 pub async fn refusal<F>(
     identity: &Identity,
     conversation: Option<ConversationId>,
@@ -44,7 +50,7 @@ where
     }
 }
 
-/// Whether the agent's own stream tells of the conversation, as far back as it is kept.
+/// Returns whether the retained part of the agent's stream mentions the conversation.
 async fn was_notified<F>(
     agent: AgentId,
     conversation: ConversationId,
@@ -79,7 +85,7 @@ fn about(kind: &AgentItemKind) -> Option<ConversationId> {
     }
 }
 
-/// The conversation that people name in a command. `None`: they name none.
+/// Returns the conversation whose existence a rejection of `command` could reveal, if there is one.
 pub fn named(command: &Command) -> Option<ConversationId> {
     match command {
         Command::PostMessage { conversation, .. }

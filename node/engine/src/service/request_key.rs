@@ -3,18 +3,19 @@
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// The header `Idempotency-Key: <instance>-<number>`; without it, a key of this node's, so that the engine may still try
-/// the command again when a leader dies, and do it once.
+/// The idempotency key of a request, from the header `Idempotency-Key: <instance>-<number>`.
+///
+/// If the header is absent, the node generates a key, so that the engine can still retry safely after a failover.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RequestKey {
-    /// Which instance of the client.
+    /// The ID of the client instance that sent the request.
     pub instance: u64,
-    /// Which of its commands.
+    /// The request's sequence number within that client instance.
     pub number: u64,
 }
 
-/// Instances that stand for callers without a key. A few, because numbers of one instance may overtake each other only as
-/// far as the state remembers; not one per command, because each takes a place among its caller's own.
+/// The number of instances over which generated keys are spread. One is too few, because the state tolerates only
+/// limited reordering within an instance. One per command would use up the caller's instance slots.
 const OWN_INSTANCES: u64 = 4;
 
 static OWN_INSTANCE: LazyLock<u64> = LazyLock::new(rand::random);
@@ -22,7 +23,7 @@ static OWN_INSTANCE: LazyLock<u64> = LazyLock::new(rand::random);
 static OWN_NUMBER: AtomicU64 = AtomicU64::new(OWN_INSTANCES);
 
 impl RequestKey {
-    /// Reads `<instance>-<number>`.
+    /// Parses `<instance>-<number>`. Returns `None` unless both parts are unsigned 64-bit decimal integers.
     pub fn parse(text: &str) -> Option<Self> {
         let (instance, number) = text.split_once('-')?;
         let digits = |text: &str| {
@@ -37,7 +38,7 @@ impl RequestKey {
         })
     }
 
-    /// One of this node's.
+    /// Generates a unique idempotency key for a request that has none.
     pub fn own() -> Self {
         let next = OWN_NUMBER.fetch_add(1, Ordering::Relaxed);
         Self {

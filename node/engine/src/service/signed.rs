@@ -7,19 +7,20 @@ use runtime::secrets::random_secret;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-/// Something that this cluster tells itself by way of somebody else's browser: signed, with an end (`exp`, Unix seconds).
+/// A value that the cluster signs as a JWT, hands to a browser and verifies when it comes back. It must have an `exp`
+/// field in Unix seconds.
 pub trait SignedToken: Serialize + DeserializeOwned {
-    /// With the tenant before it, whose key it is.
+    /// Signs the value with HS256 and returns `<tenant>~<JWT>`. The prefix identifies the tenant that owns `key`.
     ///
     /// # Errors
-    /// The key cannot be used.
+    /// Returns an error if the value cannot be serialized or signed.
     fn sign(&self, tenant: TenantId, key: &TenantKey) -> Result<String, jsonwebtoken::errors::Error> {
         let key = EncodingKey::from_secret(key.material.as_bytes());
         let signed = encode(&Header::default(), self, &key)?;
         Ok(format!("{tenant}~{signed}"))
     }
 
-    /// What [`Self::sign`] gave, but for the tenant, if it is not too old.
+    /// Verifies and decodes the JWT part of a value from [`Self::sign`]. Returns `None` if it is invalid or expired.
     fn read(signed: &str, key: &TenantKey) -> Option<Self> {
         let mut validation = Validation::new(Algorithm::HS256);
         validation.validate_aud = false;
@@ -28,13 +29,14 @@ pub trait SignedToken: Serialize + DeserializeOwned {
     }
 }
 
-/// The tenant of something signed, and the rest for [`SignedToken::read`].
+/// Splits a signed value into its tenant and the JWT to pass to [`SignedToken::read`]. Returns `None` if it is
+/// malformed.
 pub fn tenant_of(text: &str) -> Option<(TenantId, &str)> {
     let (tenant, signed) = text.split_once('~')?;
     Some((tenant.parse().ok()?, signed))
 }
 
-/// A key that nobody outside the cluster has.
+/// Generates a random HS256 key for values that only the cluster signs and verifies.
 pub fn new_key(kid: String) -> TenantKey {
     TenantKey {
         kid,

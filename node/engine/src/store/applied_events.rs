@@ -1,4 +1,4 @@
-//! The one ordered stream of events from a replica's `apply` to the shard's supervisor.
+//! The ordered stream of events from a replica's `apply` to the shard's supervisor.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -12,24 +12,25 @@ use tokio::sync::Notify;
 /// The events of one log entry.
 #[derive(Debug)]
 pub struct EventBatch {
-    /// Index of the entry.
+    /// The log index of the entry.
     pub index: u64,
-    /// What happened, in order.
+    /// The events that applying the entry produced, in order.
     pub events: Vec<TenantEvent>,
-    /// A mark that a queue manager asked for: everything published before it has come before it.
+    /// The tenant whose queue manager requested this batch as a barrier marker. All earlier events are delivered before
+    /// it.
     pub mark: Option<TenantId>,
 }
 
-/// What the supervisor takes from the feed.
+/// An update that the shard's supervisor receives from an [`EventFeed`].
 #[derive(Debug)]
 pub enum EventFeedUpdate {
-    /// Batches, in order.
+    /// The pending event batches, in log order.
     Batches(Vec<Arc<EventBatch>>),
-    /// More came than the feed holds, or the state was replaced by a snapshot: start again from the state.
+    /// Events were lost to an overflow or a snapshot installation, so the actors must restart from the state.
     StartAgain,
 }
 
-/// Bounded; it never holds `apply` up. A cheap clone.
+/// A bounded queue of applied events for a shard's supervisor. It never blocks the state machine. Cheap to clone.
 #[derive(Clone, Default)]
 pub struct EventFeed {
     inner: Arc<Inner>,
@@ -52,7 +53,8 @@ struct Pending {
 }
 
 impl EventFeed {
-    /// Takes a batch, from `apply`, under the state's lock.
+    /// Queues the events of log entry `index` if the feed is open. Call this under the state's lock. An overflow drops
+    /// all batches and yields [`EventFeedUpdate::StartAgain`].
     pub fn publish(&self, index: u64, events: Vec<TenantEvent>) {
         let mut pending = self.inner.pending.lock();
         pending.last_index = index;
@@ -74,7 +76,7 @@ impl EventFeed {
         self.inner.come.notify_one();
     }
 
-    /// Puts a mark behind everything that was published before.
+    /// Queues a barrier marker for the tenant's queue manager, after all events published so far.
     pub fn mark(&self, tenant: TenantId) {
         let mut pending = self.inner.pending.lock();
         if pending.open && !pending.start_again {
@@ -105,7 +107,8 @@ impl EventFeed {
         std::mem::take(&mut self.inner.pending.lock().checkpointed)
     }
 
-    /// The state was replaced.
+    /// Records that the state was replaced by a snapshot at `index`. An open feed then yields
+    /// [`EventFeedUpdate::StartAgain`].
     pub fn restored_at(&self, index: u64) {
         let mut pending = self.inner.pending.lock();
         pending.last_index = index;
@@ -115,8 +118,10 @@ impl EventFeed {
         self.inner.come.notify_one();
     }
 
-    /// From now on batches are kept. Read the state after this; what was read holds all up to [`Self::last_index`],
-    /// if both are read under the state's lock.
+    /// Starts buffering events.
+    ///
+    /// Read the state after this call. If it is read together with [`Self::last_index`] under the state's lock, it
+    /// reflects exactly the entries up to that index.
     pub fn open(&self) {
         let mut pending = self.inner.pending.lock();
         pending.open = true;
@@ -124,7 +129,7 @@ impl EventFeed {
         pending.batches.clear();
     }
 
-    /// Batches are dropped again.
+    /// Stops buffering events and drops the pending ones.
     pub fn close(&self) {
         let mut pending = self.inner.pending.lock();
         pending.open = false;
@@ -132,12 +137,12 @@ impl EventFeed {
         pending.batches.clear();
     }
 
-    /// Index of the last batch, kept or not.
+    /// Returns the index of the last applied log entry, even if the feed was closed at that time.
     pub fn last_index(&self) -> u64 {
         self.inner.pending.lock().last_index
     }
 
-    /// Waits for something and takes all of it.
+    /// Waits until an update is available and returns all pending batches, or a request to restart.
     pub async fn take(&self) -> EventFeedUpdate {
         loop {
             let come = self.inner.come.notified();
@@ -169,7 +174,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn too_much_means_starting_again_and_then_going_on() {
+    async fn overflow_requests_a_restart_and_then_resumes() {
         let feed = EventFeed::default();
         feed.publish(1, events());
         feed.open();
@@ -181,7 +186,7 @@ mod tests {
         feed.publish(next, events());
         match feed.take().await {
             EventFeedUpdate::Batches(batches) => assert_eq!(batches[0].index, next),
-            EventFeedUpdate::StartAgain => panic!("the feed goes on after it was emptied"),
+            EventFeedUpdate::StartAgain => panic!("the feed should resume after the restart"),
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Commands as the log has them.
+//! The encoding of commands in the Raft log.
 //!
 //! | First byte | What follows |
 //! |---|---|
@@ -18,18 +18,19 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 const JSON_COMMAND_SCHEMA: u16 = 3;
-/// Of deflate, 0–10: half a megabyte of queues in some milliseconds, and most of what more would save.
+/// The deflate level, from 0 to 10. It compresses half a megabyte of queue settings in milliseconds, and higher levels
+/// gain little.
 const COMPRESSION_LEVEL: u8 = 6;
-/// Most commands are shorter. To find a command's size costs half as much as to write it.
+/// The initial buffer size, which fits most commands. Computing the exact size would cost half as much as encoding.
 const COMMAND_USUAL_BYTES: usize = 512;
 
-/// What stands for a command that is encoded as JSON.
+/// The log form of a settings command: schema, tenant, idempotency key and deflated JSON.
 type PackedCommand = (u16, TenantId, Option<IdempotencyKey>, Bytes);
 
 /// Encodes a command for the log.
 ///
 /// # Errors
-/// The JSON is larger than [`JSON_COMMAND_MAX_BYTES`]: its size.
+/// Returns the size in bytes if the JSON of a settings command exceeds [`JSON_COMMAND_MAX_BYTES`].
 pub fn encode(tenant: TenantId, key: Option<IdempotencyKey>, command: Command) -> Result<Bytes, usize> {
     if !command.is_settings() {
         let envelope = Envelope {
@@ -51,12 +52,12 @@ pub fn encode(tenant: TenantId, key: Option<IdempotencyKey>, command: Command) -
     Ok(codec::encode(&sealed))
 }
 
-/// Deflated JSON.
+/// Serializes `value` as JSON and compresses it with deflate.
 ///
 /// # Errors
-/// It is larger than `most`, before it is deflated: its size.
+/// Returns the size in bytes if the uncompressed JSON exceeds `most`.
 pub fn pack<T: Serialize>(value: &T, most: usize) -> Result<Bytes, usize> {
-    // A type without a form in JSON would be a mistake in the type, and would show in the first test.
+    // Serialization fails only for a type without a JSON form, which any test of that type would catch.
     let json = json_encoding::write(value).unwrap_or_default();
     match json.len() > most {
         true => Err(json.len()),
@@ -68,7 +69,7 @@ pub fn pack<T: Serialize>(value: &T, most: usize) -> Result<Bytes, usize> {
 /// only because a reply never changes replicated state.
 ///
 /// # Errors
-/// The bytes are not deflated JSON of this type, or inflate to more than `most` bytes.
+/// Returns an error if the bytes are not deflated JSON of this type, or inflate to more than `most` bytes.
 pub fn unpack<T: DeserializeOwned>(packed: &[u8], most: usize) -> Result<T, CodecError> {
     serde_json::from_slice(&inflate(packed, most)?).map_err(malformed_json)
 }
@@ -81,10 +82,10 @@ fn malformed_json(error: impl std::fmt::Display) -> CodecError {
     CodecError::Malformed(format!("JSON: {error}"))
 }
 
-/// Decodes the output of [`encode`].
+/// Decodes a command that [`encode`] wrote to the log.
 ///
 /// # Errors
-/// The bytes are malformed, or have a schema, variant or field that this build does not know.
+/// Returns an error if the bytes are malformed, or have a schema, variant or field that this build does not know.
 pub fn decode(bytes: &[u8]) -> Result<Envelope, CodecError> {
     // The codec writes a small number in one byte.
     match bytes.first().copied().map(u16::from) {
@@ -106,7 +107,7 @@ fn decode_json(bytes: &[u8]) -> Result<Envelope, CodecError> {
     })
 }
 
-/// The rejection that a caller gets for a command that failed the leader's validation.
+/// Returns the rejection for a command that failed the leader's validation.
 pub(crate) fn invalid_command(why: &InvalidCommand) -> Rejection {
     Rejection::Invalid {
         what: "command".to_owned(),
@@ -136,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn settings_are_json_and_everything_is_read_back() {
+    fn commands_round_trip_and_settings_use_json() {
         let put = |name: &str| Command::PutTenant { name: name.to_owned() };
         for (command, begins_with) in [(policy(3), 3), (put("acme"), 2)] {
             let key = Some(IdempotencyKey {
@@ -164,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn json_that_unpacks_to_too_much_is_refused() {
+    fn oversized_inflated_json_is_rejected() {
         let deflated = Bytes::from(miniz_oxide::deflate::compress_to_vec(
             &vec![b' '; JSON_COMMAND_MAX_BYTES + 1],
             COMPRESSION_LEVEL,

@@ -1,5 +1,5 @@
-//! Routing's state as a cluster state machine: commands in, receipts out, transcripts to the row store, events to the
-//! shard's dispatcher.
+//! Adapts the routing state to the cluster's state machine interface. Applying commands produces receipts, rows for the
+//! row store and events for the shard's supervisor.
 
 use std::collections::BTreeMap;
 use std::io::{self, Read};
@@ -33,10 +33,10 @@ use super::tables::{
     presence_key, report_key, resource_key, visit_key,
 };
 
-/// A shard's state, shared with those who read it.
+/// A tenant shard's routing state, shared between the state machine and its readers.
 pub type SharedState = Arc<RwLock<State>>;
 
-/// One replica of a shard of conversations.
+/// The Raft state machine of one replica of a tenant shard.
 pub struct ShardStateMachine {
     state: SharedState,
     feed: EventFeed,
@@ -45,7 +45,8 @@ pub struct ShardStateMachine {
 }
 
 impl ShardStateMachine {
-    /// A host whose readers share `state` and whose events go to `feed`; `rights` grow with each change of an agent.
+    /// Creates a state machine that applies commands to `state` and publishes events to `feed`. It increments `rights`
+    /// whenever an agent is added, changed or removed.
     pub fn new(state: SharedState, feed: EventFeed, rights: RightsVersion) -> Self {
         let encryptor = Encryptor::default();
         Self {
@@ -83,7 +84,7 @@ impl StateMachine for ShardStateMachine {
             }
         }
         let rows = rows(&events, batch.index, &state, &mut self.encryptor);
-        // Under the lock: who reads the state at an index finds every later event still to come.
+        // Publish under the lock, so that a reader of the state at an index receives every later event.
         self.feed.publish(batch.index, events);
         drop(state);
         if of_agents {
@@ -118,13 +119,14 @@ impl StateMachine for ShardStateMachine {
     }
 }
 
-/// All rows that the events of an index leave behind. The state has applied it.
+/// Returns the row writes and deletions for the events of log entry `index`. `state` must already have applied that
+/// entry.
 pub fn rows(events: &[TenantEvent], index: u64, state: &State, encryptor: &mut Encryptor) -> Vec<Row> {
     if events.iter().any(|told| told.event == Event::KeysChanged) {
         encryptor.keys_changed();
     }
     let mut writing = RowWriter {
-        // A message has two: itself, and its item of the feed.
+        // A message needs two rows: its transcript entry and its feed item.
         rows: Vec::with_capacity(2 * events.len()),
         state,
         encryptor,
@@ -152,7 +154,7 @@ impl RowWriter<'_> {
         self.encryptor.encrypt(tenant, keys, place, value)
     }
 
-    /// Entries, the last view of what is closed, and whatever else is read later.
+    /// Writes transcript entries, closed conversations, presence changes, KPIs, resources, files and audit records.
     fn events(&mut self, events: &[TenantEvent], index: u64) {
         let mut reported = 0;
         for TenantEvent { tenant, event } in events {
@@ -160,12 +162,12 @@ impl RowWriter<'_> {
             match event {
                 Event::Entry(entry) => {
                     let sealed = self.encrypt(tenant, KeyPath::conversation(entry.conversation), entry);
-                    // No row of a run can be removed.
+                    // Run tables do not support deleting single rows.
                     if sealed.is_some() {
                         self.put(ENTRIES, entry_key(tenant, entry.conversation, entry.seq), sealed);
                     }
                 }
-                // The last word is that of the archive: a note after the end, for one, changes no view before it.
+                // The archived view is final. It includes changes that emit no view, such as a note after closing.
                 Event::Archived { view, .. } => self.closed(tenant, view),
                 Event::Conversation(view) if view.phase == Phase::Closed => self.closed(tenant, view),
                 Event::Erased { conversation } => self.put(CLOSED, conversation_key(tenant, *conversation), None),
@@ -219,7 +221,7 @@ impl RowWriter<'_> {
         let place = KeyPath::conversation(view.conversation);
         let mut sealed = self.encrypt(tenant, place, view);
         if sealed.as_ref().is_some_and(|row| row.len() > ROW_VALUE_MAX_BYTES) {
-            // Whom it could go to is the one long thing that matters no more.
+            // Drop the agent selectors, the only large field that a closed conversation no longer needs.
             let short = ConversationView {
                 selectors: Vec::new(),
                 ..view.clone()
@@ -229,7 +231,7 @@ impl RowWriter<'_> {
         self.put(CLOSED, conversation_key(tenant, view.conversation), sealed);
     }
 
-    /// What was told of customers, and what they began.
+    /// Writes contact updates and the index of each customer's conversations.
     fn customers(&mut self, events: &[TenantEvent], index: u64) {
         for (place, TenantEvent { tenant, event }) in (0..).zip(events) {
             let (tenant, Some(of)) = (*tenant, self.state.tenant(*tenant)) else {
@@ -245,7 +247,7 @@ impl RowWriter<'_> {
                     self.put(CUSTOMERS, visit_key(tenant, number, *conversation), sealed);
                 }
                 Event::Customer(fact) if !matches!(fact.update, ContactUpdate::Feedback(_)) => {
-                    // Whoever reads one of two that are the same finds the other.
+                    // A merge is stored under both IDs, so that either leads to the other.
                     let other = match &fact.update {
                         ContactUpdate::Merge { other, .. } => Some(other),
                         _ => None,
@@ -265,9 +267,9 @@ impl RowWriter<'_> {
         }
     }
 
-    /// Ratings, answers to surveys, and orders.
+    /// Writes ratings, survey answers and orders.
     fn feedback(&mut self, events: &[TenantEvent]) {
-        // A rating is told twice: its entry has the words, its event the agent.
+        // A rating has two events. The transcript entry has the comment, and `Event::Rated` has the agent.
         let mut entries = events.iter().filter_map(|told| match &told.event {
             Event::Entry(Entry {
                 seq,
@@ -308,7 +310,7 @@ impl RowWriter<'_> {
                         FeedbackKind::Survey { survey, .. } => (0, survey.as_deref().unwrap_or_default()),
                         FeedbackKind::Order { id, .. } => (1, id.as_str()),
                     };
-                    // Above every seq, and with a number after it.
+                    // The number is above every sequence number, and can be incremented without overflow.
                     (
                         xxh3_64_with_seed(name.as_bytes(), kind) >> 2 | 1 << 62,
                         Feedback::clone(feedback),
@@ -321,7 +323,8 @@ impl RowWriter<'_> {
         }
     }
 
-    /// The state has counted them: these are the last. They name no customer, but where one is found.
+    /// Writes feed items, which take the last numbers that the state assigned. Customer IDs are removed, because these
+    /// rows are not encrypted.
     fn feed(&mut self, events: &[TenantEvent]) {
         let items = events.iter();
         let items: Vec<_> = items
@@ -357,7 +360,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rights_are_looked_at_again_when_an_agent_has_changed_and_only_then() {
+    fn rights_version_increases_only_when_an_agent_changes() {
         use routing::ids::AgentId;
         use routing::settings::AgentSettings;
 
@@ -385,9 +388,9 @@ mod tests {
         }
     }
 
-    /// A row that is too large ends the process, on all replicas, and again at each start.
+    /// An oversized row would terminate the process on every replica, and again after each restart.
     #[test]
-    fn whatever_a_customer_may_write_has_room_in_its_row() {
+    fn largest_conversation_fits_in_a_row() {
         use routing::command::{Author, Body, Command, Value};
         use routing::ids::{Channel, ConversationId, CustomerId, QueueId};
         use routing::limits;
@@ -398,7 +401,7 @@ mod tests {
             let key = format!("{number:0>width$}", width = limits::ATTRIBUTE_KEY_MAX_BYTES);
             (key, Value::Text("\0".repeat(limits::ATTRIBUTE_VALUE_MAX_BYTES)))
         };
-        // The longest that one command holds; the attributes come after it.
+        // The largest selectors that fit in one command. The attributes follow in separate commands.
         let selector = |number| Selector {
             attribute: most(number).0,
             test: SelectorTest::In((0..6).map(|_| most(number).1).collect()),
@@ -436,7 +439,7 @@ mod tests {
                     .map(|(k, v)| (k, Some(v)))
                     .collect(),
             },
-            // The room that is reserved for staff, bots and the platform.
+            // Fill the space that is reserved for staff, bots and the platform.
             Command::SetAttributes {
                 conversation,
                 attributes: (0..(limits::ALL_ATTRIBUTES_MAX_BYTES - limits::CUSTOMER_ATTRIBUTES_MAX_BYTES) / 1_032)

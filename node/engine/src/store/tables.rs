@@ -1,14 +1,16 @@
-//! Rows of tenants: their tables, their keys, and how they are sealed.
+//! The tables, key layouts and encryption of tenants' rows.
 //!
-//! What people said, and what is known of them, is sealed with a key of its conversation or customer ([`routing::keys`]), so that it can be
-//! forgotten: sled never overwrites what was removed, and rows of a run cannot be removed one by one. Keys of rows name nobody.
+//! Messages and personal data are encrypted with a key per conversation or customer ([`routing::keys`]), so that
+//! destroying the key erases them. Deleting is not enough, because sled does not overwrite removed data and run tables
+//! cannot delete single rows. Row keys contain no plaintext customer IDs or addresses.
 //!
 //! ```text
-//!   plain    schema 2, 0 (4 bytes), the value
-//!   sealed   schema 3, the place of its key (16 bytes), the value by AES-128-GCM-SIV (RFC 8452), and its tag
+//!   plain      schema 2, 0 (4 bytes), value
+//!   encrypted  schema 3, key path (16 bytes), value encrypted with AES-128-GCM-SIV (RFC 8452), tag
 //! ```
 //!
-//! That cipher stands the same nonce again: equal rows look equal, and nothing else is told. All replicas write the same bytes.
+//! The nonce is fixed, so all replicas write the same bytes. With this cipher, nonce reuse reveals only whether two
+//! rows are equal.
 
 use std::cell::RefCell;
 use std::collections::hash_map::Entry;
@@ -29,34 +31,37 @@ use runtime::limits::CIPHER_CACHE_MAX;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-/// The table of transcripts: (tenant, conversation, seq) → entry. A table of runs: an entry never changes.
+/// The append-only table of transcripts. It maps `(tenant, conversation, seq)` to an entry.
 pub const ENTRIES: u8 = RUN_TABLES_FROM;
-/// The table of closed conversations: (tenant, conversation) → view.
+/// The table of closed conversations. It maps `(tenant, conversation)` to the conversation's final state.
 pub const CLOSED: u8 = 2;
-/// The table of presences: (tenant, when, agent, position in their stream) → presence. Who was there when, for replays.
+/// The table of agents' presence changes, used for replays. It maps `(tenant, time, agent, agent_seq)` to the new
+/// presence.
 pub const PRESENCES: u8 = 3;
-/// The table of KPIs: (tenant, quarter hour, index at which the row left the state, place among those of that index) → row. Rows of
-/// equal [`RowKey`] add up.
+/// The table of KPIs. It maps `(tenant, interval, log index, position in the entry)` to a [`routing::report::RowKey`]
+/// and its metrics. Rows with the same `RowKey` are summed.
 pub const REPORTS: u8 = 4;
-/// The table of feeds: (tenant, number) → when, and what it refers to. A table of runs.
+/// The append-only table of event feeds. It maps `(tenant, number)` to an event and its time.
 pub const FEED: u8 = RUN_TABLES_FROM + 1;
-/// The table of resources: (tenant, resource, version) → what it said from then on.
+/// The table of configuration resources. It maps `(tenant, kind, name, version)` to that version's content.
 pub const RESOURCES: u8 = 5;
-/// The table of customers: (tenant, their number, fact or visit, …) → what was told of them, or who began that conversation.
+/// The table of contacts. For each `(tenant, customer number)`, it stores the contact updates and the conversations
+/// that the customer started.
 pub const CUSTOMERS: u8 = 6;
-/// The table of addresses: (tenant, number of channel and address, index, place) → whose it is from then on, or is no longer.
+/// The index of contacts by address. It maps `(tenant, address hash, log index, position)` to the update that added or
+/// removed the address.
 pub const ADDRESSES: u8 = 7;
-/// The table of files: (tenant, file) → what it is.
+/// The table of files. It maps `(tenant, file)` to the file's metadata.
 pub const FILES: u8 = 8;
-/// The table of parts of files: (tenant, file, offset) → bytes.
+/// The table of file contents. It maps `(tenant, file, offset)` to one part's bytes.
 pub const FILE_PARTS: u8 = 9;
-/// The table of feedback: (tenant, conversation, a number of the rating, survey or order) → what came of the conversation.
+/// The table of feedback. It maps `(tenant, conversation, number)` to a rating, survey response or order.
 pub const FEEDBACK: u8 = 10;
 
-/// The table of audit logs: (tenant, number) → a record. A table of runs.
+/// The append-only table of audit logs. It maps `(tenant, number)` to an audit record.
 pub const AUDIT: u8 = RUN_TABLES_FROM + 2;
 
-/// Key of a closed conversation; a prefix of the keys of its entries.
+/// Returns a conversation's key in [`CLOSED`]. It is also the prefix of the keys of its transcript entries.
 pub fn conversation_key(tenant: TenantId, conversation: ConversationId) -> Vec<u8> {
     let mut key = Vec::with_capacity(40);
     key.extend_from_slice(&tenant.0.to_be_bytes());
@@ -64,7 +69,7 @@ pub fn conversation_key(tenant: TenantId, conversation: ConversationId) -> Vec<u
     key
 }
 
-/// Key of a presence.
+/// Returns the key of a presence change in [`PRESENCES`]. A tenant's keys sort by time.
 pub fn presence_key(tenant: TenantId, at_ms: Millis, agent: AgentId, agent_seq: u64) -> Vec<u8> {
     let mut key = Vec::with_capacity(48);
     key.extend_from_slice(&tenant.0.to_be_bytes());
@@ -74,7 +79,7 @@ pub fn presence_key(tenant: TenantId, at_ms: Millis, agent: AgentId, agent_seq: 
     key
 }
 
-/// Key of a row of KPIs.
+/// Returns the key of a KPI row in [`REPORTS`]. `place` is the row's position among those written by log entry `index`.
 pub fn report_key(tenant: TenantId, quarter_ms: Millis, index: u64, place: u32) -> Vec<u8> {
     let mut key = Vec::with_capacity(36);
     key.extend_from_slice(&tenant.0.to_be_bytes());
@@ -84,7 +89,7 @@ pub fn report_key(tenant: TenantId, quarter_ms: Millis, index: u64, place: u32) 
     key
 }
 
-/// Key of an item of the feed, or of a record of the audit log.
+/// Returns the key of an event in [`FEED`] or of a record in [`AUDIT`].
 pub fn feed_key(tenant: TenantId, number: u64) -> Vec<u8> {
     let mut key = Vec::with_capacity(24);
     key.extend_from_slice(&tenant.0.to_be_bytes());
@@ -92,11 +97,11 @@ pub fn feed_key(tenant: TenantId, number: u64) -> Vec<u8> {
     key
 }
 
-/// Key of a version of a resource.
+/// Returns the key of a resource version in [`RESOURCES`].
 pub fn resource_key(tenant: TenantId, resource: &ResourceId, version: u64) -> Vec<u8> {
     let mut key = tenant.0.to_be_bytes().to_vec();
     for part in [&resource.kind, &resource.name] {
-        // No control character is in them.
+        // Kinds and names contain no control characters, so a zero byte can terminate them.
         key.extend_from_slice(part.as_bytes());
         key.push(0);
     }
@@ -104,20 +109,20 @@ pub fn resource_key(tenant: TenantId, resource: &ResourceId, version: u64) -> Ve
     key
 }
 
-/// What all keys of a customer begin with.
+/// Returns the prefix of all of a customer's keys in [`CUSTOMERS`].
 pub fn customer_key(tenant: TenantId, customer: CustomerNumber) -> Vec<u8> {
     let mut key = tenant.0.to_be_bytes().to_vec();
     key.extend(customer.0.to_be_bytes());
     key
 }
 
-/// The customer of a key of the table.
+/// Extracts the customer number from a key in [`CUSTOMERS`], or returns `None` if the key is too short.
 pub fn customer_number(key: &[u8]) -> Option<CustomerNumber> {
     let number = key.get(16..32)?;
     number.try_into().ok().map(u128::from_be_bytes).map(CustomerNumber)
 }
 
-/// Key of something that was told of a customer.
+/// Returns the key of a contact update in [`CUSTOMERS`]. `place` is the event's position in log entry `index`.
 pub fn fact_key(tenant: TenantId, customer: CustomerNumber, index: u64, place: u32) -> Vec<u8> {
     let mut key = customer_key(tenant, customer);
     key.push(0);
@@ -126,7 +131,7 @@ pub fn fact_key(tenant: TenantId, customer: CustomerNumber, index: u64, place: u
     key
 }
 
-/// Key of a conversation that a customer began; the newest is the first.
+/// Returns the key in [`CUSTOMERS`] of a conversation that the customer started. These keys sort newest first.
 pub fn visit_key(tenant: TenantId, customer: CustomerNumber, conversation: ConversationId) -> Vec<u8> {
     let mut key = customer_key(tenant, customer);
     key.push(1);
@@ -134,7 +139,7 @@ pub fn visit_key(tenant: TenantId, customer: CustomerNumber, conversation: Conve
     key
 }
 
-/// Key of whose an address is.
+/// Returns the key of an address update in [`ADDRESSES`]. `place` is the event's position in log entry `index`.
 pub fn address_key(tenant: TenantId, channel: &Channel, address: &str, index: u64, place: u32) -> Vec<u8> {
     let mut key = tenant.0.to_be_bytes().to_vec();
     key.extend(Keys::address(&channel.0, address).to_be_bytes());
@@ -143,74 +148,80 @@ pub fn address_key(tenant: TenantId, channel: &Channel, address: &str, index: u6
     key
 }
 
-/// Key of a file.
+/// Returns the key of a file's metadata in [`FILES`].
 pub fn file_key(tenant: TenantId, file: FileId) -> Vec<u8> {
     let mut key = tenant.0.to_be_bytes().to_vec();
     key.extend(file.0.to_be_bytes());
     key
 }
 
-/// Key of a part of a file.
+/// Returns the key in [`FILE_PARTS`] of the part that starts at byte `offset`.
 pub fn part_key(tenant: TenantId, file: FileId, offset: u64) -> Vec<u8> {
     let mut key = file_key(tenant, file);
     key.extend(offset.to_be_bytes());
     key
 }
 
-/// The index in a key of [`report_key`].
+/// Extracts the log index from a key built by [`report_key`], or returns `None` if the key is too short.
 pub fn report_index(key: &[u8]) -> Option<u64> {
     let index = key.get(24..32)?;
     index.try_into().ok().map(u64::from_be_bytes)
 }
 
-/// Key of something that came of a conversation.
+/// Returns the key of a rating, survey response or order in [`FEEDBACK`].
 pub fn feedback_key(tenant: TenantId, (conversation, number): (ConversationId, u64)) -> Vec<u8> {
     entry_key(tenant, conversation, number)
 }
 
-/// Key of an entry.
+/// Returns the key of a transcript entry in [`ENTRIES`]. A conversation's keys sort by `seq`.
 pub fn entry_key(tenant: TenantId, conversation: ConversationId, seq: Seq) -> Vec<u8> {
     let mut key = conversation_key(tenant, conversation);
     key.extend_from_slice(&seq.to_be_bytes());
     key
 }
 
-/// What a plain row begins with.
+/// The prefix of an unencrypted row.
 const PLAIN: [u8; 6] = [0, 2, 0, 0, 0, 0];
-/// What a sealed one begins with.
+/// The prefix of an encrypted row.
 const ENCRYPTED: [u8; 2] = [0, 3];
 const ENCRYPTED_HEADER_BYTES: usize = 18;
-/// Most sealed rows are shorter.
+/// The initial buffer size, which fits most encrypted rows.
 const ENCRYPTED_TYPICAL_BYTES: usize = 512;
-/// So much longer is what is sealed.
+/// The size of the authentication tag that encryption appends, in bytes.
 pub const TAG_BYTES: usize = 16;
 
-/// A key, made ready.
+/// An AES-128-GCM-SIV cipher with an expanded key and a fixed nonce.
 #[derive(Clone)]
 pub struct Cipher(Aes128GcmSiv);
 
 impl Cipher {
-    /// Of a conversation or customer.
+    /// Creates a cipher from the key of a conversation or customer.
     pub fn new(key: &Seed) -> Self {
         Self(Aes128GcmSiv::new(key.into()))
     }
 
-    /// Seals what is behind `head`; `about` has to be the same to open it.
+    /// Encrypts `bytes[head..]` in place and appends the tag. `about` is associated data, which must be the same for
+    /// decryption.
     pub fn encrypt(&self, about: &[u8], mut bytes: Vec<u8>, head: usize) -> Bytes {
         let sealed = self
             .0
             .encrypt_in_place_detached(&Nonce::default(), about, &mut bytes[head..]);
-        let tag = sealed.expect("it fails beyond 64 GiB");
+        let tag = sealed.expect("AES-GCM-SIV fails only for inputs over 64 GiB");
         bytes.extend_from_slice(&tag);
         bytes.into()
     }
 
-    /// Opens what [`Self::encrypt`] has made.
+    /// Decrypts the ciphertext and tag from [`Self::encrypt`], without the unencrypted head.
     ///
     /// # Errors
-    /// `InvalidData`: it is not that.
+    /// Returns `InvalidData` if the data is corrupt, or the key or associated data is wrong.
     pub fn open(&self, about: &[u8], sealed: &[u8]) -> io::Result<Vec<u8>> {
-        let damaged = || io::Error::new(io::ErrorKind::InvalidData, "it does not open with its key");
+        let damaged = || {
+            io::Error::new(
+                io::ErrorKind::InvalidData,
+                "decryption failed: the data is corrupt or the key is wrong",
+            )
+        };
         let (text, tag) = sealed.split_last_chunk::<TAG_BYTES>().ok_or_else(damaged)?;
         let mut text = text.to_vec();
         let opened = self
@@ -220,17 +231,19 @@ impl Cipher {
     }
 }
 
-/// Seals rows, with the keys that were used lately at hand. They are boxed: each has 700 bytes, and half of a table's places are empty.
+/// An encryptor of rows, with a cache of recently used ciphers. The ciphers are boxed, because each takes 700 bytes and
+/// half of the map's slots are empty.
 #[derive(Default)]
 pub struct Encryptor(HashMap<(TenantId, KeyPath), Box<Cipher>>);
 
 impl Encryptor {
-    /// Some are forgotten, or there are the first.
+    /// Clears the cipher cache. Call this after keys are initialized or erased.
     pub fn keys_changed(&mut self) {
         self.0.clear();
     }
 
-    /// A row of people; `None`: its key is forgotten, and it has to go.
+    /// Encodes a row with personal data and encrypts it with the key at `place`. Returns `None` if that key was erased.
+    /// The row is left unencrypted if the tenant has no keys yet.
     pub fn encrypt<T: Serialize>(&mut self, tenant: TenantId, keys: &Keys, place: KeyPath, value: &T) -> Option<Bytes> {
         if !keys.any() {
             return Some(plain(value));
@@ -250,34 +263,35 @@ impl Encryptor {
     }
 }
 
-/// A row of nobody.
+/// Encodes an unencrypted row. Use it only for values without personal data.
 pub fn plain<T: Serialize>(value: &T) -> Bytes {
     codec::encode_after(&PLAIN, value)
 }
 
-/// Opens a tenant's rows, as its keys are at one moment.
+/// A decryptor of one tenant's rows, based on a snapshot of the tenant's keys.
 pub struct Decryptor {
     keys: Arc<Keys>,
-    /// Rows of one conversation come one after another.
+    /// The last cipher used. Consecutive rows usually belong to the same conversation.
     last: RefCell<Option<(KeyPath, Cipher)>>,
 }
 
 impl Decryptor {
-    /// With these keys.
+    /// Creates a decryptor for the tenant that owns `keys`.
     pub fn new(keys: Arc<Keys>) -> Self {
         let last = RefCell::default();
         Self { keys, last }
     }
 
-    /// The keys.
+    /// Returns the snapshot of the tenant's keys that this decryptor uses.
     pub fn keys(&self) -> &Keys {
         &self.keys
     }
 
-    /// What a row of a conversation says; `None`: it is forgotten. Those from before the tenant's keys would open for ever.
+    /// Decodes a row of `conversation`, or returns `None` if the conversation was erased. Unlike [`Self::open`], this
+    /// also hides unencrypted rows from before the tenant had keys.
     ///
     /// # Errors
-    /// As [`Self::open`].
+    /// Returns an error if the row is corrupt or has an unknown format.
     pub fn decrypt_for<T: DeserializeOwned>(&self, conversation: ConversationId, row: &[u8]) -> io::Result<Option<T>> {
         match self.keys.is_erased(conversation) {
             true => Ok(None),
@@ -285,15 +299,15 @@ impl Decryptor {
         }
     }
 
-    /// What a row says; `None`: it is forgotten.
+    /// Decodes a row, decrypting it if necessary. Returns `None` if its key was erased.
     ///
     /// # Errors
-    /// It is of an unknown format, or damaged.
+    /// Returns an error if the row is corrupt or has an unknown format.
     pub fn open<T: DeserializeOwned>(&self, row: &[u8]) -> io::Result<Option<T>> {
         let Some(sealed) = row.strip_prefix(&ENCRYPTED) else {
             return read_plain(row).map(Some);
         };
-        let unknown = || io::Error::new(io::ErrorKind::InvalidData, "a sealed row without a key");
+        let unknown = || io::Error::new(io::ErrorKind::InvalidData, "encrypted row has a truncated header");
         let (place, sealed) = sealed.split_first_chunk().ok_or_else(unknown)?;
         let place = KeyPath(u128::from_be_bytes(*place));
         let mut last = self.last.borrow_mut();
@@ -308,25 +322,25 @@ impl Decryptor {
     }
 }
 
-/// What a row of nobody says.
+/// Decodes an unencrypted row that [`plain`] wrote.
 ///
 /// # Errors
-/// It is of an unknown format, or damaged.
+/// Returns an error if the row is corrupt or has an unknown format.
 pub fn read_plain<T: DeserializeOwned>(row: &[u8]) -> io::Result<T> {
     let value = row
         .strip_prefix(&PLAIN)
-        .ok_or_else(|| io::Error::other("a row of an unknown format"))?;
+        .ok_or_else(|| io::Error::other("stored row has an unknown format"))?;
     codec::decode(value, ROW_VALUE_MAX_BYTES).map_err(io::Error::other)
 }
 
-/// A file, with all that a key may hang on.
+/// A reference to a file, with the IDs that determine its storage and encryption keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct FileRef {
-    /// Its tenant.
+    /// The tenant that owns the file.
     pub tenant: TenantId,
-    /// The conversation that it is for.
+    /// The conversation that the file is attached to.
     pub conversation: ConversationId,
-    /// Itself.
+    /// The file's ID.
     pub file: FileId,
 }
 
@@ -339,7 +353,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rows_open_again_and_refuse_what_they_are_not() {
+    fn plain_rows_round_trip_and_malformed_rows_are_rejected() {
         let decryptor = Decryptor::new(Arc::default());
         let said = "good day".to_owned();
         assert_eq!(decryptor.open::<String>(&plain(&said)).unwrap(), Some(said));
@@ -349,7 +363,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_older_than_the_keys_is_forgotten_too() {
+    fn erasure_hides_unencrypted_rows() {
         let (tenant, conversation) = (TenantId(1), ConversationId(7));
         let forget = Command::Erase {
             conversations: vec![conversation],
@@ -368,7 +382,7 @@ mod tests {
             };
             state.apply(index, index, &envelope, &mut Vec::new()).expect("allowed");
         }
-        let decryptor = Decryptor::new(state.tenant(tenant).expect("it is there").keys().clone());
+        let decryptor = Decryptor::new(state.tenant(tenant).expect("the tenant exists").keys().clone());
         let row = plain(&"good day".to_owned());
         assert_eq!(decryptor.decrypt_for::<String>(conversation, &row).unwrap(), None);
         assert!(
@@ -380,7 +394,7 @@ mod tests {
     }
 
     #[test]
-    fn rows_of_a_report_keep_their_index() {
+    fn report_key_contains_the_log_index() {
         let key = report_key(TenantId(u128::MAX), 900_000, 77, 3);
         assert_eq!(report_index(&key), Some(77));
         assert_eq!(report_index(&key[..20]), None);

@@ -1,4 +1,4 @@
-//! One tenant out of a backup: what is in the directory, in the states and in the rows of it, and nothing of the others.
+//! Extracts one tenant's metadata, state and rows from a backup.
 
 use std::io::{self, Read, Write};
 
@@ -10,7 +10,7 @@ use routing::state::State;
 use crate::metadata;
 use crate::metadata::METADATA_SHARD;
 
-/// The part of a backup that is this tenant's.
+/// A backup filter that retains only the given tenant's data.
 pub struct TenantFilter(pub TenantId);
 
 impl Part for TenantFilter {
@@ -19,7 +19,7 @@ impl Part for TenantFilter {
     }
 
     fn has_row(&self, _: ShardId, _: u8, key: &[u8]) -> bool {
-        // All keys begin with the tenant: see `tables.rs`.
+        // Every row key starts with the tenant's ID. See `tables.rs`.
         key.starts_with(&self.0.0.to_be_bytes())
     }
 

@@ -1,4 +1,5 @@
-//! Pushes that wait for one socket's task. A channel of tokio keeps room for 32 of them, 3 KiB, also for a socket that gets none.
+//! The queue of pushes for one socket. It replaces a Tokio channel, which would preallocate 32 slots (3 KiB) even for
+//! an idle socket.
 
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
@@ -8,21 +9,21 @@ use runtime::limits::PUSHES_PENDING_MAX;
 
 use super::Push;
 
-/// Filled by many, emptied by one. Clones are the same.
+/// A bounded multi-producer, single-consumer queue of pushes for one socket. Clones share the same queue.
 #[derive(Clone, Default)]
 pub struct Inbox(Arc<Mutex<(Pushed, Option<Waker>)>>);
 
-/// What came since the last look.
+/// The pushes that arrived in an [`Inbox`] since it was last polled.
 #[derive(Default)]
 pub struct Pushed {
-    /// In order; at most [`PUSHES_PENDING_MAX`].
+    /// The pushes in arrival order. There are at most [`PUSHES_PENDING_MAX`].
     pub pushes: Vec<Push>,
-    /// More came than there was room for.
+    /// Whether pushes were dropped because the inbox was full.
     pub lost: bool,
 }
 
 impl Inbox {
-    /// Never waits: without room the push is lost, and the reader is told so.
+    /// Queues a push without waiting. If the inbox is full, drops the push and sets [`Pushed::lost`].
     pub fn put(&self, push: Push) {
         let reader = {
             let (pushed, reader) = &mut *self.0.lock();
@@ -37,7 +38,7 @@ impl Inbox {
         }
     }
 
-    /// Takes all there is, or has the task woken when there is something.
+    /// Takes all queued pushes, or registers the task to be woken when one arrives.
     pub fn poll_take(&self, context: &Context<'_>) -> Poll<Pushed> {
         let (pushed, reader) = &mut *self.0.lock();
         if pushed.pushes.is_empty() {
@@ -55,7 +56,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_has_no_room_is_lost_and_that_is_told_once() {
+    fn overflow_drops_pushes_and_is_reported_once() {
         let inbox = Inbox::default();
         let after = |pushes| {
             (0..pushes).for_each(|_| inbox.put(Push::Drain(None)));

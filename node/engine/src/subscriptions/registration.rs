@@ -1,4 +1,4 @@
-//! Keeping the leader of a shard told of what this node's sockets follow, and of who left a moment ago.
+//! Reports to each shard's leader what this node's sockets follow and which customers recently disconnected.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -14,23 +14,24 @@ use tokio::sync::Notify;
 use super::{Key, ListenAs, Subscriptions};
 use crate::rpc::{LISTEN, ListenCall, ListenReply};
 
-/// Changes that one call to a leader carries.
+/// The maximum number of subscription keys in one call to a leader.
 const CHANGES_PER_CALL: usize = 2_000;
-/// How long a leader may take to answer such a call.
+/// The timeout of one call to a leader.
 const LISTEN_DEADLINE: Duration = Duration::from_millis(1_500);
-/// Between tries while a shard has no leader that answers.
+/// The delay between retries while a shard has no responsive leader.
 const LISTEN_RETRY: Duration = Duration::from_millis(25);
 
-/// What the leader of a shard knows of this node, and what of its pushes came.
+/// This node's registration with one shard's leader, and the position of the last push received from it.
 #[derive(Default)]
 pub(super) struct ShardRegistration {
     pub(super) changed: BTreeSet<Key>,
     pub(super) all: BTreeSet<Key>,
-    /// Followers, by their numbers, who wait to hear that the leader knows of them.
+    /// The keys and numbers of the followers that the leader has not acknowledged yet.
     pub(super) new: BTreeSet<(Key, u64)>,
-    /// Customers who came, and of whom no leader has been told yet.
+    /// The conversations whose customer has connected since the last successful report.
     pub(super) came: BTreeSet<Key>,
-    /// Customers who left a moment ago. A leader that is new since then, or whose actors failed, has not heard of them.
+    /// The conversations whose customer recently disconnected. They are reported again after a failover or a restart of
+    /// the leader's actors.
     left: VecDeque<(Instant, Key)>,
     pub(super) received: (u64, u64),
     pub(super) gap: bool,
@@ -38,11 +39,11 @@ pub(super) struct ShardRegistration {
 }
 
 impl Subscriptions {
-    /// Keeps the leader of a shard told of what this node follows there, as long as the node lives.
+    /// Keeps this node's subscriptions registered with the shard's leader for the lifetime of the node.
     pub(super) async fn run_registration(self, shards: Shards, shard: ShardId, wake: Arc<Notify>) {
         let mut told: Option<(NodeId, u64)> = None;
         let mut sent_before: Option<(u64, u64)> = None;
-        // A node that is joining has its replicas one after the other.
+        // A joining node opens its replicas one at a time.
         let mut leadership = loop {
             match shards.leadership(shard) {
                 Some(leadership) => break leadership,
@@ -88,7 +89,8 @@ impl Subscriptions {
         }
     }
 
-    /// Whether a push was lost: a gap in the numbers, or fewer came than the leader had sent one sign of life ago.
+    /// Returns whether a push was lost: the frame numbers have a gap, or a frame sent before the last heartbeat has not
+    /// arrived.
     fn take_gap(&self, shard: ShardId, sent_before: Option<(u64, u64)>) -> bool {
         let mut followers = self.inner.followers.lock();
         let Some(listening) = followers.shards.get_mut(&shard) else {
@@ -98,7 +100,8 @@ impl Subscriptions {
         std::mem::take(&mut listening.gap) || behind
     }
 
-    /// Tells the leader what changed, or (with `reset`) all. `Some((term, sent))` when it noted that.
+    /// Reports the changed listener counts, or all of them with `reset`. Returns the leader's term and last frame
+    /// number on success.
     async fn send_changes(&self, shards: &Shards, shard: ShardId, leader: NodeId, reset: bool) -> Option<(u64, u64)> {
         let (keys, came, new) = {
             let mut followers = self.inner.followers.lock();
@@ -151,7 +154,7 @@ impl Subscriptions {
         if reset && let Some(listening) = followers.shards.get_mut(&shard) {
             listening.received = listening.received.max(noted);
         }
-        // What was appended before the leader's note is read now. After a call that failed all is told anew, and so everybody reads.
+        // New followers now read what was appended before they were registered. After a reset, all followers do.
         for key in &keys {
             followers.resync(key, |number| reset || new.contains(&(*key, number)));
         }
@@ -193,7 +196,7 @@ mod tests {
     use crate::rpc::Followed;
 
     #[test]
-    fn the_memory_of_who_left_is_bounded() {
+    fn recently_left_list_is_bounded() {
         let mut listening = ShardRegistration::default();
         for number in 0..2 * RECENTLY_LEFT_MAX as u128 {
             listening.record_leave((TenantId(1), Followed::Conversation(ConversationId(number))));
@@ -206,7 +209,7 @@ mod tests {
         assert_eq!(
             listening.recently_left().last(),
             Some(newest),
-            "the oldest are forgotten"
+            "the oldest entries are evicted"
         );
     }
 }

@@ -144,10 +144,10 @@ async fn oversized_policy_is_rejected_but_can_be_saved_in_parts() {
         assert_eq!(got.problem(), (413, "too_large"), "{query}");
         let detail = got.json["detail"].as_str().unwrap();
         assert!(
-            detail.starts_with("the policy, in bytes as one command of the log, is 1"),
+            detail.starts_with("the encoded policy size in bytes is too large: 1"),
             "{detail}"
         );
-        assert!(detail.ends_with("at most 131072"), "{detail}");
+        assert!(detail.ends_with("exceeds the limit of 131072"), "{detail}");
     }
     assert!(before == rig.node.rows_hash());
     for id in &ids {

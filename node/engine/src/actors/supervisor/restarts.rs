@@ -1,4 +1,4 @@
-//! What failed is started again, but not without end: then another node shall lead.
+//! Restarts of a shard's supervisor and its children. Too many failures transfer leadership to another node.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
@@ -14,19 +14,19 @@ use crate::actors::{agent, queue_manager};
 use crate::rpc::Followed;
 use crate::store::applied_events::EventFeedUpdate;
 
-/// Restarts of children within [`RESTART_WINDOW`] before the shard is handed over.
+/// The number of restarts allowed within [`RESTART_WINDOW`] before leadership is transferred.
 const RESTARTS_MAX: usize = 10;
-/// See [`RESTARTS_MAX`].
+/// The sliding window in which failures are counted.
 const RESTART_WINDOW: Duration = Duration::from_secs(60);
-/// Past [`RESTARTS_MAX`], and after a child that did not even start, so long goes by before the next start.
+/// The delay before a restart after more than [`RESTARTS_MAX`] failures, or after a child failed to start.
 const RESTART_DELAY: Duration = Duration::from_secs(5);
 
-/// Failures within [`RESTART_WINDOW`].
+/// The times of the failures within [`RESTART_WINDOW`].
 #[derive(Default)]
 pub(super) struct Restarts(VecDeque<Instant>);
 
 impl Restarts {
-    /// Notes a failure; false as long as there were too many of them.
+    /// Records a failure and returns whether the restart limit still allows a restart.
     fn may_restart(&mut self) -> bool {
         let now = Instant::now();
         self.0.retain(|at| now.duration_since(*at) < RESTART_WINDOW);
@@ -36,9 +36,10 @@ impl Restarts {
 }
 
 impl ShardSupervisor {
-    /// Runs the supervisor, the watch of leadership and the pump of events, as long as the node lives; `started` gets each
-    /// way in. A supervisor that fails takes its children with it and is started again, from the state; when it fails
-    /// again and again, another node shall lead.
+    /// Runs the supervisor, and the workers that feed it events and leadership changes, for the lifetime of the node.
+    ///
+    /// If the supervisor fails, its children stop and it restarts from the state. Repeated failures transfer leadership
+    /// to another node. `started` receives the new mailbox after each start.
     pub async fn run(self, started: impl Fn(Mailbox<SupervisorMessage>)) {
         let mut restarts = Restarts::default();
         loop {
@@ -53,16 +54,16 @@ impl ShardSupervisor {
                     pumps.spawn("shard_leadership", move || {
                         pump_leadership(shards.clone(), shard, mailbox.clone())
                     });
-                    // How it ended the actor has told.
+                    // The exit reason has already been logged.
                     let _ = ended.await;
                     pumps.stop();
                 }
-                Err(error) => tracing::error!(shard = %self.shard, %error, "the supervisor of a shard did not start"),
+                Err(error) => tracing::error!(shard = %self.shard, %error, "failed to start the shard supervisor"),
             }
-            tracing::error!(shard = %self.shard, "the supervisor of a shard failed: it starts again, from the state");
+            tracing::error!(shard = %self.shard, "shard supervisor failed; restarting it from the state");
             runtime::metrics::actor_restart(ACTOR_TYPE, "failed");
             if !restarts.may_restart() {
-                tracing::error!(shard = %self.shard, "the supervisor fails again and again: another node shall lead");
+                tracing::error!(shard = %self.shard, "shard supervisor keeps failing; transferring leadership");
                 self.hand_over();
                 tokio::time::sleep(RESTART_DELAY).await;
             }
@@ -80,7 +81,7 @@ impl ShardSupervisor {
             }
             return;
         }
-        // One of a time of leading before counts as well: what fails at every start must not be started without end.
+        // Actors of earlier terms count too. Otherwise an actor that fails at every start could be restarted forever.
         let child = actors.children.remove(&cell.get_id());
         let actor_type = match child {
             Some(Child::QueueManager(_)) => queue_manager::ACTOR_TYPE,
@@ -93,9 +94,9 @@ impl ShardSupervisor {
             return state.agent_failed(tenant, agent, cell.get_id());
         }
         if !state.restarts.may_restart() {
-            tracing::error!(shard = %self.shard, "actors fail again and again: another node shall lead");
+            tracing::error!(shard = %self.shard, "actors keep failing; transferring leadership");
             self.hand_over();
-            // In case that nobody takes over.
+            // Restart locally in case no other node takes over.
             self.schedule_restart(&state.myself);
             return;
         }
@@ -104,7 +105,7 @@ impl ShardSupervisor {
         }
     }
 
-    /// Begins the leadership anew after a pause, if it still lasts.
+    /// Restarts all actors after [`RESTART_DELAY`] if this node is still the leader.
     pub(super) fn schedule_restart(&self, myself: &Mailbox<SupervisorMessage>) {
         let myself = myself.clone();
         tokio::spawn(async move {
@@ -126,7 +127,7 @@ impl ShardSupervisor {
             if let Some(to) = others.into_iter().find(|n| *n != shards.node())
                 && let Err(error) = shards.transfer_leader(shard, to).await
             {
-                tracing::warn!(%shard, %error, "leadership was not handed over");
+                tracing::warn!(%shard, %error, "failed to transfer leadership");
             }
         });
     }

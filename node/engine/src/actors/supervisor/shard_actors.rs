@@ -1,4 +1,4 @@
-//! The children of one time of leading, and which nodes listen to what.
+//! The actors of one leadership term, and the nodes that follow each conversation and agent.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,7 +22,7 @@ use crate::actors::queue_manager::QueueManagerMessage;
 use crate::actors::telemetry::EventMetrics;
 use crate::rpc::{Followed, Listeners, WirePushKind, WirePushRef};
 
-/// A child that can be started again.
+/// The identity of a child actor, used to restart it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Child {
     QueueManager(TenantId),
@@ -32,18 +32,18 @@ pub(super) enum Child {
 pub(super) struct ListeningNode {
     pub(super) incarnation: u64,
     pub(super) heard_at: Instant,
-    /// Something told by it, or for it, was lost: it must tell all again.
+    /// Whether a listener count or a push was lost, so that the node must register everything again.
     pub(super) stale: bool,
     pub(super) counts: HashMap<(TenantId, Followed), Listeners>,
 }
 
-/// The children of one time of leading.
+/// The actors of one leadership term.
 pub(super) struct ShardActors {
     pub(super) leader: Arc<LeaderContext>,
     pub(super) consumer: Arc<Consumer>,
     pub(super) queue_managers: BTreeMap<TenantId, Mailbox<QueueManagerMessage>>,
     pub(super) conversations: HashMap<(TenantId, ConversationId), Mailbox<ConversationMessage>>,
-    /// Of conversations with an actor: see [`Conversation`].
+    /// For each conversation with an actor, whether a customer has connected and has not been reported as gone.
     pub(super) customers_seen: HashMap<(TenantId, ConversationId), Arc<AtomicBool>>,
     /// For conversations whose actor has failed: the backoff, and the time of the last restart.
     pub(super) conversation_backoffs: HashMap<(TenantId, ConversationId), (RestartPolicy, Instant)>,
@@ -51,13 +51,13 @@ pub(super) struct ShardActors {
     pub(super) agent_histories: HashMap<(TenantId, AgentId), AgentHistory>,
     pub(super) children: HashMap<ActorId, Child>,
     pub(super) nodes: BTreeMap<NodeId, ListeningNode>,
-    /// Which of the nodes listen to what.
+    /// The nodes that follow each conversation and agent.
     pub(super) listening: HashMap<(TenantId, Followed), Vec<NodeId>>,
     pub(super) measures: EventMetrics,
 }
 
 impl Drop for ShardActors {
-    /// Also when the supervisor fails: nobody must go on for a time of leading that has ended.
+    /// Stops the term's actors and workers. This also runs when the supervisor fails.
     fn drop(&mut self) {
         self.leader.feed.close();
         self.leader.ended.cancel();
@@ -70,7 +70,6 @@ impl Drop for ShardActors {
 }
 
 impl ShardActors {
-    /// Without children.
     pub(super) fn new(leader: Arc<LeaderContext>, consumer: Arc<Consumer>, measures: EventMetrics) -> Self {
         Self {
             leader,
@@ -95,7 +94,7 @@ impl ShardActors {
         }
     }
 
-    /// The actor is not needed any more.
+    /// Stops an actor and discards the data that would otherwise survive its restart.
     pub(super) fn remove_actor(&mut self, tenant: TenantId, followed: Followed) {
         if let Followed::Conversation(id) = followed {
             self.customers_seen.remove(&(tenant, id));
@@ -118,7 +117,8 @@ impl ShardActors {
         }
     }
 
-    /// A full mailbox loses the count; the node's next full report mends it, so it is asked for.
+    /// Sends a node's listener count to an actor. If the mailbox is full, marks the node as stale so that it registers
+    /// again.
     pub(super) fn notify_listeners(
         &mut self,
         tenant: TenantId,
@@ -136,7 +136,7 @@ impl ShardActors {
                 .get(&(tenant, id))
                 .map(|m| m.post(AgentMessage::Connections(node, listeners.staff))),
         };
-        // An actor that has ended is told again when it is restarted.
+        // A stopped actor receives the counts again when it restarts.
         if told == Some(Err(PostError::Full))
             && let Some(listening) = self.nodes.get_mut(&node)
         {
@@ -144,7 +144,7 @@ impl ShardActors {
         }
     }
 
-    /// A node's sockets are gone, or will be told again.
+    /// Removes all listeners of a node that has timed out or is registering again.
     pub(super) fn forget(&mut self, node: NodeId) {
         let Some(listening) = self.nodes.remove(&node) else {
             return;
@@ -169,7 +169,7 @@ impl ShardActors {
         }
     }
 
-    /// Gives what the log recorded to the nodes that listen to it.
+    /// Adds an event to the batch for each node that follows its conversation.
     pub(super) fn push(&self, TenantEvent { tenant, event }: &TenantEvent, gathering: &mut PushBatch<'_>) {
         fail::fail_point!("actors::fan_out");
         let what = match event {
@@ -192,7 +192,7 @@ impl ShardActors {
     }
 }
 
-/// What the supervisor keeps about an agent across restarts of the agent's actor.
+/// The data about an agent that survives restarts of the agent's actor.
 #[derive(Default)]
 pub(super) struct AgentHistory {
     pub(super) policy: RestartPolicy,

@@ -1,7 +1,7 @@
-//! Looks through everything that was said, the newest first.
+//! Searches transcripts by scanning them, newest first.
 //!
-//! There is no index: what people say is sealed, each conversation with a key of its own, and what is forgotten has to be gone at once. So rows are
-//! opened and read, for a short time in each question; whoever wants more asks again from where it stopped.
+//! There is no index, because each conversation is encrypted with its own key and erasure must take effect immediately.
+//! Each query decrypts and reads rows for a limited time, then returns a cursor from which the caller can continue.
 
 use std::collections::BTreeMap;
 use std::time::Instant;
@@ -22,12 +22,12 @@ use crate::query::{self, Excerpt, SearchHit, SearchResult, SearchScope, dated_fr
 use crate::store::state_machine::SharedState;
 use crate::store::tables::{CLOSED, Decryptor, ENTRIES, conversation_key, entry_key};
 
-/// Characters of an excerpt before what was found, and in all.
+/// The number of characters in an excerpt before the match, and in total.
 const EXCERPT: (usize, usize) = (40, 160);
 const SPAN_FIRST_MS: Millis = 3_600_000;
 const SPAN_MAX_MS: Millis = 10 * 366 * 24 * 3_600_000;
 
-/// A text as it is compared: capitals, wide letters and half-width katakana are as the others (NFKC).
+/// Normalizes text for matching. NFKC and lowercasing remove differences in case and character width.
 fn fold_for_search(text: &str) -> String {
     match text.is_ascii() {
         true => text.to_ascii_lowercase(),
@@ -35,20 +35,20 @@ fn fold_for_search(text: &str) -> String {
     }
 }
 
-/// Whether there is anything to look for.
+/// Returns whether `text` contains at least one search term.
 pub fn has_words(text: &str) -> bool {
     !search_terms(text).is_empty()
 }
 
-/// The words that are looked for, as they are compared.
+/// Splits a search text into normalized terms.
 fn search_terms(text: &str) -> Vec<String> {
     fold_for_search(text).split_whitespace().map(str::to_owned).collect()
 }
 
-/// Around the last place where a word stands in a text.
+/// Returns the text around the last occurrence of `word`.
 fn excerpt(text: &str, word: &str) -> String {
     let places: Vec<usize> = text.char_indices().map(|(at, _)| at).collect();
-    // Folding changes lengths; but what stands behind the word has it no more.
+    // Normalization changes lengths, so find the last suffix of the original text that still contains the word.
     let has_it = places.partition_point(|at| fold_for_search(&text[*at..]).contains(word));
     let (before, all) = EXCERPT;
     let from = has_it.saturating_sub(before + 1);
@@ -75,7 +75,8 @@ fn message_text(entry: &Entry) -> Option<&str> {
 }
 
 impl SearchScope {
-    /// Whether an agent may read it; `None`: what was said has to tell.
+    /// Returns whether the agent may read the conversation, or `None` if that depends on the last assignee in its
+    /// transcript.
     fn has(&self, view: &ConversationView) -> Option<bool> {
         let is_theirs = self.conversations.contains(&view.conversation)
             || view.features.mentioned.contains(&self.agent)
@@ -87,7 +88,7 @@ impl SearchScope {
     }
 }
 
-/// Rows of a tenant, and what of it is still in the state.
+/// A search over one tenant's stored rows and in-memory conversations.
 pub(crate) struct Search<'a> {
     pub state: &'a SharedState,
     pub rows: &'a dyn RowStore,
@@ -121,7 +122,7 @@ impl Search<'_> {
         Ok(result)
     }
 
-    /// The first that there is.
+    /// Returns the ID of the tenant's oldest conversation, or the maximum ID if there is none.
     fn oldest(&self) -> Result<ConversationId, EngineError> {
         let key = |id| conversation_key(self.tenant, ConversationId(id));
         let first = self
@@ -141,7 +142,8 @@ impl Search<'_> {
             .unwrap_or(ConversationId(u128::MAX)))
     }
 
-    /// Those of a time that ends with `before`: so long that there are some, and not too many.
+    /// Returns the start of a time span that ends at `before`, and the conversations in it. Adjusts `span_ms` to keep
+    /// their number moderate.
     fn span(
         &self,
         before: ConversationId,
@@ -169,7 +171,7 @@ impl Search<'_> {
                     .map_err(internal)?;
                 views.extend(view.map(|view| (id, view)));
             }
-            // Of what is open, the state has the last word.
+            // The state takes precedence over stored rows.
             let state = self.state.read();
             if let Some(tenant) = state.tenant(self.tenant) {
                 let after = ConversationId(from.0.saturating_sub(1));
@@ -185,7 +187,7 @@ impl Search<'_> {
         }
     }
 
-    /// Whether all words are in a conversation, and where.
+    /// Returns a hit with excerpts if the conversation is in scope and contains all words.
     fn find_match(
         &self,
         view: ConversationView,
@@ -214,7 +216,7 @@ impl Search<'_> {
             .iter()
             .map(|word| !known.iter().any(|text| text.contains(word)))
             .collect();
-        // Newest last; the one with the most words is shown.
+        // Each excerpt with the number of words that it matches, oldest first.
         let mut hits: Vec<(usize, Excerpt)> = Vec::new();
         let mut had = None;
         let mut after = 0;
@@ -276,7 +278,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_written_otherwise_is_found() {
+    fn search_ignores_case_and_character_width() {
         for (text, search) in [
             ("My PARCEL is late", "parcel"),
             ("ｶﾞｿﾘﾝ が ない", "ガソリン"),
@@ -289,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn an_excerpt_is_about_what_was_found() {
+    fn excerpt_surrounds_the_match() {
         assert_eq!(excerpt("Where is my Parcel?", "parcel"), "Where is my Parcel?");
         let long = format!("{}ｶﾞｿﾘﾝ{}", "あ".repeat(500), "い".repeat(500));
         let found = excerpt(&long, "ガソリン");

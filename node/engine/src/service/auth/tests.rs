@@ -60,7 +60,7 @@ fn verify(token: &str) -> Result<VerifiedToken, AuthError> {
     verifier().verify(token, lookup)
 }
 
-/// A token of any header and claims, signed with HS256 and any secret.
+/// Returns a token with arbitrary header and claims, signed with HS256 and `secret`.
 fn forged(header: serde_json::Value, claims: serde_json::Value, secret: &[u8]) -> String {
     let part = |value: &serde_json::Value| URL_SAFE_NO_PAD.encode(value.to_string());
     let message = format!("{}.{}", part(&header), part(&claims));
@@ -116,12 +116,12 @@ fn tokens_of_both_algorithms_are_verified() {
 }
 
 #[test]
-fn a_forged_token_of_the_right_kind_passes_so_that_the_others_fail_for_their_own_reason() {
+fn handcrafted_valid_token_is_accepted() {
     assert!(verify(&with("nbf", (unix_now_s() - 1).into())).is_ok());
 }
 
 #[test]
-fn times_are_kept() {
+fn validity_period_is_enforced() {
     let now = unix_now_s();
     assert_eq!(
         verify(&hs(&Grant {
@@ -145,7 +145,7 @@ fn times_are_kept() {
 }
 
 #[test]
-fn audience_and_issuer_are_kept() {
+fn audience_and_issuer_are_enforced() {
     let other = Grant {
         audience: "somebody".to_owned(),
         ..grant()
@@ -174,7 +174,7 @@ fn audience_and_issuer_are_kept() {
 }
 
 #[test]
-fn other_algorithms_are_refused() {
+fn other_algorithms_are_rejected() {
     for alg in ["none", "None", "HS384", "RS256", "ES256", ""] {
         let token = forged(
             serde_json::json!({"alg": alg, "kid": "hs"}),
@@ -195,7 +195,7 @@ fn other_algorithms_are_refused() {
 }
 
 #[test]
-fn a_public_key_is_no_secret() {
+fn public_key_is_rejected_as_hmac_secret() {
     for secret in [PUBLIC_PEM, PUBLIC_PEM.trim()] {
         let token = forged(
             serde_json::json!({"alg": "HS256", "kid": "ed"}),
@@ -215,7 +215,7 @@ fn a_public_key_is_no_secret() {
 }
 
 #[test]
-fn another_tenants_key_signs_nothing_of_ours() {
+fn token_signed_by_another_tenant_is_rejected() {
     let theirs = SigningKey::Hs256(OTHER_SECRET.to_owned());
     assert_eq!(
         verify(&issue_token("theirs", &theirs, &grant()).unwrap()),
@@ -232,7 +232,7 @@ fn another_tenants_key_signs_nothing_of_ours() {
 }
 
 #[test]
-fn every_claim_is_needed_and_checked() {
+fn missing_or_invalid_claims_are_rejected() {
     for claim in ["sub", "tenant", "role", "aud", "exp"] {
         assert_eq!(verify(&without(claim)), Err(AuthError::ClaimMissing(claim)));
     }
@@ -253,7 +253,7 @@ fn every_claim_is_needed_and_checked() {
 }
 
 #[test]
-fn garbage_is_refused() {
+fn malformed_tokens_are_rejected() {
     assert_eq!(verify(""), Err(AuthError::Missing));
     assert_eq!(verify(&"x".repeat(TOKEN_MAX_BYTES + 1)), Err(AuthError::TooLong));
     for token in [
@@ -276,7 +276,7 @@ fn garbage_is_refused() {
     for at in 0..good.len() {
         let mut bytes = good.clone().into_bytes();
         bytes[at] = if bytes[at] == b'A' { b'B' } else { b'A' };
-        // The last character of a part may carry bits that decoding ignores or refuses; it never becomes another token.
+        // Decoding may ignore some bits of a part's last character, but the claims never change.
         if let Ok(verified) = verify(&String::from_utf8(bytes).unwrap()) {
             assert_eq!((verified.tenant, verified.subject.as_str()), (OWN_TENANT, "ann"));
         }
@@ -322,7 +322,7 @@ fn keys_are_checked_before_they_are_saved() {
 }
 
 #[test]
-fn admin_keys_are_told_apart() {
+fn admin_key_resolves_to_its_name() {
     let key = |name: &str, key: &str| AdminKey {
         name: name.to_owned(),
         key: key.to_owned(),

@@ -1,4 +1,4 @@
-//! What somebody does to a conversation, as a command of the log.
+//! Converts a client frame that acts on a conversation to a log command.
 
 use std::sync::Arc;
 
@@ -11,20 +11,21 @@ use runtime::problem::Problem;
 
 use super::not_a_command;
 
-/// The epoch under which they act, where they name none: that of the assignment as it is. Harmless for who does not own the
-/// conversation (the state compares the agent too) and right for the repeat of an act that ended their ownership.
+/// Returns the epoch in the frame, or else the conversation's current epoch. The default is safe for agents other than
+/// the assignee, because the state also checks the agent. It also suits a retry of the action that ended the
+/// assignment.
 pub(super) fn current_epoch(identity: &Identity, given: Option<Epoch>, view: &ConversationView) -> Option<Epoch> {
     let owns = identity.agent().is_some() && view.agent == identity.agent();
     given.or_else(|| (owns || matches!(identity.who, IdentityKind::Agent { .. })).then_some(view.epoch))
 }
 
-/// Who acts on which conversation, with what was looked up for it.
+/// The caller and conversation of a frame, with the data that was loaded for authorization.
 pub(super) struct OnConversation<'a> {
     pub(super) identity: &'a Identity,
     pub(super) conversation: ConversationId,
-    /// The epoch that the frame names.
+    /// The epoch in the frame, if any.
     pub(super) given: Option<Epoch>,
-    /// The epoch under which they act.
+    /// The epoch to use in the command.
     pub(super) epoch: Option<Epoch>,
     pub(super) view: Option<Arc<ConversationView>>,
 }
@@ -62,7 +63,7 @@ impl OnConversation<'_> {
 
     fn agent(&self) -> Result<AgentId, Problem> {
         let agent = self.identity.agent();
-        agent.ok_or_else(|| Problem::forbidden("this is for agents"))
+        agent.ok_or_else(|| Problem::forbidden("this action requires an agent"))
     }
 
     fn author(&self) -> Result<Author, Problem> {
@@ -73,7 +74,7 @@ impl OnConversation<'_> {
         self.epoch.ok_or_else(|| Denied::EpochMissing.into())
     }
 
-    /// What is said, and read.
+    /// Converts messages, notes, whispers and read receipts.
     fn words(&self, frame: ClientFrame) -> Result<Command, Problem> {
         let conversation = self.conversation;
         Ok(match frame {
@@ -107,7 +108,7 @@ impl OnConversation<'_> {
                 let reader = self.identity.reader();
                 Command::MarkRead {
                     conversation,
-                    reader: reader.ok_or_else(|| Problem::forbidden("an API key reads nothing"))?,
+                    reader: reader.ok_or_else(|| Problem::forbidden("an API key cannot mark messages as read"))?,
                     seq,
                 }
             }
@@ -115,7 +116,7 @@ impl OnConversation<'_> {
         })
     }
 
-    /// What its owner, its customer and supervisors do with it.
+    /// Converts lifecycle actions, such as closing, pausing and transferring.
     fn handling(&self, frame: ClientFrame) -> Result<Command, Problem> {
         let conversation = self.conversation;
         Ok(match frame {
@@ -162,7 +163,7 @@ impl OnConversation<'_> {
         })
     }
 
-    /// How it comes to an agent.
+    /// Converts responses to offers, and self-assignment.
     fn taking(&self, frame: ClientFrame) -> Result<Command, Problem> {
         let (conversation, agent) = (self.conversation, self.agent()?);
         Ok(match frame {
@@ -182,7 +183,7 @@ impl OnConversation<'_> {
         })
     }
 
-    /// Who takes part beside the owner.
+    /// Converts actions on participants other than the assignee.
     fn taking_part(&self, frame: ClientFrame) -> Result<Command, Problem> {
         let (conversation, own) = (self.conversation, self.agent()?);
         Ok(match frame {
@@ -223,7 +224,7 @@ impl OnConversation<'_> {
         })
     }
 
-    /// Putting off and calling back, and what the customer says of it at the end.
+    /// Converts snoozes, callback requests and ratings.
     fn later(&self, frame: ClientFrame) -> Result<Command, Problem> {
         let conversation = self.conversation;
         Ok(match frame {

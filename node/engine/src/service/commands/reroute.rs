@@ -24,11 +24,11 @@ pub(super) fn may_reopen(command: &Command) -> bool {
     }
 }
 
-/// Routes the conversation to a new queue and repeats `command`, which was rejected with [`Rejection::QueueDeleted`].
-/// A rejected command does not use up its idempotency key.
+/// Routes the conversation to a new queue and repeats `command`, which was rejected with [`Rejection::QueueDeleted`]. A
+/// rejected command does not use up its idempotency key.
 ///
 /// # Errors
-/// `queue_deleted` if the tenant has no queue left, and any error of `command` itself.
+/// Returns `queue_deleted` if the tenant has no queue left, or any error of `command` itself.
 pub(super) async fn and_retry(
     core: &dyn CommandExecutor,
     tenant: TenantId,

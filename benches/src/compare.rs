@@ -1,4 +1,5 @@
-//! `kaiwa-bench compare A B`: whether B is slower or faster than A, or no difference was found.
+//! The `kaiwa-bench compare A B` command, which tests whether the runs in B are significantly slower or faster than
+//! those in A.
 
 mod statistics;
 
@@ -13,39 +14,42 @@ use crate::report::{Report, Verdict};
 use crate::run::record::Summary;
 use statistics::{Mean, by_chance, holm, of_runs, of_series};
 
-/// B is worse than A.
+/// The exit code used when at least one metric is significantly worse in B than in A.
 const EXIT_WORSE: u8 = 1;
-/// From so many runs of each on, they are compared as wholes.
+/// The minimum number of runs on each side for treating each run as one observation. With fewer runs, their intervals
+/// are compared instead.
 const RUNS_FOR_WHOLES: usize = 3;
-/// A series of fewer intervals says nothing.
+/// The minimum number of intervals needed to compare a time series.
 const INTERVALS_MIN: usize = 10;
 
-/// What to compare.
+/// Arguments of `kaiwa-bench compare`.
 #[derive(Debug, Args)]
 pub(crate) struct CompareArgs {
-    /// Reports (folders or report.json) before the change, separated by commas
+    /// Comma-separated reports from before the change (directories or report.json files)
     #[arg(value_name = "A", value_delimiter = ',', required = true, num_args = 1)]
     before: Vec<PathBuf>,
-    /// Reports after it
+    /// Comma-separated reports from after the change (directories or report.json files)
     #[arg(value_name = "B", value_delimiter = ',', required = true, num_args = 1)]
     after: Vec<PathBuf>,
-    /// Chance of a false alarm, over all measures together
+    /// Significance level: the probability of a false positive across all metrics
     #[arg(long, default_value_t = 0.01)]
     alpha: f64,
-    /// Differences below so many percent do not count, however certain
+    /// Ignore differences smaller than this percentage, even if they are statistically significant
     #[arg(long, value_name = "PERCENT", default_value_t = 5.0)]
     least: f64,
-    /// Compares runs of different scenarios, rates, or machines as well
+    /// Compare the runs even if some are invalid or they were made under different conditions
     #[arg(long)]
     force: bool,
 }
 
-/// One measure of a run.
+/// A metric that can be extracted from a report and compared.
 struct Quantity {
     name: &'static str,
-    /// More is worse.
+    /// Whether a higher value is a regression.
     more_is_worse: bool,
+    /// Extracts one value for the whole run, or `None` if the run did not measure it.
     whole: fn(&Report) -> Option<f64>,
+    /// Extracts the values of the measurement period in chronological order.
     series: fn(&Report) -> Vec<f64>,
 }
 
@@ -77,7 +81,7 @@ fn mean(values: &[f64]) -> Option<f64> {
     (!values.is_empty()).then(|| values.iter().sum::<f64>() / values.len() as f64)
 }
 
-/// Latencies by interval and as a whole, and what the nodes used.
+/// The metrics to compare: latencies, message throughput and the nodes' resource usage.
 const QUANTITIES: [Quantity; 9] = [
     Quantity {
         name: "message ack, mean ms",
@@ -129,21 +133,21 @@ const QUANTITIES: [Quantity; 9] = [
         },
     },
     Quantity {
-        name: "CPU of the nodes, cores",
+        name: "CPU of all nodes, cores",
         more_is_worse: true,
         whole: |r| mean(&node_cpu(r)),
         series: node_cpu,
     },
     Quantity {
-        name: "memory of the nodes, MiB",
+        name: "memory of all nodes, MiB",
         more_is_worse: true,
         whole: |r| node_memory(r).last().copied(),
-        // It grows over a run: its mean is no mean of chance values. One value each.
+        // Memory grows during a run, so its series is not stationary. Use only the last value.
         series: |r| node_memory(r).last().copied().into_iter().collect(),
     },
 ];
 
-/// What is said of a measure.
+/// How a metric changed from A to B.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Assessment {
     Worse,
@@ -151,23 +155,29 @@ enum Assessment {
     Same,
 }
 
-/// A measure, compared.
+/// The comparison result for one metric.
 struct Row {
     name: &'static str,
+    /// The medians of the runs in A and in B.
     medians: (f64, f64),
+    /// The p-value of the difference, after Holm's correction.
     chance: f64,
     word: Assessment,
-    /// Independent values that either side is worth.
+    /// The effective sample sizes of A and B.
     worth: (f64, f64),
 }
 
-/// Compares, prints, and gives the exit code.
+/// Compares two sets of reports and prints the result. Returns exit code 1 if any metric is significantly worse in B.
+///
+/// # Errors
+///
+/// Returns an error if a report cannot be read, the runs are not comparable, or the output cannot be written.
 pub(crate) fn run(args: &CompareArgs) -> Result<ExitCode> {
     let read = |paths: &[PathBuf]| paths.iter().map(|path| Report::read(path)).collect::<Result<Vec<_>>>();
     let (before, after) = (read(&args.before)?, read(&args.after)?);
     check(&before, &after, args.force)?;
     let rows = compare(&before, &after, args.alpha, args.least / 100.0);
-    ensure!(!rows.is_empty(), "the reports have no measure in common");
+    ensure!(!rows.is_empty(), "the reports have no metrics in common");
     crate::run::say(&text(&before, &after, &rows, args))?;
     let worse = rows.iter().any(|row| row.word == Assessment::Worse);
     Ok(if worse {
@@ -177,7 +187,7 @@ pub(crate) fn run(args: &CompareArgs) -> Result<ExitCode> {
     })
 }
 
-/// That they can be compared at all.
+/// Checks that all runs are valid and were made under the same conditions, unless `force` is set.
 fn check(before: &[Report], after: &[Report], force: bool) -> Result<()> {
     if let Some(report) = before
         .iter()
@@ -186,7 +196,7 @@ fn check(before: &[Report], after: &[Report], force: bool) -> Result<()> {
         && !force
     {
         bail!(
-            "a run is invalid: {} (--force compares it all the same)",
+            "one of the runs is invalid: {} (pass --force to compare it anyway)",
             report.reasons.join("; ")
         );
     }
@@ -205,14 +215,16 @@ fn check(before: &[Report], after: &[Report], force: bool) -> Result<()> {
     let first = conditions(&before[0]);
     if !force && before.iter().chain(after).any(|report| conditions(report) != first) {
         bail!(
-            "the runs differ in scenario, rate, length, durability, machine or build (--force compares them all the same)"
+            "the runs differ in scenario, rate, length, durability, machine or build (pass --force to compare them anyway)"
         );
     }
     Ok(())
 }
 
-/// One side of a comparison. With several runs, each is one value: how much equal runs differ is then known. With fewer, the intervals
-/// of the runs speak for them, and how much equal runs differ is not known.
+/// Estimates the mean of `quantity` for one side of a comparison. Returns `None` if any report lacks enough data.
+///
+/// If `wholes` is set, each run is one observation, which captures run-to-run variance. Otherwise the estimate uses the
+/// intervals within each run and ignores run-to-run variance.
 fn side(reports: &[Report], quantity: &Quantity, wholes: bool) -> Option<Mean> {
     if wholes {
         let values: Vec<f64> = reports.iter().filter_map(quantity.whole).collect();
@@ -284,7 +296,7 @@ fn text(before: &[Report], after: &[Report], rows: &[Row], args: &CompareArgs) -
     let _ = writeln!(
         out,
         "{:<28} {:>12} {:>12} {:>7} {:>9} {:>13}",
-        "medians", "A", "B", "B/A", "chance", "worth"
+        "medians", "A", "B", "B/A", "p-value", "effective n"
     );
     for row in rows {
         let word = match row.word {
@@ -310,20 +322,20 @@ fn text(before: &[Report], after: &[Report], rows: &[Row], args: &CompareArgs) -
     if before.len().min(after.len()) < RUNS_FOR_WHOLES {
         let _ = writeln!(
             out,
-            "Fewer than {RUNS_FOR_WHOLES} runs of each: compared by their intervals. How much runs of one and the same build differ is not \
-             known from this; a difference found here may be one between two moments of the machine."
+            "Each run's intervals were compared because one side has fewer than {RUNS_FOR_WHOLES} runs. This ignores run-to-run \
+             variance, so a reported difference may be caused by changing conditions on the machine."
         );
     }
     let has = |wanted: &[Assessment]| rows.iter().any(|row| wanted.contains(&row.word));
     let verdict = match (has(&[Assessment::Worse]), has(&[Assessment::Better])) {
         (true, false) => "B is slower",
         (false, true) => "B is faster",
-        (true, true) => "B is slower in some and faster in others",
+        (true, true) => "B is slower on some metrics and faster on others",
         (false, false) => "no difference found",
     };
     let _ = writeln!(
         out,
-        "{verdict} (differences of {} % or more, {} chance of a false alarm in all)",
+        "{verdict} (minimum difference {} %, overall significance level {})",
         args.least, args.alpha
     );
     out

@@ -1,4 +1,22 @@
-//! `kaiwa-bench`: what a cluster of real processes can do, from outside; and whether the routing core does what theory says.
+//! `kaiwa-bench` is the load-testing tool for kaiwa.
+//!
+//! It simulates agents and customers against real node processes, measures latency and throughput, and checks that no
+//! acknowledged message is lost, duplicated or reordered. It can also simulate the routing core and compare the results
+//! with queueing theory.
+//!
+//! # Example
+//!
+//! Run a bundled scenario on a local three-node cluster and write a report:
+//!
+//! ```sh
+//! cargo build --release -p kaiwa -p kaiwa-bench
+//! target/release/kaiwa-bench run steady-chat --out report/
+//! ```
+//!
+//! # Scope
+//!
+//! This crate injects only process faults and dropped client connections. Network and disk faults belong to
+//! `chaos-tests`. Microbenchmarks are separate `cargo bench` targets, not subcommands.
 
 mod compare;
 mod find_max;
@@ -15,11 +33,12 @@ use std::process::ExitCode;
 
 use clap::{Parser, Subcommand};
 
-/// What the generator spends, a cluster on the same machine lacks.
+/// The global allocator. mimalloc keeps the generator's CPU usage low, which leaves more for a cluster on the same
+/// machine.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// Load on a cluster of real processes, and simulations of the routing core.
+/// Load-test a kaiwa cluster or simulate its routing core.
 #[derive(Debug, Parser)]
 #[command(name = "kaiwa-bench", version, arg_required_else_help = true)]
 struct Cli {
@@ -29,23 +48,23 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// A scenario: tenants, agents and customers on a cluster of its own or on a target
+    /// Run a scenario against a local cluster or an existing one
     Run(run::RunArgs),
-    /// A scenario played by several generators, on this machine or others, that come by themselves
+    /// Run a scenario with several load generators that you start separately, on any machine
     Coordinate(run::CoordinateArgs),
-    /// One of those generators
+    /// Join a run started by `coordinate` as one of its load generators
     Generate(run::fleet::GenerateArgs),
-    /// Whether the runs of B are slower or faster than those of A
+    /// Test whether the runs in B are significantly slower or faster than those in A
     Compare(compare::CompareArgs),
-    /// The highest rate of a scenario that keeps within limits
+    /// Find the highest rate at which a scenario meets its service level objectives
     FindMax(find_max::FindMaxArgs),
-    /// Messages both ways between customers and agents over WebSocket, on three nodes on this machine
+    /// Measure WebSocket messaging between customers and agents on a local three-node cluster
     Messages(messages::MessagesArgs),
-    /// Instructions that a message costs a node, counted by callgrind
+    /// Count the CPU instructions that a node executes per message, using callgrind
     Instructions(messages::instructions::InstructionsArgs),
     #[command(flatten)]
     Mode(modes::Mode),
-    /// The routing core on virtual time, against exact results of queueing theory
+    /// Simulate the routing core in virtual time and compare it with exact results from queueing theory
     Sim(sim::SimArgs),
 }
 

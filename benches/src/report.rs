@@ -1,4 +1,4 @@
-//! What a run leaves behind: `report.json` for programs, `report.html` for people.
+//! Load-test reports, which are written as `report.json` and `report.html`.
 
 pub(crate) mod html;
 mod plots;
@@ -20,20 +20,22 @@ use prediction::Prediction;
 
 pub(crate) use text::text;
 
-/// What a run is worth.
+/// The overall result of a load test.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Verdict {
-    /// All was right.
+    /// The run found no correctness violations, and its measurements are valid.
     Pass,
-    /// Something was lost, doubled, misordered, doubly assigned, over capacity, unanswered, or too much refused.
+    /// The run found a correctness violation, such as a lost message or a double assignment, or too many commands were
+    /// rejected.
     Fail,
-    /// The generator, and not the cluster, may have set the numbers.
+    /// The measurements are unreliable because the load generator or its machine may have been the bottleneck.
     Invalid,
 }
 
 impl Verdict {
-    /// What is wrong is wrong, however late the generator was.
+    /// Returns the verdict for the given reasons. Any failure takes precedence over reasons that only invalidate the
+    /// measurements.
     pub(crate) fn of(failures: &[String], invalid: &[String]) -> Self {
         match (failures, invalid) {
             ([], []) => Self::Pass,
@@ -42,7 +44,7 @@ impl Verdict {
         }
     }
 
-    /// In one word; in small letters it is the class of its badge on a page.
+    /// Returns the verdict as an uppercase word. In lowercase, it is also the CSS class of the badge in HTML reports.
     pub(crate) fn word(self) -> &'static str {
         match self {
             Self::Pass => "PASS",
@@ -51,7 +53,7 @@ impl Verdict {
         }
     }
 
-    /// Of the process.
+    /// Returns the process exit code: 0 for a pass, 1 for a failure and 3 for an invalid run.
     pub(crate) fn exit_code(self) -> ExitCode {
         match self {
             Self::Pass => ExitCode::SUCCESS,
@@ -61,7 +63,7 @@ impl Verdict {
     }
 }
 
-/// Where and how it ran.
+/// The machine, build and cluster that a run used.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Environment {
     pub at: String,
@@ -70,67 +72,71 @@ pub(crate) struct Environment {
     pub memory_gib: f64,
     pub kernel: String,
     pub file_system: String,
-    /// Of the sources of the harness.
+    /// The Git commit of the harness's source tree.
     pub commit: String,
-    /// Of the harness; and the nodes' binary, when it is its own cluster.
+    /// The version and build profile of the harness.
     pub build: String,
+    /// The path and modification time of the node binary, or a placeholder for an external cluster.
     pub binary: String,
     pub nodes: Vec<String>,
     pub load_before: String,
     pub load_after: String,
 }
 
-/// One of several generators of a run.
+/// Statistics for one load generator in a distributed run.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct GeneratorReport {
     pub name: String,
-    /// On the machine of the coordinator.
+    /// Whether the generator ran on the coordinator's machine.
     pub here: bool,
     pub agents: usize,
     pub customers: u64,
-    /// Of its machine.
+    /// The number of cores on the generator's machine.
     pub cores: usize,
-    /// Means over the measured part: cores that it used, and that were used on its machine.
+    /// The generator's mean CPU usage during the measurement period, in cores.
     pub cpu: f64,
+    /// The mean CPU usage of the generator's whole machine during the measurement period, in cores.
     pub machine_cpu: f64,
     pub mib: f64,
-    /// How late it was itself.
+    /// The delay between the intended and actual times of the generator's actions.
     pub lag: Summary,
     pub runtime: Summary,
     pub dropped: u64,
-    /// To be added to its clock to have the coordinator's; known to half of the round trip; how much it changed over the run.
+    /// The offset to add to the generator's clock to get the coordinator's time, in microseconds.
     pub clock_offset_us: i64,
+    /// The round-trip time of the best clock exchange, in microseconds. The offset is accurate to half of it.
     pub clock_round_trip_us: u64,
+    /// The change in the clock offset during the run, in microseconds.
     pub clock_drift_us: i64,
-    /// Seconds, p99 of the schedule lag in milliseconds.
+    /// The schedule lag over time, as pairs of seconds since the start and p99 in milliseconds.
     pub lag_over_time: Vec<(f64, f64)>,
 }
 
-/// What the accounts of several generators hold together, warm-up included: what was checked.
+/// The totals that were verified in the merged delivery ledgers of all generators, including the warm-up.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Accounted {
     pub conversations: u64,
-    /// Of those: known to more than one generator.
+    /// The number of conversations that involved more than one generator.
     pub across: u64,
-    /// Messages acknowledged.
+    /// The number of acknowledged messages.
     pub messages: u64,
 }
 
-/// A run's report.
+/// The results of a scenario run, as stored in `report.json`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Report {
     pub format: u32,
     pub verdict: Verdict,
-    /// Why it is not a pass.
+    /// The reasons why the run failed or is invalid. Empty if it passed.
     pub reasons: Vec<String>,
     pub scenario: String,
     pub about: String,
     pub seed: u64,
-    /// All rates were multiplied by it.
+    /// The factor by which all arrival and message rates were multiplied.
     pub scale: f64,
     pub warm_up_s: f64,
     pub length_s: f64,
-    /// It was ended by hand: `length_s` is what was measured until then.
+    /// Whether the user stopped the run early. If so, `length_s` is the time that was actually measured.
     #[serde(default)]
     pub cut_short: bool,
     pub interval_s: f64,
@@ -138,44 +144,51 @@ pub(crate) struct Report {
     pub durability: String,
     pub environment: Environment,
     pub agents: usize,
+    /// The total number of conversations that all agents can handle at once.
     pub places: usize,
-    /// Over the measured part.
+    /// Latency summaries for the measurement period, by metric name.
     pub measures: BTreeMap<String, Summary>,
     pub counts: BTreeMap<String, u64>,
     pub faults: Faults,
-    /// The first of them.
+    /// Details of the first few lost messages.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub lost: Vec<Lost>,
     pub refused: BTreeMap<String, u64>,
     pub commands: u64,
-    /// Refused because something else had happened to the conversation a moment before.
+    /// The number of commands rejected because the conversation had just been closed or reassigned. These are not
+    /// failures.
     pub overtaken: u64,
-    /// Arrivals that the generator had no room for.
+    /// The number of arrivals skipped because the generator had reached its limit on concurrent customers.
     pub dropped: u64,
     pub connections_lost: u64,
     pub owners_lost: u64,
     pub transfers: u64,
     pub customers_most: usize,
-    /// Share of arrivals that was answered within the service level's time.
+    /// The fraction of arrivals answered within `service_level_s`, or `None` if there were no arrivals.
     pub service_level: Option<f64>,
     pub abandonment: Option<f64>,
-    /// Means over the measured part, as the generator knows.
+    /// The mean number of waiting conversations during the measurement period, as counted by the generator.
     pub waiting_mean: f64,
+    /// The mean fraction of agent slots in use during the measurement period.
     pub occupancy: f64,
     pub prediction: Option<Prediction>,
     pub intervals: Vec<Interval>,
     pub samples: Vec<Sample>,
-    /// Where there were several.
+    /// Statistics for each generator. Empty unless the run was distributed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub generators: Vec<GeneratorReport>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub accounted: Option<Accounted>,
-    /// The file, as it was.
+    /// The text of the scenario file.
     pub scenario_text: String,
 }
 
 impl Report {
-    /// Writes both files into a folder.
+    /// Writes `report.json` and `report.html` to `dir`, creating the directory if needed.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if a plot cannot be drawn, or the directory or a file cannot be written.
     pub(crate) fn write(&self, dir: &Path) -> Result<()> {
         std::fs::create_dir_all(dir).with_context(|| dir.display().to_string())?;
         std::fs::write(dir.join("report.json"), serde_json::to_vec(self)?)?;
@@ -183,7 +196,11 @@ impl Report {
         Ok(())
     }
 
-    /// Reads what [`Report::write`] wrote: a folder or the JSON file itself.
+    /// Reads a report from a JSON file, or from `report.json` if `path` is a directory.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the file cannot be read or is not a valid report.
     pub(crate) fn read(path: &Path) -> Result<Self> {
         let file = if path.is_dir() {
             path.join("report.json")
@@ -191,10 +208,10 @@ impl Report {
             path.to_owned()
         };
         let text = std::fs::read_to_string(&file).with_context(|| file.display().to_string())?;
-        serde_json::from_str(&text).with_context(|| format!("{} is not a report of a run", file.display()))
+        serde_json::from_str(&text).with_context(|| format!("{} is not a valid load-test report", file.display()))
     }
 
-    /// Intervals of the measured part.
+    /// Returns the intervals in the measurement period, which excludes the warm-up.
     pub(crate) fn measured(&self) -> impl Iterator<Item = &Interval> {
         let (from_s, until_s) = (self.warm_up_s, self.warm_up_s + self.length_s);
         self.intervals
@@ -202,7 +219,7 @@ impl Report {
             .filter(move |interval| interval.at_s >= from_s && interval.at_s < until_s)
     }
 
-    /// Samples of the measured part.
+    /// Returns the resource samples in the measurement period, which excludes the warm-up.
     pub(crate) fn sampled(&self) -> impl Iterator<Item = &Sample> {
         let (from_s, until_s) = (self.warm_up_s, self.warm_up_s + self.length_s);
         self.samples

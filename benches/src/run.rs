@@ -1,4 +1,6 @@
-//! `kaiwa-bench run SCENARIO.toml`: people by the thousand on a real cluster, by a schedule that does not wait for answers.
+//! The `kaiwa-bench run` and `coordinate` commands, which run a scenario against a real cluster.
+//!
+//! The load is open-loop: simulated agents and customers act on schedule without waiting for earlier responses.
 
 mod display;
 pub(crate) mod environment;
@@ -39,97 +41,103 @@ use verdict::Findings;
 pub(crate) use world::Lost;
 use world::{Parts, World};
 
-/// A run whose numbers may be the generator's own.
+/// The exit code of a run whose measurements may have been limited by the load generator or its machine.
 pub(crate) const EXIT_INVALID: u8 = 3;
-/// Agents that sign in at a time.
+/// The maximum number of agent sign-ins in flight at once.
 const SIGNING_IN_AT_ONCE: usize = 64;
 const SIGN_IN_WITHIN: Duration = Duration::from_secs(300);
 
-/// What to run, and where.
+/// Arguments of `kaiwa-bench run`.
 #[derive(Debug, Args)]
 pub(crate) struct RunArgs {
-    /// The scenario's file, or the name of a shipped one
+    /// Path to a scenario file, or the name of a bundled scenario
     #[arg(value_name = "SCENARIO")]
     scenario: PathBuf,
     #[command(flatten)]
     pub place: TargetArgs,
-    /// Seed, instead of the scenario's
+    /// Override the scenario's random seed
     #[arg(long)]
     seed: Option<u64>,
-    /// Measured time, instead of the scenario's: 30s, 10m
+    /// Override the scenario's measurement duration, for example 30s or 10m
     #[arg(long = "for", value_name = "TIME", value_parser = time)]
     length_ms: Option<u64>,
-    /// Time before anything is measured, instead of the scenario's
+    /// Override the scenario's warm-up time, which is excluded from the measurements
     #[arg(long, value_name = "TIME", value_parser = time)]
     warm_up: Option<u64>,
-    /// Multiplies all rates of arrivals and messages
+    /// Multiply all arrival and message rates by this factor
     #[arg(long, default_value_t = 1.0)]
     scale: f64,
-    /// Folder for report.json and report.html
+    /// Directory to write report.json and report.html to
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
-    /// Plays by so many generators instead of by this process alone
+    /// Split the load across this many generator processes
     #[arg(long, value_name = "N")]
     generators: Option<usize>,
-    /// A line every few seconds, on a terminal too
+    /// Print a status line every few seconds instead of showing the full-screen dashboard
     #[arg(long)]
     plain: bool,
-    /// Serves the generator's own metrics there, for Prometheus
+    /// Serve the load generator's Prometheus metrics on this address
     #[arg(long, value_name = "ADDRESS")]
     metrics_addr: Option<SocketAddr>,
 }
 
-/// A run whose generators are started by hand, on this machine or others.
+/// Arguments of `kaiwa-bench coordinate`.
 #[derive(Debug, Args)]
 pub(crate) struct CoordinateArgs {
     #[command(flatten)]
     run: RunArgs,
-    /// Where the generators come (`kaiwa-bench generate --coordinator ADDRESS`); whoever can reach it can read and spoil the run
+    /// Address that generators connect to with `kaiwa-bench generate --coordinator ADDRESS`. Connections are neither
+    /// authenticated nor encrypted, so use a trusted network
     #[arg(long, value_name = "ADDRESS", default_value = "127.0.0.1:9600")]
     listen: SocketAddr,
 }
 
-/// The cluster to run on.
+/// Options that select the cluster under test.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct TargetArgs {
-    /// URL of a node's public API; repeat it for each. Without any, a cluster of its own is started
+    /// URL of a node's public API. Repeat for each node. If omitted, a local cluster is started
     #[arg(long, value_name = "URL", requires = "admin", requires = "key")]
     target: Vec<String>,
-    /// URL of a node's admin API, for making tenants and for metrics; repeat it for each
+    /// URL of a node's admin API, used to create tenants and read metrics. Repeat for each node
     #[arg(long, value_name = "URL", requires = "target")]
     admin: Vec<String>,
-    /// Key of the admin API
+    /// Admin API key of the target cluster
     #[arg(long, env = "KAIWA_ADMIN_KEY", hide_env_values = true)]
     key: Option<String>,
-    /// What the names of the tenants that are made on a target begin with; others are not touched
+    /// Name prefix for the tenants created on the target cluster. Other tenants are not modified
     #[arg(long, value_name = "NAME", default_value = "bench")]
     tenant: String,
     #[command(flatten)]
     pub own: LocalClusterArgs,
 }
 
-/// A cluster of its own.
+/// Options for the local cluster that is started for a test.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct LocalClusterArgs {
-    /// The `kaiwa` binary of an own cluster; the one beside this program if not given
+    /// Path to the `kaiwa` binary for the local cluster. Defaults to the one next to this program
     #[arg(long)]
     pub binary: Option<PathBuf>,
-    /// Folder for an own cluster's data (on the disk that is to be measured); a temporary one if not given
+    /// Data directory for the local cluster, on the disk that you want to measure. Defaults to a temporary directory
     #[arg(long)]
     pub dir: Option<PathBuf>,
-    /// Nodes of an own cluster
+    /// Number of nodes in the local cluster
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u64).range(1..=15))]
     pub nodes: u64,
 }
 
+/// Parses a command-line duration, such as `30s` or `10m`, into milliseconds.
+///
+/// # Errors
+///
+/// Returns an error message if `text` is not a duration of at least one second.
 pub(crate) fn time(text: &str) -> Result<u64, String> {
     duration_ms(text)
         .filter(|ms| *ms >= 1_000)
-        .ok_or_else(|| "write 30s or 10m, at least 1s".to_owned())
+        .ok_or_else(|| "expected a duration of at least 1s, such as 30s or 10m".to_owned())
 }
 
 impl LocalClusterArgs {
-    /// The binary.
+    /// Returns the path of the `kaiwa` binary, after checking that it exists.
     fn binary(&self) -> Result<PathBuf> {
         let binary = match &self.binary {
             Some(binary) => binary.clone(),
@@ -138,13 +146,17 @@ impl LocalClusterArgs {
         let how = "cargo build --release -p kaiwa -p kaiwa-bench";
         ensure!(
             binary.exists(),
-            "{} is not there: {how}, or say --binary",
+            "{} does not exist; run `{how}` or pass --binary",
             binary.display()
         );
         Ok(binary)
     }
 
-    /// With its data in `temporary` unless a folder was given.
+    /// Describes the local cluster to start. Its data is stored in `temporary` unless `--dir` was given.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the `kaiwa` binary cannot be found.
     pub(crate) fn place(&self, temporary: &std::path::Path) -> Result<TargetCluster> {
         Ok(TargetCluster::Own {
             binary: self.binary()?,
@@ -155,12 +167,12 @@ impl LocalClusterArgs {
 }
 
 impl TargetArgs {
-    /// Without a target.
+    /// Returns whether a local cluster must be started because no `--target` was given.
     pub(crate) fn is_own(&self) -> bool {
         self.target.is_empty()
     }
 
-    /// How many nodes are known.
+    /// Returns the size of the local cluster, or the number of `--target` URLs.
     pub(crate) fn node_count(&self) -> usize {
         if self.is_own() {
             self.own.nodes as usize
@@ -169,7 +181,11 @@ impl TargetArgs {
         }
     }
 
-    /// The target, or a cluster of its own with its data in `temporary` unless a folder was given.
+    /// Describes the cluster under test. A local cluster stores its data in `temporary` unless `--dir` was given.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if a local cluster's binary cannot be found, or if `--target` was given without `--key`.
     pub(crate) fn place(&self, temporary: &std::path::Path) -> Result<TargetCluster> {
         if self.is_own() {
             return self.own.place(temporary);
@@ -177,24 +193,24 @@ impl TargetArgs {
         Ok(TargetCluster::Target {
             urls: self.target.clone(),
             admins: self.admin.clone(),
-            key: self.key.clone().context("--key is needed with --target")?,
+            key: self.key.clone().context("--key is required with --target")?,
             tenant_prefix: self.tenant.clone(),
         })
     }
 }
 
-/// A run to make.
+/// The parameters of one scenario run.
 pub(crate) struct Job {
     pub scenario: Arc<Scenario>,
     pub place: TargetArgs,
     pub seed: u64,
     pub scale: f64,
     pub metrics_addr: Option<SocketAddr>,
-    /// Says nothing while it runs.
+    /// Whether to suppress progress output.
     pub quiet: bool,
-    /// Lines instead of a screen.
+    /// Whether to print status lines instead of showing the full-screen dashboard.
     pub plain: bool,
-    /// Several generators, instead of this process.
+    /// The generators of a distributed run, or `None` to generate all load in this process.
     pub fleet: Option<Fleet>,
 }
 
@@ -207,7 +223,11 @@ impl Job {
     }
 }
 
-/// A scenario by its file, or by the name of a shipped one.
+/// Loads a scenario from a file path or by the name of a bundled scenario.
+///
+/// # Errors
+///
+/// Returns an error if the file cannot be read or is not a valid scenario.
 pub(crate) fn scenario(path: &std::path::Path) -> Result<Scenario> {
     let shipped = std::path::Path::new(env!("CARGO_MANIFEST_DIR"))
         .join("scenarios")
@@ -217,7 +237,11 @@ pub(crate) fn scenario(path: &std::path::Path) -> Result<Scenario> {
     Scenario::load(if by_name && shipped.exists() { &shipped } else { path })
 }
 
-/// The runtime of the clients. The world has a thread of its own.
+/// Builds the two-thread Tokio runtime for client connections. The simulation itself runs on a separate thread.
+///
+/// # Errors
+///
+/// Returns an error if the operating system cannot provide the runtime's resources.
 pub(crate) fn runtime() -> Result<tokio::runtime::Runtime> {
     Ok(tokio::runtime::Builder::new_multi_thread()
         .worker_threads(2)
@@ -225,16 +249,25 @@ pub(crate) fn runtime() -> Result<tokio::runtime::Runtime> {
         .build()?)
 }
 
-/// Runs, writes the report, and gives the exit code.
+/// Runs a scenario, prints its report and returns the exit code for the verdict.
+///
+/// # Errors
+///
+/// Returns an error if the arguments or scenario are invalid, the run cannot be completed, or the report cannot be
+/// written.
 pub(crate) fn run(args: &RunArgs) -> Result<ExitCode> {
     run_with(args, None)
 }
 
-/// The same, with generators that come by themselves.
+/// Runs a scenario like [`run()`], but waits for separately started generators to connect.
+///
+/// # Errors
+///
+/// Returns an error if `--generators` is missing, and in the same cases as [`run()`].
 pub(crate) fn coordinate(args: &CoordinateArgs) -> Result<ExitCode> {
     ensure!(
         args.run.generators.is_some(),
-        "say how many generators are to come: --generators N"
+        "pass --generators N to set the number of generators to wait for"
     );
     run_with(&args.run, Some(args.listen))
 }
@@ -249,7 +282,10 @@ fn run_with(args: &RunArgs, listen: Option<SocketAddr>) -> Result<ExitCode> {
     });
     scenario.length_ms = args.length_ms.unwrap_or(scenario.length_ms);
     scenario.warm_up_ms = args.warm_up.unwrap_or(scenario.warm_up_ms);
-    ensure!(args.scale > 0.0 && args.scale.is_finite(), "--scale must be above 0");
+    ensure!(
+        args.scale > 0.0 && args.scale.is_finite(),
+        "--scale must be a finite number greater than 0"
+    );
     let job = Job {
         seed: args.seed.unwrap_or(scenario.seed),
         scenario: Arc::new(scenario),
@@ -269,7 +305,7 @@ fn run_with(args: &RunArgs, listen: Option<SocketAddr>) -> Result<ExitCode> {
     Ok(report.verdict.exit_code())
 }
 
-/// What surrounds a run, whoever plays it.
+/// The cluster and shared state that both single-process and distributed runs need.
 struct RunContext {
     stage: RunFixture,
     nonce: u32,
@@ -277,21 +313,25 @@ struct RunContext {
     control: Arc<Control>,
 }
 
-/// Who plays it.
+/// The source of a run's load: a simulation in this process, or a coordinator of several generators.
 enum LoadSource {
     Alone(Box<World>, mpsc::Receiver<WorldEvent>),
     Several(Box<Coordinator>),
 }
 
-/// Signs agents in.
+/// Signs in all `agents`, a limited number at a time.
+///
+/// # Errors
+///
+/// Returns an error if a sign-in fails or they do not all complete within [`SIGN_IN_WITHIN`].
 pub(crate) async fn sign_in(agents: Vec<Client>) -> Result<()> {
     let signing_in = futures::stream::iter(agents)
-        .map(|agent| async move { agent.sign_in().await.context("an agent could not sign in") })
+        .map(|agent| async move { agent.sign_in().await.context("failed to sign in an agent") })
         .buffer_unordered(SIGNING_IN_AT_ONCE)
         .try_for_each(|_| async { Ok(()) });
     tokio::time::timeout(SIGN_IN_WITHIN, signing_in)
         .await
-        .context("the agents were not signed in in time")?
+        .context("timed out signing in the agents")?
 }
 
 impl RunContext {
@@ -331,7 +371,7 @@ impl RunContext {
         })
     }
 
-    /// Everybody is there and signed in.
+    /// Prepares the load source and waits until all agents are signed in.
     async fn cast(&self, job: &Job, coordinator: Option<Coordinator>) -> Result<LoadSource> {
         if let Some(mut coordinator) = coordinator {
             coordinator.gather(&self.welcome(job)).await?;
@@ -353,7 +393,7 @@ impl RunContext {
         Ok(LoadSource::Alone(Box::new(world), heard))
     }
 
-    /// What generators are told.
+    /// Builds the run description for generators. The coordinator fills in `generator` and `of`.
     fn welcome(&self, job: &Job) -> Welcome {
         Welcome {
             generator: 0,
@@ -402,7 +442,12 @@ impl RunContext {
     }
 }
 
-/// Makes one run.
+/// Sets up the cluster, runs `job` once and returns its report.
+///
+/// # Errors
+///
+/// Returns an error if setup or shutdown fails, a generator fails, or the user aborts the run or stops it before one
+/// second has been measured.
 pub(crate) async fn make(job: &Job) -> Result<Report> {
     let temporary = tempfile::tempdir()?;
     let place = job.place.place(temporary.path())?;
@@ -413,7 +458,7 @@ pub(crate) async fn make(job: &Job) -> Result<Report> {
         job.scenario.tenant_count(),
         job.scenario.agent_count()
     ))?;
-    // Before the cluster is there: an address that is taken is known at once.
+    // Bind before starting the cluster, so that an address in use fails immediately.
     let coordinator = match &job.fleet {
         Some(fleet) => Some(Coordinator::new(fleet.clone()).await?),
         None => None,
@@ -428,7 +473,7 @@ pub(crate) async fn make(job: &Job) -> Result<Report> {
     let (live, control) = (Arc::clone(&setting.live), Arc::clone(&setting.control));
     let display = (!job.quiet).then(|| display::start(live, Arc::clone(&over), control, job.plain));
     let played = setting.play(job, cast).await;
-    // Whatever came of it, the terminal is given back before anything is said.
+    // Restore the terminal before printing anything, even if the run failed.
     over.store(true, Ordering::Relaxed);
     if let Some(display) = display {
         display.await?;
@@ -439,7 +484,10 @@ pub(crate) async fn make(job: &Job) -> Result<Report> {
     let mut scenario = Scenario::clone(&job.scenario);
     if let Some(cut_us) = found.cut_us {
         let measured_ms = (cut_us / 1_000).saturating_sub(scenario.warm_up_ms);
-        ensure!(measured_ms >= 1_000, "ended by hand before a second was measured");
+        ensure!(
+            measured_ms >= 1_000,
+            "the run was stopped before one second had been measured"
+        );
         scenario.length_ms = measured_ms;
     }
     let environment = environment::look(&setting.stage, &place, load_before);

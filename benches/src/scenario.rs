@@ -1,5 +1,6 @@
-//! What a load test plays: tenants, queues, skills, agents and customers, from a TOML file that is read strictly. All that is
-//! drawn comes from one seed.
+//! Load-test scenarios, which describe tenants, queues, skills, agents and customers in TOML.
+//!
+//! Unknown keys are rejected. All random values derive from the scenario's seed.
 
 pub(crate) mod arrivals;
 pub(crate) mod distribution;
@@ -14,19 +15,19 @@ use policy::toml_input::{self, InputErrors, Reader};
 use arrivals::Arrivals;
 use distribution::Distribution;
 
-/// A scenario. Times in milliseconds of real time.
+/// A parsed and validated load-test scenario. Durations are in milliseconds of real time.
 #[derive(Clone, Debug)]
 pub(crate) struct Scenario {
     pub name: String,
     pub about: String,
     pub seed: u64,
-    /// Before anything is measured.
+    /// The length of the warm-up, which precedes the measurement period.
     pub warm_up_ms: u64,
-    /// That is measured.
+    /// The length of the measurement period.
     pub length_ms: u64,
-    /// After the last arrival, for what is still open; then people are sent home.
+    /// The maximum time to wait for outstanding responses and deliveries after the measurement period.
     pub settle_ms: u64,
-    /// The service level is the share that is answered within it.
+    /// The service level threshold. The service level is the fraction of customers answered within this time.
     pub service_level_ms: u64,
     pub tenants: Vec<TenantPlan>,
     pub queues: Vec<QueuePlan>,
@@ -34,11 +35,11 @@ pub(crate) struct Scenario {
     pub agents: Vec<AgentPlan>,
     pub customers: Vec<CustomerPlan>,
     pub disconnects: Vec<Disconnects>,
-    /// As it was written.
+    /// The original TOML text of the scenario.
     pub text: String,
 }
 
-/// So many tenants alike.
+/// A definition of `count` identical tenants.
 #[derive(Clone, Debug)]
 pub(crate) struct TenantPlan {
     pub name: String,
@@ -51,51 +52,52 @@ pub(crate) struct SkillPlan {
     pub tenant: usize,
 }
 
-/// A queue of each tenant of its kind.
+/// A queue definition, which applies to every tenant created from the tenant definition at index `tenant`.
 #[derive(Clone, Debug)]
 pub(crate) struct QueuePlan {
     pub name: String,
     pub tenant: usize,
     pub auto_accept: bool,
-    /// Further keys, as in a tenant file.
+    /// The queue's `order` setting. Like the two fields that follow, it is copied unchanged into the generated tenant
+    /// file.
     pub order: Option<String>,
     pub assignment_method: Option<String>,
     pub offer_timeout: Option<String>,
 }
 
-/// Agents alike.
+/// A definition of a group of agents with the same skills and behavior. Durations are in milliseconds.
 #[derive(Clone, Debug)]
 pub(crate) struct AgentPlan {
     pub name: String,
     pub tenant: usize,
     pub count: usize,
-    /// Positions in [`Scenario::queues`].
+    /// The queues that these agents serve, as indexes into [`Scenario::queues`].
     pub queues: Vec<usize>,
     pub skills: Vec<(String, u64)>,
-    /// May follow every conversation of the tenant.
+    /// Whether these agents are supervisors, who can follow every conversation in their tenant.
     pub supervisor: bool,
     pub concurrency: usize,
-    /// From the offer to the answer.
+    /// The time from receiving an offer to accepting it.
     pub accept: Distribution,
-    /// From the assignment to the close.
+    /// The time from assignment to closing or transferring the conversation.
     pub handle: Distribution,
-    /// From the close to the end of the wrap-up.
+    /// The time spent on wrap-up after a conversation, or `None` if the group has no wrap-up time.
     pub wrap_up: Option<Distribution>,
-    /// Messages in each conversation.
+    /// The number of messages that an agent sends per conversation.
     pub messages: Distribution,
-    /// Between them.
+    /// The time between an agent's messages.
     pub think: Distribution,
-    /// Bytes of a message's text.
+    /// The size of a message's text, in bytes.
     pub bytes: Distribution,
     pub break_every: Option<Distribution>,
     pub break_length: Distribution,
     pub reconnect_every: Option<Distribution>,
-    /// Share of conversations that is passed on instead of closed.
+    /// The fraction of conversations that are transferred instead of closed, from 0 to 1.
     pub transfer_share: f64,
     pub transfer_to: Option<usize>,
 }
 
-/// Customers alike.
+/// A definition of a group of customers with the same queue and behavior. Durations are in milliseconds.
 #[derive(Clone, Debug)]
 pub(crate) struct CustomerPlan {
     pub name: String,
@@ -107,21 +109,22 @@ pub(crate) struct CustomerPlan {
     pub messages: Distribution,
     pub think: Distribution,
     pub bytes: Distribution,
-    /// The connection is made so long before the conversation is started.
+    /// How long a customer connects before starting the conversation.
     pub connect_ahead_ms: u64,
     pub reconnect_every: Option<Distribution>,
 }
 
-/// How customers come.
+/// The way in which a group of customers enters a run.
 #[derive(Clone, Debug)]
 pub(crate) enum ArrivalPattern {
-    /// One by one, each with a conversation that ends.
+    /// Customers arrive over time, and each has one conversation that ends.
     Arriving(Arrivals),
-    /// So many before the run, with conversations that do not end; messages both ways over all of them by one schedule.
+    /// `count` conversations are opened before the run and stay open. `talk` schedules messages in both directions
+    /// across all of them.
     Standing { count: usize, talk: Option<Arrivals> },
 }
 
-/// Connections that break at one time.
+/// A scheduled event that drops a fraction (`share`) of the agent or customer connections at once.
 #[derive(Clone, Debug)]
 pub(crate) struct Disconnects {
     pub at_ms: u64,
@@ -131,7 +134,11 @@ pub(crate) struct Disconnects {
 }
 
 impl Scenario {
-    /// From a file.
+    /// Reads and parses a scenario file. Trace files are resolved relative to its directory.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the file cannot be read or is not a valid scenario.
     pub(crate) fn load(path: &Path) -> Result<Self> {
         let text = std::fs::read_to_string(path).with_context(|| path.display().to_string())?;
         Self::parse(
@@ -141,7 +148,12 @@ impl Scenario {
         )
     }
 
-    /// From a text; every mistake is found at once, with its line.
+    /// Parses a scenario from TOML. `source` names the input in error messages, and trace files are resolved relative
+    /// to `folder`.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error that lists every validation problem with its location.
     pub(crate) fn parse(source: &str, text: &str, folder: &Path) -> Result<Self> {
         let mut mistakes = InputErrors::default();
         let table = toml_input::parse(text, &mut mistakes);
@@ -156,22 +168,22 @@ impl Scenario {
             .iter()
             .map(|mistake| format!("\n  {mistake}"))
             .collect();
-        let noun = if mistakes.len() == 1 { "mistake" } else { "mistakes" };
+        let noun = if mistakes.len() == 1 { "error" } else { "errors" };
         bail!("{source}: {} {noun}{}", mistakes.len(), mistakes.concat())
     }
 
-    /// Tenants in all.
+    /// Returns the total number of tenants that the scenario creates.
     pub(crate) fn tenant_count(&self) -> usize {
         self.tenants.iter().map(|tenant| tenant.count).sum()
     }
 
-    /// Places of all agents.
+    /// Returns the number of conversations that all agents in all tenants can handle at once.
     pub(crate) fn places(&self) -> usize {
         let of = |agents: &AgentPlan| agents.count * agents.concurrency * self.tenants[agents.tenant].count;
         self.agents.iter().map(of).sum()
     }
 
-    /// Agents in all.
+    /// Returns the total number of agents in all tenants.
     pub(crate) fn agent_count(&self) -> usize {
         self.agents
             .iter()

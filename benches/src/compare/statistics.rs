@@ -1,29 +1,32 @@
-//! Whether two series differ by more than chance, when the values of each hang together.
+//! Significance tests for autocorrelated time series.
 //!
-//! Values of neighbouring seconds are alike (a flush, a compaction, a neighbour on the machine), so a plain t-test takes noise for a
-//! difference. The variance of a mean comes from the *long-run variance*: the sum of all autocovariances, weighted by Bartlett's kernel
-//! (Newey and West, Econometrica 55, 1987), the estimator that latte (github.com/pkolaczk/latte) uses for the same purpose. How many
-//! independent values a series is worth follows from it, and with that Welch's t-test (1947). Several comparisons at a time are corrected
-//! by Holm's method (1979).
+//! Measurements from adjacent seconds are correlated, for example by a flush, a compaction or another process on the
+//! machine. A plain t-test would mistake that noise for a real difference.
+//!
+//! This module derives the variance of a mean from the *long-run variance*, which is the sum of the autocovariances
+//! weighted by the Bartlett kernel (Newey and West, Econometrica 55, 1987). latte (`github.com/pkolaczk/latte`) uses
+//! the same estimator. The resulting effective sample size is used in Welch's t-test (1947), and Holm's method (1979)
+//! corrects for multiple comparisons.
 
-/// Lags are looked at up to this power of the number of values; with Bartlett's weights the far ones hardly count.
+/// The exponent of the kernel bandwidth. A series of `n` values uses lags up to `n` raised to this power.
 const BANDWIDTH_POWER: f64 = 0.4;
-/// What a value is believed to carry of the one before, at most.
+/// The upper bound on the estimated lag-1 autocorrelation.
 const CARRIED_MAX: f64 = 0.97;
-/// A series is never worth less.
+/// The lower bound on the effective sample size of a series.
 const WORTH_MIN: f64 = 2.0;
 
-/// A mean with what is known of its error.
+/// An estimated mean and its uncertainty.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) struct Mean {
     pub mean: f64,
-    /// Of the mean, not of the values.
+    /// The variance of the estimated mean (the squared standard error).
     pub variance: f64,
-    /// Independent values that it is worth.
+    /// The effective sample size: the number of independent values that would give the same precision.
     pub worth: f64,
 }
 
-/// The mean of values that stand in order of time.
+/// Estimates the mean of a time series, accounting for autocorrelation. The variance is infinite if there are fewer
+/// than four values.
 pub(super) fn of_series(values: &[f64]) -> Mean {
     let n = values.len() as f64;
     let mean = values.iter().sum::<f64>() / n.max(1.0);
@@ -43,9 +46,9 @@ pub(super) fn of_series(values: &[f64]) -> Mean {
             worth: n,
         };
     }
-    // First what a value carries of the one before is taken out, as far as that goes, and put back at the end: a kernel alone makes
-    // the variance of such series too small (Andrews and Monahan, Econometrica 60, 1992). The estimate of it is itself too small, by
-    // (1 + 3ρ) / n (Kendall 1954).
+    // Prewhiten the series by removing its lag-1 autocorrelation, which is restored in `long_run`. A kernel alone
+    // underestimates the variance of such series (Andrews and Monahan, Econometrica 60, 1992). The autocorrelation
+    // estimate is corrected for its downward bias of (1 + 3ρ) / n (Kendall 1954).
     let carried = covariance(&centred, 1) / plain;
     let carried = (carried + (1.0 + 3.0 * carried) / n).clamp(0.0, CARRIED_MAX);
     let rest: Vec<f64> = centred.windows(2).map(|pair| pair[1] - carried * pair[0]).collect();
@@ -53,24 +56,24 @@ pub(super) fn of_series(values: &[f64]) -> Mean {
     let lags = 1..bandwidth.ceil() as usize;
     let weighted = lags.map(|lag| 2.0 * (1.0 - lag as f64 / bandwidth) * covariance(&rest, lag));
     let long_run = (covariance(&rest, 0) + weighted.sum::<f64>()) / (1.0 - carried).powi(2);
-    // Values that alternate would be worth more than they are many: not believed.
+    // Cap the effective sample size at `n`. Negative autocorrelation would otherwise push it higher.
     let worth = (n * plain / long_run.max(plain)).max(WORTH_MIN);
     Mean {
         mean,
-        // The usual correction for the mean being estimated as well.
+        // Bessel's correction.
         variance: plain / (worth - 1.0).max(1.0),
-        // The variance is not known better than by so many degrees of freedom (Priestley 1981, for Bartlett's kernel).
+        // Cap at the equivalent degrees of freedom of the Bartlett kernel (Priestley 1981).
         worth: worth.min(1.0 + 1.5 * n / bandwidth),
     }
 }
 
-/// Of values whose mean is 0.
+/// Returns the autocovariance at `lag` of a series whose mean is 0.
 fn covariance(centred: &[f64], lag: usize) -> f64 {
     let products = centred[lag..].iter().zip(centred).map(|(a, b)| a * b);
     products.sum::<f64>() / centred.len() as f64
 }
 
-/// The mean of whole runs, each of which is one value.
+/// Estimates the mean of independent observations, one per run.
 pub(super) fn of_runs(values: &[f64]) -> Mean {
     let n = values.len() as f64;
     let mean = values.iter().sum::<f64>() / n;
@@ -82,7 +85,7 @@ pub(super) fn of_runs(values: &[f64]) -> Mean {
     }
 }
 
-/// Probability of a difference of this size or more by chance alone (Welch, two-sided).
+/// Returns the two-sided p-value of Welch's t-test for the difference between two means.
 pub(super) fn by_chance(a: Mean, b: Mean) -> f64 {
     let variance = a.variance + b.variance;
     if variance.is_infinite() {
@@ -97,7 +100,7 @@ pub(super) fn by_chance(a: Mean, b: Mean) -> f64 {
     beta_regularised(freedom / 2.0, 0.5, freedom / (freedom + t * t))
 }
 
-/// Holm's correction: the probabilities as they count when all are looked at together.
+/// Adjusts p-values for multiple comparisons with Holm's method. The result is in the same order as the input.
 pub(super) fn holm(probabilities: &[f64]) -> Vec<f64> {
     let mut order: Vec<usize> = (0..probabilities.len()).collect();
     order.sort_by(|a, b| probabilities[*a].total_cmp(&probabilities[*b]));
@@ -112,7 +115,7 @@ pub(super) fn holm(probabilities: &[f64]) -> Vec<f64> {
     corrected
 }
 
-/// Logarithm of the gamma function (Lanczos, g = 7), for x > 0.
+/// Returns the natural logarithm of the gamma function for x > 0, using the Lanczos approximation with g = 7.
 fn ln_gamma(x: f64) -> f64 {
     const C: [f64; 9] = [
         0.999_999_999_999_809_9,
@@ -139,7 +142,7 @@ fn ln_gamma(x: f64) -> f64 {
     0.5 * (2.0 * std::f64::consts::PI).ln() + (x + 0.5) * t.ln() - t + sum.ln()
 }
 
-/// The regularised incomplete beta function, by its continued fraction (Lentz's method; Numerical Recipes 6.4).
+/// Evaluates the regularized incomplete beta function as a continued fraction (Lentz's method, Numerical Recipes 6.4).
 fn beta_regularised(a: f64, b: f64, x: f64) -> f64 {
     if x <= 0.0 || x >= 1.0 {
         return x.clamp(0.0, 1.0);
@@ -184,7 +187,7 @@ mod tests {
 
     use super::*;
 
-    /// Values around `mean`, each of which carries `rho` of the one before.
+    /// Generates an AR(1) series with the given mean, unit variance and lag-1 autocorrelation `rho`.
     fn series(mean: f64, rho: f64, count: usize, seed: u64) -> Vec<f64> {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
         let mut last = 0.0;
@@ -200,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn probabilities_are_those_of_tables() {
+    fn p_values_match_t_tables() {
         // Two-sided 5 % and 1 % points of Student's t.
         for (t, freedom, p) in [
             (2.228, 10.0, 0.05),
@@ -214,17 +217,17 @@ mod tests {
     }
 
     #[test]
-    fn a_series_that_hangs_together_is_worth_less() {
+    fn autocorrelation_increases_variance_of_mean() {
         let spread = |rho: f64| {
             let of = |seed| of_series(&series(10.0, rho, 400, seed)).variance;
             (0..20).map(of).sum::<f64>() / 20.0
         };
-        // In theory 1 / 400, and (1 + ρ) / (1 − ρ) times as much: 9 for 0.8.
+        // The theoretical variance is 1 / 400 times (1 + ρ) / (1 − ρ). That factor is 9 for ρ = 0.8.
         assert!((0.8..1.3).contains(&(spread(0.0) * 400.0)), "{}", spread(0.0) * 400.0);
         assert!((6.5..12.0).contains(&(spread(0.8) * 400.0)), "{}", spread(0.8) * 400.0);
     }
 
-    /// How many of 400 pairs of equal builds are told apart at 1 %.
+    /// Counts the false positives at the 1% level among 400 pairs of series from the same distribution.
     fn false_alarms(rho: f64, mean_of: fn(&[f64]) -> Mean) -> usize {
         let told = |seed: &u64| {
             let (a, b) = (series(10.0, rho, 120, 2 * seed), series(10.0, rho, 120, 2 * seed + 1));
@@ -234,16 +237,16 @@ mod tests {
     }
 
     #[test]
-    fn equal_builds_are_not_told_apart() {
-        // 4 of 400 are expected; the estimate of the variance is itself uncertain.
+    fn false_positives_are_rare() {
+        // The expected count is 4 of 400. The bounds are higher because the variance is itself an estimate.
         assert!(false_alarms(0.0, of_series) <= 12, "{}", false_alarms(0.0, of_series));
         assert!(false_alarms(0.6, of_series) <= 14, "{}", false_alarms(0.6, of_series));
-        // And a test that does not know that values hang together would be wrong.
+        // A test that ignores autocorrelation gives far more false positives.
         assert!(false_alarms(0.6, of_runs) >= 60, "{}", false_alarms(0.6, of_runs));
     }
 
     #[test]
-    fn a_slowdown_is_found() {
+    fn slowdown_is_detected() {
         let found = |seed: &u64| {
             let (a, b) = (series(10.0, 0.5, 120, 2 * seed), series(11.0, 0.5, 120, 2 * seed + 1));
             by_chance(of_series(&a), of_series(&b)) < 0.01
@@ -253,7 +256,7 @@ mod tests {
     }
 
     #[test]
-    fn many_comparisons_are_corrected() {
+    fn holm_adjusts_p_values() {
         let corrected = holm(&[0.01, 0.04, 0.03]);
         for (found, wanted) in corrected.iter().zip([0.03, 0.06, 0.06]) {
             assert!((found - wanted).abs() < 1e-12, "{corrected:?}");

@@ -9,7 +9,7 @@ use super::*;
 use crate::report::Environment;
 use crate::run::record::Interval;
 
-/// A run of a minute whose latencies are around `ms`, with values that hang together and runs that differ a little.
+/// Builds the report of a one-minute run with autocorrelated latencies around `ms` and a little run-to-run variance.
 fn run(ms: f64, seed: u64) -> Report {
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
     let law = LogNormal::new(0.0, 0.15).unwrap();
@@ -119,7 +119,7 @@ fn words(before_ms: f64, after_ms: f64, runs: u64, seed: u64) -> Vec<Assessment>
 }
 
 #[test]
-fn a_planted_slowdown_is_found_in_every_measure() {
+fn injected_slowdown_is_detected_in_every_metric() {
     for runs in [1, 5] {
         let found = (0..20)
             .filter(|seed| words(5.0, 6.5, runs, *seed) == [Assessment::Worse; 3])
@@ -133,7 +133,7 @@ fn a_planted_slowdown_is_found_in_every_measure() {
 }
 
 #[test]
-fn nothing_is_found_between_equal_builds() {
+fn identical_builds_show_no_difference() {
     for runs in [1, 5] {
         let found = (0..100)
             .filter(|seed| words(5.0, 5.0, runs, *seed) != [Assessment::Same; 3])
@@ -143,7 +143,7 @@ fn nothing_is_found_between_equal_builds() {
 }
 
 #[test]
-fn small_differences_do_not_count_however_certain() {
+fn differences_below_threshold_are_ignored() {
     let before: Vec<Report> = (0..20).map(|seed| run(5.0, seed)).collect();
     let after: Vec<Report> = (100..120).map(|seed| run(5.2, seed)).collect();
     assert!(
@@ -159,7 +159,7 @@ fn small_differences_do_not_count_however_certain() {
 }
 
 #[test]
-fn what_cannot_be_compared_is_refused() {
+fn incomparable_runs_are_rejected() {
     let (a, mut b) = (run(5.0, 1), run(5.0, 2));
     check(std::slice::from_ref(&a), std::slice::from_ref(&b), false).unwrap();
     b.scale = 2.0;
@@ -173,7 +173,7 @@ fn what_cannot_be_compared_is_refused() {
 }
 
 #[test]
-fn reports_are_read_as_they_were_written() {
+fn report_round_trips_through_files() {
     let dir = tempfile::tempdir().unwrap();
     let report = run(5.0, 1);
     report.write(dir.path()).unwrap();

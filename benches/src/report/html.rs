@@ -1,4 +1,4 @@
-//! The report as one page that needs nothing beside itself.
+//! Renders a report as a self-contained HTML page.
 
 use std::fmt::Write;
 
@@ -7,10 +7,10 @@ use anyhow::Result;
 use super::{GeneratorReport, Report, Verdict, plots};
 use crate::run::record::MEASURES;
 
-/// Of every page.
+/// The style sheet embedded in every HTML report.
 pub(crate) const STYLE: &str = include_str!("page.css");
 
-/// Text in HTML.
+/// Escapes `text` for use in HTML content or a double-quoted attribute.
 pub(crate) fn escaped(text: &str) -> String {
     text.replace('&', "&amp;")
         .replace('<', "&lt;")
@@ -18,7 +18,8 @@ pub(crate) fn escaped(text: &str) -> String {
         .replace('"', "&quot;")
 }
 
-/// The head of a page, and what stands at its top.
+/// Returns the start of an HTML report, up to the title, verdict and reasons. The caller closes `main`, `body` and
+/// `html`.
 pub(crate) fn begin(title: &str, about: &str, verdict: Verdict, reasons: &[String]) -> String {
     let (title, word) = (escaped(title), verdict.word());
     let class = word.to_lowercase();
@@ -35,17 +36,21 @@ pub(crate) fn begin(title: &str, about: &str, verdict: Verdict, reasons: &[Strin
     page
 }
 
-/// The page.
+/// Renders `report` as a complete HTML document.
+///
+/// # Errors
+///
+/// Returns an error if a plot cannot be drawn.
 pub(crate) fn page(report: &Report) -> Result<String> {
     let mut page = begin(&report.scenario, &report.about, report.verdict, &report.reasons);
     if report.cut_short {
         let _ = writeln!(
             page,
-            "<p class=\"reasons\">Cut short: ended by hand after {:.0} s of measurement.</p>",
+            "<p class=\"reasons\">The run was stopped early, after {:.0} s of measurement.</p>",
             report.length_s
         );
     }
-    let _ = writeln!(page, "<h2>Latency, measured part only</h2>\n{}", latencies(report));
+    let _ = writeln!(page, "<h2>Latency (excluding warm-up)</h2>\n{}", latencies(report));
     let _ = writeln!(
         page,
         "<h2>Counts</h2>\n<div class=\"tables\">{}{}{}</div>",
@@ -56,8 +61,8 @@ pub(crate) fn page(report: &Report) -> Result<String> {
     if !report.generators.is_empty() {
         let _ = writeln!(page, "<h2>Generators</h2>\n{}", generators(report));
     }
-    page.push_str("<h2>Over time</h2>\n<p class=\"small\">Grey: the warm-up, which is not in the numbers above. A latency stands at the \
-         time at which it was meant to begin. Latency axes are logarithmic.</p>\n<div class=\"grid\">\n");
+    page.push_str("<h2>Over time</h2>\n<p class=\"small\">The gray area is the warm-up, which the latencies above exclude. Each latency is plotted at the \
+         operation's intended start time. Latency axes are logarithmic.</p>\n<div class=\"grid\">\n");
     for picture in plots::all(report)? {
         let legend: Vec<String> = picture
             .legend
@@ -72,10 +77,10 @@ pub(crate) fn page(report: &Report) -> Result<String> {
             picture.svg
         );
     }
-    let _ = writeln!(page, "</div>\n<h2>Where and how</h2>\n{}", environment(report));
+    let _ = writeln!(page, "</div>\n<h2>Environment</h2>\n{}", environment(report));
     let _ = writeln!(
         page,
-        "<h2>The scenario</h2>\n<pre>{}</pre>\n</main></body></html>",
+        "<h2>Scenario</h2>\n<pre>{}</pre>\n</main></body></html>",
         escaped(&report.scenario_text)
     );
     Ok(page)
@@ -123,7 +128,7 @@ fn correctness(report: &Report) -> String {
     let refused = report
         .refused
         .iter()
-        .map(|(code, count)| vec![format!("refused: {code}"), count.to_string()]);
+        .map(|(code, count)| vec![format!("rejected: {code}"), count.to_string()]);
     let lost = report.lost.iter().map(|lost| vec!["lost".to_owned(), lost.to_string()]);
     table(&["correctness", ""], rows.chain(lost).chain(refused))
 }
@@ -136,18 +141,18 @@ fn counts(report: &Report) -> String {
         .collect();
     rows.extend(
         [
-            ("commands, warm-up included", report.commands),
-            ("overtaken by another command", report.overtaken),
+            ("commands, including warm-up", report.commands),
+            ("commands overtaken by a close or reassignment", report.overtaken),
             ("arrivals dropped by the generator", report.dropped),
             ("connections lost", report.connections_lost),
-            ("owners lost", report.owners_lost),
+            ("unexpected unassignments", report.owners_lost),
             ("transfers", report.transfers),
-            ("most customers at a time", report.customers_most as u64),
+            ("peak concurrent customers", report.customers_most as u64),
         ]
         .map(|(name, count)| (name.to_owned(), count)),
     );
     table(
-        &["counted", ""],
+        &["totals", ""],
         rows.into_iter().map(|(name, count)| vec![name, count.to_string()]),
     )
 }
@@ -179,27 +184,27 @@ fn theory(report: &Report) -> String {
             predicted.map(|p| percent(p.abandonment)),
         ),
         row(
-            "waiting, mean".to_owned(),
+            "mean queue length".to_owned(),
             format!("{:.2}", report.waiting_mean),
             predicted.map(|p| format!("{:.2}", p.queue)),
         ),
         row(
-            "occupancy of places".to_owned(),
+            "agent occupancy".to_owned(),
             percent(report.occupancy),
             predicted.map(|p| percent(p.occupancy)),
         ),
     ];
-    let mut text = format!("<div>{}", table(&["queueing", "measured", "theory"], rows));
+    let mut text = format!("<div>{}", table(&["queueing", "measured", "predicted"], rows));
     let note = match predicted {
         Some(p) => {
             let model = if p.patience_s > 0.0 { "Erlang A" } else { "Erlang C" };
             let but = if p.assumptions.is_empty() {
                 String::new()
             } else {
-                format!(", although {}", p.assumptions.join("; "))
+                format!(". Caveats: {}", p.assumptions.join("; "))
             };
             format!(
-                "Theory: {model}, {:.0} places, mean service {:.2} s{}{but}. A short run scatters around it: the fewer customers, the more.",
+                "Model: {model}, {:.0} agent slots, mean service time {:.2} s{}{but}. Runs with few customers deviate more from the prediction.",
                 p.places,
                 p.service_s,
                 if p.patience_s > 0.0 {
@@ -209,7 +214,8 @@ fn theory(report: &Report) -> String {
                 },
             )
         }
-        None => "No prediction: without patience and with too little service, the queue grows without end.".to_owned(),
+        None => "No prediction is available: arrivals exceed agent capacity, so the modeled queue has no steady state."
+            .to_owned(),
     };
     let _ = write!(
         text,
@@ -223,7 +229,7 @@ fn generators(report: &Report) -> String {
     let row = |g: &GeneratorReport| {
         vec![
             g.name.clone(),
-            if g.here { "the coordinator's" } else { "another" }.to_owned(),
+            if g.here { "local" } else { "remote" }.to_owned(),
             g.agents.to_string(),
             g.customers.to_string(),
             format!("{:.2}", g.lag.p99_ms),
@@ -241,19 +247,19 @@ fn generators(report: &Report) -> String {
         "agents",
         "customers",
         "lag p99, ms",
-        "late timers p99, ms",
+        "timer lag p99, ms",
         "dropped",
         "cores",
         "MiB",
-        "clock, µs",
+        "clock offset, µs",
         "drift, µs",
     ];
     let mut text = table(&head, report.generators.iter().map(row));
     if let Some(accounted) = &report.accounted {
         let _ = writeln!(
             text,
-            "<p class=\"small\">Their accounts, put together: {} conversations, {} of them between several generators; {} acknowledged \
-             messages, warm-up included.</p>",
+            "<p class=\"small\">Verified {} conversations ({} spanning several generators) and {} acknowledged \
+             messages, including warm-up.</p>",
             accounted.conversations, accounted.across, accounted.messages
         );
     }
@@ -264,7 +270,7 @@ fn environment(report: &Report) -> String {
     let e = &report.environment;
     let rows = [
         ("durability", report.durability.clone()),
-        ("when", e.at.clone()),
+        ("date", e.at.clone()),
         (
             "machine",
             format!(
@@ -276,14 +282,14 @@ fn environment(report: &Report) -> String {
             "load average",
             format!("{} before, {} after", e.load_before, e.load_after),
         ),
-        ("data on", e.file_system.clone()),
+        ("file system", e.file_system.clone()),
         ("harness", format!("{}, commit {}", e.build, e.commit)),
-        ("nodes' binary", e.binary.clone()),
+        ("node binary", e.binary.clone()),
         ("nodes", e.nodes.join(", ")),
         (
             "run",
             format!(
-                "seed {}, all rates × {}, {} s measured after {} s of warm-up, intervals of {} s; {} agents with {} places",
+                "seed {}, all rates × {}, {} s measured after {} s of warm-up, intervals of {} s; {} agents with {} slots",
                 report.seed,
                 report.scale,
                 report.length_s,

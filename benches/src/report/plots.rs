@@ -1,4 +1,4 @@
-//! The plots of a report, as SVG.
+//! Draws the SVG plots of an HTML report.
 
 use std::ops::Range;
 
@@ -18,12 +18,13 @@ const COLOURS: [RGBColor; 6] = [
     RGBColor(90, 90, 90),
     RGBColor(180, 40, 60),
 ];
-/// Below it, a logarithmic axis shows nothing: 10 µs.
+/// The smallest latency shown on a logarithmic axis, in milliseconds. Smaller values are clamped to it.
 const LOG_MIN_MS: f64 = 0.01;
-/// Points of a service level: of fewer customers it is chance.
+/// The maximum number of points in the service level plot. Intervals are grouped so that each point covers more
+/// customers and is less noisy.
 const LEVEL_POINTS: usize = 60;
 
-/// A line: what it is, its points, and whether it is theory.
+/// A named data series. `theory` marks a prediction, which is drawn dashed.
 struct Line {
     name: String,
     points: Vec<(f64, f64)>,
@@ -49,14 +50,14 @@ struct Plot {
 }
 
 fn failed(error: impl std::fmt::Display) -> anyhow::Error {
-    anyhow!("a plot could not be drawn: {error}")
+    anyhow!("failed to draw a plot: {error}")
 }
 
-/// A picture with what belongs around it.
+/// A rendered plot with its title and legend.
 pub(super) struct Chart {
     pub title: &'static str,
     pub svg: String,
-    /// Name and colour of each line. Beside the picture, where it hides nothing.
+    /// The name and CSS color of each line. The legend is rendered outside the SVG so that it covers no data.
     pub legend: Vec<(String, String)>,
 }
 
@@ -64,7 +65,11 @@ fn colour(n: usize, theory: bool) -> RGBColor {
     if theory { COLOURS[5] } else { COLOURS[n % 5] }
 }
 
-/// Every plot that there is something for.
+/// Renders the plots for `report`, skipping those in which no line has at least two points.
+///
+/// # Errors
+///
+/// Returns an error if a plot cannot be drawn.
 pub(super) fn all(report: &Report) -> Result<Vec<Chart>> {
     let mut pictures = Vec::new();
     for plot in plots(report) {
@@ -88,7 +93,7 @@ pub(super) fn all(report: &Report) -> Result<Vec<Chart>> {
     Ok(pictures)
 }
 
-/// Intervals up to the end of the schedule: after it, nothing new begins.
+/// Returns the intervals of the warm-up and the measurement period, excluding the settling time after them.
 fn within(report: &Report) -> impl Iterator<Item = &Interval> {
     let until_s = report.warm_up_s + report.length_s;
     report.intervals.iter().filter(move |interval| interval.at_s < until_s)
@@ -128,12 +133,12 @@ fn plots(report: &Report) -> Vec<Plot> {
     vec![
         plain("Messages per second", "1/s", messages),
         plain("Conversations per second", "1/s", conversations),
-        latency("Message: intended time → acknowledgement", "message_ack"),
-        latency("Message: intended time → the other side", "message_delivery"),
-        latency("Start: intended time → offer, when somebody was free", "start_offer"),
-        latency("Generator: schedule lag", "schedule_lag"),
-        latency("Connection broken → back", "reconnect"),
-        plain("Conversations that wait", "", queue(report)),
+        latency("Message acknowledgment latency", "message_ack"),
+        latency("Message delivery latency", "message_delivery"),
+        latency("Time to offer when an agent was available", "start_offer"),
+        latency("Generator schedule lag", "schedule_lag"),
+        latency("Time to reconnect", "reconnect"),
+        plain("Waiting conversations", "", queue(report)),
         Plot {
             title: "Service level",
             y: "%",
@@ -144,13 +149,13 @@ fn plots(report: &Report) -> Vec<Plot> {
         plain("CPU", "cores", cpu(report)),
         plain("Memory", "MiB", memory(report)),
         Plot {
-            title: "Each generator: p99 of its schedule lag",
+            title: "Schedule lag per generator (p99)",
             y: "ms",
             log: true,
             y_max: None,
             lines: lags(report),
         },
-        plain("Each generator: CPU", "cores", generators_cpu(report)),
+        plain("CPU per generator", "cores", generators_cpu(report)),
     ]
 }
 
@@ -169,14 +174,14 @@ fn percentiles(report: &Report, name: &str) -> Vec<Line> {
 
 fn queue(report: &Report) -> Vec<Line> {
     let mut lines = vec![Line::of(
-        "as the generator knows",
+        "counted by the generator",
         within(report).map(|i| (i.at_s, i.waiting as f64)),
     )];
     let depth = report
         .samples
         .iter()
         .filter_map(|sample| Some((sample.at_s, sample.queue_depth?)));
-    lines.push(Line::of("as the nodes tell", depth));
+    lines.push(Line::of("reported by the nodes", depth));
     if let Some(theory) = &report.prediction {
         let points = theory
             .over_time
@@ -184,7 +189,7 @@ fn queue(report: &Report) -> Vec<Line> {
             .map(|(at_s, queue, _)| (*at_s, *queue))
             .collect();
         lines.push(Line {
-            name: "theory".to_owned(),
+            name: "predicted".to_owned(),
             points,
             theory: true,
         });
@@ -212,7 +217,7 @@ fn levels(report: &Report) -> Vec<Line> {
             .map(|(at_s, _, level)| (*at_s, level * 100.0))
             .collect();
         lines.push(Line {
-            name: "theory".to_owned(),
+            name: "predicted".to_owned(),
             points,
             theory: true,
         });
@@ -248,7 +253,7 @@ fn generator(report: &Report) -> &'static str {
     if report.generators.is_empty() {
         "generator"
     } else {
-        "generators and coordinator here"
+        "coordinator and local generators"
     }
 }
 
@@ -303,7 +308,7 @@ fn draw(plot: &Plot, report: &Report) -> Result<String> {
             .fold(report.warm_up_s + report.length_s, f64::max);
         let x = 0.0..until_s;
         if plot.log {
-            // Whole decades, so that lines of the grid are at the ends.
+            // Round to powers of ten so that the axis starts and ends on a grid line.
             let (low, high) = (
                 10_f64.powf(least.max(LOG_MIN_MS).log10().floor()),
                 10_f64.powf(most.log10().ceil()),
@@ -355,7 +360,7 @@ where
         .y_label_area_size(62)
         .build_cartesian_2d(x, y)
         .map_err(failed)?;
-    // The warm-up is grey: it is not in the numbers.
+    // Shade the warm-up, which the summary statistics exclude.
     let warm_up = [(0.0, heights.start), (report.warm_up_s, heights.end)];
     chart
         .draw_series([Rectangle::new(warm_up, RGBColor(238, 238, 238).filled())])

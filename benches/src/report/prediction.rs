@@ -1,24 +1,30 @@
-//! What queueing theory says of a scenario, to be put beside what was measured.
+//! Queueing-theory predictions for a scenario, which reports show next to the measurements.
 //!
-//! Queues and groups of agents that are connected are one pool: Erlang A (Palm 1957; Garnett, Mandelbaum and Reiman 2002), or Erlang C
-//! where nobody loses patience. For a rate that varies, each moment is taken as if its rate had held for ever (the pointwise stationary
-//! approximation, Green and Kolesar 1991): good where services are short against the changes, too lively where they are long.
+//! Queues that share agents form one pool. Each pool is modeled as Erlang A (Palm 1957; Garnett, Mandelbaum and Reiman
+//! 2002), or as Erlang C if customers never abandon.
+//!
+//! A time-varying arrival rate uses the pointwise stationary approximation (Green and Kolesar 1991), which assumes a
+//! steady state at each instant. It is accurate when service times are short compared with changes in the rate, and
+//! overstates the fluctuations otherwise.
 
 use serde::{Deserialize, Serialize};
 
 use crate::scenario::{ArrivalPattern, Scenario};
 use crate::sim::exact::Station;
 
-/// Moments of a varying rate that are looked at.
+/// The number of steps into which the measurement period is divided to evaluate a time-varying rate.
 const MOMENTS: u32 = 120;
 
-/// What theory says, over all tenants.
+/// The queueing metrics that the Erlang A or Erlang C model predicts for a scenario, aggregated over all tenants.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Prediction {
-    /// Customers per second; mean time of a place for one; mean patience (0: endless); places.
+    /// The mean number of arriving customers per second.
     pub arrivals_per_s: f64,
+    /// The mean time for which a customer occupies an agent slot, in seconds.
     pub service_s: f64,
+    /// The mean time that a customer waits before abandoning, in seconds. 0 means that customers never abandon.
     pub patience_s: f64,
+    /// The total number of agent slots.
     pub places: f64,
     pub wait_probability: f64,
     pub wait_s: f64,
@@ -26,13 +32,13 @@ pub(crate) struct Prediction {
     pub queue: f64,
     pub occupancy: f64,
     pub service_level: f64,
-    /// Where the scenario is not what the formula assumes.
+    /// Descriptions of the ways in which the scenario differs from the model.
     pub assumptions: Vec<String>,
-    /// Over time: seconds, queue, service level.
+    /// The prediction over time, as tuples of seconds since the start, mean queue length and service level (0 to 1).
     pub over_time: Vec<(f64, f64, f64)>,
 }
 
-/// What is served together, of one tenant.
+/// A set of queues in one tenant that are connected by shared agents.
 struct Pool {
     tenant: usize,
     queues: Vec<usize>,
@@ -86,7 +92,7 @@ impl ModelDistributions<'_> {
         self.customers().map(rate).sum()
     }
 
-    /// Places that standing conversations hold.
+    /// Returns the number of agent slots permanently occupied by standing conversations.
     fn held(&self) -> f64 {
         let held = |customers: &crate::scenario::CustomerPlan| match customers.comes {
             ArrivalPattern::Standing { count, .. } => count,
@@ -95,7 +101,7 @@ impl ModelDistributions<'_> {
         self.customers().map(held).sum::<usize>() as f64
     }
 
-    /// Places that they do not.
+    /// Returns the number of agent slots available to arriving customers.
     fn places(&self) -> f64 {
         let all: usize = self.agents().map(|agents| agents.count * agents.concurrency).sum();
         (all as f64 - self.held()).max(0.0)
@@ -107,7 +113,7 @@ impl ModelDistributions<'_> {
             let weight = (agents.count * agents.concurrency) as f64;
             let wrap_up = agents.wrap_up.map_or(0.0, |law| law.mean());
             let one = (agents.accept.mean() + agents.handle.mean() + wrap_up) / 1e3;
-            // Who is passed on is served once more.
+            // A transferred customer is served a second time.
             sums = (sums.0 + weight * one * (1.0 + agents.transfer_share), sums.1 + weight);
         }
         sums.0 / sums.1
@@ -136,7 +142,7 @@ impl ModelDistributions<'_> {
         let kinds = self.agents().count();
         note(
             self.pool.queues.len() > 1 || kinds > 1,
-            "several queues or groups of agents are taken as one",
+            "multiple queues or agent groups are modeled as one pool",
         );
         note(
             self.agents().any(|agents| !agents.handle.exponential()),
@@ -149,15 +155,15 @@ impl ModelDistributions<'_> {
         );
         note(
             self.agents().any(|agents| agents.break_every.is_some()),
-            "breaks are left out",
+            "breaks are not modeled",
         );
         note(
             self.agents().any(|agents| agents.transfer_share > 0.0),
-            "who is passed on counts as one longer service",
+            "a transfer is modeled as a longer service time",
         );
         note(
             self.customers().any(|customers| !customers.skills.is_empty()),
-            "skills are left out",
+            "skills are not modeled",
         );
         let steady = |customers: &crate::scenario::CustomerPlan| match &customers.comes {
             ArrivalPattern::Arriving(arrivals) => arrivals.steady_poisson(),
@@ -166,13 +172,15 @@ impl ModelDistributions<'_> {
         let varies = !self.customers().all(steady);
         note(
             varies,
-            "each moment as if its rate had held for ever (pointwise stationary)",
+            "the varying arrival rate uses the pointwise stationary approximation",
         );
         found
     }
 }
 
-/// The prediction. `None` where nobody comes, or the queue would grow without end.
+/// Predicts the queueing metrics of `scenario` with its arrival rates multiplied by `scale`.
+///
+/// Returns `None` if no customers arrive, or if a pool with arrivals has no free slots or no steady state.
 pub(crate) fn predict(scenario: &Scenario, scale: f64) -> Option<Prediction> {
     let (from_s, length_s) = (scenario.warm_up_ms as f64 / 1e3, scenario.length_ms as f64 / 1e3);
     let target_s = scenario.service_level_ms as f64 / 1e3;
@@ -209,7 +217,7 @@ pub(crate) fn predict(scenario: &Scenario, scale: f64) -> Option<Prediction> {
             moment.1 += run.queue * alike;
             moment.2 += level * rate;
             moment.3 += rate;
-            // Averages over customers weigh by arrivals, those over time by time.
+            // Per-customer metrics are weighted by the arrival rate. Queue length and occupancy are time averages.
             whole.arrivals_per_s += rate;
             whole.wait_probability += run.wait_probability * rate;
             whole.wait_s += run.wait * rate;
@@ -280,7 +288,7 @@ queue = "q"
     }
 
     #[test]
-    fn one_pool_with_steady_arrivals_is_erlang_a_itself() {
+    fn single_pool_with_steady_arrivals_matches_erlang_a() {
         let scenario = scenario("arrivals = { kind = \"poisson\", rate = 10 }\npatience = { exponential = \"4s\" }");
         let found = predict(&scenario, 1.0).unwrap();
         let station = Station {
@@ -290,7 +298,7 @@ queue = "q"
             servers: 10,
         };
         let exact = station.long_run();
-        let near = |a: f64, b: f64| assert!((a - b).abs() < 1e-9, "{a} for {b}");
+        let near = |a: f64, b: f64| assert!((a - b).abs() < 1e-9, "got {a}, expected {b}");
         near(found.wait_s, exact.wait);
         near(found.queue, exact.queue);
         near(found.abandonment, exact.abandonment);
@@ -300,20 +308,21 @@ queue = "q"
     }
 
     #[test]
-    fn a_queue_without_end_has_no_prediction() {
+    fn unstable_queue_has_no_prediction() {
         let scenario = scenario("arrivals = { kind = \"poisson\", rate = 11 }");
         assert_eq!(predict(&scenario, 1.0), None);
         assert!(predict(&scenario, 0.5).is_some());
     }
 
     #[test]
-    fn varying_rates_are_told() {
+    fn varying_rate_uses_pointwise_approximation() {
         let scenario = scenario(
             "arrivals = { kind = \"sine\", mean = 8, amplitude = 4, period = \"60s\" }\npatience = { exponential = \"4s\" }",
         );
         let found = predict(&scenario, 1.0).unwrap();
         assert!(found.assumptions.iter().any(|text| text.contains("pointwise")));
-        // At a quarter of the period the rate is 12, for which there is not enough service without those who leave.
+        // A quarter of the way through the period, the rate is 12 and exceeds capacity. Only abandonment keeps the
+        // queue stable.
         let station = Station {
             lambda: 12.0,
             mu: 1.0,

@@ -1,11 +1,11 @@
-//! A report in short, for the terminal.
+//! Renders a report as a plain-text summary for the terminal.
 
 use std::fmt::Write;
 
 use super::{Report, Verdict};
 use crate::run::record::{MEASURES, Summary};
 
-/// Some lines.
+/// Returns a multi-line summary of `report` that ends with the verdict.
 pub(crate) fn text(report: &Report) -> String {
     let mut out = String::new();
     let _ = writeln!(
@@ -16,7 +16,7 @@ pub(crate) fn text(report: &Report) -> String {
         report.scale,
         report.length_s,
         report.warm_up_s,
-        if report.cut_short { ", then ended by hand" } else { "" },
+        if report.cut_short { ", stopped early" } else { "" },
         report.environment.commit,
         report.environment.build,
     );
@@ -43,13 +43,13 @@ pub(crate) fn text(report: &Report) -> String {
         .iter()
         .map(|(name, count)| format!("{name} {count}"))
         .collect();
-    let _ = writeln!(out, "  {}; refused {:?}", faults.join(", "), report.refused);
+    let _ = writeln!(out, "  {}; rejected {:?}", faults.join(", "), report.refused);
     for lost in &report.lost {
         let _ = writeln!(out, "  lost: {lost}");
     }
     let _ = writeln!(
         out,
-        "  connections lost {}, owners lost {}, transfers {}, most customers at a time {}",
+        "  connections lost {}, unexpected unassignments {}, transfers {}, peak concurrent customers {}",
         report.connections_lost, report.owners_lost, report.transfers, report.customers_most
     );
     queueing(&mut out, report);
@@ -59,13 +59,13 @@ pub(crate) fn text(report: &Report) -> String {
     out
 }
 
-/// The last line: the verdict, and why it is not a pass.
+/// Appends a line with the verdict and its reasons to `out`.
 pub(crate) fn judgement(out: &mut String, verdict: Verdict, reasons: &[String]) {
     let colon = if reasons.is_empty() { "" } else { ": " };
     let _ = writeln!(out, "{}{colon}{}", verdict.word(), reasons.join("; "));
 }
 
-/// A line of a table of latencies.
+/// Appends a line with the percentiles and sample count of `m` to `out`, labeled `what`.
 pub(crate) fn latency(out: &mut String, what: &str, m: &Summary) {
     let _ = writeln!(
         out,
@@ -80,7 +80,7 @@ fn queueing(out: &mut String, report: &Report) {
     };
     let _ = writeln!(
         out,
-        "  within {:.0} s {:.1} %, abandoned {:.1} %, waiting {:.2}, occupancy {:.1} %",
+        "  measured: service level ({:.0} s) {:.1} %, abandoned {:.1} %, mean queue length {:.2}, occupancy {:.1} %",
         report.service_level_s,
         level * 1e2,
         abandonment * 1e2,
@@ -90,7 +90,7 @@ fn queueing(out: &mut String, report: &Report) {
     if let Some(theory) = &report.prediction {
         let _ = writeln!(
             out,
-            "  theory: {:.1} %, abandoned {:.1} %, waiting {:.2}, occupancy {:.1} %{}{}",
+            "  predicted: service level {:.1} %, abandoned {:.1} %, mean queue length {:.2}, occupancy {:.1} %{}{}",
             theory.service_level * 1e2,
             theory.abandonment * 1e2,
             theory.queue,
@@ -116,12 +116,12 @@ fn processes(out: &mut String, report: &Report) {
         .collect();
     let _ = writeln!(
         out,
-        "  nodes: {}; {}: {:.2} cores {:.0} MiB; the machine: {:.2} of {} cores",
+        "  nodes: {}; {}: {:.2} cores {:.0} MiB; whole machine: {:.2} of {} cores",
         nodes.join(", "),
         if report.generators.is_empty() {
             "generator"
         } else {
-            "generators and coordinator here"
+            "coordinator and local generators"
         },
         mean(&|s| s.generator_cpu),
         last.generator_mib,
@@ -131,7 +131,7 @@ fn processes(out: &mut String, report: &Report) {
     if let Some(accounted) = &report.accounted {
         let _ = writeln!(
             out,
-            "  accounts of {} generators: {} conversations, {} of them between several; {} acknowledged messages, warm-up included",
+            "  verified across {} generators: {} conversations ({} spanning several generators) and {} acknowledged messages, including warm-up",
             report.generators.len(),
             accounted.conversations,
             accounted.across,
@@ -141,13 +141,9 @@ fn processes(out: &mut String, report: &Report) {
     for generator in &report.generators {
         let _ = writeln!(
             out,
-            "  generator {} ({}): {} agents, {} customers; lag p99 {:.2} ms, late timers p99 {:.2} ms; {:.2} of {} cores; clock {:+} µs, round trip {} µs, drift {:+} µs",
+            "  generator {} ({}): {} agents, {} customers; lag p99 {:.2} ms, timer lag p99 {:.2} ms; {:.2} of {} cores; clock offset {:+} µs, round trip {} µs, drift {:+} µs",
             generator.name,
-            if generator.here {
-                "this machine"
-            } else {
-                "another machine"
-            },
+            if generator.here { "local" } else { "remote" },
             generator.agents,
             generator.customers,
             generator.lag.p99_ms,

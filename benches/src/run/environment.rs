@@ -1,4 +1,4 @@
-//! Where a run ran.
+//! Collects information about the machine and build for a report.
 
 use std::fs;
 use std::path::Path;
@@ -14,7 +14,7 @@ fn line_of(file: &str, key: &str) -> Option<String> {
     Some(line.split_once(':')?.1.trim().to_owned())
 }
 
-/// The commit of the working tree that the harness was built from; `-dirty` if there is more in it.
+/// Returns the current Git commit of the harness's source tree, with `-dirty` appended if it has uncommitted changes.
 fn commit() -> String {
     let git = |args: &[&str]| {
         let output = Command::new("git")
@@ -31,24 +31,24 @@ fn commit() -> String {
     git(&["describe", "--always", "--dirty", "--abbrev=12"]).unwrap_or_else(|| "unknown".to_owned())
 }
 
-/// This harness, as it is compared.
+/// Returns the harness's version and build profile, such as `1.2.3 (release)`.
 pub(crate) fn build() -> String {
     let kind = if cfg!(debug_assertions) { "debug" } else { "release" };
     format!("{} ({kind})", env!("CARGO_PKG_VERSION"))
 }
 
-/// What a node's binary is, by its path and the time it was made.
+/// Describes a node binary by its path and modification time.
 fn binary(path: &Path) -> String {
     let made = fs::metadata(path).and_then(|about| about.modified()).ok();
     let at = made
         .and_then(|at| at.duration_since(std::time::UNIX_EPOCH).ok())
         .map_or(0, |since| since.as_secs());
-    format!("{}, made {}", path.display(), moment(at))
+    format!("{}, modified {}", path.display(), moment(at))
 }
 
-/// Seconds since 1970 as a date and a time, UTC.
+/// Formats Unix time in seconds as a UTC date and time.
 fn moment(unix_s: u64) -> String {
-    // Civil from days, by Howard Hinnant.
+    // Howard Hinnant's `civil_from_days` algorithm.
     let days = (unix_s / 86_400) as i64 + 719_468;
     let era = days.div_euclid(146_097);
     let day_of_era = days.rem_euclid(146_097);
@@ -67,7 +67,7 @@ fn moment(unix_s: u64) -> String {
     )
 }
 
-/// Looks.
+/// Describes the current machine, build and cluster. `load_before` is the load average from before the run.
 pub(crate) fn look(stage: &RunFixture, place: &TargetCluster, load_before: String) -> Environment {
     let memory = line_of("/proc/meminfo", "MemTotal").unwrap_or_default();
     let memory_kib: f64 = memory
@@ -87,7 +87,7 @@ pub(crate) fn look(stage: &RunFixture, place: &TargetCluster, load_before: Strin
         build: build(),
         binary: match place {
             TargetCluster::Own { binary: path, .. } => binary(path),
-            TargetCluster::Target { .. } => "the target's".to_owned(),
+            TargetCluster::Target { .. } => "unknown (external cluster)".to_owned(),
         },
         nodes: stage.urls.clone(),
         load_before,
@@ -100,7 +100,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn moments_are_dates() {
+    fn unix_time_is_formatted_as_utc() {
         assert_eq!(moment(0), "1970-01-01 00:00:00 UTC");
         assert_eq!(moment(951_782_400), "2000-02-29 00:00:00 UTC");
         assert_eq!(moment(1_795_245_296), "2026-11-21 07:14:56 UTC");

@@ -1,4 +1,4 @@
-//! The wires between people and the world that plays them: what a client is told becomes a piece of news with its time.
+//! Converts the frames and acknowledgments that clients receive into timestamped events for the simulation thread.
 
 use std::fmt::Write;
 use std::sync::mpsc::{self, Receiver, Sender};
@@ -11,38 +11,42 @@ use routing::event::{OfferOutcome, Phase, UnassignReason};
 use routing::ids::{ConversationId, Epoch};
 use tokio::runtime::Handle;
 
-/// Somebody in the world.
+/// The identity of a simulated agent or customer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ClientId {
     Agent(usize),
-    /// By the number of the conversation.
+    /// A customer, identified by conversation number.
     Customer(u32),
 }
 
-/// Which command an answer belongs to.
+/// The kind of command that a response belongs to.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Purpose {
     Start(u32),
     Message(u32, Side, u32),
-    /// Of a conversation.
+    /// A command to close the conversation with this number.
     Close(u32),
-    /// Of whatever must be done, but is not watched further.
+    /// A command whose result needs no further tracking.
     Other,
 }
 
-/// A turn in a conversation, by its transcript. Only told where the one side is not played by the generator that plays the other.
+/// A change of conversation state seen in the transcript. Only distributed runs report these, because another generator
+/// may simulate the other side.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Turn {
     Joined,
-    /// `true`: because it was passed on (which customers are not told).
+    /// An agent left. The flag is `true` for a transfer, which only agents can see.
     Left(bool),
     Closed,
 }
 
-/// What happened.
+/// An event observed by a simulated client.
 #[derive(Debug)]
 pub(crate) enum ClientEventKind {
-    /// A message with the mark of this run: conversation, stream, number; the intended time, if it is in the text; the log's stamp.
+    /// A message from this run was delivered.
+    ///
+    /// `of` is the conversation number, and `number` is the message's number in `stream`. `intended_us` is the intended
+    /// send time, if the text contains it. `at_ms` is the timestamp in the cluster's log.
     Message {
         of: u32,
         stream: Stream,
@@ -60,7 +64,7 @@ pub(crate) enum ClientEventKind {
         conversation: ConversationId,
         epoch: Epoch,
     },
-    /// It is not theirs.
+    /// An offer ended without being accepted.
     OfferGone {
         conversation: ConversationId,
     },
@@ -82,7 +86,7 @@ pub(crate) enum ClientEventKind {
     WrapUpEnded {
         conversation: ConversationId,
     },
-    /// All that an agent has: conversation, customer, phase, epoch.
+    /// A snapshot of an agent's conversations, each with its ID, customer number, phase and epoch.
     Desk {
         at_ms: u64,
         has: Vec<(ConversationId, u32, Phase, Epoch)>,
@@ -90,19 +94,19 @@ pub(crate) enum ClientEventKind {
     Connected,
     Disconnected,
     Gap,
-    /// The client has ended: its token was not accepted.
+    /// The server rejected the client's token, so the client stopped. Contains the error code and detail.
     Ended(String),
     Answered {
         purpose: Purpose,
         result: Result<(Option<ConversationId>, u64), String>,
     },
-    /// A timer of the runtime was to go off then.
+    /// A probe timer that was due at `intended` fired. Its delay shows whether the client runtime is overloaded.
     Canary {
         intended: Instant,
     },
 }
 
-/// A piece of news.
+/// A client event with the client that observed it and the time of observation.
 #[derive(Debug)]
 pub(crate) struct WorldEvent {
     pub at: Instant,
@@ -110,7 +114,10 @@ pub(crate) struct WorldEvent {
     pub what: ClientEventKind,
 }
 
-/// A message's text: which it is, padded to `bytes`. Another generator can only know from it when it was meant to be sent.
+/// Builds a message text that identifies the run and the message, padded to at least `bytes` bytes.
+///
+/// `id` holds the conversation number, stream and message number. `intended_us` lets another generator compute the
+/// delivery latency.
 pub(crate) fn text_of(nonce: u32, id: (u32, Stream, u32), intended_us: Option<u64>, bytes: usize) -> String {
     let (conversation, stream, number) = id;
     let mut text = format!("{nonce:08x}:{conversation}:{}:{number}:", stream.letter());
@@ -123,7 +130,8 @@ pub(crate) fn text_of(nonce: u32, id: (u32, Stream, u32), intended_us: Option<u6
     text
 }
 
-/// Which message of this run a text is, and when it was meant to be sent, if it says so.
+/// Parses the message ID and optional intended send time from text built by [`text_of`]. Returns `None` if the text is
+/// not from the run identified by `nonce`.
 pub(crate) fn id_of(text: &str, nonce: u32) -> Option<((u32, Stream, u32), Option<u64>)> {
     let mut parts = text.split(':');
     if u32::from_str_radix(parts.next()?, 16).ok()? != nonce {
@@ -136,7 +144,7 @@ pub(crate) fn id_of(text: &str, nonce: u32) -> Option<((u32, Stream, u32), Optio
     Some(((conversation, stream, number), intended_us))
 }
 
-/// What a customer is called.
+/// Returns the name of customer `number` in the run identified by `nonce`.
 pub(crate) fn customer_name(nonce: u32, number: u32) -> String {
     format!("{nonce:08x}-{number}")
 }
@@ -231,18 +239,18 @@ fn of_frame(frame: ServerFrame, nonce: u32, turns: bool) -> Option<ClientEventKi
     })
 }
 
-/// The way back to the world.
+/// A handle that connects clients and forwards their events to the simulation thread.
 #[derive(Clone)]
 pub(crate) struct EventSender {
     news: Sender<WorldEvent>,
     runtime: Handle,
     pub nonce: u32,
-    /// Whether the turns of transcripts are told.
+    /// Whether to report join, leave and close entries from transcripts.
     pub turns: bool,
 }
 
 impl EventSender {
-    /// One, and where its news come out.
+    /// Creates a sender and the receiver for its events. Must be called within a Tokio runtime.
     pub(crate) fn new(nonce: u32, turns: bool) -> (Self, Receiver<WorldEvent>) {
         let (news, heard) = mpsc::channel();
         let runtime = Handle::current();
@@ -258,7 +266,7 @@ impl EventSender {
     }
 
     fn tell(&self, who: ClientId, what: ClientEventKind) {
-        // Nobody listens when the run is over.
+        // The receiver is dropped when the run ends.
         let _ = self.news.send(WorldEvent {
             at: Instant::now(),
             who,
@@ -266,7 +274,7 @@ impl EventSender {
         });
     }
 
-    /// A client whose news come here.
+    /// Connects a client and forwards its events, labeled with `who`.
     pub(crate) fn connect(&self, urls: &[String], token: String, who: ClientId) -> Client {
         let _inside = self.runtime.enter();
         let (client, events) = Client::connect(urls.to_vec(), token, 1);
@@ -274,7 +282,7 @@ impl EventSender {
         client
     }
 
-    /// Waits for an answer in the background.
+    /// Awaits the response to a command in the background and forwards it as an event.
     pub(crate) fn expect(&self, pending: PendingAck, who: ClientId, purpose: Purpose) {
         let wire = self.clone();
         self.runtime.spawn(async move {
@@ -288,7 +296,8 @@ impl EventSender {
         });
     }
 
-    /// Tells by how much timers are late, for as long as somebody listens.
+    /// Starts a probe timer that reports every 20 ms, so that the runtime's timer lag can be measured. It stops when
+    /// the receiver is dropped.
     pub(crate) fn canary(&self) {
         const EVERY: Duration = Duration::from_millis(20);
         let wire = self.clone();
@@ -313,7 +322,7 @@ impl EventSender {
     }
 }
 
-/// Takes what one client is given, for as long as it lives.
+/// Forwards one client's events until the client ends.
 async fn read(mut events: ClientEvents, wire: EventSender, who: ClientId) {
     while let Some(event) = events.recv().await {
         let what = match event {
@@ -335,14 +344,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn texts_and_names_carry_their_id() {
+    fn ids_round_trip_through_texts_and_names() {
         let id = (41, Stream::agents_of(0), 1_234);
         let text = text_of(0xabc, id, None, 200);
         assert_eq!((text.len(), id_of(&text, 0xabc)), (200, Some((id, None))));
         let id = (41, Stream::agents_of(2), 7);
         let timed = text_of(0xabc, id, Some(5_000_123), 10);
         assert_eq!(id_of(&timed, 0xabc), Some((id, Some(5_000_123))));
-        assert_eq!(id_of(&text, 0xabd), None, "of another run");
+        assert_eq!(id_of(&text, 0xabd), None, "text from another run must be ignored");
         assert_eq!(id_of("hello", 0xabc), None);
         assert_eq!(customer_of(&customer_name(0xabc, 7), 0xabc), Some(7));
         assert_eq!(customer_of("mia", 0xabc), None);

@@ -1,4 +1,4 @@
-//! The generator's own metrics, for Prometheus.
+//! A Prometheus endpoint for the load generator's metrics.
 
 use std::fmt::Write;
 use std::net::SocketAddr;
@@ -11,27 +11,31 @@ use tokio::net::TcpListener;
 use super::live::Live;
 use super::record::Measure;
 
-/// Requests are not read further.
+/// The maximum number of bytes read from an HTTP request.
 const REQUEST_MAX_BYTES: usize = 8 << 10;
 
-/// Serves until the program ends.
+/// Starts serving metrics on `address` in the background, until the runtime shuts down.
+///
+/// # Errors
+///
+/// Returns an error if `address` cannot be bound.
 pub(super) async fn serve(address: SocketAddr, live: Arc<Mutex<Live>>) -> Result<()> {
     let listener = TcpListener::bind(address)
         .await
-        .with_context(|| format!("--metrics-addr {address}"))?;
+        .with_context(|| format!("failed to listen on --metrics-addr {address}"))?;
     tokio::spawn(async move {
         while let Ok((mut socket, _)) = listener.accept().await {
             let live = Arc::clone(&live);
             tokio::spawn(async move {
-                // Whatever is asked for: there is only one thing here.
+                // Every path returns the metrics, so the request is not parsed.
                 let mut request = vec![0; REQUEST_MAX_BYTES];
                 if !matches!(socket.read(&mut request).await, Ok(read) if read > 0) {
                     return;
                 }
-                let body = text(&live.lock().expect("nobody panics with it"));
+                let body = text(&live.lock().expect("the live statistics lock is not poisoned"));
                 let head = "HTTP/1.1 200 OK\r\ncontent-type: text/plain; version=0.0.4\r\nconnection: close\r\n";
                 let answer = format!("{head}content-length: {}\r\n\r\n{body}", body.len());
-                // Who asked may have gone.
+                // The client may have disconnected.
                 let _ = socket.write_all(answer.as_bytes()).await;
             });
         }
@@ -54,62 +58,62 @@ fn text(live: &Live) -> String {
     metric(
         "elapsed_seconds",
         "gauge",
-        "Time of the run, warm-up included.",
+        "Time since the start of the run, including warm-up.",
         &one(live.at_s),
     );
     let totals = live.totals.map(|total| one(total as f64));
     metric(
         "arrivals_total",
         "counter",
-        "Customers who came in the measured part.",
+        "Customers who arrived during the measurement period.",
         &totals[0],
     );
     metric(
         "answered_in_target_total",
         "counter",
-        "Of those, answered in time.",
+        "Customers who arrived during the measurement period and were answered within the service level threshold.",
         &totals[1],
     );
     metric(
         "abandoned_total",
         "counter",
-        "Of those, gone without an answer.",
+        "Customers who arrived during the measurement period and left before being answered.",
         &totals[2],
     );
     metric(
         "messages_total",
         "counter",
-        "Messages of the measured part.",
+        "Messages sent during the measurement period.",
         &totals[3],
     );
     metric(
         "waiting",
         "gauge",
-        "Conversations that wait.",
+        "Conversations waiting for an agent.",
         &one(live.waiting as f64),
     );
     metric(
         "busy_places",
         "gauge",
-        "Places of agents in use.",
+        "Agent conversation slots in use.",
         &one(live.busy as f64),
     );
     metric(
         "faults_total",
         "counter",
-        "What must not happen, all kinds.",
+        "Correctness violations of all kinds, such as lost or duplicated messages.",
         &one(live.faults.count() as f64),
     );
     metric(
         "refused_total",
         "counter",
-        "Commands that were refused.",
+        "Commands that the cluster rejected.",
         &one(live.refused as f64),
     );
     metric(
         "customers",
         "gauge",
-        "Customers who are there.",
+        "Simulated customers who have arrived and not yet left.",
         &one(live.present as f64),
     );
     metric(
@@ -128,11 +132,16 @@ fn text(live: &Live) -> String {
     let label = |n: usize, value: f64| (format!("{{process=\"{}\"}}", name(n)), value);
     let processes = || live.processes.iter().enumerate();
     let cores: Vec<_> = processes().map(|(n, (cores, _))| label(n, *cores)).collect();
-    metric("cpu_cores", "gauge", "Cores in use over the last second.", &cores);
+    metric(
+        "cpu_cores",
+        "gauge",
+        "CPU cores used in the last second, by process.",
+        &cores,
+    );
     let bytes: Vec<_> = processes()
         .map(|(n, (_, mib))| label(n, mib * 1024.0 * 1024.0))
         .collect();
-    metric("memory_bytes", "gauge", "Resident memory.", &bytes);
+    metric("memory_bytes", "gauge", "Resident memory, by process.", &bytes);
     let second = [
         ("message_ack", live.last(Measure::MessageAck)),
         ("message_delivery", live.last(Measure::MessageDelivery)),
@@ -148,7 +157,7 @@ fn text(live: &Live) -> String {
     metric(
         "latency_seconds",
         "gauge",
-        "Of the last interval, from the intended time.",
+        "Latency quantiles for the last interval, measured from each operation's intended start time.",
         &rows,
     );
     out
@@ -160,7 +169,7 @@ mod tests {
     use crate::run::record::Summary;
 
     #[test]
-    fn what_is_known_is_told() {
+    fn live_statistics_are_exported() {
         let ack = Some(Summary {
             count: 3,
             p50_ms: 2.0,

@@ -1,4 +1,4 @@
-//! The cluster of a run, its own or somebody else's, and the tenants in it.
+//! Starts or connects to the cluster under test and creates the scenario's tenants.
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -18,17 +18,17 @@ use serde_json::{Value, json};
 
 use crate::scenario::{Scenario, tenants};
 
-/// Of a cluster of its own, beside the directory.
+/// The number of tenant shards in a local cluster, not counting the metadata shard.
 pub(crate) const SHARDS: u32 = 4;
-/// Calls of the admin API at a time.
+/// The maximum number of concurrent admin API requests.
 const CALLS_AT_ONCE: usize = 16;
-/// A call is repeated for so long while the cluster cannot serve it.
+/// How long an admin API request is retried while the cluster is unavailable.
 const REPEATED_FOR: Duration = Duration::from_secs(30);
 const REPEATED_EVERY: Duration = Duration::from_millis(100);
-/// A node that takes longer to end is killed.
+/// How long a node may take to shut down before it is killed.
 const STOPPED_WITHIN: Duration = Duration::from_secs(10);
 
-/// Of a cluster of its own; there is no way to turn it off.
+/// Describes the durability guarantees of a local cluster, for reports. These guarantees cannot be disabled.
 fn durability(nodes: u64) -> String {
     let number = if nodes == 3 {
         "three".to_owned()
@@ -36,12 +36,13 @@ fn durability(nodes: u64) -> String {
         nodes.to_string()
     };
     format!(
-        "acknowledged = fdatasync'ed in the logs of a majority of {number} nodes and applied on the leader; transcripts \
-         (sled) are synced before the log that holds them is purged; TLS between nodes; nothing is relaxed"
+        "writes are acknowledged after fdatasync on a majority of {number} nodes and apply on the leader; transcripts \
+         (sled) are synced before their log entries are purged; nodes communicate over TLS; no guarantees are relaxed"
     )
 }
 
-/// Limits that a measurement must not meet: all connections come from one address.
+/// Extra node configuration that raises the connection and rate limits. All test clients connect from one address and
+/// would otherwise be throttled.
 const MORE: &str = "
 [limits]
 connections = 1000000
@@ -50,11 +51,11 @@ rate_per_principal = 1000000
 burst_per_principal = 1000000
 ";
 
-/// Where to run.
+/// The cluster that a test runs against.
 pub(crate) enum TargetCluster {
-    /// Nodes on loopback, made for the run.
+    /// A local cluster that is started on the loopback interface for this run.
     Own { binary: PathBuf, dir: PathBuf, nodes: u64 },
-    /// Nodes that are there.
+    /// An external cluster that is already running.
     Target {
         urls: Vec<String>,
         admins: Vec<String>,
@@ -63,20 +64,24 @@ pub(crate) enum TargetCluster {
     },
 }
 
-/// A tenant that was made.
+/// A tenant created for a run, with the key that signs its tokens.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Tenant {
-    /// Position in [`Scenario::tenants`].
+    /// The index of the tenant's definition in [`Scenario::tenants`].
     pub plan: usize,
     pub id: TenantId,
-    /// By name.
+    /// The tenant's queue IDs, by queue name.
     pub queues: BTreeMap<String, QueueId>,
     kid: String,
     secret: String,
 }
 
 impl Tenant {
-    /// A token of somebody.
+    /// Issues a token for `subject` with the given role, valid for 48 hours.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the token cannot be signed.
     pub(crate) fn token(&self, role: Role, subject: &str) -> Result<String> {
         let grant = Grant {
             tenant: self.id,
@@ -93,26 +98,31 @@ impl Tenant {
     }
 }
 
-/// The cluster, ready.
+/// A running cluster with the scenario's tenants.
 pub(crate) struct RunFixture {
-    /// Its own, if it is.
+    /// The local cluster, or `None` if the cluster is external.
     pub local: Option<LocalCluster>,
     pub urls: Vec<String>,
-    /// Of the nodes' admin APIs; each has `/metrics`.
+    /// The base URLs of the nodes' admin APIs, which also serve `/metrics`.
     pub admins: Vec<String>,
     key: String,
     http: reqwest::Client,
     pub tenants: Vec<Tenant>,
-    /// What is known of it.
+    /// A description of the cluster's durability guarantees, for reports.
     pub durability: String,
-    /// Where the data is, if that is known.
+    /// The cluster's data directory, or `None` if the cluster is external.
     pub data: Option<PathBuf>,
-    /// Where nodes take mail (LMTP); none of a target, which does not say.
+    /// The addresses on which the nodes accept email over LMTP. Empty if the cluster is external.
     pub(crate) mail: Vec<SocketAddr>,
 }
 
 impl RunFixture {
-    /// Starts or finds the cluster, and makes the scenario's tenants. `nonce` keeps their names apart from those of other runs.
+    /// Starts or connects to the cluster and creates the scenario's tenants. `nonce` makes their names unique to this
+    /// run.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the local cluster fails to start or a tenant cannot be created.
     pub(crate) async fn set(place: &TargetCluster, scenario: &Scenario, nonce: u32) -> Result<Self> {
         let mut stage = match place {
             TargetCluster::Own { binary, dir, nodes } => Self::own(binary, dir, *nodes).await?,
@@ -123,7 +133,7 @@ impl RunFixture {
                 key: key.clone(),
                 http: client()?,
                 tenants: Vec::new(),
-                durability: "that of the target, which the harness does not know".to_owned(),
+                durability: "unknown (external cluster)".to_owned(),
                 data: None,
                 mail: Vec::new(),
             },
@@ -165,7 +175,7 @@ impl RunFixture {
         };
         let cluster = LocalCluster::start(options)
             .await
-            .context("the cluster did not start")?;
+            .context("failed to start the local cluster")?;
         let admins = cluster
             .ids()
             .into_iter()
@@ -184,7 +194,7 @@ impl RunFixture {
         })
     }
 
-    /// One tenant: its name, its policy, its key, its agents.
+    /// Creates a tenant with its routing policy, signing key and agents.
     async fn make_tenant(
         &self,
         scenario: &Scenario,
@@ -196,9 +206,13 @@ impl RunFixture {
         let kid = name.clone();
         let secret = format!("{:032x}{:032x}", rand::random::<u128>(), rand::random::<u128>());
         let text = tenants::tenant_file(scenario, plan, &name, &kid, &secret);
-        let file = TenantFile::parse(&format!("the tenant of {}", scenario.name), &text, [])?;
+        let file = TenantFile::parse(
+            &format!("tenant file generated for scenario {}", scenario.name),
+            &text,
+            [],
+        )?;
         let made = file.plan(&Existing::default())?;
-        // Of version 7, so that they are in order of time.
+        // UUIDv7 makes the IDs sort by creation time.
         let id = TenantId(uuid::Uuid::now_v7().as_u128());
         let base = format!("/v1/admin/tenants/{id}");
         let node = number % self.admins.len();
@@ -206,14 +220,14 @@ impl RunFixture {
         let policy = json!(PolicyBody::from(&made.policy));
         self.put(node, &format!("{base}/policy?force=true"), &policy)
             .await
-            .context("the policy")?;
+            .context("failed to set the tenant's routing policy")?;
         let key = json!({ "algorithm": "HS256", "material": secret });
         self.put(node, &format!("{base}/keys/{kid}"), &key)
             .await
-            .context("the key")?;
+            .context("failed to add the tenant's signing key")?;
         let agents = futures::stream::iter(&made.agents).map(|(agent, settings)| {
             let (path, body) = (format!("{base}/agents/{agent}"), json!(AgentBody::from(settings)));
-            async move { self.put(node, &path, &body).await.context("an agent") }
+            async move { self.put(node, &path, &body).await.context("failed to create an agent") }
         });
         agents
             .buffer_unordered(if many { 1 } else { CALLS_AT_ONCE })
@@ -234,7 +248,12 @@ impl RunFixture {
         })
     }
 
-    /// A call that changes nothing when it is repeated, repeated until the cluster has done it.
+    /// Sends an idempotent `PUT` request to the admin API of the node at index `node`, retrying transient error
+    /// responses.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the request cannot be sent, is rejected permanently, or still fails after [`REPEATED_FOR`].
     pub(crate) async fn put(&self, node: usize, path: &str, body: &Value) -> Result<()> {
         let until = Instant::now() + REPEATED_FOR;
         loop {
@@ -247,7 +266,7 @@ impl RunFixture {
             }
             let text = answer.text().await.unwrap_or_default();
             let passing = matches!(status.as_u16(), 429 | 503 | 504)
-                // Made a moment ago, and not known to this node's copy of the directory yet.
+                // A new tenant may not have reached this node's replica of the cluster metadata yet.
                 || status == StatusCode::NOT_FOUND && text.contains("unknown_tenant");
             if !passing || Instant::now() > until {
                 bail!("{url}: {status}: {text}");
@@ -256,7 +275,7 @@ impl RunFixture {
         }
     }
 
-    /// Process ids of the nodes of an own cluster, by number from 1.
+    /// Returns the process IDs of the local cluster's nodes in node order. Empty if the cluster is external.
     pub(crate) fn pids(&self) -> Vec<u32> {
         let local = self.local.iter();
         local
@@ -264,23 +283,27 @@ impl RunFixture {
             .collect()
     }
 
-    /// For people: where it is, and what it promises.
+    /// Returns a human-readable description of the cluster and its durability guarantees.
     pub(crate) fn introduction(&self) -> String {
         let place = match &self.data {
             Some(data) => format!(
-                "{} nodes of its own, processes {:?}, data in {} ({})",
+                "{} local nodes, PIDs {:?}, data in {} ({})",
                 self.urls.len(),
                 self.pids(),
                 data.display(),
                 crate::machine::file_system(data)
             ),
-            None => "the target".to_owned(),
+            None => "external".to_owned(),
         };
         let urls = self.urls.join(", ");
         format!("cluster: {place} ({urls})\ndurability: {}\n", self.durability)
     }
 
-    /// Ends the nodes of an own cluster in good order.
+    /// Shuts down the local cluster gracefully. Does nothing if the cluster is external.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if a node cannot be stopped.
     pub(crate) async fn end(&mut self) -> Result<()> {
         if let Some(local) = &mut self.local {
             local.stop_all(STOPPED_WITHIN).await?;
@@ -289,7 +312,11 @@ impl RunFixture {
     }
 }
 
-/// For the admin API and the metrics.
+/// Builds an HTTP client with a 30-second timeout that bypasses proxies.
+///
+/// # Errors
+///
+/// Returns an error if the client cannot be initialized.
 pub(crate) fn client() -> Result<reqwest::Client> {
     Ok(reqwest::Client::builder()
         .timeout(Duration::from_secs(30))

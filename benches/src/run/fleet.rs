@@ -1,21 +1,23 @@
-//! One run of several generators: a coordinator has the cluster, makes the tenants and tells everybody when to begin; each generator
-//! plays its share of the people; what they measured and saw becomes one report.
+//! Distributed runs, which split a scenario's load across several generator processes.
+//!
+//! A coordinator sets up the cluster and tenants and chooses a common start time. Each generator simulates its share of
+//! the agents and customers. The coordinator then merges their results into one report.
 //!
 //! ```text
-//!   generator                                       coordinator
-//!     │ ── hello: version, machine, scenario's hash ──► │  refused with a sentence, or
-//!     │ ◄── welcome: scenario, seed, tenants, share ─── │
-//!     │ ── ping ──► ◄── pong ── … ── clock ───────────► │  how its clock stands to this one
-//!     │ ── ready ─────────────────────────────────────► │  its agents and standing conversations are there
-//!     │ ◄── begin at a time, on this clock ──────────── │  when all are ready
-//!     │ ── tick, every second ────────────────────────► │
-//!     │ ── settled ───────────────────────────────────► │
-//!     │ ◄── account? ── accounts ─────────────────────► │  until nothing is missing, or the time is over
-//!     │ ◄── end ──── outcome ─────────────────────────► │
+//! generator                                       coordinator
+//!   │ ── Hello: version, machine, scenario hash ────► │  may be rejected with a reason
+//!   │ ◄── Welcome: scenario, seed, tenants, share ─── │
+//!   │ ── Ping ──► ◄── Pong ── … ── Clock ───────────► │  estimates the clock offset
+//!   │ ── Ready ─────────────────────────────────────► │  agents and standing conversations are set up
+//!   │ ◄── Begin: start time on coordinator's clock ── │  sent when all generators are ready
+//!   │ ── Tick, every second ────────────────────────► │
+//!   │ ── Settled ───────────────────────────────────► │
+//!   │ ◄── Account ── Accounts ──────────────────────► │  repeats until no message is missing or time runs out
+//!   │ ◄── End ──── Outcome ─────────────────────────► │
 //! ```
 //!
-//! Frames are JSON with their length before them. Whoever is silent for too long, or goes, ends the run, by name. There is no
-//! protection against anybody who reads along or lies: it is meant for machines of one test on a network of their own.
+//! Frames are length-prefixed JSON. If a generator disconnects or stops responding, the run fails with an error that
+//! names it. Connections are neither authenticated nor encrypted, so use them only on a trusted network.
 
 mod clock;
 mod coordinator;
@@ -32,22 +34,23 @@ pub(crate) use coordinator::Coordinator;
 pub(crate) use generator::{GenerateArgs, generate};
 pub(crate) use wire::Welcome;
 
-/// Generators of a run.
+/// The configuration of the generators in a distributed run.
 #[derive(Clone, Debug)]
 pub(crate) struct Fleet {
     pub count: usize,
-    /// Where they come; without it they are children of this program.
+    /// The address that separately started generators connect to. If `None`, the coordinator spawns them as child
+    /// processes.
     pub listen: Option<SocketAddr>,
-    /// The scenario's file, as children are to find it.
+    /// The scenario path or name to pass to child generators.
     pub scenario: PathBuf,
-    /// The scenario as it is in the file.
+    /// The hash of the scenario before command-line overrides are applied.
     pub hash: String,
 }
 
-/// Most of them.
+/// The maximum number of generators in a run.
 pub(crate) const GENERATORS_MAX: usize = 256;
 
-/// What tells scenarios apart: all that was read, with the traces that it names.
+/// Returns a hexadecimal hash of the parsed scenario, including any arrival traces that it loaded.
 pub(crate) fn hash(scenario: &Scenario) -> String {
     format!(
         "{:032x}",

@@ -1,4 +1,4 @@
-//! What is shown while a run goes on.
+//! State shared between a running simulation and its progress display.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -8,7 +8,7 @@ use local_cluster::ledger::Faults;
 
 use super::record::{MEASURES, Measure, Packed, Summary};
 
-/// Measures of which the last interval is shown.
+/// The latency metrics that the live display shows.
 pub(crate) const SHOWN: [Measure; 7] = [
     Measure::MessageAck,
     Measure::MessageDelivery,
@@ -18,11 +18,11 @@ pub(crate) const SHOWN: [Measure; 7] = [
     Measure::Lag,
     Measure::Runtime,
 ];
-/// Intervals that are kept for the display.
+/// The number of past intervals stored for the live display's charts.
 const HISTORY: usize = 600;
 const NOT_ASKED: u64 = u64::MAX;
 
-/// How a run is ended before its time.
+/// Shared flags for stopping a run early or aborting it.
 #[derive(Debug)]
 pub(crate) struct Control {
     stop_at_us: AtomicU64,
@@ -39,94 +39,102 @@ impl Default for Control {
 }
 
 impl Control {
-    /// Nothing new from this time of the run on (0: from now on); it settles then.
+    /// Requests that no new load be generated after `at_us`, in microseconds since the start of the run. Pass 0 to stop
+    /// now. The run then settles and reports as usual.
     pub(crate) fn stop_at(&self, at_us: u64) {
         self.stop_at_us.fetch_min(at_us, Ordering::Relaxed);
     }
 
-    /// When it was asked to stop.
+    /// Returns the earliest requested stop time in microseconds since the start of the run, or `None` if no stop was
+    /// requested.
     pub(crate) fn stops_at(&self) -> Option<u64> {
         Some(self.stop_at_us.load(Ordering::Relaxed)).filter(|at_us| *at_us != NOT_ASKED)
     }
 
-    /// Everything ends at once; there is no report.
+    /// Aborts the run immediately, without a report.
     pub(crate) fn abort(&self) {
         self.aborted.store(true, Ordering::Relaxed);
     }
 
-    /// Whether that was asked for.
+    /// Returns whether the run has been aborted.
     pub(crate) fn aborted(&self) -> bool {
         self.aborted.load(Ordering::Relaxed)
     }
 }
 
-/// A generator among several.
+/// The live statistics of one generator in a distributed run.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Generator {
     pub name: String,
-    /// On the machine of the coordinator.
+    /// Whether the generator runs on the coordinator's machine.
     pub here: bool,
-    /// Cores in use over the last second, and memory in MiB.
+    /// The generator's CPU usage in the last second, in cores.
     pub cpu: f64,
+    /// The generator's resident memory, in MiB.
     pub mib: f64,
-    /// Of the last interval, its schedule lag.
+    /// The generator's schedule lag in the last interval.
     pub lag: Option<Summary>,
 }
 
-/// The last complete interval, and totals so far.
+/// The live statistics of a run: the last complete interval and the running totals.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Live {
     pub started: Option<Instant>,
     pub scenario: String,
     pub at_s: f64,
-    /// Begin of the measured part, and its end as planned.
+    /// The start of the measurement period, in seconds since the start of the run.
     pub from_s: f64,
+    /// The planned end of the measurement period, in seconds since the start of the run.
     pub until_s: f64,
-    /// Since when the run only waits for what is open, and how long it does so at most.
+    /// When the run stopped generating load and began waiting for outstanding responses. `None` until then.
     pub settling: Option<Instant>,
+    /// The maximum time to wait for outstanding responses, in seconds.
     pub settle_s: f64,
-    /// Length of an interval.
+    /// The length of a reporting interval, in seconds.
     pub interval_s: f64,
     pub arrivals: u64,
     pub assigned: u64,
     pub messages: u64,
     pub acknowledged: u64,
-    /// By measure: of the last interval.
+    /// Latency summaries for the last interval, indexed by [`Measure`].
     pub last: [Option<Summary>; MEASURES.len()],
-    /// And so far; only when somebody is looking.
+    /// Latency summaries for the measurement period so far, indexed by [`Measure`]. The simulation updates them only if
+    /// `watched` is set.
     pub so_far: [Option<Summary>; MEASURES.len()],
-    /// Somebody is looking closely.
+    /// Whether the full-screen dashboard is active.
     pub watched: bool,
     pub waiting: u64,
-    /// As the nodes tell.
+    /// The number of waiting conversations according to the nodes' metrics, if available.
     pub queue_depth: Option<f64>,
     pub busy: u64,
-    /// Places of all agents.
+    /// The total number of conversations that all agents can handle at once.
     pub places: u64,
-    /// Customers who are there.
+    /// The number of customers who have arrived and not yet left.
     pub present: u64,
-    /// Arrivals, in target, abandoned, messages.
+    /// The running totals of arrivals, customers answered within the service level threshold, abandonments and
+    /// messages.
     pub totals: [u64; 4],
     pub faults: Faults,
     pub refused: u64,
     pub ticks: u64,
-    /// Arrivals, assigned, messages, acknowledged of each interval, the last one last.
+    /// The arrivals, assignments, sent messages and acknowledged messages of recent intervals, oldest first.
     pub history: VecDeque<[u64; 4]>,
-    /// CPU (cores) and memory (MiB) of each node, then of the generator.
+    /// CPU usage (cores) and memory (MiB) of each node, followed by those of this process.
     pub processes: Vec<(f64, f64)>,
-    /// Where there are several: each.
+    /// Statistics for each generator. Empty unless the run is distributed.
     pub generators: Vec<Generator>,
-    /// Histograms of the last interval, when others are to be told.
+    /// The last interval's serialized histograms, for the coordinator. Empty unless this process is a generator in a
+    /// distributed run.
     pub packed: Packed,
 }
 
 impl Live {
-    /// A measure of the last interval.
+    /// Returns the summary of `measure` for the last interval, or `None` if it had no samples.
     pub(crate) fn last(&self, measure: Measure) -> Option<Summary> {
         self.last[measure as usize]
     }
 
-    /// An interval is complete.
+    /// Marks the current interval as complete and appends its counts to the history.
     pub(crate) fn ticked(&mut self) {
         self.ticks += 1;
         let counts = [self.arrivals, self.assigned, self.messages, self.acknowledged];

@@ -1,10 +1,9 @@
-//! What a run measures: histograms over the whole and of each interval, and counts of each interval.
+//! Latency histograms and event counts, recorded per interval and for the whole measurement period.
 //!
-//! A latency belongs to the interval of its *intended* time, whenever it becomes known: an interval in which the cluster stood still
-//! shows it, and not the one in which it went on.
+//! A latency belongs to the interval in which the operation was *intended* to start. A stall therefore appears in the
+//! interval when it happened, not when the cluster recovered.
 //!
-//! The records of several generators become one by adding their histograms, of each interval and of the whole: percentiles are never
-//! averaged.
+//! Records from several generators are merged by adding their histograms. Percentiles are never averaged.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -15,83 +14,72 @@ use hdrhistogram::Histogram;
 use hdrhistogram::serialization::{Deserializer, Serializer, V2Serializer};
 use serde::{Deserialize, Serialize};
 
-/// Intervals that still take late values; older ones are closed.
+/// The number of recent intervals that still accept late samples. Older intervals are reduced to summaries.
 const OPEN_INTERVALS: usize = 120;
-/// At most so many in a run; longer runs have longer ones.
+/// The maximum number of intervals in a run's schedule. Longer runs use longer intervals.
 const INTERVALS_MAX: u64 = 1_800;
 
-/// A duration that is measured.
+/// A latency metric recorded during a load test.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Measure {
-    /// A message's intended time → its acknowledgement.
+    /// The time from a message's intended send time to its acknowledgment.
     MessageAck,
-    /// → the other side's client.
+    /// The time from a message's intended send time to its delivery to the other participant.
     MessageDelivery,
-    /// `StartConversation`'s intended time → its acknowledgement.
+    /// The time from a conversation's intended start to the acknowledgment of `StartConversation`.
     StartAck,
-    /// → the offer on an agent's socket, when somebody was free.
+    /// The time from a conversation's intended start until an agent receives the offer. Recorded only if an agent was
+    /// available and the queue was empty.
     StartOffer,
-    /// The intended answer to an offer → assigned, on the agent's socket.
+    /// The time from the intended acceptance of an offer until the agent receives the assignment.
     OfferAssigned,
-    /// The intended start → assigned, of all who were answered.
+    /// The time from a conversation's intended start to its first assignment. Excludes customers who abandoned.
     Wait,
-    /// A connection broke → connected again.
+    /// The time from losing a connection to reconnecting.
     Reconnect,
-    /// Intended → done, of the generator itself.
+    /// The delay between the intended and actual times of the generator's actions.
     Lag,
-    /// By how much a timer of the generator's runtime is late.
+    /// The delay with which timers fire on the generator's Tokio runtime.
     Runtime,
 }
 
-/// Name in reports, and what it is.
+/// Each latency metric with its JSON key and display label, in the order of the [`Measure`] variants.
 pub(crate) const MEASURES: [(Measure, &str, &str); 9] = [
-    (Measure::MessageAck, "message_ack", "message: intended → acknowledged"),
-    (
-        Measure::MessageDelivery,
-        "message_delivery",
-        "message: intended → the other side",
-    ),
-    (Measure::StartAck, "start_ack", "start: intended → acknowledged"),
-    (
-        Measure::StartOffer,
-        "start_offer",
-        "start: intended → offered (somebody was free)",
-    ),
+    (Measure::MessageAck, "message_ack", "message acknowledgment"),
+    (Measure::MessageDelivery, "message_delivery", "message delivery"),
+    (Measure::StartAck, "start_ack", "conversation start acknowledgment"),
+    (Measure::StartOffer, "start_offer", "start to offer (agent available)"),
     (
         Measure::OfferAssigned,
         "offer_assigned",
-        "answer to the offer: intended → assigned",
+        "offer acceptance to assignment",
     ),
-    (Measure::Wait, "wait", "wait of the answered"),
-    (Measure::Reconnect, "reconnect", "connection broken → back"),
-    (Measure::Lag, "schedule_lag", "the generator: schedule lag"),
-    (
-        Measure::Runtime,
-        "runtime_lag",
-        "the generator: late timers of its runtime",
-    ),
+    (Measure::Wait, "wait", "wait time of answered customers"),
+    (Measure::Reconnect, "reconnect", "time to reconnect"),
+    (Measure::Lag, "schedule_lag", "generator schedule lag"),
+    (Measure::Runtime, "runtime_lag", "generator timer lag"),
 ];
 
-/// Something that is counted by interval.
+/// A kind of event that is counted per interval.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Count {
-    /// Customers who came, by their intended time.
+    /// Arriving customers, counted at their intended arrival time.
     Arrivals,
-    /// Of those: served within the target.
+    /// Customers answered within the service level threshold, counted at their intended arrival time.
     InTarget,
-    /// Of those: left without an answer.
+    /// Customers who left before being answered, counted at their intended arrival time.
     Abandoned,
-    /// Messages, by their intended time.
+    /// Sent messages, counted at their intended send time.
     Messages,
-    /// Messages acknowledged, by the time of that.
+    /// Acknowledged messages, counted when the acknowledgment arrives.
     Acknowledged,
-    /// Conversations assigned, by the time of that.
+    /// Assigned conversations, counted when the agent receives the assignment.
     Assigned,
-    /// Conversations closed, by the time of that.
+    /// Closed conversations, counted when the close is acknowledged.
     Closed,
 }
 
-/// Name in reports.
+/// Each event counter with its JSON key, in the order of the [`Count`] variants.
 pub(crate) const COUNTS: [(Count, &str); 7] = [
     (Count::Arrivals, "arrivals"),
     (Count::InTarget, "in_target"),
@@ -102,7 +90,7 @@ pub(crate) const COUNTS: [(Count, &str); 7] = [
     (Count::Closed, "closed"),
 ];
 
-/// A histogram in short; milliseconds.
+/// Summary statistics of a latency histogram, in milliseconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Summary {
     pub count: u64,
@@ -129,25 +117,25 @@ impl From<&Histogram<u64>> for Summary {
     }
 }
 
-/// One interval, closed.
+/// The statistics of one reporting interval.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Interval {
-    /// Begin, from the start of the run.
+    /// The start of the interval, in seconds since the start of the run.
     pub at_s: f64,
-    /// By name of the measure.
+    /// The interval's latency summaries, by metric name.
     pub measures: BTreeMap<String, Summary>,
-    /// By name of the count.
+    /// The interval's event counts, by counter name.
     pub counts: BTreeMap<String, u64>,
-    /// Conversations that waited at the end of the interval, as the generator knows.
+    /// The number of waiting conversations at the end of the interval, as counted by the generator.
     pub waiting: u64,
-    /// Places of agents that were in use then.
+    /// The number of agent slots in use at the end of the interval.
     pub busy: u64,
 }
 
-/// Histograms by name of the measure, in HdrHistogram's format V2, as base64.
+/// Histograms by metric name, serialized in the HdrHistogram V2 format and encoded as base64.
 pub(crate) type Packed = BTreeMap<String, String>;
 
-/// One interval of a generator, with all that is needed to add those of others.
+/// One generator's data for an interval, with full histograms so that it can be merged with others.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct PackedInterval {
     histograms: Packed,
@@ -156,7 +144,7 @@ pub(crate) struct PackedInterval {
     busy: u64,
 }
 
-/// The record of a generator, for the way to the coordinator.
+/// A generator's measurements in serializable form, for sending to the coordinator.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct PackedRecord {
     interval_us: u64,
@@ -166,19 +154,27 @@ pub(crate) struct PackedRecord {
 }
 
 impl PackedRecord {
-    /// A measure over the whole.
+    /// Returns the summary of `measure` for the whole measurement period.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the serialized histogram is invalid.
     pub(crate) fn whole(&self, measure: Measure) -> Result<Summary> {
         let mut sum = histogram();
         add_packed(&mut sum, &self.whole, MEASURES[measure as usize].1)?;
         Ok((&sum).into())
     }
 
-    /// A count over the whole.
+    /// Returns the total of `count` for the whole measurement period.
     pub(crate) fn total(&self, count: Count) -> u64 {
         self.totals.get(COUNTS[count as usize].1).copied().unwrap_or(0)
     }
 
-    /// A measure by interval: begin in seconds, and its summary.
+    /// Returns the start time in seconds and the summary of `measure` for each interval that has samples.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if a serialized histogram is invalid.
     pub(crate) fn over_time(&self, measure: Measure) -> Result<Vec<(f64, Summary)>> {
         let name = MEASURES[measure as usize].1;
         let mut found = Vec::new();
@@ -193,26 +189,32 @@ impl PackedRecord {
     }
 }
 
-/// As base64 of HdrHistogram's format V2.
+/// Serializes a histogram in the HdrHistogram V2 format and encodes it as base64.
 pub(crate) fn pack(histogram: &Histogram<u64>) -> String {
     let mut bytes = Vec::new();
     V2Serializer::new()
         .serialize(histogram, &mut bytes)
-        .expect("a vector takes what it is given");
+        .expect("writing to a Vec cannot fail");
     BASE64.encode(bytes)
 }
 
-/// From what [`pack`] made.
+/// Decodes a histogram that was serialized by [`pack`].
+///
+/// # Errors
+///
+/// Returns an error if `text` is not valid base64 or does not contain a histogram.
 pub(crate) fn unpack(text: &str) -> Result<Histogram<u64>> {
-    let bytes = BASE64.decode(text).context("a histogram is not base64")?;
+    let bytes = BASE64
+        .decode(text)
+        .context("the serialized histogram is not valid base64")?;
     Deserializer::new()
         .deserialize(&mut bytes.as_slice())
-        .map_err(|error| anyhow::anyhow!("a histogram cannot be read: {error}"))
+        .map_err(|error| anyhow::anyhow!("failed to decode a histogram: {error}"))
 }
 
 fn add_packed(sum: &mut Histogram<u64>, packed: &Packed, name: &str) -> Result<()> {
     if let Some(text) = packed.get(name) {
-        sum.add(unpack(text)?).context("a histogram does not fit")?;
+        sum.add(unpack(text)?).context("failed to merge histograms")?;
     }
     Ok(())
 }
@@ -231,35 +233,36 @@ impl Open {
     }
 }
 
-/// The record of a run.
+/// The latency histograms and event counts of a run. All times are in microseconds since the start of the run.
 pub(crate) struct Record {
     interval_us: u64,
-    /// Only what was intended from here …
+    /// The start of the measurement period. Only samples intended within the period count toward the totals.
     from_us: u64,
-    /// … up to here counts for the whole.
+    /// The exclusive end of the measurement period.
     until_us: u64,
     whole: [Histogram<u64>; MEASURES.len()],
     open: VecDeque<Open>,
     closed: usize,
     intervals: Vec<Interval>,
     totals: [u64; COUNTS.len()],
-    /// Histograms of closed intervals, when they are to be added to those of others.
+    /// The serialized histograms of closed intervals. `None` unless this record will be merged with others.
     packed: Option<Vec<Packed>>,
 }
 
-/// An empty one, of microseconds.
+/// Creates an empty histogram for latencies in microseconds, with three significant digits.
 pub(crate) fn histogram() -> Histogram<u64> {
-    // Three digits; it grows as needed, so no value is cut off.
-    Histogram::new(3).expect("three digits are allowed")
+    // The histogram resizes automatically, so no value is clamped.
+    Histogram::new(3).expect("three significant digits is a valid precision")
 }
 
-/// Adds a value to one.
+/// Records a latency of `us` microseconds in a histogram that resizes automatically.
 pub(crate) fn took(histogram: &mut Histogram<u64>, us: u64) {
-    histogram.record(us).expect("it grows with what it is given");
+    histogram.record(us).expect("the histogram resizes automatically");
 }
 
 impl Record {
-    /// For a run whose measured part is from `from_us` to `until_us`.
+    /// Creates an empty record for a measurement period from `from_us` to `until_us`, in microseconds since the start
+    /// of the run.
     pub(crate) fn new(from_us: u64, until_us: u64) -> Self {
         let interval_us = (until_us.div_ceil(INTERVALS_MAX).div_ceil(1_000_000) * 1_000_000).max(1_000_000);
         Self {
@@ -275,7 +278,8 @@ impl Record {
         }
     }
 
-    /// The same, of one generator among several.
+    /// Creates a record like [`Record::new`] that also retains each interval's histograms, so that it can be merged
+    /// with those of other generators.
     pub(crate) fn in_part(from_us: u64, until_us: u64) -> Self {
         Self {
             packed: Some(Vec::new()),
@@ -283,17 +287,17 @@ impl Record {
         }
     }
 
-    /// The run ends earlier than was planned.
+    /// Ends the measurement period at `until_us` if that is earlier than planned.
     pub(crate) fn ends_at(&mut self, until_us: u64) {
         self.until_us = self.until_us.min(until_us);
     }
 
-    /// What was measured of a time, so far as the run lasted: begin and end.
+    /// Returns the start and end of the measurement period, in microseconds since the start of the run.
     pub(crate) fn bounds_us(&self) -> (u64, u64) {
         (self.from_us, self.until_us)
     }
 
-    /// Length of an interval.
+    /// Returns the length of a reporting interval in microseconds. It is always a multiple of one second.
     pub(crate) fn interval_us(&self) -> u64 {
         self.interval_us
     }
@@ -332,23 +336,24 @@ impl Record {
         self.closed += 1;
     }
 
-    /// A duration from `intended_us` to `until_us`.
+    /// Records the time from `intended_us` to `until_us` as a sample of `measure`, in the interval that contains
+    /// `intended_us`.
     pub(crate) fn took(&mut self, measure: Measure, intended_us: u64, until_us: u64) {
         let us = until_us.saturating_sub(intended_us);
         if self.measured(intended_us) {
             self.whole[measure as usize]
                 .record(us)
-                .expect("it grows with what it is given");
+                .expect("the histogram resizes automatically");
         }
         let at = self.interval(intended_us);
-        // Too old for its interval: it is in the whole.
+        // If the interval is already closed, the sample counts only toward the totals.
         if let Some(open) = at.checked_sub(self.closed).and_then(|at| self.open.get_mut(at)) {
             let histogram = open.histograms[measure as usize].get_or_insert_with(histogram);
-            histogram.record(us).expect("it grows with what it is given");
+            histogram.record(us).expect("the histogram resizes automatically");
         }
     }
 
-    /// Counts one.
+    /// Counts one event of kind `count` at time `at_us`.
     pub(crate) fn count(&mut self, count: Count, at_us: u64) {
         if self.measured(at_us) {
             self.totals[count as usize] += 1;
@@ -360,29 +365,31 @@ impl Record {
             .or_default() += 1;
     }
 
-    /// How many wait and are served, at a time.
+    /// Sets the numbers of waiting conversations and busy agent slots for the interval that contains `at_us`.
     pub(crate) fn level(&mut self, at_us: u64, waiting: u64, busy: u64) {
         let at = self.interval(at_us);
         (self.intervals[at].waiting, self.intervals[at].busy) = (waiting, busy);
     }
 
-    /// A measure over the whole, so far.
+    /// Returns the summary of `measure` for the measurement period so far.
     pub(crate) fn whole(&self, measure: Measure) -> Summary {
         (&self.whole[measure as usize]).into()
     }
 
-    /// A count over the whole, so far.
+    /// Returns the total of `count` for the measurement period so far.
     pub(crate) fn total(&self, count: Count) -> u64 {
         self.totals[count as usize]
     }
 
-    /// A measure of the interval that holds `at_us`, if it is still open and has any.
+    /// Returns the summary of `measure` for the interval that contains `at_us`, or `None` if that interval is closed or
+    /// has no samples.
     pub(crate) fn at(&self, measure: Measure, at_us: u64) -> Option<Summary> {
         let at = ((at_us / self.interval_us) as usize).checked_sub(self.closed)?;
         self.open.get(at)?.histograms[measure as usize].as_ref().map(Into::into)
     }
 
-    /// Histograms of an interval that is still open, for others.
+    /// Serializes the histograms of `measures` for the interval that contains `at_us`. The result is empty unless that
+    /// interval is open.
     pub(crate) fn packed_at(&self, measures: &[Measure], at_us: u64) -> Packed {
         let at = ((at_us / self.interval_us) as usize).checked_sub(self.closed);
         let Some(open) = at.and_then(|at| self.open.get(at)) else {
@@ -395,7 +402,7 @@ impl Record {
         measures.iter().filter_map(packed).collect()
     }
 
-    /// All of it, for others.
+    /// Closes all intervals and serializes the record for the coordinator.
     pub(crate) fn pack(mut self) -> PackedRecord {
         while !self.open.is_empty() {
             self.close_first();
@@ -424,12 +431,16 @@ impl Record {
         }
     }
 
-    /// Adds the records of generators to this one, which holds what only became known of all of them together.
+    /// Adds the generators' records to this one, which holds the samples that only the coordinator can derive.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if a record has a different interval length or contains an invalid histogram.
     pub(crate) fn merge(mut self, parts: &[PackedRecord]) -> Result<Self> {
         for part in parts {
             ensure!(
                 part.interval_us == self.interval_us,
-                "a generator's intervals are of another length"
+                "a generator used a different interval length than the coordinator"
             );
             for (n, (_, name, _)) in MEASURES.iter().enumerate() {
                 add_packed(&mut self.whole[n], &part.whole, name)?;
@@ -440,10 +451,10 @@ impl Record {
         }
         let length = parts.iter().map(|part| part.intervals.len()).max().unwrap_or(0);
         if let Some(last) = length.checked_sub(1) {
-            // Those that are there take what was late already.
+            // Extend this record to cover every generator's intervals.
             self.interval(last as u64 * self.interval_us);
         }
-        // One after the other: all histograms of a long run do not fit into memory.
+        // Merge one interval at a time, because the histograms of a long run do not all fit in memory.
         for at in 0..self.intervals.len() {
             let mut open = if at < self.closed {
                 Open::default()
@@ -474,7 +485,7 @@ impl Record {
         Ok(self)
     }
 
-    /// A count of the interval that holds `at_us`.
+    /// Returns the value of `count` in the interval that contains `at_us`.
     pub(crate) fn counted(&self, count: Count, at_us: u64) -> u64 {
         let interval = self.intervals.get((at_us / self.interval_us) as usize);
         interval
@@ -483,7 +494,8 @@ impl Record {
             .unwrap_or(0)
     }
 
-    /// All intervals and the wholes, by name.
+    /// Closes the record and returns its intervals, followed by the latency summaries and event totals of the
+    /// measurement period by name.
     pub(crate) fn close(mut self) -> (Vec<Interval>, BTreeMap<String, Summary>, BTreeMap<String, u64>) {
         while !self.open.is_empty() {
             self.close_first();
@@ -509,7 +521,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_are_in_the_order_of_the_kinds() {
+    fn name_tables_match_variant_order() {
         for (n, (measure, ..)) in MEASURES.iter().enumerate() {
             assert_eq!(*measure as usize, n);
         }
@@ -519,9 +531,9 @@ mod tests {
     }
 
     #[test]
-    fn a_latency_belongs_to_the_interval_in_which_it_was_intended() {
+    fn latency_is_recorded_in_its_intended_interval() {
         let mut record = Record::new(1_000_000, 10_000_000);
-        record.took(Measure::MessageAck, 500_000, 600_000); // warm-up: in its interval, not in the whole
+        record.took(Measure::MessageAck, 500_000, 600_000); // Warm-up: excluded from the totals.
         record.took(Measure::MessageAck, 2_900_000, 7_900_000);
         record.took(Measure::MessageAck, 7_000_000, 7_001_000);
         record.count(Count::Messages, 2_900_000);
@@ -529,7 +541,7 @@ mod tests {
         assert_eq!(
             (whole["message_ack"].count, whole["message_ack"].max_ms.round()),
             (2, 5_001.0)
-        ); // three digits
+        ); // Rounded to the histogram's precision.
         assert_eq!(intervals[0].measures["message_ack"].count, 1);
         assert_eq!(intervals[2].measures["message_ack"].p50_ms.round(), 5_001.0);
         assert!(intervals[3].measures.is_empty());
@@ -537,7 +549,7 @@ mod tests {
     }
 
     #[test]
-    fn old_intervals_are_closed_and_late_values_are_in_the_whole_all_the_same() {
+    fn sample_for_closed_interval_counts_toward_totals() {
         let mut record = Record::new(0, 1_000_000_000);
         record.took(Measure::Wait, 0, 5_000);
         record.took(Measure::Wait, 900_000_000, 900_005_000);
@@ -553,7 +565,7 @@ mod tests {
     }
 
     #[test]
-    fn records_of_two_generators_are_one() {
+    fn merged_records_equal_a_single_record() {
         let took = [
             (0, 1_500_000, 1_501_000),
             (1, 1_600_000, 1_690_000),
@@ -568,12 +580,12 @@ mod tests {
                 record.level(intended_us, 2, 1);
             }
         }
-        // Known only when both are put together.
+        // This metric is derived by the coordinator.
         let mut whole = Record::new(1_000_000, 400_000_000);
         for record in [&mut alone, &mut whole] {
             record.took(Measure::StartOffer, 200_000_000, 200_004_000);
         }
-        // Long after: the first intervals are closed by then, and all there.
+        // A much later sample closes the first intervals, whose data must survive the merge.
         for record in [&mut alone, &mut parts[1]] {
             record.took(Measure::Wait, 390_000_000, 390_500_000);
         }
@@ -592,7 +604,7 @@ mod tests {
             assert_eq!(interval.measures, as_interval.measures, "at {} s", interval.at_s);
             assert_eq!(interval.counts, as_interval.counts, "at {} s", interval.at_s);
         }
-        assert_eq!(intervals[1].waiting, 4, "of both");
+        assert_eq!(intervals[1].waiting, 4, "the sum of both generators");
         assert_eq!(intervals[1].measures["message_ack"].max_ms.round(), 90.0);
     }
 }

@@ -1,4 +1,4 @@
-//! Looks at the machine and the nodes once a second: CPU and memory of each process, and the depth of queues that the nodes tell.
+//! Samples the CPU usage and memory of each process once per second, along with the queue depth that the nodes report.
 
 use std::fs;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -12,34 +12,35 @@ use super::live::Live;
 use crate::machine::CpuTimes;
 
 const EVERY: Duration = Duration::from_secs(1);
-/// Scrapes take at most this share of the time.
+/// The ratio of the time between metrics scrapes to a scrape's duration. A value of 20 limits scraping to 5% of the
+/// time.
 const SCRAPING_SHARE: u32 = 20;
 const PAGE_KIB: f64 = 4.0;
 
-/// One look.
+/// One sample of resource usage and queue depth.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Sample {
-    /// From the start of the run.
+    /// The time of the sample, in seconds since the start of the run.
     pub at_s: f64,
-    /// Cores that each node used since the last look.
+    /// The CPU usage of each local node since the previous sample, in cores.
     pub nodes_cpu: Vec<f64>,
-    /// Memory of each node.
+    /// The resident memory of each local node, in MiB.
     pub nodes_mib: Vec<f64>,
-    /// Of all generators on this machine, the coordinator with them.
+    /// The combined CPU usage of this process and all generators on the same machine, in cores.
     pub generator_cpu: f64,
     pub generator_mib: f64,
-    /// Where there are several: each, on whichever machine.
+    /// The CPU usage of each generator, local or remote, in cores. Empty unless the run is distributed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub generators_cpu: Vec<f64>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub generators_mib: Vec<f64>,
-    /// Of all cores of the machine, whoever used them.
+    /// The CPU usage of all processes on this machine, in cores.
     pub machine_cpu: f64,
-    /// Waiting conversations, as the nodes tell; the last that is known.
+    /// The number of waiting conversations in the latest metrics scrape, or `None` if no node responded.
     pub queue_depth: Option<f64>,
 }
 
-/// Resident memory.
+/// Returns the resident memory of process `pid` in MiB, or 0 if it cannot be read.
 pub(crate) fn memory_mib(pid: u32) -> f64 {
     let text = fs::read_to_string(format!("/proc/{pid}/statm")).unwrap_or_default();
     let pages: f64 = text
@@ -50,11 +51,11 @@ pub(crate) fn memory_mib(pid: u32) -> f64 {
     pages * PAGE_KIB / 1_024.0
 }
 
-/// Where to look.
+/// A background task that samples the resource usage and queue depth of a run.
 pub(crate) struct Sampler {
     pub pids: Vec<u32>,
     pub admins: Vec<String>,
-    /// Only what concerns these tenants, by the start of their names.
+    /// The name prefix of the tenants whose queue depth is counted.
     pub prefix: String,
     pub http: reqwest::Client,
     pub live: Arc<Mutex<Live>>,
@@ -62,7 +63,7 @@ pub(crate) struct Sampler {
 }
 
 impl Sampler {
-    /// Looks until it is over.
+    /// Takes a sample every second until `over` is set, then returns all samples.
     pub(crate) async fn run(self) -> Vec<Sample> {
         let mut samples = Vec::new();
         let all: Vec<u32> = self.pids.iter().copied().chain([std::process::id()]).collect();
@@ -74,8 +75,12 @@ impl Sampler {
             next += EVERY;
             tokio::time::sleep_until(next.into()).await;
             let now = Instant::now();
-            let started = self.live.lock().expect("nobody panics with it").started;
-            // A node may be down for a moment.
+            let started = self
+                .live
+                .lock()
+                .expect("the live statistics lock is not poisoned")
+                .started;
+            // A node may be temporarily down.
             let Ok(times) = CpuTimes::now(&all) else {
                 last = None;
                 continue;
@@ -86,7 +91,7 @@ impl Sampler {
             }
             if let (Some(started), Some((before, cpu))) = (started.filter(|started| now >= *started), &last) {
                 let mut sample = self.sample(now - *before, &times.since(cpu), depth, now - started, &all);
-                let mut live = self.live.lock().expect("nobody panics with it");
+                let mut live = self.live.lock().expect("the live statistics lock is not poisoned");
                 live.processes = sample
                     .nodes_cpu
                     .iter()

@@ -1,4 +1,4 @@
-//! What is seen of a run on a terminal: one full screen, drawn four times a second.
+//! The full-screen terminal dashboard for a run, redrawn four times per second.
 
 use std::io::{self, Stdout};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -19,16 +19,16 @@ use super::live::{Control, Live};
 use super::record::{Measure, Summary};
 
 const DRAW_EVERY: Duration = Duration::from_millis(250);
-/// The screen is taken, and has to be given back.
+/// Whether the terminal is in raw mode and needs to be restored.
 static TAKEN: AtomicBool = AtomicBool::new(false);
 static HOOK: Once = Once::new();
 
-/// The terminal, given back when it is dropped.
+/// A terminal in raw mode on the alternate screen. Dropping it restores the terminal.
 struct Screen(Terminal<CrosstermBackend<Stdout>>);
 
 fn give_back() {
     if TAKEN.swap(false, Ordering::SeqCst) {
-        // Nothing better can be done where even this fails.
+        // There is no way to recover if restoring the terminal fails.
         let _ = disable_raw_mode();
         let _ = execute!(io::stdout(), LeaveAlternateScreen);
     }
@@ -37,7 +37,7 @@ fn give_back() {
 impl Screen {
     fn take() -> io::Result<Self> {
         HOOK.call_once(|| {
-            // What a panic says is read on the screen that was there before.
+            // Restore the terminal first, so that the panic message stays visible.
             let before = std::panic::take_hook();
             std::panic::set_hook(Box::new(move |about| {
                 give_back();
@@ -58,14 +58,19 @@ impl Drop for Screen {
     }
 }
 
-/// Shows until it is over. `q` asks for an early end; Ctrl-C too, and at the second time at once.
+/// Shows the dashboard until `over` is set. Pressing `q` or Ctrl-C stops the run early, and pressing Ctrl-C after that
+/// aborts it.
+///
+/// # Errors
+///
+/// Returns an error if the terminal cannot be set up, read or written.
 pub(super) fn show(live: &Mutex<Live>, over: &AtomicBool, control: &Control) -> io::Result<()> {
-    live.lock().expect("nobody panics with it").watched = true;
+    live.lock().expect("the live statistics lock is not poisoned").watched = true;
     let mut screen = Screen::take()?;
     let mut drawn = Instant::now();
-    // After a panic somewhere it is not ours any more.
+    // The panic hook clears `TAKEN` when it restores the terminal.
     while !over.load(Ordering::Relaxed) && TAKEN.load(Ordering::SeqCst) {
-        let now = live.lock().expect("nobody panics with it").clone();
+        let now = live.lock().expect("the live statistics lock is not poisoned").clone();
         screen.0.draw(|frame| draw(frame, &now, control))?;
         drawn += DRAW_EVERY;
         drawn = drawn.max(Instant::now());
@@ -85,7 +90,7 @@ pub(super) fn show(live: &Mutex<Live>, over: &AtomicBool, control: &Control) -> 
     Ok(())
 }
 
-/// The same, where somebody may be looking.
+/// Runs [`show`] on a blocking thread.
 pub(super) fn start(
     live: Arc<Mutex<Live>>,
     over: Arc<AtomicBool>,
@@ -93,8 +98,8 @@ pub(super) fn start(
 ) -> tokio::task::JoinHandle<()> {
     tokio::task::spawn_blocking(move || {
         if show(&live, &over, &control).is_err() {
-            // The terminal has gone. The run goes on without it.
-            live.lock().expect("nobody panics with it").watched = false;
+            // The terminal is unavailable. The run continues without the dashboard.
+            live.lock().expect("the live statistics lock is not poisoned").watched = false;
         }
     })
 }
@@ -123,7 +128,7 @@ fn draw(frame: &mut Frame<'_>, live: &Live, control: &Control) {
         title,
     );
     frame.render_widget(progress(live, control), gauge);
-    // What does not happen in a scenario needs no room.
+    // Hide the panel for a kind of traffic that the scenario does not generate.
     let some = |which: [usize; 2]| live.history.iter().any(|counts| which.iter().any(|n| counts[*n] > 0));
     let all = [
         (("messages", "intended", "acknowledged"), [2, 3]),
@@ -143,24 +148,24 @@ fn draw(frame: &mut Frame<'_>, live: &Live, control: &Control) {
     frame.render_widget(faults_of(live), faults);
     let asked = control.stops_at().is_some();
     let hint = if asked {
-        " ending early; Ctrl-C: at once, without a report"
+        " stopping early; Ctrl-C: abort without a report"
     } else {
-        " q: end early, with a report of what was measured"
+        " q: stop early and report the results so far"
     };
     frame.render_widget(Line::from(hint).dim(), keys);
 }
 
-/// The phase, and how far it is.
+/// Returns the current phase's label, elapsed seconds, maximum length in seconds and color.
 fn phase(live: &Live, now: Instant) -> (&'static str, f64, f64, Color) {
     if let Some(since) = live.settling {
         let s = now.saturating_duration_since(since).as_secs_f64();
-        return ("settling, at most", s, live.settle_s, Color::Magenta);
+        return ("waiting for responses", s, live.settle_s, Color::Magenta);
     }
     let at_s = live
         .started
         .map_or(0.0, |started| now.saturating_duration_since(started).as_secs_f64());
     if live.started.is_none() {
-        ("standing conversations begin", 0.0, 0.0, Color::Yellow)
+        ("starting standing conversations", 0.0, 0.0, Color::Yellow)
     } else if at_s < live.from_s {
         ("warm-up", at_s, live.from_s, Color::Yellow)
     } else {
@@ -172,7 +177,7 @@ fn phase(live: &Live, now: Instant) -> (&'static str, f64, f64, Color) {
 fn progress(live: &Live, control: &Control) -> Gauge<'static> {
     let (name, s, of, colour) = phase(live, Instant::now());
     let early = if control.stops_at().is_some() {
-        ", ends early"
+        ", stop requested"
     } else {
         ""
     };
@@ -188,7 +193,7 @@ fn progress(live: &Live, control: &Control) -> Gauge<'static> {
         .label(label)
 }
 
-/// What was to be done and what was, by interval, at one scale.
+/// Draws two per-interval counters, such as sent and acknowledged messages, as sparklines on a common scale.
 fn rate(
     frame: &mut Frame<'_>,
     area: Rect,
@@ -240,12 +245,12 @@ fn ms(value: f64) -> String {
 fn latencies(live: &Live) -> Table<'static> {
     const ROWS: [(Measure, &str); 7] = [
         (Measure::MessageAck, "message → acknowledged"),
-        (Measure::MessageDelivery, "message → other side"),
+        (Measure::MessageDelivery, "message → delivered"),
         (Measure::StartAck, "start → acknowledged"),
         (Measure::StartOffer, "start → offered"),
-        (Measure::OfferAssigned, "answer → assigned"),
-        (Measure::Lag, "generator: lag"),
-        (Measure::Runtime, "generator: late timers"),
+        (Measure::OfferAssigned, "accept → assigned"),
+        (Measure::Lag, "generator schedule lag"),
+        (Measure::Runtime, "generator timer lag"),
     ];
     let four = |summary: Option<Summary>| match summary {
         Some(s) => [s.p50_ms, s.p90_ms, s.p99_ms, s.max_ms].map(ms).to_vec(),
@@ -267,7 +272,7 @@ fn latencies(live: &Live) -> Table<'static> {
         Row::new(cells)
     });
     let heads = ["p50", "p90", "p99", "max", "", "p50", "p90", "p99", "max", "count"];
-    let mut head = vec![Cell::from(" ms, from the intended time")];
+    let mut head = vec![Cell::from(" ms from intended start")];
     head.extend(heads.map(|text| Cell::from(Line::from(text).right_aligned())));
     let mut widths = vec![Constraint::Length(27)];
     widths.extend([Constraint::Length(7); 4]);
@@ -276,7 +281,7 @@ fn latencies(live: &Live) -> Table<'static> {
     widths.push(Constraint::Length(9));
     Table::new(rows, widths)
         .header(Row::new(head).bold())
-        .block(Block::bordered().title(" latency: the last interval, and so far (measured part) "))
+        .block(Block::bordered().title(" latency: last interval (left), total excluding warm-up (right) "))
 }
 
 fn pairs(title: &'static str, width: u16, rows: Vec<(String, Span<'static>)>) -> Table<'static> {
@@ -315,7 +320,7 @@ fn queueing(live: &Live) -> Table<'static> {
             ("service level".to_owned(), percent(in_target).bold()),
             ("abandoned".to_owned(), percent(abandoned).into()),
             (
-                "places busy".to_owned(),
+                "agent slots busy".to_owned(),
                 format!("{} of {}", live.busy, live.places).into(),
             ),
             ("occupancy".to_owned(), format!("{busy:.1} %").into()),
@@ -375,18 +380,18 @@ fn processes_of(live: &Live) -> Table<'static> {
 }
 
 fn faults_of(live: &Live) -> Table<'static> {
-    let all = live.faults.all().into_iter().chain([("refused", live.refused)]);
+    let all = live.faults.all().into_iter().chain([("rejected", live.refused)]);
     let any = live.faults.count() > 0;
     let rows = all.map(|(name, count)| {
         let text = count.to_string();
         let value = if count > 0 { text.red().bold() } else { text.dim() };
         (name.to_owned(), value)
     });
-    let table = pairs(" must not happen ", 9, rows.collect());
+    let table = pairs(" correctness ", 9, rows.collect());
     if any {
         table
             .style(Style::new())
-            .block(Block::bordered().title(" must not happen ").border_style(Color::Red))
+            .block(Block::bordered().title(" correctness ").border_style(Color::Red))
     } else {
         table
     }
@@ -414,7 +419,7 @@ mod tests {
     }
 
     #[test]
-    fn what_matters_is_on_the_screen() {
+    fn dashboard_shows_key_metrics() {
         let ack = Some(Summary {
             count: 4_321,
             p50_ms: 2.5,
@@ -447,7 +452,7 @@ mod tests {
             "5.0 %",
             "node 3",
             "17",
-            "q: end early",
+            "q: stop early",
         ] {
             assert!(text.contains(wanted), "{wanted}:\n{text}");
         }
@@ -456,15 +461,15 @@ mod tests {
             let red = buffer.content().iter().filter(|cell| cell.fg == Color::Red);
             red.map(|cell| cell.symbol()).collect::<String>()
         };
-        assert!(red(&live).contains("17"), "faults are red");
+        assert!(red(&live).contains("17"), "violations must be shown in red");
         live.faults = Faults::default();
         assert_eq!(red(&live), "");
         control.stop_at(0);
-        assert!(shown(&live, &control, (120, 40)).contains("ends early"));
+        assert!(shown(&live, &control, (120, 40)).contains("stop requested"));
     }
 
     #[test]
-    fn any_size_will_do() {
+    fn dashboard_renders_at_any_size() {
         for size in [(1, 1), (20, 5), (60, 20), (250, 80)] {
             shown(&Live::default(), &Control::default(), size);
         }

@@ -1,4 +1,4 @@
-//! What the cluster has on record, read over REST: a second way beside the sockets.
+//! Reads stored transcripts over REST, to verify messages independently of WebSocket delivery.
 
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
@@ -14,14 +14,19 @@ use super::fixture::{RunFixture, client};
 use super::world::Lost;
 
 const PAGE: usize = 500;
-/// A page is asked for again for so long.
+/// How long a failed request for a transcript page is retried.
 const REPEATED_FOR: Duration = Duration::from_secs(30);
 const REPEATED_EVERY: Duration = Duration::from_millis(200);
 
-/// The messages that a conversation has on record: their places, by sender and number.
+/// The sequence numbers at which each message appears in a transcript, keyed by stream and message number.
 pub(crate) type MessagePositions = HashMap<(Stream, u32), Vec<u64>>;
 
-/// Says of each lost message whether it is on record.
+/// Sets `on_record` for each lost message, according to whether the transcript contains it exactly once at the
+/// acknowledged position. It is `None` if the transcript cannot be read.
+///
+/// # Errors
+///
+/// Returns an error if the HTTP client cannot be created.
 pub(super) async fn look_up(stage: &RunFixture, nonce: u32, lost: &mut [Lost]) -> Result<()> {
     let http = client()?;
     for lost in lost {
@@ -37,7 +42,12 @@ pub(super) async fn look_up(stage: &RunFixture, nonce: u32, lost: &mut [Lost]) -
     Ok(())
 }
 
-/// Reads a conversation as its customer does: tenant, number of the customer, and id.
+/// Reads a conversation's transcript as its customer and returns the positions of this run's messages. The tuple holds
+/// the tenant index, customer number and conversation ID.
+///
+/// # Errors
+///
+/// Returns an error if a token cannot be issued, a page cannot be fetched or decoded, or pagination does not advance.
 pub(crate) async fn read(
     http: &reqwest::Client,
     stage: &RunFixture,
@@ -62,7 +72,7 @@ pub(crate) async fn read(
         }
         match page.next_after {
             Some(next) => {
-                ensure!(next > after, "a transcript does not go on");
+                ensure!(next > after, "the transcript's pagination cursor did not advance");
                 after = next;
             }
             None => return Ok(found),
@@ -75,7 +85,9 @@ async fn page(http: &reqwest::Client, urls: &[String], path: &str, token: &str) 
     for url in urls.iter().cycle() {
         let answer = http.get(format!("{url}{path}")).bearer_auth(token).send().await;
         match answer {
-            Ok(answer) if answer.status().is_success() => return answer.json().await.context("a page of a transcript"),
+            Ok(answer) if answer.status().is_success() => {
+                return answer.json().await.context("failed to decode a transcript page");
+            }
             _ if Instant::now() < until => tokio::time::sleep(REPEATED_EVERY).await,
             Ok(answer) => bail!(
                 "{url}{path}: {}: {}",
@@ -85,5 +97,5 @@ async fn page(http: &reqwest::Client, urls: &[String], path: &str, token: &str) 
             Err(error) => return Err(error).with_context(|| format!("{url}{path}")),
         }
     }
-    bail!("there is no node to ask")
+    bail!("no node URL is available to read the transcript from")
 }

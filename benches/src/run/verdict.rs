@@ -1,4 +1,4 @@
-//! Whether a run was right, and whether its numbers mean anything.
+//! Decides whether a run passed its correctness checks and whether its measurements are valid.
 
 use super::Job;
 use super::record::{Count, Measure, Record, Summary};
@@ -6,20 +6,21 @@ use super::sampler::Sample;
 use super::world::RunCounters;
 use crate::report::{Accounted, Environment, GeneratorReport, Report, Verdict};
 
-/// Refused of all commands, at most.
+/// The largest fraction of commands that may be rejected in a passing run.
 const REFUSED_SHARE_MAX: f64 = 0.001;
-/// The generator may be late by so much, p99 …
+/// The p99 lag that a generator is always allowed, in milliseconds.
 const LATE_MAX_MS: f64 = 5.0;
-/// … or by this share of what it measures, if that is more.
+/// The allowed p99 generator lag as a fraction of the measured p99 latency. It applies when it exceeds [`LATE_MAX_MS`].
 const LATE_SHARE_MAX: f64 = 0.2;
-/// A machine is full when so much of its cores is used.
+/// The CPU utilization above which a machine is considered saturated.
 const FULL: f64 = 0.95;
-/// Others may use so much of a full machine.
+/// The largest fraction of a saturated machine's cores that unrelated processes may use in a valid run.
 const OTHERS_SHARE_MAX: f64 = 0.2;
-/// The generator may use so much of what is used on a full machine.
+/// The generator's largest allowed share of the CPU time used by it and the nodes on a saturated machine.
 const OWN_SHARE_MAX: f64 = 0.5;
 
-/// Why the generator or the machine, and not the cluster, may have set the numbers.
+/// Returns the reasons why the generator or its machine, rather than the cluster, may have limited the results. An
+/// empty list means that the measurements are valid.
 pub(crate) fn limits(
     lag: Summary,
     runtime: Summary,
@@ -33,52 +34,57 @@ pub(crate) fn limits(
     found
 }
 
-/// How late a generator may be, p99, with what it measures.
+/// Returns the allowed p99 generator lag in milliseconds, given the latency being measured.
 fn allowed_ms(measured: Summary) -> f64 {
     LATE_MAX_MS.max(LATE_SHARE_MAX * measured.p99_ms)
 }
 
-/// Why a generator, and not the cluster, may have set the numbers: by its own clock.
+/// Returns a reason for each way in which the generator named `who` failed to keep up with its schedule.
 fn lateness(who: &str, lag: Summary, runtime: Summary, measured: Summary, dropped: u64) -> Vec<String> {
     let mut found = Vec::new();
     let allowed_ms = allowed_ms(measured);
     if lag.p99_ms > allowed_ms {
         found.push(format!(
-            "{who} was late: p99 of its schedule lag is {:.1} ms",
+            "{who} fell behind schedule: p99 schedule lag was {:.1} ms",
             lag.p99_ms
         ));
     }
     if runtime.p99_ms > allowed_ms {
         found.push(format!(
-            "{who} was short of CPU: p99 of its timers' lateness is {:.1} ms",
+            "{who} was starved of CPU: p99 timer lag was {:.1} ms",
             runtime.p99_ms
         ));
     }
     if dropped > 0 {
-        found.push(format!("{who} had no room for {dropped} arrivals"));
+        found.push(format!(
+            "{who} dropped {dropped} arrivals because it reached its concurrency limit"
+        ));
     }
     found
 }
 
-/// The same of one of several, which may be elsewhere.
+/// Returns the reasons why one generator invalidates a distributed run: lag, dropped arrivals, clock uncertainty or a
+/// saturated machine.
 fn of_member(generator: &GeneratorReport, measured: Summary) -> Vec<String> {
     let name = format!("generator {}", generator.name);
     let mut found = lateness(&name, generator.lag, generator.runtime, measured, generator.dropped);
     let unsure_ms = (generator.clock_round_trip_us as f64 / 2.0 + generator.clock_drift_us.abs() as f64) / 1e3;
     if unsure_ms > allowed_ms(measured) {
-        found.push(format!("the clock of {name} is known to {unsure_ms:.1} ms only"));
+        found.push(format!(
+            "the clock of {name} was synchronized only to within {unsure_ms:.1} ms"
+        ));
     }
     let cores = generator.cores as f64;
     if !generator.here && generator.machine_cpu > FULL * cores {
         found.push(format!(
-            "the machine of {name} was full ({:.2} of {cores} cores)",
+            "the machine of {name} was saturated ({:.2} of {cores} cores)",
             generator.machine_cpu
         ));
     }
     found
 }
 
-/// Why the machine, and not the cluster, may have set them.
+/// Returns the reasons why CPU saturation on this machine invalidates the measurements.
 fn fullness(samples: &[&Sample], cores: f64) -> Vec<String> {
     let mut found = Vec::new();
     let mean =
@@ -90,18 +96,18 @@ fn fullness(samples: &[&Sample], cores: f64) -> Vec<String> {
     let others = machine - own - nodes;
     if full && local && others > OTHERS_SHARE_MAX * cores {
         found.push(format!(
-            "the machine was full, and others than the nodes and the generator used {others:.2} of {machine:.2} cores"
+            "the machine was saturated, and unrelated processes used {others:.2} of {machine:.2} cores"
         ));
     }
     if full && (!local || own > OWN_SHARE_MAX * (own + nodes)) {
         found.push(format!(
-            "the machine was full, and the generator used {own:.2} of {machine:.2} cores"
+            "the machine was saturated, and the generator used {own:.2} of {machine:.2} cores"
         ));
     }
     found
 }
 
-/// What speaks against the cluster.
+/// Returns the reasons why the run failed: correctness violations, too many rejected commands or clients that stopped.
 fn failures(tally: &RunCounters, refused: u64) -> Vec<String> {
     let mut found: Vec<String> = tally
         .faults
@@ -112,7 +118,7 @@ fn failures(tally: &RunCounters, refused: u64) -> Vec<String> {
         .collect();
     if refused as f64 > REFUSED_SHARE_MAX * tally.commands as f64 {
         found.push(format!(
-            "{refused} of {} commands refused: {:?}",
+            "{refused} of {} commands were rejected: {:?}",
             tally.commands, tally.refused
         ));
     }
@@ -120,23 +126,23 @@ fn failures(tally: &RunCounters, refused: u64) -> Vec<String> {
         tally
             .ended
             .iter()
-            .map(|(why, count)| format!("{count} clients ended: {why}")),
+            .map(|(why, count)| format!("{count} clients stopped: {why}")),
     );
     found
 }
 
-/// What a run gave.
+/// The raw results of a run, from which its report is built.
 pub(crate) struct Findings {
     pub record: Record,
     pub tally: RunCounters,
     pub samples: Vec<Sample>,
-    /// Where there were several.
+    /// Statistics for each generator. Empty unless the run was distributed.
     pub generators: Vec<GeneratorReport>,
     pub accounted: Option<Accounted>,
     pub cut_us: Option<u64>,
 }
 
-/// All that is known, with the verdict. The job's scenario is as long as the run was.
+/// Builds the report for a run, including its verdict. The caller fills in `durability` and `prediction`.
 pub(crate) fn report(job: &Job, found: Findings, environment: Environment) -> Report {
     let Findings {
         record,
@@ -242,26 +248,29 @@ mod tests {
     }
 
     #[test]
-    fn late_generators_make_runs_invalid() {
+    fn overloaded_generator_invalidates_run() {
         let calm = sample(0.2, 0.5, 0.8);
         let valid = |lag, runtime, ack, dropped, sample: &Sample| {
             lateness("the generator", p99(lag), p99(runtime), p99(ack), dropped).is_empty()
                 && fullness(&[sample], 2.0).is_empty()
         };
         assert!(valid(1.0, 2.0, 3.0, 0, &calm));
-        assert!(!valid(6.0, 2.0, 3.0, 0, &calm), "late");
-        assert!(valid(6.0, 2.0, 40.0, 0, &calm), "little against what is measured");
-        assert!(!valid(1.0, 9.0, 3.0, 0, &calm), "timers");
-        assert!(!valid(1.0, 1.0, 3.0, 1, &calm), "dropped");
+        assert!(!valid(6.0, 2.0, 3.0, 0, &calm), "schedule lag is too high");
+        assert!(valid(6.0, 2.0, 40.0, 0, &calm), "lag is small relative to the latency");
+        assert!(!valid(1.0, 9.0, 3.0, 0, &calm), "timer lag is too high");
+        assert!(!valid(1.0, 1.0, 3.0, 1, &calm), "an arrival was dropped");
         assert!(
             !valid(1.0, 1.0, 3.0, 0, &sample(1.1, 0.8, 1.95)),
-            "full, most of it its own"
+            "the generator saturates the machine"
         );
-        assert!(valid(1.0, 1.0, 3.0, 0, &sample(0.6, 1.3, 1.95)), "full of nodes");
+        assert!(
+            valid(1.0, 1.0, 3.0, 0, &sample(0.6, 1.3, 1.95)),
+            "the nodes saturate the machine"
+        );
     }
 
     #[test]
-    fn one_late_generator_of_several_is_named() {
+    fn reasons_name_the_overloaded_generator() {
         let good = GeneratorReport {
             name: "left".to_owned(),
             cores: 4,
@@ -275,14 +284,14 @@ mod tests {
             change(&mut bad);
             of_member(&bad, p99(3.0)).join("; ")
         };
-        assert!(found(|bad| bad.lag.p99_ms = 8.0).contains("generator left was late"));
-        assert!(found(|bad| bad.runtime.p99_ms = 8.0).contains("generator left was short of CPU"));
-        assert!(found(|bad| bad.machine_cpu = 3.9).contains("machine of generator left was full"));
+        assert!(found(|bad| bad.lag.p99_ms = 8.0).contains("generator left fell behind schedule"));
+        assert!(found(|bad| bad.runtime.p99_ms = 8.0).contains("generator left was starved of CPU"));
+        assert!(found(|bad| bad.machine_cpu = 3.9).contains("machine of generator left was saturated"));
         assert!(found(|bad| bad.clock_drift_us = -6_000).contains("clock of generator left"));
     }
 
     #[test]
-    fn faults_fail() {
+    fn violations_and_rejections_fail_the_run() {
         let mut tally = RunCounters {
             commands: 10_000,
             ..RunCounters::default()

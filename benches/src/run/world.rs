@@ -1,8 +1,9 @@
-//! Everybody in a run, played by one thread: what is planned happens at its time, whatever the cluster does; what the cluster says
-//! is taken in as it comes.
+//! The single-threaded simulation of a run's agents and customers.
 //!
-//! One of several generators plays its share of the people. Of conversations between its people and those of others it knows the one
-//! side: customers see in their transcript when somebody joins, leaves and closes.
+//! Scheduled tasks run on time even if the cluster is slow. Client events are processed as they arrive.
+//!
+//! In a distributed run, each generator simulates a share of the participants, so it may see only one side of a
+//! conversation. Customers then learn of assignments, transfers and closes from the transcript.
 
 mod agents;
 mod customers;
@@ -34,19 +35,19 @@ use event_log::EventLog;
 pub(super) use peers::{PeerLink, WorldCommand, WorldReply};
 use schedule::{Layout, Schedule, Share, Times};
 
-/// Open at the same time; who comes beyond it is turned away by the generator, and counted.
+/// The maximum number of concurrent customers per generator. Further arrivals are dropped and counted.
 const CUSTOMERS_MAX: usize = 200_000;
-/// Until all standing conversations are there.
+/// How long to wait for all standing conversations to be assigned before a run starts.
 pub(super) const STANDING_WAIT: Duration = Duration::from_secs(180);
-/// Lost messages that are told one by one.
+/// The maximum number of lost messages that a report lists individually.
 const LOST_NAMED_MAX: usize = 20;
-/// It is looked so often whether the run is to end.
+/// The longest time between checks for a stop or abort request.
 const LOOK_EVERY: Duration = Duration::from_millis(100);
 
-/// Something to be done at its time.
+/// An action that the simulation performs at a scheduled time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Task {
-    /// The next of the schedule is due.
+    /// Takes the arrivals that are due from the schedule.
     Comes,
     Start(u32),
     LosesPatience(u32),
@@ -55,7 +56,7 @@ pub(super) enum Task {
     Accept(u32, u64),
     HandleOver(u32, u64),
     WrapUpOver(u32, usize, u64),
-    /// By the schedule of all standing conversations of a class.
+    /// Sends the next scheduled message in one of the standing conversations of this customer class.
     Talk(usize),
     Break(usize),
     Back(usize),
@@ -66,7 +67,7 @@ pub(super) enum Task {
     Tick,
 }
 
-/// Where a conversation is, as the generator knows.
+/// The lifecycle state of a conversation, as seen by the generator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Phase {
     Coming,
@@ -76,29 +77,30 @@ pub(super) enum Phase {
     Gone,
 }
 
-/// One conversation and its customer.
+/// The simulation's state for one conversation and its customer.
 pub(super) struct Conversation {
     class: usize,
-    /// As its customer knows it.
+    /// The conversation's phase as seen by the customer.
     phase: Phase,
-    /// As the agents know it; the same, unless others play the one or the other.
+    /// The conversation's phase as seen by this generator's agents. It differs from `phase` only in a distributed run.
     at_desk: Phase,
     intended_us: u64,
     id: Option<ConversationId>,
     client: Option<Client>,
-    /// Somebody was free when it came, and nobody before it.
+    /// Whether an agent was available and the queue was empty when the customer arrived.
     had_room: bool,
     offered: bool,
-    /// When the offer was to be answered.
+    /// The time at which the agent was scheduled to accept the offer, in microseconds since the start of the run.
     accept_us: Option<u64>,
     answered: bool,
     abandoned: bool,
     transferred: bool,
-    /// Agent and epoch.
+    /// The index of the agent who holds the offer or assignment, and its epoch.
     owner: Option<(usize, Epoch)>,
-    /// Since when the last owner here has had it, by the log. What is older they only read up on.
+    /// The log timestamp of the latest assignment to a local agent, in milliseconds. In a distributed run, earlier
+    /// messages are excluded from that agent's delivery latency.
     owned_ms: Option<u64>,
-    /// The customer saw the end of the transcript.
+    /// Whether the customer has seen the conversation's closing entry, or the conversation failed to start.
     saw_end: bool,
     account: DeliveryLedger,
     said: [u32; 2],
@@ -107,48 +109,49 @@ pub(super) struct Conversation {
     retire_tries: u32,
 }
 
-/// One agent.
+/// A simulated agent and its client connection.
 pub(super) struct Agent {
-    /// Over all tenants and generators.
+    /// The agent's number, unique across all tenants and generators.
     pub id: usize,
     pub plan: usize,
     pub tenant: usize,
-    /// Agents of one plan and tenant.
+    /// The index of the agent's group, which consists of the agents with the same plan and tenant.
     pub group: usize,
     pub client: Client,
     pub available: bool,
-    /// Conversations offered to, assigned to, or wrapped up by them.
+    /// The numbers of the conversations that occupy the agent's slots: offered, assigned or in wrap-up.
     pub has: Vec<u32>,
     pub broke_us: Option<u64>,
 }
 
-/// Customers of one kind in one tenant.
+/// The customers of one tenant that follow the same `[[customers]]` definition.
 pub(super) struct Class {
     pub plan: usize,
     pub tenant: usize,
-    /// Groups of agents who can serve them.
+    /// The indexes of the agent groups that can serve these customers.
     groups: Vec<usize>,
-    /// Number of the queue, over all tenants.
+    /// The index of the customers' queue, unique across all tenants.
     queue: usize,
     standing: Vec<u32>,
-    /// When messages of standing conversations are due, and how many were.
+    /// The remaining send times of messages in the standing conversations.
     talk: Times,
+    /// The number of send times taken from `talk` so far.
     talked: u64,
 }
 
-/// An acknowledged message that a side has not seen in time.
+/// An acknowledged message that a participant had not received by the end of the run or conversation.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Lost {
-    /// Over all.
+    /// The index of the conversation's tenant among all tenants in the run.
     pub tenant: usize,
     pub customer: u32,
     pub conversation: Option<ConversationId>,
-    /// Whose, and the how manieth of theirs.
+    /// The sender's stream and the message's number within that stream.
     pub message: (Stream, u32),
-    /// Its place, as acknowledged.
+    /// The message's position in the transcript, according to its acknowledgment.
     pub seq: u64,
     pub unseen_by: Side,
-    /// Whether the transcript has it there; `None`: that could not be read.
+    /// Whether the stored transcript contains the message at `seq`, or `None` if the transcript could not be read.
     pub on_record: Option<bool>,
 }
 
@@ -157,7 +160,7 @@ impl fmt::Display for Lost {
         let (stream, number) = self.message;
         match self.conversation {
             Some(conversation) => write!(f, "{conversation}")?,
-            None => write!(f, "a conversation that never began")?,
+            None => write!(f, "a conversation that never started")?,
         }
         let by = match self.unseen_by {
             Side::Customer => "customer",
@@ -171,37 +174,37 @@ impl fmt::Display for Lost {
         let (place, letter) = (self.seq, stream.letter());
         write!(
             f,
-            ", place {place} (message {letter}{number}): the {by} has not seen it; {record}"
+            ", position {place} (message {letter}{number}): the {by} did not receive it; {record}"
         )
     }
 }
 
-/// What came of a run, beside the record.
+/// The counters of commands, errors and correctness violations for a whole run, including the warm-up.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct RunCounters {
     pub faults: Faults,
-    /// The first of them, where one generator plays everybody.
+    /// Details of the first few lost messages. Distributed runs leave this empty.
     pub lost: Vec<Lost>,
-    /// Refused commands, by code.
+    /// The number of rejected commands, by error code.
     pub refused: BTreeMap<String, u64>,
-    /// Refused because the conversation had ended or moved on a moment before.
+    /// The number of commands rejected because the conversation had just been closed or reassigned.
     pub overtaken: u64,
-    /// Commands sent.
+    /// The number of commands sent.
     pub commands: u64,
-    /// Arrivals that the generator had no room for.
+    /// The number of arrivals skipped because the generator had reached its limit on concurrent customers.
     pub dropped: u64,
-    /// Connections that ended without being asked to.
+    /// The number of disconnections that the scenario did not request.
     pub connections_lost: u64,
-    /// Owners that lost a conversation against their will.
+    /// The number of times an agent was unassigned for a reason other than a close or transfer.
     pub owners_lost: u64,
     pub transfers: u64,
     pub customers_most: usize,
-    /// What clients said that ended.
+    /// The number of clients that stopped with an error, by error message.
     pub ended: BTreeMap<String, u64>,
 }
 
 impl RunCounters {
-    /// Adds that of another generator.
+    /// Adds another generator's counters to these.
     pub(crate) fn add(&mut self, other: Self) {
         let add = |sum: &mut BTreeMap<String, u64>, more: BTreeMap<String, u64>| {
             for (name, count) in more {
@@ -222,7 +225,7 @@ impl RunCounters {
     }
 }
 
-/// The world.
+/// The simulation of all agents and customers that this generator runs.
 pub(super) struct World {
     pub(super) scenario: Arc<Scenario>,
     pub(super) seed: u64,
@@ -230,19 +233,19 @@ pub(super) struct World {
     pub(super) tenants: Vec<Tenant>,
     pub(super) wire: EventSender,
     pub(super) agents: Vec<Agent>,
-    /// Free places of each group.
+    /// The number of free slots in each agent group.
     pub(super) free: Vec<i64>,
     classes: Vec<Class>,
     schedule: Schedule,
     conversations: Vec<Conversation>,
     ids: HashMap<ConversationId, u32>,
-    /// Who waits, by queue.
+    /// The number of waiting conversations in each queue.
     waiting: Vec<i64>,
     present: usize,
     tasks: BinaryHeap<Reverse<(u64, u64, Task)>>,
     tasks_count: u64,
     started: Instant,
-    /// Nothing new is begun from here on.
+    /// The time after which no new tasks run, in microseconds since the start of the run.
     until_us: u64,
     outstanding: i64,
     record: Record,
@@ -251,12 +254,12 @@ pub(super) struct World {
     control: Arc<Control>,
     pub(super) share: Share,
     company: Option<PeerLink>,
-    /// Where it is one of several.
+    /// The events to merge with those of other generators. `None` unless the run is distributed.
     event_log: Option<EventLog>,
     begun: bool,
 }
 
-/// What a world is made of.
+/// The inputs needed to create a [`World`].
 pub(super) struct Parts {
     pub scenario: Arc<Scenario>,
     pub seed: u64,
@@ -266,24 +269,27 @@ pub(super) struct Parts {
     pub wire: EventSender,
     pub live: Arc<Mutex<Live>>,
     pub control: Arc<Control>,
-    /// `None`: it plays everybody.
+    /// The link to the coordinator, or `None` if this process simulates all participants.
     pub company: Option<PeerLink>,
 }
 
-/// What a world leaves behind.
+/// The measurements and counters of a finished simulation.
 pub(super) struct WorldResult {
     pub record: Record,
     pub tally: RunCounters,
     pub event_log: EventLog,
-    /// When the schedule ended, if that was earlier than planned.
+    /// The time at which the run was stopped early, in microseconds since its start. `None` if it ran to completion.
     pub cut_us: Option<u64>,
 }
 
-/// A generator of one conversation's or person's own, whatever else happens.
+/// Returns a random number generator derived only from the arguments.
+///
+/// Each combination of purpose (`kind`), participant (`number`) and `turn` gets its own stream, so its values do not
+/// depend on the order of other events.
 pub(super) fn lot(seed: u64, kind: u64, number: u64, turn: u64) -> ChaCha8Rng {
     let mut mixed = seed;
     for part in [kind, number, turn] {
-        // splitmix64's finish, by Steele, Lea and Flood (2014).
+        // The SplitMix64 finalizer (Steele, Lea and Flood 2014).
         mixed = (mixed ^ part).wrapping_add(0x9e37_79b9_7f4a_7c15);
         mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
         mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
@@ -293,7 +299,7 @@ pub(super) fn lot(seed: u64, kind: u64, number: u64, turn: u64) -> ChaCha8Rng {
 }
 
 impl World {
-    /// With nobody in it.
+    /// Creates a simulation with no connected agents or customers.
     pub(super) fn new(parts: Parts) -> Self {
         let scenario = parts.scenario;
         let from_us = scenario.warm_up_ms * 1_000;
@@ -366,11 +372,16 @@ impl World {
         self.tasks.push(Reverse((at_us, self.tasks_count, task)));
     }
 
-    /// Plays until all is over.
+    /// Runs the simulation to the end of its schedule and waits for outstanding responses. Blocks the calling thread.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the run is aborted, the standing conversations are not assigned in time, or the event
+    /// channel or coordinator disconnects.
     pub(super) fn play(mut self, news: &Receiver<WorldEvent>) -> Result<WorldResult> {
         let planned_us = self.until_us;
         self.gather_standing(news)?;
-        // A little later, so that the first are not late.
+        // Start slightly in the future so that the first tasks are not already late.
         self.started = match &self.company {
             None => Instant::now() + Duration::from_millis(20),
             Some(company) => {
@@ -379,14 +390,17 @@ impl World {
             }
         };
         self.begun = true;
-        self.live.lock().expect("nobody panics with it").started = Some(self.started);
+        self.live
+            .lock()
+            .expect("the live statistics lock is not poisoned")
+            .started = Some(self.started);
         self.wire.canary();
         self.open_doors();
         loop {
             let now_us = self.now_us();
-            ensure!(!self.control.aborted(), "ended by hand");
+            ensure!(!self.control.aborted(), "the run was aborted");
             if let Some(stop_us) = self.control.stops_at().filter(|stop_us| *stop_us < self.until_us) {
-                // Whoever ends it now cannot end what has been.
+                // The stop time cannot be in the past.
                 self.until_us = stop_us.max(now_us);
                 self.record.ends_at(self.until_us);
             }
@@ -399,7 +413,7 @@ impl World {
                         continue;
                     };
                     self.act(at_us, task);
-                    // Who speaks must listen as well, even when there is always something to do.
+                    // Process events between tasks, so that a backlog of tasks cannot starve them.
                     self.hear_some(news);
                     continue;
                 }
@@ -417,7 +431,7 @@ impl World {
         })
     }
 
-    /// Does what is due, before the run begins.
+    /// Runs all tasks that are due. Used during setup, before the main loop starts.
     fn act_due(&mut self) {
         let now_us = self.now_us();
         while let Some(Reverse((at_us, ..))) = self.tasks.peek()
@@ -436,7 +450,7 @@ impl World {
                 Ok(())
             }
             Err(RecvTimeoutError::Timeout) => Ok(()),
-            Err(RecvTimeoutError::Disconnected) => anyhow::bail!("the clients have ended"),
+            Err(RecvTimeoutError::Disconnected) => anyhow::bail!("the client event channel closed unexpectedly"),
         }
     }
 
@@ -450,13 +464,17 @@ impl World {
         }
     }
 
-    /// After the last arrival: until every message is settled and every command answered.
+    /// Waits up to the scenario's settling time for outstanding responses and deliveries, then counts violations and
+    /// closes all clients.
     fn settle(&mut self, news: &Receiver<WorldEvent>) -> Result<()> {
-        self.live.lock().expect("nobody panics with it").settling = Some(Instant::now());
+        self.live
+            .lock()
+            .expect("the live statistics lock is not poisoned")
+            .settling = Some(Instant::now());
         let until = Instant::now() + Duration::from_millis(self.scenario.settle_ms);
         loop {
             self.hear_for(news, Duration::from_millis(20))?;
-            ensure!(!self.control.aborted(), "ended by hand");
+            ensure!(!self.control.aborted(), "the run was aborted");
             let open: u32 = self
                 .conversations
                 .iter()
@@ -471,11 +489,11 @@ impl World {
         }
         self.tally.faults.unanswered += self.outstanding.max(0) as u64;
         let mut unanswered_messages = 0;
-        // Of several generators, none can judge alone.
+        // In a distributed run, the coordinator checks the merged ledgers instead.
         if self.event_log.is_none() {
             unanswered_messages = (0..self.conversations.len()).map(|number| self.judge(number)).sum();
         }
-        // They are among the commands outstanding.
+        // Unanswered messages are also counted as outstanding commands.
         self.tally.faults.unanswered -= unanswered_messages.min(self.tally.faults.unanswered);
         for client in self
             .conversations
@@ -488,7 +506,8 @@ impl World {
         Ok(())
     }
 
-    /// Closes an account. Gives how many of its messages have no answer: they are among the commands outstanding.
+    /// Closes a conversation's delivery ledger and records its violations. Returns the number of unanswered messages,
+    /// which are already counted as outstanding commands.
     fn judge(&mut self, number: usize) -> u64 {
         let conversation = &mut self.conversations[number];
         let account = std::mem::take(&mut conversation.account);
@@ -520,7 +539,7 @@ impl World {
             );
             self.act_due();
             self.hear_for(news, Duration::from_millis(2))?;
-            ensure!(!self.control.aborted(), "ended by hand");
+            ensure!(!self.control.aborted(), "the run was aborted");
             let mine = self.conversations.iter().enumerate();
             served = mine
                 .filter(|(number, conversation)| self.share.has(*number) && conversation.phase == Phase::Served)
@@ -550,14 +569,16 @@ impl World {
         }
     }
 
-    /// What was to be done at `at_us` is done now.
+    /// Records the schedule lag of an action that was due at `at_us` and is running now. Returns the current time in
+    /// microseconds since the start of the run.
     pub(super) fn done(&mut self, at_us: u64) -> u64 {
         let now_us = self.now_us();
         self.record.took(Measure::Lag, at_us, now_us);
         now_us
     }
 
-    /// Whether there is such a conversation. Another generator may have begun it a moment before it is due here.
+    /// Returns whether conversation `number` exists, advancing the schedule if needed. Another generator may start a
+    /// conversation slightly before it is due here.
     fn knows(&mut self, number: u32) -> bool {
         while self.conversations.len() <= number as usize {
             if !self.next_of_roll() {
@@ -603,7 +624,8 @@ impl World {
                 let shared = self.shared();
                 let conversation = &mut self.conversations[of as usize];
                 if let Some(own_us) = conversation.account.seen(stream, number, agent, seq) {
-                    // Others may have seen it before whoever takes it over from them.
+                    // A message sent before this agent's assignment is history, so it has no meaningful delivery
+                    // latency.
                     let read_up =
                         shared && agent.is_some() && conversation.owned_ms.is_none_or(|from_ms| at_ms < from_ms);
                     if !read_up {
@@ -659,9 +681,9 @@ impl World {
         self.record
             .level(at_us.saturating_sub(1), waiting.max(0) as u64, busy as u64);
         let present = self.present;
-        // The second before: most of it is known.
+        // Show the interval before the one that just ended, because most of its responses have arrived.
         let shown_us = at_us.saturating_sub(every_us + 1);
-        let mut live = self.live.lock().expect("nobody panics with it");
+        let mut live = self.live.lock().expect("the live statistics lock is not poisoned");
         live.at_s = at_us as f64 / 1e6;
         live.interval_s = every_us as f64 / 1e6;
         live.arrivals = self.record.counted(Count::Arrivals, shown_us);

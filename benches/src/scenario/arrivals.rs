@@ -1,4 +1,4 @@
-//! When customers come, or messages are sent: fixed by the seed before the run begins, whatever the cluster does.
+//! Arrival processes for customers and messages. Their times depend on the seed and never on the cluster's behavior.
 
 use policy::toml_input::{InputErrors, InputLocation, RawValue, Reader, suggestion};
 use rand::{Rng, SeedableRng};
@@ -6,34 +6,36 @@ use rand_chacha::ChaCha8Rng;
 
 use super::distribution::{Unit, needed, optional, scalar};
 
-/// Rates are looked at so often.
+/// The step size for integrating a time-varying rate, in seconds.
 const CELL_S: f64 = 0.01;
 const KINDS: [&str; 8] = [
     "constant", "poisson", "profile", "step", "ramp", "sine", "spike", "trace",
 ];
 
-/// A rate over time, per second; times in seconds from the start of the run.
+/// An arrival rate as a function of time. Rates are per second, and times are in seconds since the start of the run.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum Rate {
-    /// Always the same.
+    /// A constant rate.
     Flat(f64),
-    /// Straight between points, level beyond them.
+    /// A rate interpolated linearly between `(time, rate)` points. It is constant before the first point and after the
+    /// last.
     Profile(Vec<(f64, f64)>),
-    /// Mean, amplitude, period.
+    /// A sinusoidal rate, clamped to a minimum of 0.
     Sine { mean: f64, amplitude: f64, period_s: f64 },
-    /// `base`, but `peak` for a while.
+    /// A rate of `base` that changes to `peak` at `at_s` for `lasting_s` seconds.
     Spike {
         base: f64,
         peak: f64,
         at_s: f64,
         lasting_s: f64,
     },
-    /// Each at its time.
+    /// An explicit list of arrival times in ascending order.
     Trace(Vec<f64>),
 }
 
 impl Rate {
-    /// The rate at a time. Of a trace: over the five seconds around it.
+    /// Returns the arrivals per second at `s` seconds into the run. For a trace, this is the average over the
+    /// surrounding five seconds.
     pub(crate) fn at(&self, s: f64) -> f64 {
         match self {
             Self::Flat(rate) => *rate,
@@ -71,16 +73,16 @@ impl Rate {
     }
 }
 
-/// Arrivals.
+/// An arrival process, defined by its rate and the spacing of arrivals.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Arrivals {
-    /// How many per second.
+    /// The number of arrivals per second over time.
     pub rate: Rate,
-    /// Evenly spaced instead of independent of each other.
+    /// Whether arrivals are evenly spaced. Otherwise they follow a Poisson process.
     pub even: bool,
 }
 
-/// The arrivals of one source, in order of time.
+/// The state needed to generate the times of an arrival process in ascending order.
 #[derive(Debug)]
 pub(crate) struct Schedule {
     arrivals: Arrivals,
@@ -92,13 +94,15 @@ pub(crate) struct Schedule {
 }
 
 impl Arrivals {
-    /// Whether the rate is the same all the time and arrivals are independent.
+    /// Returns whether this is a Poisson process with a constant rate.
     pub(crate) fn steady_poisson(&self) -> bool {
         !self.even && matches!(self.rate, Rate::Flat(_))
     }
 
-    /// The times of the arrivals up to `until_s`; equal arguments, equal times. `scale` multiplies the rate (of a trace: that many
-    /// copies of each arrival, the fraction by lot).
+    /// Returns the arrival times before `until_s`, in seconds. The same arguments always produce the same times.
+    ///
+    /// `scale` multiplies the rate. For a trace, each arrival is repeated `scale` times, with the fractional part
+    /// rounded randomly.
     pub(crate) fn schedule(&self, scale: f64, until_s: f64, seed: u64) -> impl Iterator<Item = f64> + Send + use<> {
         let mut schedule = Schedule {
             arrivals: self.clone(),
@@ -125,8 +129,8 @@ impl Arrivals {
 }
 
 impl Schedule {
-    /// Arrivals of a varying rate are those of rate 1 on the clock that the rate drives: time goes on until enough of it has
-    /// gathered.
+    /// Returns the next arrival time, or `None` at the end of the schedule. It draws a gap for a unit-rate process and
+    /// advances until the integral of the rate equals that gap.
     fn next_by_rate(&mut self) -> Option<f64> {
         let mut wanted = if self.arrivals.even {
             1.0
@@ -138,7 +142,7 @@ impl Schedule {
             return (self.at_s < self.until_s).then_some(self.at_s);
         }
         while self.at_s < self.until_s {
-            // Cells have fixed bounds, so that no error adds up.
+            // Align steps to fixed boundaries so that rounding errors do not accumulate.
             let end_s = ((self.at_s / CELL_S + 1e-9).floor() + 1.0) * CELL_S;
             let rate = self.arrivals.rate.at(f64::midpoint(self.at_s, end_s)) * self.scale;
             let gathers = rate * (end_s - self.at_s);
@@ -153,7 +157,8 @@ impl Schedule {
     }
 }
 
-/// Reads `{ kind = "…", … }` under a key. `folder`: where the file of a trace is looked for.
+/// Reads the arrival process `{ kind = "…", … }` at `key`, adding any errors to `mistakes`. Trace files are resolved
+/// relative to `folder`. Returns `None` if the key is absent or unusable.
 pub(crate) fn read(
     reader: &mut Reader<'_>,
     key: &'static str,
@@ -205,7 +210,7 @@ pub(crate) fn read(
             table.wrong(
                 "kind",
                 mistakes,
-                format!("{other:?} is not a kind of arrivals"),
+                format!("unknown arrival kind {other:?}"),
                 suggestion(other, KINDS),
             );
             return None;
@@ -224,26 +229,26 @@ fn profile(table: &mut Reader<'_>, mistakes: &mut InputErrors) -> Vec<(f64, f64)
             point.wrong(
                 "at",
                 mistakes,
-                "not after the point before it",
-                "points are in order of time",
+                "not later than the previous point",
+                "list the points in chronological order",
             );
         }
         points.push((at_s, rate));
         point.finish(mistakes);
     }
     if points.is_empty() {
-        let right = "write [{ at = \"0s\", rate = 1 }, …]";
+        let right = "expected a list such as [{ at = \"0s\", rate = 1 }, …]";
         table.wrong("points", mistakes, "no points", right);
     }
     points
 }
 
-/// From a list (`at`) or a file with a time in seconds in each line (`file`).
+/// Reads sorted arrival times in seconds, either from the list `at` or from `file`, which has one time per line.
 fn trace(table: &mut Reader<'_>, folder: &std::path::Path, mistakes: &mut InputErrors) -> Option<Vec<f64>> {
     let mut times: Vec<f64> = Vec::new();
     if let Some(item) = table.item("at") {
         let RawValue::List(list) = &item.value else {
-            table.wrong("at", mistakes, "no list", "write [\"1s\", \"2s\"]");
+            table.wrong("at", mistakes, "not a list", "expected a list such as [\"1s\", \"2s\"]");
             return None;
         };
         for item in list {
@@ -263,8 +268,13 @@ fn trace(table: &mut Reader<'_>, folder: &std::path::Path, mistakes: &mut InputE
                     match line.trim().parse::<f64>() {
                         Ok(s) if s.is_finite() && s >= 0.0 => times.push(s),
                         _ => {
-                            let wrong = format!("line {} of {name} is not a time: {line:?}", n + 1);
-                            table.wrong("file", mistakes, wrong, "each line has the seconds from the start");
+                            let wrong = format!("line {} of {name} is not a valid time: {line:?}", n + 1);
+                            table.wrong(
+                                "file",
+                                mistakes,
+                                wrong,
+                                "each line must contain a number of seconds since the start of the run",
+                            );
                             return None;
                         }
                     }
@@ -273,8 +283,8 @@ fn trace(table: &mut Reader<'_>, folder: &std::path::Path, mistakes: &mut InputE
             Err(error) => table.wrong(
                 "file",
                 mistakes,
-                format!("{name}: {error}"),
-                "beside the scenario's file",
+                format!("failed to read {name}: {error}"),
+                "the path is relative to the scenario file",
             ),
         }
     }
@@ -282,15 +292,16 @@ fn trace(table: &mut Reader<'_>, folder: &std::path::Path, mistakes: &mut InputE
     Some(times)
 }
 
-/// A rate that is given straight, without kind: `0` and absent are the same.
+/// Reads the percentage at `key` and returns it as a fraction, or 0 if the key is absent. A value above 100 adds an
+/// error to `mistakes`.
 pub(crate) fn share(reader: &mut Reader<'_>, key: &'static str, mistakes: &mut InputErrors) -> f64 {
     let percent = optional(reader, key, Unit::Number, mistakes).unwrap_or(0.0);
     if percent > 100.0 {
         reader.wrong(
             key,
             mistakes,
-            format!("{percent} is not a share"),
-            "percent, at most 100",
+            format!("{percent} is out of range"),
+            "expected a percentage from 0 to 100",
         );
     }
     percent / 100.0
@@ -306,11 +317,11 @@ mod tests {
     }
 
     #[test]
-    fn each_kind_has_its_rate_over_time() {
+    fn arrival_counts_follow_the_rate() {
         let near = |found: f64, wanted: f64, what: &str| {
             assert!(
                 (found - wanted).abs() <= 5.0 * wanted.sqrt() + 1.0,
-                "{what}: {found} for {wanted}"
+                "{what}: got {found}, expected {wanted}"
             );
         };
         near(count(Rate::Flat(50.0), false, 0.0, 100.0), 5_000.0, "flat");
@@ -336,7 +347,7 @@ mod tests {
     }
 
     #[test]
-    fn even_arrivals_are_even() {
+    fn even_arrivals_are_equally_spaced() {
         let times: Vec<f64> = Arrivals {
             rate: Rate::Flat(10.0),
             even: true,
@@ -350,7 +361,7 @@ mod tests {
     }
 
     #[test]
-    fn a_seed_gives_its_times_again() {
+    fn same_seed_gives_same_times() {
         let arrivals = Arrivals {
             rate: Rate::Flat(10.0),
             even: false,
@@ -361,7 +372,7 @@ mod tests {
     }
 
     #[test]
-    fn poisson_gaps_vary_as_much_as_their_mean() {
+    fn poisson_gaps_have_unit_coefficient_of_variation() {
         let arrivals = Arrivals {
             rate: Rate::Profile(vec![(0.0, 100.0), (90.0, 100.0)]),
             even: false,

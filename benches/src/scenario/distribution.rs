@@ -1,48 +1,50 @@
-//! Times and numbers that are drawn: `"20s"`, `{ exponential = "3m" }`, `{ uniform = ["1s", "5s"] }`,
-//! `{ log_normal = { median = "2m", p90 = "6m" } }`; numbers (`5`, `{ geometric = 5 }`) in the same way.
+//! Probability distributions for the durations and numbers in a scenario.
+//!
+//! A duration is written as `"20s"`, `{ exponential = "3m" }`, `{ uniform = ["1s", "5s"] }` or
+//! `{ log_normal = { median = "2m", p90 = "6m" } }`. Numbers use the same forms, and also `{ geometric = 5 }`.
 
 use policy::toml_input::{InputErrors, InputLocation, Item, RawValue, Reader, duration_ms};
 use rand::Rng;
 use rand_distr::{Distribution as _, LogNormal};
 
-/// The standard normal's 90th percentile.
+/// The 90th percentile of the standard normal distribution.
 const NORMAL_P90: f64 = 1.281_551_565_544_6;
 
-/// What kind of values a scenario means.
+/// The type of value that a scenario key expects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Unit {
-    /// Written as durations, kept in milliseconds.
+    /// A duration such as `"20s"`, which is converted to milliseconds.
     Time,
-    /// Plain numbers.
+    /// A non-negative number without a unit.
     Number,
 }
 
-/// How a value is drawn.
+/// A probability distribution of a duration in milliseconds or of a plain number.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Distribution {
-    /// Always the same.
+    /// A fixed value.
     Constant(f64),
-    /// With this mean.
+    /// An exponential distribution with this mean.
     Exponential(f64),
-    /// From, to.
+    /// A uniform distribution between a lower and an upper bound.
     Uniform(f64, f64),
-    /// By its median and its 90th percentile.
+    /// A log-normal distribution, defined by its median and 90th percentile.
     LogNormal { median: f64, p90: f64 },
-    /// Whole numbers from 1, with this mean.
+    /// A geometric distribution over the positive integers with this mean.
     Geometric(f64),
 }
 
 impl Distribution {
-    /// Draws one; never below 0.
+    /// Draws a random value, which is never negative.
     pub(crate) fn draw(&self, rng: &mut impl Rng) -> f64 {
         match *self {
             Self::Constant(value) => value,
-            // 1 - u is in (0, 1]: its logarithm is finite.
+            // 1 - u is in (0, 1], so its logarithm is finite.
             Self::Exponential(mean) => -mean * (1.0 - rng.random::<f64>()).ln(),
             Self::Uniform(from, to) => from + (to - from) * rng.random::<f64>(),
             Self::LogNormal { median, p90 } => match LogNormal::new(median.ln(), (p90 / median).ln() / NORMAL_P90) {
                 Ok(law) => law.sample(rng),
-                // Not reached: both are checked when they are read.
+                // Unreachable, because both parameters are validated during parsing.
                 Err(_) => median,
             },
             Self::Geometric(mean) if mean <= 1.0 => 1.0,
@@ -50,7 +52,7 @@ impl Distribution {
         }
     }
 
-    /// Its mean.
+    /// Returns the distribution's expected value.
     pub(crate) fn mean(&self) -> f64 {
         match *self {
             Self::Constant(value) | Self::Exponential(value) => value,
@@ -63,13 +65,14 @@ impl Distribution {
         }
     }
 
-    /// Whether it is exponential, as the formulas of queueing theory assume.
+    /// Returns whether the distribution is exponential, as the Erlang models assume.
     pub(crate) fn exponential(&self) -> bool {
         matches!(self, Self::Exponential(_))
     }
 }
 
-/// One value: a duration or a number.
+/// Parses `item` as a duration in milliseconds or as a number. Returns `None` if it has the wrong type, is negative or
+/// is not finite.
 pub(crate) fn scalar(item: &Item, unit: Unit) -> Option<f64> {
     match (&item.value, unit) {
         (RawValue::Text(text), Unit::Time) => duration_ms(text).map(|ms| ms as f64),
@@ -82,25 +85,26 @@ pub(crate) fn scalar(item: &Item, unit: Unit) -> Option<f64> {
 
 fn wanted(unit: Unit) -> &'static str {
     match unit {
-        Unit::Time => "a duration is written like \"20s\", \"250ms\" or \"1m30s\"",
-        Unit::Number => "a number that is not negative is wanted",
+        Unit::Time => "expected a duration such as \"20s\", \"250ms\" or \"1m30s\"",
+        Unit::Number => "expected a non-negative number",
     }
 }
 
-/// A value of a table that must be there.
+/// Reads the required duration (in milliseconds) or number at `key`. If it is missing or invalid, adds an error to
+/// `mistakes` and returns 0.
 pub(crate) fn needed(reader: &mut Reader<'_>, key: &'static str, unit: Unit, mistakes: &mut InputErrors) -> f64 {
     let Some(item) = reader.item(key) else {
         reader.wrong(key, mistakes, "missing", wanted(unit));
         return 0.0;
     };
     scalar(item, unit).unwrap_or_else(|| {
-        let wrong = format!("{} does not fit", item.value.describe());
+        let wrong = format!("{} is not valid", item.value.describe());
         reader.wrong(key, mistakes, wrong, wanted(unit));
         0.0
     })
 }
 
-/// A value of a table that may be left out.
+/// Reads a value like [`needed`], but returns `None` without an error if `key` is absent.
 pub(crate) fn optional(
     reader: &mut Reader<'_>,
     key: &'static str,
@@ -111,7 +115,8 @@ pub(crate) fn optional(
     Some(needed(reader, key, unit, mistakes))
 }
 
-/// A distribution under a key, if it is there.
+/// Reads the constant or distribution at `key`, adding any errors to `mistakes`. Returns `None` if the key is absent or
+/// contains no distribution.
 pub(crate) fn read(
     reader: &mut Reader<'_>,
     key: &'static str,
@@ -144,8 +149,8 @@ pub(crate) fn read(
             _ => table.wrong(
                 "uniform",
                 mistakes,
-                "no pair of values",
-                "write [from, to], the smaller first",
+                "invalid range",
+                "expected [from, to] with the smaller value first",
             ),
         }
     }
@@ -156,8 +161,8 @@ pub(crate) fn read(
             law.wrong(
                 "p90",
                 mistakes,
-                "not above the median",
-                "a median above 0 and a p90 above it are wanted",
+                "invalid log-normal parameters",
+                "`median` must be greater than 0, and `p90` must be greater than `median`",
             );
         }
         law.finish(mistakes);
@@ -165,11 +170,11 @@ pub(crate) fn read(
     }
     table.finish(mistakes);
     if found.len() != 1 && mistakes.is_empty() {
-        let right = "say one of exponential, uniform, log_normal, or for numbers geometric";
+        let right = "expected exactly one of: exponential, uniform, log_normal, geometric (numbers only)";
         mistakes.add(
             InputLocation::Line(line),
             &path,
-            format!("{} distributions", found.len()),
+            format!("found {} distributions", found.len()),
             right,
         );
     }
@@ -184,7 +189,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn draws_have_the_mean_that_is_said() {
+    fn sample_means_match_expected_values() {
         let all = [
             Distribution::Constant(3.0),
             Distribution::Exponential(40.0),
@@ -200,14 +205,14 @@ mod tests {
             let mean = (0..200_000).map(|_| law.draw(&mut rng)).sum::<f64>() / 200_000.0;
             assert!(
                 (mean / law.mean() - 1.0).abs() < 0.02,
-                "{law:?}: {mean} for {}",
+                "{law:?}: got {mean}, expected {}",
                 law.mean()
             );
         }
     }
 
     #[test]
-    fn the_median_and_the_p90_are_those_that_are_said() {
+    fn log_normal_matches_its_median_and_p90() {
         let law = Distribution::LogNormal {
             median: 10.0,
             p90: 30.0,

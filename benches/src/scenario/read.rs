@@ -1,4 +1,4 @@
-//! The sections of a scenario file.
+//! Parses and validates the sections of a scenario file.
 
 use std::path::Path;
 
@@ -34,7 +34,7 @@ pub(super) fn scenario(root: &mut Reader<'_>, text: &str, folder: &Path, mistake
             "scenario",
             mistakes,
             "missing",
-            "a table with `name` and `length` is needed",
+            "add a [scenario] table with `name` and `length`",
         ),
     }
     for mut reader in root.tables("tenant", mistakes) {
@@ -93,7 +93,7 @@ fn read_head(scenario: &mut Scenario, mut head: Reader<'_>, mistakes: &mut Input
         scenario.seed = seed;
     }
     if scenario.length_ms < 1_000 {
-        head.wrong("length", mistakes, "too short", "at least \"1s\"");
+        head.wrong("length", mistakes, "too short", "expected at least \"1s\"");
     }
     head.finish(mistakes);
 }
@@ -104,28 +104,32 @@ fn check_whole(scenario: &Scenario, mistakes: &mut InputErrors) {
             mistakes.add(InputLocation::File, path, "missing", right);
         }
     };
-    needs(!scenario.queues.is_empty(), "queue", "at least one [[queue]] is needed");
+    needs(
+        !scenario.queues.is_empty(),
+        "queue",
+        "at least one [[queue]] is required",
+    );
     needs(
         !scenario.agents.is_empty(),
         "agents",
-        "at least one [[agents]] is needed",
+        "at least one [[agents]] is required",
     );
     needs(
         !scenario.customers.is_empty(),
         "customers",
-        "at least one [[customers]] is needed",
+        "at least one [[customers]] is required",
     );
     for (at, tenant) in scenario.tenants.iter().enumerate() {
         let queues = scenario.queues.iter().any(|queue| queue.tenant == at);
         needs(
             queues || scenario.queues.is_empty(),
             "queue",
-            &format!("tenant {} has none", tenant.name),
+            &format!("tenant {} needs at least one [[queue]]", tenant.name),
         );
     }
 }
 
-/// `name`, which none of `others` has.
+/// Reads the required `name` key, and checks that it uses only allowed characters and differs from all `others`.
 fn name_of<'a>(reader: &mut Reader<'_>, others: impl Iterator<Item = &'a str>, mistakes: &mut InputErrors) -> String {
     let name = reader.required_text("name", mistakes).unwrap_or_default();
     let plain = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
@@ -133,16 +137,16 @@ fn name_of<'a>(reader: &mut Reader<'_>, others: impl Iterator<Item = &'a str>, m
         reader.wrong(
             "name",
             mistakes,
-            format!("{name:?} has other characters"),
-            "letters, digits, `-`, `_` and `.`",
+            format!("{name:?} contains invalid characters"),
+            "use only ASCII letters, digits, `-`, `_` and `.`",
         );
     }
     if others.into_iter().any(|other| other == name) {
         reader.wrong(
             "name",
             mistakes,
-            format!("{name:?} is there already"),
-            "names are unique",
+            format!("{name:?} is already defined"),
+            "names must be unique",
         );
     }
     name.to_owned()
@@ -155,14 +159,19 @@ fn tenant(reader: &mut Reader<'_>, scenario: &Scenario, mistakes: &mut InputErro
             reader.wrong(
                 "tenant",
                 mistakes,
-                format!("there is no tenant {wanted:?}"),
+                format!("unknown tenant {wanted:?}"),
                 suggestion(wanted, names),
             );
             0
         }),
         None => {
             if scenario.tenants.len() > 1 {
-                reader.wrong("tenant", mistakes, "missing", "say which of the tenants");
+                reader.wrong(
+                    "tenant",
+                    mistakes,
+                    "missing",
+                    "required when several tenants are defined",
+                );
             }
             0
         }
@@ -190,7 +199,7 @@ fn queue_named(
         mistakes.add(
             at.0,
             &at.1,
-            format!("there is no queue {wanted:?}"),
+            format!("unknown queue {wanted:?}"),
             suggestion(wanted, names),
         );
     }
@@ -212,7 +221,7 @@ fn read_queue(mut reader: Reader<'_>, scenario: &Scenario, mistakes: &mut InputE
     queue
 }
 
-/// `skills = { de = 5 }`
+/// Reads a table such as `skills = { de = 5 }` and returns each skill's name and level.
 fn skills(
     reader: &mut Reader<'_>,
     tenant: usize,
@@ -235,7 +244,7 @@ fn skills(
             mistakes.add(
                 place,
                 &path,
-                format!("there is no skill {name:?}"),
+                format!("unknown skill {name:?}"),
                 suggestion(name, names.clone()),
             );
             continue;
@@ -245,15 +254,15 @@ fn skills(
             _ => mistakes.add(
                 place,
                 &path,
-                format!("{} is not a level", item.value.describe()),
-                "from 1 to 10",
+                format!("{} is not a valid skill level", item.value.describe()),
+                "expected an integer from 1 to 10",
             ),
         }
     }
     skills
 }
 
-/// A distribution, or what is meant when it is left out.
+/// Reads the distribution at `key`, defaulting to the constant `absent`.
 fn drawn(
     reader: &mut Reader<'_>,
     key: &'static str,
@@ -267,7 +276,7 @@ fn drawn(
 fn bytes(reader: &mut Reader<'_>, mistakes: &mut InputErrors) -> Distribution {
     let bytes = drawn(reader, "bytes", Unit::Number, 100.0, mistakes);
     if bytes.mean() > routing::limits::BODY_MAX_BYTES as f64 {
-        reader.wrong("bytes", mistakes, "too many", "a message has at most 32 KiB");
+        reader.wrong("bytes", mistakes, "too large", "a message is limited to 32 KiB");
     }
     bytes
 }
@@ -288,7 +297,12 @@ fn read_agents(mut reader: Reader<'_>, scenario: &Scenario, mistakes: &mut Input
                 ));
             }
         }
-        None => reader.wrong("queues", mistakes, "missing", "say whom they serve: [\"…\"]"),
+        None => reader.wrong(
+            "queues",
+            mistakes,
+            "missing",
+            "list the queues that these agents serve, such as [\"general\"]",
+        ),
     }
     let same = scenario.agents.iter().filter(|agents| agents.tenant == tenant);
     let name = name_of(&mut reader, same.map(|agents| agents.name.as_str()), mistakes);
@@ -298,7 +312,7 @@ fn read_agents(mut reader: Reader<'_>, scenario: &Scenario, mistakes: &mut Input
             "handle",
             mistakes,
             "missing",
-            "the time from the assignment to the close: { exponential = \"3m\" }",
+            "set the time from assignment to close, such as { exponential = \"3m\" }",
         );
     }
     let mut transfer_share = 0.0;
@@ -361,8 +375,8 @@ fn read_customers(
                 reader.wrong(
                     "talk",
                     mistakes,
-                    "for standing conversations only",
-                    "here, `messages` and `think` say who talks",
+                    "allowed only with `standing`",
+                    "use `messages` and `think` for arriving customers",
                 );
             }
             ArrivalPattern::Arriving(arrivals)
@@ -370,7 +384,7 @@ fn read_customers(
         (standing, _) => {
             if standing.is_some() || reader.line_of("arrivals") == reader.line() {
                 let wrong = if standing.is_some() {
-                    "together with `standing`"
+                    "cannot be combined with `standing`"
                 } else {
                     "missing"
                 };
@@ -378,7 +392,7 @@ fn read_customers(
                     "arrivals",
                     mistakes,
                     wrong,
-                    "say `arrivals = { kind = … }` or `standing = …`, one of them",
+                    "set exactly one of `arrivals = { kind = … }` and `standing = …`",
                 );
             }
             ArrivalPattern::Standing { count: 0, talk }
@@ -405,7 +419,12 @@ fn read_disconnects(mut reader: Reader<'_>, mistakes: &mut InputErrors) -> Disco
     const WHOM: [&str; 3] = ["agents", "customers", "everybody"];
     let whom = reader.required_text("whom", mistakes).unwrap_or("everybody");
     if !WHOM.contains(&whom) {
-        reader.wrong("whom", mistakes, format!("{whom:?} is nobody"), suggestion(whom, WHOM));
+        reader.wrong(
+            "whom",
+            mistakes,
+            format!("unknown value {whom:?}"),
+            suggestion(whom, WHOM),
+        );
     }
     let disconnects = Disconnects {
         at_ms: distribution::needed(&mut reader, "at", Unit::Time, mistakes) as u64,

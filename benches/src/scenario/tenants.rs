@@ -1,18 +1,19 @@
-//! A scenario's tenants as tenant files.
+//! Generates tenant files from a scenario.
 
 use std::fmt::Write;
 
 use super::{AgentPlan, Scenario};
 
-/// What agents are called, from 0 in each group.
+/// Returns the name of the agent at zero-based index `number` in a group, such as `desk-00007`.
 pub(crate) fn agent_name(agents: &AgentPlan, number: usize) -> String {
     format!("{}-{number:05}", agents.name)
 }
 
-/// The attribute by which customers of a kind find their queue.
+/// The conversation attribute that holds the customer group's name. Routing rules use it to select the queue.
 pub(crate) const KIND: &str = "bench_kind";
 
-/// The tenant file of one tenant of kind `tenant`, called `name`, whose tokens are signed with `secret`.
+/// Generates the TOML tenant file for a tenant called `name`, from the tenant definition at index `tenant`. `kid` and
+/// `secret` define its HS256 token signing key.
 pub(crate) fn tenant_file(scenario: &Scenario, tenant: usize, name: &str, kid: &str, secret: &str) -> String {
     let mut file =
         format!("[tenant]\nname = {name:?}\n\n[[key]]\nkid = {kid:?}\nalgorithm = \"HS256\"\nsecret = {secret:?}\n");
@@ -27,7 +28,7 @@ pub(crate) fn tenant_file(scenario: &Scenario, tenant: usize, name: &str, kid: &
     {
         let _ = write!(
             file,
-            // A last word that comes too late would reopen the conversation, and nobody plays on.
+            // Disable reopening. A late message would otherwise reopen a conversation that is no longer simulated.
             "\n[[queue]]\nname = {:?}\nauto_accept = {}\nreopen_window = \"0s\"\n",
             queue.name, queue.auto_accept
         );

@@ -13,7 +13,7 @@ fn shipped() -> Vec<PathBuf> {
 }
 
 #[test]
-fn every_shipped_scenario_is_right_and_named_after_its_file() {
+fn bundled_scenarios_are_valid_and_named_after_their_files() {
     let files = shipped();
     assert!(files.len() >= 8, "{files:?}");
     for path in files {
@@ -36,7 +36,7 @@ fn every_shipped_scenario_is_right_and_named_after_its_file() {
 }
 
 #[test]
-fn every_mistake_has_its_line() {
+fn errors_include_line_numbers() {
     let text = r#"
 [scenario]
 name = "wrong"
@@ -61,18 +61,18 @@ patience = "3"
         .to_string();
     for expected in [
         "line 4: `scenario.lenght`: unknown key; did you mean `length`?",
-        "line 11: `agents[0].queues`: there is no queue \"genral\"; did you mean `general`?",
+        "line 11: `agents[0].queues`: unknown queue \"genral\"; did you mean `general`?",
         "line 12: `agents[0].handle.exponental`: unknown key; did you mean `exponential`?",
-        "line 17: `customers[0].arrivals.kind`: \"poison\" is not a kind of arrivals; did you mean `poisson`?",
-        "line 18: `customers[0].patience`: the string \"3\" does not fit; a duration is written like",
+        "line 17: `customers[0].arrivals.kind`: unknown arrival kind \"poison\"; did you mean `poisson`?",
+        "line 18: `customers[0].patience`: the string \"3\" is not valid; expected a duration such as",
     ] {
         assert!(error.contains(expected), "{expected}\n{error}");
     }
-    assert!(error.starts_with("wrong.toml: 5 mistakes"), "{error}");
+    assert!(error.starts_with("wrong.toml: 5 errors"), "{error}");
 }
 
 #[test]
-fn what_is_missing_is_said() {
+fn missing_sections_are_reported() {
     let error = Scenario::parse("empty.toml", "", Path::new("."))
         .unwrap_err()
         .to_string();

@@ -1,5 +1,6 @@
-//! One time for all: how a generator's clock stands to the coordinator's, found as NTP does (Mills 1991), from exchanges of which the
-//! quickest tells most.
+//! Estimates the offset between a generator's clock and the coordinator's.
+//!
+//! As in NTP (Mills 1991), the estimate comes from the exchange with the shortest round trip.
 
 use std::time::{Duration, Instant};
 
@@ -11,7 +12,7 @@ use super::wire::{self, ClockOffset, Frames, FromGenerator, GREETING_WITHIN, ToG
 const EXCHANGES: usize = 24;
 const PAUSE: Duration = Duration::from_millis(4);
 
-/// A clock that begins with the process.
+/// A monotonic clock that counts microseconds from its creation.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Clock(Instant);
 
@@ -28,7 +29,7 @@ impl Clock {
         at.saturating_duration_since(self.0).as_micros() as u64
     }
 
-    /// The moment that the other clock calls `at_us`.
+    /// Converts `at_us` on the coordinator's clock to a local instant, using the offset `found`.
     pub(super) fn moment(&self, at_us: u64, found: ClockOffset) -> Instant {
         let own_us = at_us as i64 - found.offset_us;
         match u64::try_from(own_us) {
@@ -41,7 +42,8 @@ impl Clock {
     }
 }
 
-/// One exchange: sent and received here, received and sent there.
+/// The timestamps of one ping and its reply. `sent_us` and `received_us` are on the local clock. `there_us` and
+/// `back_us` are the coordinator's receive and send times.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Exchange {
     pub sent_us: u64,
@@ -50,7 +52,7 @@ pub(super) struct Exchange {
     pub received_us: u64,
 }
 
-/// What the quickest of them says.
+/// Returns the clock offset from the exchange with the shortest round trip, or `None` if there are no exchanges.
 pub(super) fn found(exchanges: &[Exchange]) -> Option<ClockOffset> {
     let of = |e: &Exchange| {
         let (there, back) = (
@@ -65,7 +67,12 @@ pub(super) fn found(exchanges: &[Exchange]) -> Option<ClockOffset> {
     exchanges.iter().map(of).min_by_key(|found| found.round_trip_us)
 }
 
-/// Finds it. What else arrives meanwhile is passed over: nothing but signs of life is due.
+/// Estimates the clock offset by pinging the coordinator repeatedly. Other frames are discarded, because only
+/// heartbeats are expected.
+///
+/// # Errors
+///
+/// Returns an error if the connection fails or the coordinator does not answer a ping in time.
 pub(super) async fn compare(
     clock: &Clock,
     from: &mut Frames<impl AsyncRead + Unpin>,
@@ -82,13 +89,13 @@ pub(super) async fn compare(
                         return Ok::<_, anyhow::Error>((received_us, sent_us));
                     }
                     Some(_) => {}
-                    None => bail!("the coordinator has closed the connection"),
+                    None => bail!("the coordinator closed the connection"),
                 }
             }
         };
         let (there_us, back_us) = tokio::time::timeout(GREETING_WITHIN, exchange)
             .await
-            .context("the coordinator did not tell the time")??;
+            .context("timed out waiting for the coordinator during clock synchronization")??;
         exchanges.push(Exchange {
             sent_us,
             there_us,
@@ -97,5 +104,5 @@ pub(super) async fn compare(
         });
         tokio::time::sleep(PAUSE).await;
     }
-    found(&exchanges).context("no exchange of times")
+    found(&exchanges).context("clock synchronization produced no samples")
 }

@@ -1,4 +1,4 @@
-//! The coordinator's side.
+//! The coordinator of a distributed run, which admits generators, controls the run and collects their results.
 
 use std::collections::{HashMap, VecDeque};
 use std::net::SocketAddr;
@@ -28,20 +28,20 @@ use crate::run::world::STANDING_WAIT;
 use crate::run::{SIGN_IN_WITHIN, say};
 use crate::scenario::Scenario;
 
-/// Generators may come so long after the cluster is there.
+/// How long the coordinator waits for all generators to connect once the cluster is ready.
 const COME_WITHIN: Duration = Duration::from_secs(300);
-/// From the last one's being ready to the begin.
+/// The delay between the last generator becoming ready and the start of the run.
 const AHEAD: Duration = Duration::from_secs(1);
-/// An early end is told so long before it, so that it is the same for all.
+/// How far in advance an early stop is announced, in microseconds, so that all generators stop at the same time.
 const STOP_AHEAD_US: u64 = 400_000;
-/// Between two questions for the accounts.
+/// The pause between requests for the generators' delivery ledgers.
 const ASK_EVERY: Duration = Duration::from_millis(500);
-/// What was measured is handed over within it.
+/// How long generators may take to send their delivery ledgers or final results.
 const HANDED_OVER_WITHIN: Duration = Duration::from_secs(120);
-/// Every generator says it is settled at the latest so long after it has to be.
+/// How long after the scenario's settling time the coordinator waits for generators to report that they have settled.
 const GRACE: Duration = Duration::from_secs(30);
 
-/// A generator, as the coordinator knows it.
+/// The coordinator's state for one connected generator.
 struct Member {
     hello: Hello,
     here: bool,
@@ -50,7 +50,8 @@ struct Member {
     ready: bool,
     drift_us: i64,
     heard: Instant,
-    /// Cores in use by it and on its machine; looks, in the measured part.
+    /// The sum of the generator's CPU samples, the sum of its machine's CPU samples (both in cores), and the number of
+    /// samples. Excludes the warm-up.
     cpu: (f64, f64, u32),
     mib: f64,
     outcome: Option<Outcome>,
@@ -58,7 +59,7 @@ struct Member {
 
 type Connection = (Frames<OwnedReadHalf>, OwnedWriteHalf);
 
-/// A conversation, and how many generators know of it.
+/// A conversation's merged delivery ledger and the number of generators that contributed to it.
 #[derive(Default)]
 struct TrackedConversation {
     account: DeliveryLedger,
@@ -70,10 +71,10 @@ enum GeneratorEvent {
     Gone(String),
 }
 
-/// Has the listener, and the generators that are its children.
+/// The controller of a distributed run. It owns the generators' connections and any child generator processes.
 pub(crate) struct Coordinator {
     fleet: Fleet,
-    /// Until all are here.
+    /// The listener for generators. It moves to a background task once all of them have connected.
     listener: Option<TcpListener>,
     address: SocketAddr,
     children: Vec<(String, Child)>,
@@ -85,7 +86,7 @@ pub(crate) struct Coordinator {
     tell: channel::UnboundedSender<(usize, GeneratorEvent)>,
 }
 
-/// What came of all of them.
+/// The merged results of all generators in a distributed run.
 pub(crate) struct FleetResult {
     pub merged: Merged,
     pub generators: Vec<GeneratorReport>,
@@ -94,16 +95,21 @@ pub(crate) struct FleetResult {
 }
 
 impl Coordinator {
-    /// Listens, and starts the children that it is to have.
+    /// Starts listening for generators, and spawns them as child processes if `fleet.listen` is `None`.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the generator count is out of range, the address cannot be bound, or a child process cannot
+    /// be started.
     pub(crate) async fn new(fleet: Fleet) -> Result<Self> {
         ensure!(
             (1..=GENERATORS_MAX).contains(&fleet.count),
-            "--generators is from 1 to {GENERATORS_MAX}"
+            "--generators must be from 1 to {GENERATORS_MAX}"
         );
         let address = fleet.listen.unwrap_or_else(|| SocketAddr::from(([127, 0, 0, 1], 0)));
         let listener = TcpListener::bind(address)
             .await
-            .with_context(|| format!("the coordinator cannot listen on {address}"))?;
+            .with_context(|| format!("the coordinator failed to listen on {address}"))?;
         let (tell, heard) = channel::unbounded_channel();
         let mut coordinator = Self {
             address: listener.local_addr()?,
@@ -127,7 +133,7 @@ impl Coordinator {
         Ok(coordinator)
     }
 
-    /// Where it listens.
+    /// Returns the address that the coordinator listens on.
     #[cfg(test)]
     pub(crate) fn address(&self) -> SocketAddr {
         self.address
@@ -147,10 +153,15 @@ impl Coordinator {
             .stderr(log)
             .kill_on_drop(true)
             .spawn()
-            .with_context(|| format!("generator {name} did not start"))
+            .with_context(|| format!("failed to start generator {name}"))
     }
 
-    /// Waits for all, and tells them what to play.
+    /// Waits for all generators to connect, sends each its share of the run, and waits until all are ready.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if a generator fails or disconnects, or if the generators do not connect and become ready in
+    /// time.
     pub(crate) async fn gather(&mut self, welcome: &Welcome) -> Result<()> {
         let wanted = self.fleet.count;
         if let Some(address) = self.fleet.listen {
@@ -161,12 +172,12 @@ impl Coordinator {
         let until = tokio::time::Instant::now() + COME_WITHIN;
         while self.members.len() < wanted {
             let waiting = tokio::time::timeout_at(until, self.next_comer()).await;
-            let (hello, stream) =
-                waiting.with_context(|| format!("{} of {wanted} generators came in time", self.members.len()))??;
+            let (hello, stream) = waiting
+                .with_context(|| format!("only {} of {wanted} generators connected in time", self.members.len()))??;
             let names: Vec<String> = self.members.iter().map(|member| member.hello.name.clone()).collect();
             let (from, to) = stream;
             if let Some(why) = wire::refusal(&hello, &self.fleet.hash, &names, wanted) {
-                say(&format!("refused generator {}: {why}\n", hello.name))?;
+                say(&format!("rejected generator {}: {why}\n", hello.name))?;
                 refuse(to, why).await;
                 continue;
             }
@@ -183,16 +194,19 @@ impl Coordinator {
         self.until_ready().await
     }
 
-    /// The next who says who it is. Who says something else is not answered.
+    /// Accepts the next connection that sends a `Hello` frame. Other connections are closed without a response.
     async fn next_comer(&mut self) -> Result<(Hello, Connection)> {
         loop {
             let (stream, _) = loop {
-                let listener = self.listener.as_ref().context("nobody is waited for any more")?;
+                let listener = self
+                    .listener
+                    .as_ref()
+                    .context("the coordinator no longer accepts generators")?;
                 tokio::select! {
                     came = listener.accept() => break came?,
                     () = tokio::time::sleep(Duration::from_millis(250)) => self.look_after_children()?,
                 }
-                // Who was admitted may fail meanwhile.
+                // Generators that are already connected can fail during this wait.
                 while let Ok((number, heard)) = self.heard.try_recv() {
                     self.take(number, heard)?;
                 }
@@ -208,13 +222,14 @@ impl Coordinator {
             let (name, child) = &mut self.children[n];
             if let Some(status) = child.try_wait()? {
                 let name = name.clone();
-                bail!("generator {name} ended ({status}){}", self.last_words(&name));
+                bail!("generator {name} exited ({status}){}", self.last_words(&name));
             }
         }
         Ok(())
     }
 
-    /// What a child said at the end.
+    /// Returns the last non-empty line of a child generator's standard error, prefixed with `: `, or an empty string if
+    /// there is none.
     fn last_words(&self, name: &str) -> String {
         let text = std::fs::read_to_string(self.logs.path().join(name)).unwrap_or_default();
         let last = text.lines().rev().find(|line| !line.trim().is_empty());
@@ -228,7 +243,7 @@ impl Coordinator {
         mut from: Frames<OwnedReadHalf>,
         mut to: OwnedWriteHalf,
     ) -> Result<()> {
-        say(&format!("generator {} is here ({} cores)\n", hello.name, hello.cores))?;
+        say(&format!("generator {} connected ({} cores)\n", hello.name, hello.cores))?;
         let (sender, mut frames) = channel::unbounded_channel();
         let (clock, back) = (self.clock, sender.clone());
         let writing = tokio::spawn(async move {
@@ -244,7 +259,7 @@ impl Coordinator {
                     Err(_) => ToGenerator::Alive,
                 };
                 let written = tokio::time::timeout(SILENCE_MAX, wire::write(&mut to, &frame)).await;
-                // The reader notices as well, and tells why.
+                // The reading task also sees the failure and reports the cause.
                 if !matches!(written, Ok(Ok(()))) {
                     return;
                 }
@@ -263,7 +278,7 @@ impl Coordinator {
                         continue;
                     }
                     Ok(Some(frame)) => GeneratorEvent::Frame(frame),
-                    Ok(None) => GeneratorEvent::Gone("it closed the connection".to_owned()),
+                    Ok(None) => GeneratorEvent::Gone("connection closed".to_owned()),
                     Err(error) => GeneratorEvent::Gone(format!("{error:#}")),
                 };
                 let gone = matches!(heard, GeneratorEvent::Gone(_));
@@ -291,14 +306,14 @@ impl Coordinator {
     fn send(&self, number: usize, frame: ToGenerator) -> Result<()> {
         let member = &self.members[number];
         let sent = member.to.send(frame).ok();
-        sent.with_context(|| format!("generator {} is gone", member.hello.name))
+        sent.with_context(|| format!("generator {} disconnected", member.hello.name))
     }
 
     fn tell_all(&self, frame: impl Fn() -> ToGenerator) -> Result<()> {
         (0..self.members.len()).try_for_each(|number| self.send(number, frame()))
     }
 
-    /// Who comes later is told that they are not needed.
+    /// Starts a background task that rejects any further generators.
     fn turn_away_others(&mut self) {
         let Some(listener) = self.listener.take() else { return };
         let (hash, wanted) = (self.fleet.hash.clone(), self.fleet.count);
@@ -315,17 +330,18 @@ impl Coordinator {
         self.tasks.push(turning_away.abort_handle());
     }
 
-    /// Takes what is of general use; gives back the rest.
+    /// Updates a generator's state from an event, and returns the frame if the caller needs to handle it. Fails if the
+    /// generator failed or disconnected prematurely.
     fn take(&mut self, number: usize, heard: GeneratorEvent) -> Result<Option<FromGenerator>> {
         if let (GeneratorEvent::Gone(why), None) = (&heard, &self.members[number].outcome) {
             let name = &self.members[number].hello.name;
-            bail!("generator {name} is gone: {why}{}", self.last_words(name));
+            bail!("generator {name} disconnected: {why}{}", self.last_words(name));
         }
         let member = &mut self.members[number];
         let name = &member.hello.name;
         member.heard = Instant::now();
         match heard {
-            // It has done.
+            // The generator has already sent its results.
             GeneratorEvent::Gone(_) => Ok(None),
             GeneratorEvent::Frame(FromGenerator::Failed { why }) => bail!("generator {name} failed: {why}"),
             GeneratorEvent::Frame(FromGenerator::Clock(found)) => {
@@ -352,7 +368,8 @@ impl Coordinator {
         }
     }
 
-    /// What the next one says. `None`: nothing for a moment.
+    /// Returns the next frame for the caller to handle, with the sender's index. Returns `None` if the event was
+    /// handled internally or none arrived within 100 ms.
     async fn next(&mut self) -> Result<Option<(usize, FromGenerator)>> {
         const MOMENT: Duration = Duration::from_millis(100);
         let heard = tokio::time::timeout(MOMENT, self.heard.recv()).await;
@@ -360,7 +377,7 @@ impl Coordinator {
             let silent = member.heard.elapsed();
             ensure!(
                 silent < SILENCE_MAX,
-                "generator {} has been silent for {} s",
+                "generator {} has not responded for {} s",
                 member.hello.name,
                 silent.as_secs()
             );
@@ -371,7 +388,7 @@ impl Coordinator {
         }
     }
 
-    /// Those for whom something does not hold.
+    /// Returns the comma-separated names of the generators for which `is` returns `false`.
     fn without(&self, is: impl Fn(usize) -> bool) -> String {
         let names = self.members.iter().enumerate().filter(|(number, _)| !is(*number));
         names
@@ -385,16 +402,16 @@ impl Coordinator {
         while self.members.iter().any(|member| !member.ready) {
             ensure!(
                 Instant::now() < until,
-                "not ready in time: {}",
+                "timed out waiting for these generators to become ready: {}",
                 self.without(|number| self.members[number].ready)
             );
             self.next().await?;
         }
         for member in &self.members {
             let clock = member.clock.unwrap_or_default();
-            let place = if member.here { "this machine" } else { "another machine" };
+            let place = if member.here { "local" } else { "remote" };
             say(&format!(
-                "generator {} is ready: {place}, clock {:+} µs, known to ±{} µs (round trip {} µs)\n",
+                "generator {} is ready: {place}, clock offset {:+} ± {} µs (round trip {} µs)\n",
                 member.hello.name,
                 clock.offset_us,
                 clock.round_trip_us.div_ceil(2),
@@ -404,7 +421,13 @@ impl Coordinator {
         Ok(())
     }
 
-    /// From the begin to the end, and what came of it.
+    /// Starts all generators, tracks their progress in `live` and returns their merged results. `plans` holds each
+    /// tenant's index in `Scenario::tenants`.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the user aborts the run, or if a generator fails, disconnects, times out or sends invalid
+    /// results.
     pub(crate) async fn run(
         &mut self,
         scenario: &Scenario,
@@ -415,14 +438,14 @@ impl Coordinator {
         let begin = Instant::now() + AHEAD;
         let at_us = self.clock.at_us(begin);
         self.tell_all(|| ToGenerator::Begin { at_us })?;
-        live.lock().expect("nobody panics with it").started = Some(begin);
+        live.lock().expect("the live statistics lock is not poisoned").started = Some(begin);
         let mut together = MergedIntervals::new(self.members.len());
         let measured_us = (scenario.warm_up_ms + scenario.length_ms) * 1_000;
         let mut until = begin + Duration::from_micros(measured_us);
         let mut stops_us = None;
         let mut settled = vec![false; self.members.len()];
         while settled.contains(&false) {
-            ensure!(!control.aborted(), "ended by hand");
+            ensure!(!control.aborted(), "the run was aborted");
             if control.stops_at().is_some() && stops_us.is_none() {
                 let at_us = begin.elapsed().as_micros() as u64 + STOP_AHEAD_US;
                 stops_us = Some(at_us);
@@ -431,11 +454,14 @@ impl Coordinator {
             }
             let now = Instant::now();
             if now >= until {
-                live.lock().expect("nobody panics with it").settling.get_or_insert(now);
+                live.lock()
+                    .expect("the live statistics lock is not poisoned")
+                    .settling
+                    .get_or_insert(now);
             }
             ensure!(
                 now < until + Duration::from_millis(scenario.settle_ms) + GRACE,
-                "not settled in time: {}",
+                "timed out waiting for these generators to settle: {}",
                 self.without(|number| settled[number])
             );
             match self.next().await? {
@@ -451,7 +477,7 @@ impl Coordinator {
         while self.members.iter().any(|member| member.outcome.is_none()) {
             ensure!(
                 Instant::now() < late,
-                "not handed over in time: {}",
+                "timed out waiting for results from these generators: {}",
                 self.without(|number| self.members[number].outcome.is_some())
             );
             self.next().await?;
@@ -473,7 +499,7 @@ impl Coordinator {
             member.cpu = (cpu + tick.cpu, machine + tick.machine_cpu, looks + 1);
         }
         member.mib = tick.mib;
-        let mut live = live.lock().expect("nobody panics with it");
+        let mut live = live.lock().expect("the live statistics lock is not poisoned");
         if live.generators.is_empty() {
             live.generators = self
                 .members
@@ -490,7 +516,8 @@ impl Coordinator {
         together.tick(number, tick, &mut live);
     }
 
-    /// What everybody knows of every conversation: asked again while something is missing that may be under way.
+    /// Collects and merges the generators' delivery ledgers. Repeats while any message is missing, because it may still
+    /// be in flight, until the deadline `patience`.
     async fn accounts(&mut self, patience: Instant, control: &Control) -> Result<HashMap<u32, TrackedConversation>> {
         loop {
             self.tell_all(|| ToGenerator::Account)?;
@@ -498,10 +525,10 @@ impl Coordinator {
             let mut whole: HashMap<u32, TrackedConversation> = HashMap::new();
             let mut complete = vec![false; self.members.len()];
             while complete.contains(&false) {
-                ensure!(!control.aborted(), "ended by hand");
+                ensure!(!control.aborted(), "the run was aborted");
                 ensure!(
                     Instant::now() < late,
-                    "no account in time: {}",
+                    "timed out waiting for delivery ledgers from these generators: {}",
                     self.without(|number| complete[number])
                 );
                 if let Some((number, FromGenerator::Accounts { rows, last })) = self.next().await? {
@@ -536,7 +563,7 @@ impl Coordinator {
         let (mut parts, mut generators) = (Vec::new(), Vec::new());
         let mut cut_us = None;
         for member in &mut self.members {
-            let outcome = member.outcome.take().context("a generator handed nothing over")?;
+            let outcome = member.outcome.take().context("a generator sent no results")?;
             let (cpu, machine, looks) = member.cpu;
             let clock = member.clock.unwrap_or_default();
             let part = &outcome.record;
@@ -580,7 +607,7 @@ impl Drop for Coordinator {
     }
 }
 
-/// Waits for somebody to say who it is.
+/// Reads the `Hello` frame from a new connection. Returns `None` on a timeout, an error or any other frame.
 async fn greeting(stream: TcpStream) -> Option<(Hello, Connection)> {
     stream.set_nodelay(true).ok()?;
     let (from, to) = stream.into_split();
@@ -592,11 +619,11 @@ async fn greeting(stream: TcpStream) -> Option<(Hello, Connection)> {
 }
 
 async fn refuse(mut to: OwnedWriteHalf, why: String) {
-    // Whoever does not take the answer has gone.
+    // A failed write means that the generator has already disconnected.
     let _ = tokio::time::timeout(GREETING_WITHIN, wire::write(&mut to, &ToGenerator::Refused { why })).await;
 }
 
-/// The intervals of all generators as one, for the display.
+/// Combines the generators' per-interval statistics for the live display.
 struct MergedIntervals {
     pending: Vec<VecDeque<Tick>>,
     ticks: Vec<u64>,
@@ -649,7 +676,7 @@ impl MergedIntervals {
                 .iter()
                 .filter_map(|tick| record::unpack(tick.packed.get(name)?).ok())
             {
-                // What does not fit is only not shown.
+                // A merge error affects only the live display.
                 let _ = whole.add(histogram);
             }
             live.last[at] = (!whole.is_empty()).then(|| (&whole).into());

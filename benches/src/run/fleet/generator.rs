@@ -1,4 +1,4 @@
-//! `kaiwa-bench generate`: plays its share of a coordinator's run.
+//! The `kaiwa-bench generate` command, which simulates one generator's share of a distributed run.
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -27,28 +27,33 @@ use crate::run::world::{Parts, PeerLink, World, WorldCommand, WorldReply, WorldR
 use crate::run::{say, sign_in};
 use crate::scenario::Scenario;
 
-/// The coordinator is looked for so long.
+/// How long a generator keeps trying to connect to the coordinator.
 const LOOKED_FOR: Duration = Duration::from_secs(60);
-/// It may have a cluster to start before it answers.
+/// How long a generator waits for the `Welcome` frame. The coordinator may need to start a cluster first.
 const WELCOME_WITHIN: Duration = Duration::from_secs(600);
 const LOOK_EVERY: Duration = Duration::from_millis(200);
 const TELL_EVERY: Duration = Duration::from_secs(1);
 
-/// Whose run to take part in.
+/// Arguments of `kaiwa-bench generate`.
 #[derive(Debug, Args)]
 pub(crate) struct GenerateArgs {
-    /// Where `kaiwa-bench coordinate` listens
+    /// Address that `kaiwa-bench coordinate` listens on
     #[arg(long, value_name = "ADDRESS")]
     coordinator: SocketAddr,
-    /// The scenario's file here, which must be the coordinator's; needed only where it names files of traces
+    /// Local copy of the coordinator's scenario file. Required only if the scenario refers to trace files
     #[arg(long, value_name = "FILE")]
     scenario: Option<PathBuf>,
-    /// What it is called in the report; the machine's name and the process if not given
+    /// Name of this generator in the report. Defaults to the host name and process ID
     #[arg(long, value_name = "NAME")]
     name: Option<String>,
 }
 
-/// Takes part.
+/// Connects to a coordinator and generates a share of its load until the run ends.
+///
+/// # Errors
+///
+/// Returns an error if the coordinator is unreachable, rejects this generator or disconnects, or if the simulation
+/// fails.
 pub(crate) fn generate(args: &GenerateArgs) -> Result<ExitCode> {
     crate::run::runtime()?.block_on(take_part(args))?;
     Ok(ExitCode::SUCCESS)
@@ -69,15 +74,19 @@ async fn connected(address: SocketAddr) -> Result<TcpStream> {
                 return Ok(stream);
             }
             Ok(Err(error)) if Instant::now() > until => {
-                return Err(error).with_context(|| format!("no coordinator at {address}"));
+                return Err(error).with_context(|| format!("failed to connect to the coordinator at {address}"));
             }
-            Err(_) if Instant::now() > until => bail!("no coordinator at {address}: no answer"),
+            Err(_) if Instant::now() > until => bail!("timed out connecting to the coordinator at {address}"),
             _ => tokio::time::sleep(Duration::from_millis(250)).await,
         }
     }
 }
 
-/// Says who this is, and is told what to play.
+/// Sends `hello` to the coordinator and returns its description of the run.
+///
+/// # Errors
+///
+/// Returns an error if the coordinator rejects this generator, does not respond in time or disconnects.
 pub(super) async fn greeted(
     from: &mut Frames<impl AsyncRead + Unpin>,
     to: &mut (impl AsyncWrite + Unpin),
@@ -87,12 +96,12 @@ pub(super) async fn greeted(
     loop {
         let answer = tokio::time::timeout(WELCOME_WITHIN, from.next())
             .await
-            .context("the coordinator did not answer")??;
+            .context("timed out waiting for the coordinator's response")??;
         match answer {
             Some(ToGenerator::Welcome(welcome)) => return Ok(welcome),
-            Some(ToGenerator::Refused { why }) => bail!("the coordinator refused: {why}"),
+            Some(ToGenerator::Refused { why }) => bail!("rejected by the coordinator: {why}"),
             Some(_) => {}
-            None => bail!("the coordinator has closed the connection"),
+            None => bail!("the coordinator closed the connection"),
         }
     }
 }
@@ -115,17 +124,17 @@ async fn take_part(args: &GenerateArgs) -> Result<()> {
     let mut scenario = match own {
         Some(scenario) => scenario,
         None => Scenario::parse(&welcome.scenario, &welcome.text, Path::new("."))
-            .context("the coordinator's scenario; if it names files, give it to the generator with --scenario")?,
+            .context("failed to parse the coordinator's scenario (if it refers to trace files, pass a local copy with --scenario)")?,
     };
     ensure!(
         super::hash(&scenario) == welcome.hash,
-        "the coordinator's scenario is read otherwise here: use one kaiwa-bench on both sides"
+        "the generator and the coordinator parsed the scenario differently; use the same kaiwa-bench build for both"
     );
     (scenario.warm_up_ms, scenario.length_ms) = (welcome.warm_up_ms, welcome.length_ms);
     let found = clock::compare(&clock, &mut from, &mut to).await?;
     wire::write(&mut to, &FromGenerator::Clock(found)).await?;
     say(&format!(
-        "{name}: generator {} of {} of {}; clock {:+} µs from the coordinator's, round trip {} µs\n",
+        "{name}: generator {} of {} for scenario {}; clock offset {:+} µs, round trip {} µs\n",
         welcome.generator + 1,
         welcome.of,
         welcome.scenario,
@@ -135,13 +144,13 @@ async fn take_part(args: &GenerateArgs) -> Result<()> {
     let played = play(scenario, *welcome, (clock, found), &mut from, &mut to).await;
     if let Err(error) = &played {
         let why = format!("{error:#}");
-        // It may be the connection itself that failed.
+        // Ignore write errors, because the connection itself may be the cause of the failure.
         let _ = tokio::time::timeout(GREETING_WITHIN, wire::write(&mut to, &FromGenerator::Failed { why })).await;
     }
     played
 }
 
-/// What goes on in the world, and with the coordinator.
+/// Runs the simulation, relaying commands from the coordinator and sending back progress and results.
 async fn play<R, W>(
     scenario: Scenario,
     welcome: Welcome,
@@ -193,7 +202,7 @@ where
                     playing = Some(tokio::task::spawn_blocking(move || world.play(&heard)));
                 }
             }
-            played = async { playing.as_mut().expect("it is looked at only then").await }, if playing.is_some() => {
+            played = async { playing.as_mut().expect("this branch is enabled only while `playing` is set").await }, if playing.is_some() => {
                 break played??;
             }
             Some(answer) = told.recv() => {
@@ -203,7 +212,7 @@ where
             }
             _ = every.tick() => {
                 let silent = heard_at.elapsed();
-                ensure!(silent < SILENCE_MAX, "the coordinator has been silent for {} s", silent.as_secs());
+                ensure!(silent < SILENCE_MAX, "the coordinator has not responded for {} s", silent.as_secs());
                 if let Some(tick) = lookout.tick(&live) {
                     wire::write(to, &FromGenerator::Tick(Box::new(tick))).await?;
                 }
@@ -211,7 +220,7 @@ where
             frame = from.next() => {
                 heard_at = Instant::now();
                 match frame? {
-                    None => bail!("the coordinator has closed the connection"),
+                    None => bail!("the coordinator closed the connection"),
                     Some(ToGenerator::Begin { at_us }) => {
                         let _ = orders.send(WorldCommand::Begin(clock.moment(at_us, found)));
                     }
@@ -230,7 +239,7 @@ where
     hand_over(outcome, count, clock, from, to).await
 }
 
-/// A world that nobody speaks for any more ends.
+/// A guard that aborts the simulation when dropped, so that it cannot outlive the connection to the coordinator.
 struct WorldGuard(Arc<Control>);
 
 impl Drop for WorldGuard {
@@ -250,7 +259,7 @@ where
     R: AsyncRead + Unpin,
     W: AsyncWrite + Unpin,
 {
-    // Once more: clocks drift.
+    // Measure the clock offset again to detect drift.
     let found = clock::compare(&clock, from, to).await?;
     wire::write(to, &FromGenerator::Clock(found)).await?;
     let outcome = Outcome {
@@ -284,11 +293,11 @@ fn of_answer(answer: WorldReply) -> Vec<FromGenerator> {
     }
 }
 
-/// Looks at this process and its machine.
+/// Samples the CPU usage of this process and its machine for progress reports.
 #[derive(Default)]
 struct ResourceMonitor {
     last: Option<(Instant, CpuTimes)>,
-    /// Cores in use by this process, and of the machine.
+    /// The CPU usage of this process and of the whole machine, in cores.
     cpu: (f64, f64),
     told: Option<(Instant, u64)>,
 }
@@ -309,10 +318,10 @@ impl ResourceMonitor {
         self.last = Some((now, times));
     }
 
-    /// What is to be told: an interval is complete, or nothing was told for a while.
+    /// Returns a progress report if an interval has completed or a heartbeat is due.
     fn tick(&mut self, live: &Mutex<Live>) -> Option<Tick> {
         self.look();
-        let live = live.lock().expect("nobody panics with it");
+        let live = live.lock().expect("the live statistics lock is not poisoned");
         if let Some((at, ticks)) = self.told
             && ticks == live.ticks
             && at.elapsed() < TELL_EVERY

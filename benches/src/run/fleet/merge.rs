@@ -1,4 +1,4 @@
-//! What several generators measured and saw, made one.
+//! Merges the results of several generators.
 
 use anyhow::Result;
 use local_cluster::ledger::DeliveryLedger;
@@ -9,20 +9,27 @@ use crate::run::world::event_log::{self, EventLog};
 use crate::run::world::schedule::Layout;
 use crate::scenario::Scenario;
 
-/// Of one generator.
+/// One generator's contribution to the results of a run.
 pub(super) struct Part {
     pub record: PackedRecord,
     pub tally: RunCounters,
     pub event_log: EventLog,
 }
 
-/// Of all.
+/// The combined measurements and counters of all generators.
 pub(crate) struct Merged {
     pub record: Record,
     pub tally: RunCounters,
 }
 
-/// Makes them one. `accounts`: of each conversation, that of all generators; `plans`: the plan of each tenant.
+/// Merges the generators' results.
+///
+/// `accounts` yields one delivery ledger per conversation, already merged across generators. `plans` holds each
+/// tenant's index in `Scenario::tenants`. `cut_us` is the time at which the run was stopped early, if it was.
+///
+/// # Errors
+///
+/// Returns an error if a generator used a different interval length or sent an invalid histogram.
 pub(super) fn merge(
     scenario: &Scenario,
     plans: &[usize],
@@ -39,7 +46,7 @@ pub(super) fn merge(
     }
     for account in accounts {
         let mut faults = account.close();
-        // They are among the commands outstanding, which are counted where they were sent.
+        // The sending generator has already counted these as outstanding commands.
         faults.unanswered = 0;
         tally.faults.add(&faults);
     }
@@ -54,7 +61,7 @@ pub(super) fn merge(
     if let Some(cut_us) = cut_us {
         record.ends_at(cut_us);
     }
-    // Whether somebody was free when a customer came is known only now.
+    // Only the merged event logs show whether an agent was available when a customer arrived.
     let layout = Layout::new(scenario, plans);
     for (number, start_us) in event_log::had_room(&layout, &all_books) {
         let offered_us = all_books

@@ -51,7 +51,7 @@ fn hello(name: &str) -> Hello {
 }
 
 #[test]
-fn who_does_not_fit_is_refused_with_a_sentence() {
+fn incompatible_generator_is_rejected_with_a_reason() {
     let (this, other) = (
         hash(&scenario(TEXT)),
         hash(&scenario(&TEXT.replace("rate = 1", "rate = 2"))),
@@ -68,13 +68,13 @@ fn who_does_not_fit_is_refused_with_a_sentence() {
         let why = why(change).unwrap();
         assert!(why.contains(sentence), "{why}");
     };
-    refused(&|hello| hello.protocol = 99, "speaks version 99 of the protocol");
+    refused(&|hello| hello.protocol = 99, "uses protocol version 99");
     refused(
         &|hello| hello.version = "0.0.1 (release)".to_owned(),
         "is kaiwa-bench 0.0.1",
     );
-    refused(&|hello| hello.scenario = Some(other.clone()), "another scenario");
-    refused(&|hello| hello.name = "first".to_owned(), "of the name first");
+    refused(&|hello| hello.scenario = Some(other.clone()), "scenario differs");
+    refused(&|hello| hello.name = "first".to_owned(), "named first");
     assert!(
         refusal(&hello("third"), &this, &["a".to_owned(), "b".to_owned()], 2)
             .unwrap()
@@ -83,7 +83,7 @@ fn who_does_not_fit_is_refused_with_a_sentence() {
 }
 
 #[tokio::test]
-async fn frames_come_as_they_went() {
+async fn frames_round_trip() {
     let (one, other) = tokio::io::duplex(64);
     let mut account = DeliveryLedger::in_part(true);
     account.sent(Stream::CUSTOMER, 5);
@@ -118,7 +118,7 @@ async fn frames_come_as_they_went() {
     let mut frames = Frames::new(other);
     let mut came = Vec::new();
     loop {
-        // However often the wait for one is given up.
+        // The short timeout cancels reads repeatedly, to check that they are cancel safe.
         match tokio::time::timeout(Duration::from_micros(50), frames.next::<FromGenerator>()).await {
             Err(_) => {}
             Ok(Ok(Some(frame))) => came.push(as_text(&frame)),
@@ -130,10 +130,10 @@ async fn frames_come_as_they_went() {
 }
 
 #[tokio::test]
-async fn what_is_no_frame_is_told_as_such() {
+async fn malformed_frames_are_reported() {
     let mut frames = Frames::new("GET / HTTP/1.1\r\n\r\n".as_bytes());
     let why = frames.next::<FromGenerator>().await.unwrap_err().to_string();
-    assert!(why.contains("is that kaiwa-bench?"), "{why}");
+    assert!(why.contains("the peer may not be kaiwa-bench"), "{why}");
     let mut broken = Frames::new([0, 0, 0, 9, b'"'].as_slice());
     assert!(
         broken
@@ -141,19 +141,19 @@ async fn what_is_no_frame_is_told_as_such() {
             .await
             .unwrap_err()
             .to_string()
-            .contains("broke")
+            .contains("middle of a frame")
     );
 }
 
 #[test]
-fn the_quickest_exchange_tells_the_time() {
+fn clock_offset_uses_shortest_round_trip() {
     let exchange = |sent_us, there_us, back_us, received_us| Exchange {
         sent_us,
         there_us,
         back_us,
         received_us,
     };
-    // The other clock is 1,000 ahead. The first exchange was held up on its way back.
+    // The remote clock is 1,000 µs ahead. The reply in the first exchange was delayed.
     let exchanges = [exchange(0, 1_010, 1_015, 525), exchange(600, 1_610, 1_612, 622)];
     let wanted = ClockOffset {
         offset_us: 1_000,
@@ -196,7 +196,7 @@ async fn coordinator(count: usize) -> (Coordinator, SocketAddr) {
 }
 
 #[tokio::test]
-async fn a_generator_that_does_not_fit_is_refused_and_the_next_one_taken() {
+async fn coordinator_admits_next_generator_after_a_rejection() {
     let (mut coordinator, address) = coordinator(1).await;
     let coming = tokio::spawn(async move {
         let connect = || async { TcpStream::connect(address).await.unwrap().into_split() };
@@ -210,7 +210,7 @@ async fn a_generator_that_does_not_fit_is_refused_and_the_next_one_taken() {
             .unwrap_err()
             .to_string();
         assert!(
-            why.contains("the coordinator refused: the generator is kaiwa-bench 0.0.1"),
+            why.contains("rejected by the coordinator: the generator is kaiwa-bench 0.0.1"),
             "{why}"
         );
         let (from, mut to) = connect().await;
@@ -224,7 +224,7 @@ async fn a_generator_that_does_not_fit_is_refused_and_the_next_one_taken() {
         let (other, mut to_other) = connect().await;
         let late = greeted(&mut Frames::new(other), &mut to_other, hello("late")).await;
         let why = late.unwrap_err().to_string();
-        assert!(why.contains("all 1 generators are here already"), "{why}");
+        assert!(why.contains("all 1 generators are already connected"), "{why}");
         (from, to)
     });
     coordinator.gather(&welcome()).await.unwrap();
@@ -232,18 +232,18 @@ async fn a_generator_that_does_not_fit_is_refused_and_the_next_one_taken() {
 }
 
 #[tokio::test]
-async fn a_generator_that_dies_is_named() {
+async fn error_names_the_disconnected_generator() {
     let (mut coordinator, address) = coordinator(1).await;
     tokio::spawn(async move {
         let (from, mut to) = TcpStream::connect(address).await.unwrap().into_split();
         greeted(&mut Frames::new(from), &mut to, hello("mortal")).await.unwrap();
     });
     let why = coordinator.gather(&welcome()).await.unwrap_err().to_string();
-    assert!(why.contains("generator mortal is gone"), "{why}");
+    assert!(why.contains("generator mortal disconnected"), "{why}");
 }
 
 #[tokio::test]
-async fn the_begin_is_one_moment_on_both_clocks() {
+async fn start_time_agrees_on_both_clocks() {
     let coordinators = Clock::new();
     tokio::time::sleep(Duration::from_millis(30)).await;
     let generators = Clock::new();
@@ -272,7 +272,7 @@ async fn the_begin_is_one_moment_on_both_clocks() {
 }
 
 #[test]
-fn the_parts_of_two_generators_make_one_run() {
+fn results_of_two_generators_are_merged() {
     let scenario = scenario(TEXT);
     let part = |event_log: EventLog, faults: Faults| {
         let mut record = Record::in_part(1_000_000, 61_000_000);
@@ -289,7 +289,7 @@ fn the_parts_of_two_generators_make_one_run() {
             event_log,
         }
     };
-    // The customer of the first generator is offered to an agent of the second.
+    // The first generator's customer is offered to an agent of the second generator.
     let customers = EventLog {
         steps: vec![(2_000_000, Step::Start(0, 0)), (2_000_000, Step::Wait(0, 1))],
         refused: vec![(0, "conversation_closed".to_owned(), 9_000_000)],
@@ -309,7 +309,7 @@ fn the_parts_of_two_generators_make_one_run() {
     lost.sent(Stream::CUSTOMER, 1);
     lost.acknowledged(Stream::CUSTOMER, 0, 3);
     lost.seen(Stream::CUSTOMER, 0, None, 3);
-    lost.sent(Stream::CUSTOMER, 2); // not answered: it is among the commands outstanding
+    lost.sent(Stream::CUSTOMER, 2); // Unanswered, so already counted as an outstanding command.
     let parts = vec![part(customers, Faults::default()), part(agents, over)];
     let merged = merge(&scenario, &[0], parts, [lost], None).unwrap();
     let wanted = Faults {

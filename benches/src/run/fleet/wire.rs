@@ -1,4 +1,4 @@
-//! What coordinator and generators say to each other.
+//! The wire protocol between the coordinator and its generators.
 
 use std::time::Duration;
 
@@ -15,34 +15,34 @@ use crate::run::record::{Packed, PackedRecord};
 use crate::run::world::RunCounters;
 use crate::run::world::event_log::EventLog;
 
-/// Changes with every change of the frames.
+/// The version of the coordinator protocol. Increment it whenever a frame changes.
 pub(super) const PROTOCOL: u32 = 1;
-/// The length before each.
+/// The size of a frame's big-endian length prefix, in bytes.
 const HEAD: usize = size_of::<u32>();
-/// A frame is no longer than that.
+/// The maximum size of a frame's JSON body, in bytes.
 const FRAME_MAX_BYTES: usize = 256 << 20;
-/// A greeting is answered within it.
+/// The timeout for connecting, and for each handshake or clock synchronization step.
 pub(super) const GREETING_WITHIN: Duration = Duration::from_secs(10);
-/// Who says nothing for so long is given up. Both say something every second.
+/// How long a peer may be silent before the run fails. Both sides send a frame about once per second.
 pub(super) const SILENCE_MAX: Duration = Duration::from_secs(20);
-/// Conversations in one frame.
+/// The maximum number of delivery ledgers in one frame.
 pub(super) const ACCOUNTS_AT_ONCE: usize = 2_000;
 
-/// Who comes.
+/// The first frame from a generator, which identifies it to the coordinator.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Hello {
     pub protocol: u32,
-    /// Of the harness, and how it was built.
+    /// The version and build profile of the generator's binary.
     pub version: String,
     pub name: String,
-    /// Equal on one machine, until it starts anew.
+    /// The kernel's boot ID, used to detect processes on the same machine.
     pub machine: String,
     pub cores: usize,
-    /// Of the scenario that it has; without one it takes the coordinator's.
+    /// The hash of the generator's local scenario, or `None` if it will use the coordinator's.
     pub scenario: Option<String>,
 }
 
-/// What a generator is to play.
+/// The coordinator's description of a run, which assigns the recipient share number `generator` out of `of`.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Welcome {
     pub generator: usize,
@@ -59,14 +59,14 @@ pub(crate) struct Welcome {
     pub tenants: Vec<Tenant>,
 }
 
-/// An interval, and how the generator is.
+/// A generator's progress report, with the statistics of its last interval and its resource usage.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Tick {
-    /// Intervals so far; the same as before is a sign of life and no more.
+    /// The number of completed intervals. A report that repeats the previous number is only a heartbeat.
     pub ticks: u64,
     pub at_s: f64,
     pub interval_s: f64,
-    /// Arrivals, assigned, messages, acknowledged.
+    /// The numbers of arrivals, assignments, sent messages and acknowledged messages in the interval.
     pub counts: [u64; 4],
     pub waiting: u64,
     pub busy: u64,
@@ -80,7 +80,7 @@ pub(super) struct Tick {
     pub machine_cpu: f64,
 }
 
-/// All that a generator measured.
+/// The final results of one generator.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Outcome {
     pub agents: usize,
@@ -90,16 +90,16 @@ pub(super) struct Outcome {
     pub cut_us: Option<u64>,
 }
 
-/// How a generator's clock stands to the coordinator's.
+/// The estimated offset between a generator's clock and the coordinator's.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct ClockOffset {
-    /// To be added to the generator's.
+    /// The value to add to the generator's clock to get the coordinator's time, in microseconds.
     pub offset_us: i64,
-    /// Of the best exchange; the offset is not known better than half of it.
+    /// The shortest round-trip time observed, in microseconds. The offset is accurate to half of it.
     pub round_trip_us: u64,
 }
 
-/// From a generator.
+/// A frame sent from a generator to the coordinator.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum FromGenerator {
     Hello(Hello),
@@ -118,14 +118,14 @@ pub(super) enum FromGenerator {
     },
 }
 
-/// To a generator.
+/// A frame sent from the coordinator to a generator.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) enum ToGenerator {
     Refused {
         why: String,
     },
     Welcome(Box<Welcome>),
-    /// On the coordinator's clock.
+    /// The reply to a ping, with its receive and send times on the coordinator's clock.
     Pong {
         received_us: u64,
         sent_us: u64,
@@ -133,7 +133,7 @@ pub(super) enum ToGenerator {
     Begin {
         at_us: u64,
     },
-    /// Nothing new from this time of the run on.
+    /// A request to stop generating load at `at_us`, in microseconds since the start of the run.
     Stop {
         at_us: u64,
     },
@@ -142,20 +142,27 @@ pub(super) enum ToGenerator {
     Alive,
 }
 
-/// Writes one frame.
+/// Writes `frame` as length-prefixed JSON and flushes the stream.
+///
+/// # Errors
+///
+/// Returns an error if the frame cannot be serialized, exceeds [`FRAME_MAX_BYTES`] or cannot be written.
 pub(super) async fn write<T: Serialize>(to: &mut (impl AsyncWrite + Unpin), frame: &T) -> Result<()> {
-    // In one piece: a head that goes alone would have to be acknowledged before the rest goes.
+    // Use a single write. With Nagle's algorithm, the body would wait for the prefix to be acknowledged.
     let mut bytes = vec![0; HEAD];
     serde_json::to_writer(&mut bytes, frame)?;
     let length = bytes.len() - HEAD;
-    ensure!(length <= FRAME_MAX_BYTES, "a frame of {length} bytes is too long");
+    ensure!(
+        length <= FRAME_MAX_BYTES,
+        "a frame of {length} bytes exceeds the size limit"
+    );
     bytes[..HEAD].copy_from_slice(&(length as u32).to_be_bytes());
     to.write_all(&bytes).await?;
     to.flush().await?;
     Ok(())
 }
 
-/// Frames as they come. The wait for one can be given up: nothing is lost by it.
+/// A reader of length-prefixed JSON frames. Reads are cancel safe, because partial frames stay buffered.
 #[derive(Debug)]
 pub(super) struct Frames<R> {
     from: R,
@@ -163,7 +170,7 @@ pub(super) struct Frames<R> {
 }
 
 impl<R: AsyncRead + Unpin> Frames<R> {
-    /// From a connection.
+    /// Creates a frame reader over the byte stream `from`.
     pub(super) fn new(from: R) -> Self {
         Self {
             from,
@@ -171,60 +178,67 @@ impl<R: AsyncRead + Unpin> Frames<R> {
         }
     }
 
-    /// The next one. `None`: the other side has closed.
+    /// Reads the next frame. Returns `None` if the peer closed the connection between frames.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if reading fails, or if the frame is too large, truncated or cannot be decoded.
     pub(super) async fn next<T: DeserializeOwned>(&mut self) -> Result<Option<T>> {
         loop {
             if let Some((head, rest)) = self.bytes.split_first_chunk::<HEAD>() {
                 let length = u32::from_be_bytes(*head) as usize;
                 ensure!(
                     length <= FRAME_MAX_BYTES,
-                    "a frame of {length} bytes is too long: is that kaiwa-bench?"
+                    "a frame of {length} bytes exceeds the size limit; the peer may not be kaiwa-bench"
                 );
                 if let Some(bytes) = rest.get(..length) {
-                    let frame = serde_json::from_slice(bytes).context("a frame cannot be read")?;
+                    let frame = serde_json::from_slice(bytes).context("failed to decode a frame")?;
                     self.bytes.advance(HEAD + length);
                     return Ok(Some(frame));
                 }
             }
             if self.from.read_buf(&mut self.bytes).await? == 0 {
-                ensure!(self.bytes.is_empty(), "the connection broke in a frame");
+                ensure!(self.bytes.is_empty(), "the connection closed in the middle of a frame");
                 return Ok(None);
             }
         }
     }
 }
 
-/// Which machine this is.
+/// Returns the kernel's boot ID, which identifies this machine until it reboots. Empty if it cannot be read.
 pub(super) fn machine() -> String {
     let text = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_default();
     text.trim().to_owned()
 }
 
-/// Why a generator cannot take part.
+/// Returns the reason to reject a generator, or `None` if it may join.
+///
+/// `hash` is the coordinator's scenario hash, `taken` lists the names of connected generators, and `wanted` is the
+/// number of generators in the run.
 pub(super) fn refusal(hello: &Hello, hash: &str, taken: &[String], wanted: usize) -> Option<String> {
     if hello.protocol != PROTOCOL {
         return Some(format!(
-            "the generator speaks version {} of the protocol, the coordinator version {PROTOCOL}: use one kaiwa-bench on both sides",
+            "the generator uses protocol version {}, but the coordinator uses version {PROTOCOL}; use the same kaiwa-bench build for both",
             hello.protocol
         ));
     }
     if hello.version != build() {
         return Some(format!(
-            "the generator is kaiwa-bench {}, the coordinator {}: use one kaiwa-bench on both sides",
+            "the generator is kaiwa-bench {}, but the coordinator is {}; use the same build for both",
             hello.version,
             build()
         ));
     }
     if let Some(theirs) = hello.scenario.as_ref().filter(|theirs| *theirs != hash) {
         return Some(format!(
-            "the generator has another scenario than the coordinator (hash {theirs}, and not {hash})"
+            "the generator's scenario differs from the coordinator's (hash {theirs}, expected {hash})"
         ));
     }
     if taken.len() >= wanted {
-        return Some(format!("all {wanted} generators are here already"));
+        return Some(format!("all {wanted} generators are already connected"));
     }
     let name = &hello.name;
     taken
         .contains(name)
-        .then(|| format!("there is a generator of the name {name} already: say another --name"))
+        .then(|| format!("a generator named {name} is already connected; choose a different --name"))
 }

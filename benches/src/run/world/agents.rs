@@ -1,4 +1,4 @@
-//! Agents: they take offers, answer, pass on, close, wrap up, and take breaks.
+//! Simulated agent behavior: accepting offers, replying, transferring, closing, wrapping up and taking breaks.
 
 use local_cluster::ledger::Side;
 use protocol::frames::{ClientFrame, RequestedPresence};
@@ -14,7 +14,11 @@ use crate::run::record::{Count, Measure};
 use crate::scenario::tenants::agent_name;
 
 impl World {
-    /// Connects all agents; they are not signed in yet.
+    /// Connects this generator's agents and returns their clients, which are not yet signed in.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if an agent's token cannot be issued.
     pub(crate) fn agents_come(&mut self) -> anyhow::Result<Vec<client::Client>> {
         let scenario = std::sync::Arc::clone(&self.scenario);
         let (mut id, mut group) = (0, 0);
@@ -138,7 +142,7 @@ impl World {
         }
     }
 
-    /// An agent's socket has heard of it for the first time.
+    /// Notes that a conversation reached an agent, and records the time to offer if this is the first time.
     fn reached(&mut self, number: u32, id: ConversationId, at_us: u64) {
         let (standing, shared) = (self.standing(number), self.shared());
         if let Some(event_log) = self.event_log.as_mut().filter(|_| !standing) {
@@ -148,7 +152,7 @@ impl World {
         conversation.id = Some(id);
         if !conversation.offered {
             conversation.offered = true;
-            // Of several generators, none knows alone who was free.
+            // In a distributed run, only the coordinator can determine whether an agent was available.
             if conversation.had_room && !standing && !shared {
                 let intended_us = conversation.intended_us;
                 self.record.took(Measure::StartOffer, intended_us, at_us);
@@ -186,7 +190,7 @@ impl World {
         conversation.owned_ms = Some(at_ms);
         let accept_us = conversation.accept_us.take();
         self.desk_phase(number, Phase::Served);
-        // Of several generators, the customer's own counts how long it was.
+        // In a distributed run, the customer's generator records the wait time.
         let first = !self.shared() && self.answers(number, at_us);
         if standing {
             return;
@@ -231,7 +235,7 @@ impl World {
         }
     }
 
-    /// The agent has done: passes it on, or closes.
+    /// Transfers or closes a conversation at the end of its handle time.
     pub(super) fn handle_over(&mut self, number: u32, epoch: u64, at_us: u64) {
         if !self.serves(number, epoch) {
             return;
@@ -275,7 +279,7 @@ impl World {
         let owns = conversation.at_desk == Phase::Served && conversation.owner.is_some_and(|(owner, _)| owner == agent);
         if wanted {
             if owns && self.shared() {
-                // A customer who is played elsewhere has closed it.
+                // A customer simulated by another generator closed the conversation.
                 self.desk_phase(number, Phase::Gone);
             }
             return;
@@ -286,12 +290,12 @@ impl World {
             conversation.owner = None;
             conversation.transferred = true;
             self.waits_again(number);
-            // When it was lost is not known: whatever was refused may have been for it.
+            // The time of the unassignment is unknown, so attribute every rejected message to it.
             self.moves(number, 0);
         }
     }
 
-    /// It is nobody's any more, and in a queue once more.
+    /// Marks a conversation as unassigned and waiting in a queue again.
     fn waits_again(&mut self, number: u32) {
         self.desk_phase(number, Phase::Waiting);
         if !self.shared() {
@@ -317,13 +321,14 @@ impl World {
         self.command(pending, ClientId::Agent(agent), Purpose::Other);
     }
 
-    /// All that an agent has, after a connection on which too much was missed.
+    /// Reconciles an agent's conversations with a snapshot, which the server sends when a client has missed too many
+    /// events.
     fn desk(&mut self, agent: usize, at_ms: u64, has: Vec<(ConversationId, u32, LogPhase, Epoch)>, at_us: u64) {
         let agent_id = self.agents[agent].id;
         for number in self.agents[agent].has.clone() {
             if !has.iter().any(|(_, there, ..)| *there == number) {
                 self.has_not(agent, number);
-                // When it ended is not known: not held against anybody.
+                // The end time is unknown. Use 0 so that it cannot count as a double assignment.
                 self.conversations[number as usize].account.unassigned(agent_id, 0);
             }
         }

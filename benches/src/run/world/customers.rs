@@ -1,4 +1,4 @@
-//! Customers: they come, wait, lose patience, speak, and go.
+//! Simulated customer behavior: arriving, waiting, abandoning, sending messages and leaving.
 
 use std::collections::BTreeMap;
 
@@ -12,13 +12,14 @@ use crate::run::events::{ClientId, Purpose, Turn, customer_name, text_of};
 use crate::run::record::{Count, Measure};
 use crate::scenario::{ArrivalPattern, tenants::KIND};
 
-/// Standing conversations are started so far apart.
+/// The delay between the starts of consecutive standing conversations, in microseconds.
 const STANDING_EVERY_US: u64 = 3_000;
-/// After a conversation's end, until its client goes; as often as messages are not settled, at most this often.
+/// The delay between attempts to close the client of a finished conversation, in microseconds.
 const RETIRE_AFTER_US: u64 = 1_000_000;
+/// The number of attempts after which a finished conversation stops waiting for outstanding messages.
 const RETIRE_TRIES: u32 = 20;
 
-/// Kinds of lots.
+/// Identifiers that give each kind of random decision its own stream of random numbers.
 pub(super) mod kind {
     pub(crate) const ARRIVALS: u64 = 1;
     pub(crate) const PATIENCE: u64 = 2;
@@ -34,7 +35,7 @@ pub(super) mod kind {
 }
 
 impl World {
-    /// Plans the first of everything.
+    /// Schedules the initial tasks: arrivals, messages, disconnections, breaks and the reporting tick.
     pub(super) fn open_doors(&mut self) {
         let scenario = std::sync::Arc::clone(&self.scenario);
         for class in 0..self.classes.len() {
@@ -61,7 +62,8 @@ impl World {
         self.plan(self.record.interval_us(), Task::Tick);
     }
 
-    /// Standing conversations begin before the run. Gives how many of them are played here.
+    /// Schedules the start of the standing conversations, which are opened before the run. Returns the number whose
+    /// customers this generator simulates.
     pub(super) fn start_standing(&mut self) -> usize {
         let scenario = std::sync::Arc::clone(&self.scenario);
         let (mut count, mut mine) = (0, 0);
@@ -85,7 +87,7 @@ impl World {
         mine
     }
 
-    /// Looks up who is due on the schedule.
+    /// Processes all arrivals that are due at `at_us`, and schedules the next check.
     pub(super) fn comes(&mut self, at_us: u64) {
         while self.schedule.due_us().is_some_and(|due_us| due_us <= at_us) && self.next_of_roll() {}
         if let Some(due_us) = self.schedule.due_us() {
@@ -93,7 +95,8 @@ impl World {
         }
     }
 
-    /// The next on the schedule has a number now, and comes if they are played here. `false`: there is nobody left.
+    /// Numbers the next scheduled arrival and, if this generator simulates that customer, schedules their connection
+    /// and start. Returns `false` if the schedule is exhausted.
     pub(super) fn next_of_roll(&mut self) -> bool {
         let Some(arrival) = self.schedule.next() else {
             return false;
@@ -107,7 +110,7 @@ impl World {
             return true;
         }
         self.arrives();
-        // Who connects ahead does so as early as there is time for.
+        // Connect ahead of the start, but no earlier than the beginning of the run.
         self.plan(arrival.connect_us, Task::ReconnectCustomer(number));
         self.plan(arrival.start_us, Task::Start(number));
         true
@@ -127,7 +130,7 @@ impl World {
         self.conversations.push(Conversation {
             class,
             phase: Phase::Coming,
-            // When another generator's customer starts is not known here.
+            // This generator cannot see when another generator's customer starts.
             at_desk: if shared { Phase::Waiting } else { Phase::Coming },
             intended_us,
             id: None,
@@ -218,7 +221,7 @@ impl World {
             return;
         }
         let (Some(id), Some(client)) = (conversation.id, conversation.client.clone()) else {
-            // Not even acknowledged: goes as soon as it is.
+            // The start is not acknowledged yet, so try again shortly.
             return self.plan(at_us + 10_000, Task::LosesPatience(number));
         };
         conversation.abandoned = true;
@@ -232,7 +235,8 @@ impl World {
         self.command(pending, ClientId::Customer(number), Purpose::Close(number));
     }
 
-    /// Somebody serves it. Gives whether that is the first time.
+    /// Marks a conversation as answered and records its wait time. Returns `true` for the first answer, except in
+    /// standing conversations.
     pub(super) fn answers(&mut self, number: u32, at_us: u64) -> bool {
         let target_us = self.scenario.service_level_ms * 1_000;
         let standing = self.standing(number);
@@ -250,7 +254,7 @@ impl World {
         true
     }
 
-    /// A customer reads in the transcript what became of the conversation.
+    /// Updates a customer's state from a join, leave or close entry in the transcript.
     pub(super) fn customer_learns(&mut self, number: u32, turn: Turn, at_us: u64) {
         let phase = self.conversations[number as usize].phase;
         match (turn, phase) {
@@ -275,7 +279,7 @@ impl World {
         }
     }
 
-    /// The customer's first message is due a think time after the first answer.
+    /// Schedules the customer's first message for one think time after `at_us`.
     pub(super) fn first_words(&mut self, number: u32, at_us: u64) {
         let conversation = &self.conversations[number as usize];
         if conversation.said[0] < conversation.to_say[0] {
@@ -284,7 +288,7 @@ impl World {
         }
     }
 
-    /// How long somebody thinks before their next message, µs.
+    /// Draws the think time before the next message from `side`, in microseconds.
     pub(super) fn thinks(&self, number: u32, side: Side) -> u64 {
         let conversation = &self.conversations[number as usize];
         let turn = u64::from(conversation.said[side as usize]) + 1;
@@ -313,7 +317,8 @@ impl World {
         }
     }
 
-    /// The next message of a class's schedule: in a conversation, from a side, drawn by lot.
+    /// Sends a scheduled message from a random side of a random standing conversation in `class`, and schedules the
+    /// next one.
     pub(super) fn talk(&mut self, class: usize, at_us: u64) {
         let turn = self.classes[class].talked;
         self.classes[class].talked += 1;
@@ -335,7 +340,7 @@ impl World {
         }
     }
 
-    /// Whether it is served, as one side knows that is played here.
+    /// Returns whether this generator simulates `side` of the conversation and that side sees it as assigned.
     fn served_here(&self, number: u32, side: Side) -> bool {
         let conversation = &self.conversations[number as usize];
         match side {
@@ -344,7 +349,7 @@ impl World {
         }
     }
 
-    /// Sends one message.
+    /// Sends a message from `side` in conversation `number`. `at_us` is the intended send time.
     pub(super) fn say(&mut self, number: u32, side: Side, at_us: u64) {
         self.done(at_us);
         let nonce = self.wire.nonce;
@@ -424,10 +429,10 @@ impl World {
                     Side::Agent => conversation.at_desk,
                 };
                 if phase != Phase::Served || conversation.transferred {
-                    // It ended or moved on while the message was under way.
+                    // The conversation was closed or reassigned while the message was in flight.
                     self.tally.overtaken += 1;
                 } else if let Some(event_log) = &mut self.event_log {
-                    // Perhaps by somebody who is played elsewhere.
+                    // Another generator may have closed or transferred it. The coordinator decides.
                     event_log.refused.push((number, code, at_us));
                 } else {
                     self.refused(code);
@@ -439,7 +444,7 @@ impl World {
                     Err(_) => self.tally.overtaken += 1,
                 }
                 if self.shared() && matches!(who, ClientId::Agent(_)) {
-                    // Its customer reads of it.
+                    // The customer learns of the close from the transcript.
                     self.desk_phase(number, Phase::Gone);
                 } else {
                     self.gone(number, at_us);
@@ -462,11 +467,12 @@ impl World {
         }
     }
 
-    /// The account is closed when all is settled, or will not be.
+    /// Closes a finished conversation's client and ledger, or tries again later if an agent still holds it or messages
+    /// are outstanding.
     pub(super) fn retire(&mut self, number: u32, at_us: u64) {
         let shared = self.shared();
         let conversation = &mut self.conversations[number as usize];
-        // An agent may talk on for long after the customer has gone, and what ends then must still be known.
+        // An agent may hold the conversation long after the customer has left, and its events must still be matched.
         let is_held = conversation
             .owner
             .is_some_and(|(agent, _)| self.agents[agent].has.contains(&number));
@@ -476,7 +482,7 @@ impl World {
             return self.plan(at_us + RETIRE_AFTER_US, Task::Retire(number));
         }
         if shared {
-            // The account is closed when those of all generators are one.
+            // The coordinator closes the ledger after merging those of all generators.
             if let Some(client) = conversation.client.take() {
                 client.close();
             }
@@ -492,7 +498,7 @@ impl World {
         }
     }
 
-    /// Connects for the first time, or breaks the connection.
+    /// Opens a customer's first connection, or drops the current one to force a reconnect.
     pub(super) fn reconnect_customer(&mut self, number: u32, at_us: u64) {
         if self.conversations[number as usize].phase == Phase::Coming {
             return self.connect_customer(number);
@@ -517,10 +523,10 @@ impl World {
         }
     }
 
-    /// Many connections break at once.
+    /// Drops many connections at once, as specified by the scenario's `[[disconnect]]` entry at index `number`.
     pub(super) fn disconnects(&mut self, number: usize, at_us: u64) {
         let disconnects = self.scenario.disconnects[number].clone();
-        // Person by person, so that it is the same whoever plays them.
+        // Draw per participant, so that the result does not depend on the number of generators.
         let hit =
             |person: u64| lot(self.seed, kind::DISCONNECT, number as u64, person).random::<f64>() < disconnects.share;
         if disconnects.agents {

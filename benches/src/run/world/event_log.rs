@@ -1,4 +1,5 @@
-//! What a generator among several writes down for the merge: what can only be judged when all that happened is known.
+//! Events that each generator records in a distributed run. The coordinator merges them to compute results that need a
+//! global view.
 
 use std::collections::BTreeMap;
 
@@ -6,41 +7,44 @@ use serde::{Deserialize, Serialize};
 
 use super::schedule::Layout;
 
-/// Something that makes somebody free, or somebody wait.
+/// A change in agent availability or queue length, or a customer's arrival.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Step {
-    /// Places of a group of agents became free, or were taken.
+    /// A change in an agent group's free slots: the group index and the difference.
     Free(u32, i32),
-    /// More or fewer wait in a queue.
+    /// A change in a queue's length: the queue index and the difference.
     Wait(u32, i32),
-    /// A customer of a class starts: number of the conversation, class.
+    /// A customer's arrival: the conversation number and the customer class index.
     Start(u32, u32),
 }
 
-/// What one generator wrote down.
+/// The events recorded by one generator. All times are in microseconds since the start of the run.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct EventLog {
-    /// With their times, µs from the start.
+    /// Arrivals and changes in availability or queue length, each with its time.
     pub steps: Vec<(u64, Step)>,
-    /// When an agent first heard of a conversation.
+    /// The time at which each conversation first reached an agent, by conversation number.
     pub offered: BTreeMap<u32, u64>,
-    /// When somebody first closed a conversation, or passed it on.
+    /// The time at which each conversation was first closed or transferred, by conversation number.
     pub moved: BTreeMap<u32, u64>,
-    /// Messages that were refused although the conversation was served, for all that was known: conversation, code, when.
+    /// Messages that were rejected although their conversation appeared active, as conversation number, error code and
+    /// time.
     pub refused: Vec<(u32, String, u64)>,
 }
 
-/// A customer who found somebody free and nobody before them: conversation, start.
+/// The conversation number and start time (µs) of a customer who arrived to an empty queue while an agent was
+/// available.
 pub(crate) type ImmediateMatch = (u32, u64);
 
-/// Goes through what all generators wrote down, in order of time.
+/// Replays all generators' events in time order, and returns the customers who arrived to an empty queue while an agent
+/// was available.
 pub(crate) fn had_room(layout: &Layout, event_log: &[EventLog]) -> Vec<ImmediateMatch> {
     let mut steps: Vec<(u64, Step)> = event_log
         .iter()
         .flat_map(|event_log| &event_log.steps)
         .copied()
         .collect();
-    // Stable: what one generator did at one time stays in its order.
+    // The sort must be stable to preserve the order of a generator's simultaneous events.
     steps.sort_by_key(|(at_us, _)| *at_us);
     let mut free = layout.places.clone();
     let mut waiting = vec![0; layout.queues];
@@ -60,7 +64,8 @@ pub(crate) fn had_room(layout: &Layout, event_log: &[EventLog]) -> Vec<Immediate
     found
 }
 
-/// Messages that were refused, by code, and how many of them because the conversation had ended or moved on: wherever that was done.
+/// Classifies the rejected messages of all generators. Returns the unexplained rejections by error code, and the number
+/// that followed a close or transfer.
 pub(crate) fn refusals(event_log: &[EventLog]) -> (BTreeMap<String, u64>, u64) {
     let (mut refused, mut overtaken) = (BTreeMap::new(), 0);
     for (number, code, at_us) in event_log.iter().flat_map(|event_log| &event_log.refused) {
@@ -83,7 +88,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn who_found_somebody_free_is_known_from_all_generators_together() {
+    fn immediate_matches_use_events_from_all_generators() {
         let layout = Layout {
             classes: vec![ClassPlan {
                 plan: 0,
@@ -99,9 +104,9 @@ mod tests {
                 (10, Step::Start(0, 0)),
                 (10, Step::Wait(0, 1)),
                 (20, Step::Wait(0, -1)),
-                (30, Step::Start(1, 0)), // the one place is taken
+                (30, Step::Start(1, 0)), // The only slot is occupied.
                 (30, Step::Wait(0, 1)),
-                (45, Step::Start(2, 0)), // it is free, but somebody waits
+                (45, Step::Start(2, 0)), // The slot is free, but the queue is not empty.
                 (45, Step::Wait(0, 1)),
                 (50, Step::Wait(0, -1)),
                 (55, Step::Wait(0, -1)),
@@ -118,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn what_another_generator_closed_before_is_overtaken() {
+    fn rejection_after_remote_close_counts_as_overtaken() {
         let customers = EventLog {
             refused: vec![
                 (7, "conversation_closed".to_owned(), 100),

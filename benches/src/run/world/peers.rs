@@ -1,5 +1,4 @@
-//! A world among others: what it is told and tells, what it writes down for the merge, and that either side of a conversation may be
-//! played elsewhere.
+//! Simulation support for distributed runs, in which another generator may simulate the other side of a conversation.
 
 use std::sync::mpsc::{Receiver, TryRecvError};
 use std::time::{Duration, Instant};
@@ -12,29 +11,29 @@ use super::schedule::Share;
 use super::{Phase, World};
 use crate::run::events::WorldEvent;
 
-/// What a world among several is told.
+/// A command from the coordinator to a generator's simulation.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum WorldCommand {
-    /// Everybody begins at this time.
+    /// Starts the run at this instant, which is the same for all generators.
     Begin(Instant),
-    /// Tell what is known of all conversations.
+    /// Requests the delivery ledgers of all conversations.
     Account,
-    /// It is over.
+    /// Ends the simulation.
     End,
 }
 
-/// What it answers.
+/// A message from a generator's simulation to the coordinator.
 #[derive(Debug)]
 pub(crate) enum WorldReply {
-    /// The standing conversations are there.
+    /// All of this generator's standing conversations are assigned.
     Ready,
-    /// Nothing is open here, or it has been waited for long enough.
+    /// No responses or deliveries are outstanding, or the settling time has elapsed.
     Settled,
-    /// Conversations by number.
+    /// The delivery ledgers, each with its conversation number.
     Accounts(Vec<(u32, DeliveryLedger)>),
 }
 
-/// The way between a world among several and who speaks for it.
+/// The channels between a generator's simulation thread and the task that communicates with the coordinator.
 pub(crate) struct PeerLink {
     pub share: Share,
     pub orders: Receiver<WorldCommand>,
@@ -42,17 +41,17 @@ pub(crate) struct PeerLink {
 }
 
 impl World {
-    /// Whether others play some of the people.
+    /// Returns whether this simulation is part of a distributed run.
     pub(super) fn shared(&self) -> bool {
         self.event_log.is_some()
     }
 
-    /// Whether a customer is played here.
+    /// Returns whether this generator simulates the customer of conversation `number`.
     pub(super) fn has_customer(&self, number: u32) -> bool {
         self.share.has(number as usize)
     }
 
-    /// Somebody starts. Of what was at the time, whatever came later.
+    /// Logs a customer's arrival at its intended time, if the run is distributed.
     pub(super) fn starts(&mut self, number: u32, class: usize, intended_us: u64) {
         if let Some(event_log) = &mut self.event_log {
             event_log.steps.push((intended_us, Step::Start(number, class as u32)));
@@ -63,27 +62,28 @@ impl World {
         if self.event_log.is_none() {
             return;
         }
-        // What happens before the run happens before all else.
+        // Events during setup are logged at time 0 so that they sort first.
         let at_us = if self.begun { self.now_us() } else { 0 };
         if let Some(event_log) = &mut self.event_log {
             event_log.steps.push((at_us, step));
         }
     }
 
-    /// More (or fewer) places of a group are free.
+    /// Adds `change` to the number of free slots in an agent group.
     pub(super) fn frees(&mut self, group: usize, change: i64) {
         self.free[group] += change;
         self.step(Step::Free(group as u32, change as i32));
     }
 
-    /// One more (or less) waits.
+    /// Adds `change` to the length of the queue that conversation `number` belongs to.
     pub(super) fn waits(&mut self, number: u32, change: i64) {
         let queue = self.classes[self.conversations[number as usize].class].queue;
         self.waiting[queue] += change;
         self.step(Step::Wait(queue as u32, change as i32));
     }
 
-    /// It was closed or passed on, or is about to be.
+    /// Logs that a conversation is being closed or transferred at `at_us`, if the run is distributed. The earliest time
+    /// is retained.
     pub(super) fn moves(&mut self, number: u32, at_us: u64) {
         if let Some(event_log) = &mut self.event_log {
             let first_us = event_log.moved.entry(number).or_insert(at_us);
@@ -91,7 +91,7 @@ impl World {
         }
     }
 
-    /// Where a conversation stands, as the agents here know.
+    /// Sets a conversation's phase as seen by agents. Unless the run is distributed, it also sets the customer's view.
     pub(super) fn desk_phase(&mut self, number: u32, phase: Phase) {
         let shared = self.shared();
         let conversation = &mut self.conversations[number as usize];
@@ -101,7 +101,8 @@ impl World {
         }
     }
 
-    /// As its customer knows.
+    /// Sets a conversation's phase as seen by its customer. Unless the run is distributed, it also sets the agents'
+    /// view.
     pub(super) fn customer_phase(&mut self, number: u32, phase: Phase) {
         let shared = self.shared();
         let conversation = &mut self.conversations[number as usize];
@@ -111,18 +112,22 @@ impl World {
         }
     }
 
-    /// Until everybody else is ready as well.
+    /// Processes events until just before the coordinator's start time, and returns that time.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the run is aborted, or the coordinator or event channel disconnects.
     pub(super) fn wait_for_begin(&mut self, news: &Receiver<WorldEvent>) -> Result<Instant> {
         const NEAR: Duration = Duration::from_millis(20);
         let mut begins: Option<Instant> = None;
         loop {
-            // Standing conversations of others may come to the agents here.
+            // Other generators' standing conversations may be routed to this generator's agents.
             self.act_due();
             self.hear_for(news, Duration::from_millis(2))?;
-            ensure!(!self.control.aborted(), "ended by hand");
+            ensure!(!self.control.aborted(), "the run was aborted");
             match self.company.as_ref().map(|company| company.orders.try_recv()) {
                 Some(Ok(WorldCommand::Begin(at))) => begins = Some(at),
-                Some(Err(TryRecvError::Disconnected)) => anyhow::bail!("the coordinator has gone"),
+                Some(Err(TryRecvError::Disconnected)) => anyhow::bail!("lost the connection to the coordinator"),
                 _ => {}
             }
             if let Some(at) = begins.filter(|at| Instant::now() + NEAR > *at) {
@@ -131,7 +136,11 @@ impl World {
         }
     }
 
-    /// Listens on, for what others have sent, and tells what is known when asked.
+    /// Continues to receive other generators' messages and answer ledger requests until the coordinator ends the run.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the run is aborted, or the coordinator or event channel disconnects.
     pub(super) fn stay(&mut self, news: &Receiver<WorldEvent>) -> Result<()> {
         let Some(company) = self.company.take() else {
             return Ok(());
@@ -139,7 +148,7 @@ impl World {
         let _ = company.answers.send(WorldReply::Settled);
         loop {
             self.hear_for(news, Duration::from_millis(5))?;
-            ensure!(!self.control.aborted(), "ended by hand");
+            ensure!(!self.control.aborted(), "the run was aborted");
             match company.orders.try_recv() {
                 Ok(WorldCommand::Account) => {
                     let known = self.conversations.iter().enumerate();
@@ -149,7 +158,7 @@ impl World {
                 }
                 Ok(WorldCommand::End) => return Ok(()),
                 Ok(WorldCommand::Begin(_)) | Err(TryRecvError::Empty) => {}
-                Err(TryRecvError::Disconnected) => anyhow::bail!("the coordinator has gone"),
+                Err(TryRecvError::Disconnected) => anyhow::bail!("lost the connection to the coordinator"),
             }
         }
     }

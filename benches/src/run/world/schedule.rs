@@ -1,5 +1,7 @@
-//! Who comes in which order. Every generator of a run goes through the whole schedule, and plays its share of it: so what all of them play
-//! together is what one would have played.
+//! The deterministic schedule of customer arrivals.
+//!
+//! Every generator iterates over the whole schedule and simulates only its own share. Together, the generators
+//! therefore produce the same load as a single one would.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -8,47 +10,49 @@ use super::{customers::kind, lot};
 use crate::scenario::{ArrivalPattern, Scenario};
 use rand::Rng;
 
-/// The part of the people that one generator plays.
+/// The subset of agents and customers that one generator simulates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Share {
-    /// From 0.
+    /// The zero-based index of this generator.
     pub generator: usize,
+    /// The total number of generators.
     pub of: usize,
 }
 
 impl Share {
-    /// Everybody.
+    /// The share that includes all agents and customers.
     pub(crate) const WHOLE: Self = Self { generator: 0, of: 1 };
 
-    /// Whether a customer, by the number of the conversation, or an agent, by the number over all tenants, is played here.
+    /// Returns whether this share includes the participant with `number`, which is a customer's conversation number or
+    /// an agent's global number.
     pub(crate) fn has(self, number: usize) -> bool {
         number % self.of == self.generator
     }
 }
 
-/// Customers of one kind in one tenant.
+/// The customers of one tenant that follow the same `[[customers]]` definition, with their queue and eligible agents.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ClassPlan {
     pub plan: usize,
     pub tenant: usize,
-    /// Groups of agents who can serve them.
+    /// The indexes of the agent groups that can serve these customers.
     pub groups: Vec<usize>,
-    /// Number of the queue, over all tenants.
+    /// The index of the customers' queue, unique across all tenants.
     pub queue: usize,
 }
 
-/// What the tenants of a run hold.
+/// The customer classes, agent groups and queues of a run, numbered across all tenants.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Layout {
     pub classes: Vec<ClassPlan>,
-    /// Places of each group of agents (those of one plan in one tenant).
+    /// The total slots of each agent group. A group consists of the agents with the same plan and tenant.
     pub places: Vec<i64>,
-    /// Over all tenants.
+    /// The number of queue indexes across all tenants.
     pub queues: usize,
 }
 
 impl Layout {
-    /// `tenants`: the plan of each.
+    /// Computes the layout of `scenario`. `tenants` holds each tenant's index in `Scenario::tenants`.
     pub(crate) fn new(scenario: &Scenario, tenants: &[usize]) -> Self {
         let mut layout = Self {
             queues: tenants.len() * scenario.queues.len(),
@@ -80,10 +84,11 @@ impl Layout {
     }
 }
 
-/// Times in seconds, in order.
+/// An iterator over event times in ascending order, in seconds since the start of the run.
 pub(crate) type Times = Box<dyn Iterator<Item = f64> + Send>;
 
-/// The schedule of each class: arrivals, or messages of standing conversations.
+/// Returns the event times of each customer class. These are arrival times, or message times for a class of standing
+/// conversations.
 pub(crate) fn schedules(scenario: &Scenario, layout: &Layout, seed: u64, scale: f64, until_us: u64) -> Vec<Times> {
     let times = |(class, plan): (usize, &ClassPlan)| -> Times {
         match &scenario.customers[plan.plan].comes {
@@ -100,7 +105,7 @@ pub(crate) fn schedules(scenario: &Scenario, layout: &Layout, seed: u64, scale: 
     layout.classes.iter().enumerate().map(times).collect()
 }
 
-/// The next of a class.
+/// A scheduled customer arrival. Times are in microseconds since the start of the run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Arrival {
     pub class: usize,
@@ -108,7 +113,9 @@ pub(crate) struct Arrival {
     pub connect_us: u64,
 }
 
-/// The schedule: arrivals in the order in which they are given their numbers. One of a class is looked up when the one before it connects.
+/// An iterator over the arrivals of all customer classes, in the order in which conversations are numbered.
+///
+/// A class's next arrival becomes due when its previous customer connects.
 pub(crate) struct Schedule {
     classes: Vec<(Times, u64)>,
     due: BinaryHeap<Reverse<(u64, u64, usize)>>,
@@ -116,7 +123,8 @@ pub(crate) struct Schedule {
 }
 
 impl Schedule {
-    /// Of classes with the times of their starts, and how long before it they connect (`None`: nobody comes).
+    /// Creates a schedule from each class's arrival times and connection lead time in microseconds. `None` marks a
+    /// class without arrivals.
     pub(crate) fn new(classes: Vec<Option<(Times, u64)>>) -> Self {
         let due = classes.iter().enumerate().filter(|(_, times)| times.is_some());
         let due = due.map(|(class, _)| Reverse((0, class as u64, class))).collect();
@@ -128,7 +136,8 @@ impl Schedule {
         }
     }
 
-    /// When the next one has to be looked up.
+    /// Returns the time at which the next arrival must be fetched, in microseconds, or `None` if the schedule is
+    /// exhausted.
     pub(crate) fn due_us(&self) -> Option<u64> {
         self.due.peek().map(|Reverse((at_us, ..))| *at_us)
     }
@@ -209,7 +218,7 @@ arrivals = { kind = "sine", mean = 3, amplitude = 2, period = "10s" }
     }
 
     #[test]
-    fn the_shares_of_all_generators_are_the_whole() {
+    fn generator_shares_partition_the_schedule() {
         let whole: Vec<Arrival> = schedule().collect();
         assert!(whole.len() > 700, "{}", whole.len());
         for of in [1, 2, 3, 5] {
@@ -220,12 +229,12 @@ arrivals = { kind = "sine", mean = 3, amplitude = 2, period = "10s" }
                     .enumerate()
                     .filter(|(number, _)| share.has(*number))
                     .collect();
-                assert!(played.len() >= whole.len() / of, "they are alike");
+                assert!(played.len() >= whole.len() / of, "shares must be balanced");
                 for (number, arrival) in played {
                     assert_eq!(
                         together[number].replace(arrival),
                         None,
-                        "number {number} is played once"
+                        "arrival {number} must belong to exactly one share"
                     );
                 }
             }
@@ -235,11 +244,11 @@ arrivals = { kind = "sine", mean = 3, amplitude = 2, period = "10s" }
     }
 
     #[test]
-    fn nobody_is_looked_up_too_late() {
+    fn arrivals_are_fetched_before_they_connect() {
         let mut schedule = schedule();
         let mut last_us = 0;
         while let Some(due_us) = schedule.due_us() {
-            assert!(due_us >= last_us, "in order");
+            assert!(due_us >= last_us, "due times must not decrease");
             last_us = due_us;
             if let Some(arrival) = schedule.next() {
                 assert!(

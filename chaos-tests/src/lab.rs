@@ -1,11 +1,10 @@
-//! A place in which networks and mounts can be made and broken, and of which nothing is left afterwards.
+//! The lab, a disposable sandbox for injecting network, disk and clock faults.
 //!
-//! The harness runs itself again inside fresh namespaces of its own (network, mounts, processes). Its first process there
-//! is a shell that waits for it and buries orphans; when that shell goes, the kernel ends everything in the lab and takes
-//! devices, routes, rules and mounts with it. The shell goes when the harness is done, and when the process outside dies,
-//! however it dies.
+//! The harness re-executes itself in new network, mount and PID namespaces. PID 1 in the lab is a shell that waits for
+//! the harness and reaps orphaned processes. The shell exits when the harness finishes or the outer process dies. The
+//! kernel then kills every process in the lab and removes its devices, routes, firewall rules and mounts.
 //!
-//! What a lab does not have: a way to the world, name resolution, other addresses than its own.
+//! A lab has no access to outside networks and no name resolution.
 
 pub mod clock;
 pub mod disk;
@@ -20,14 +19,17 @@ use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, ensure};
 
-/// Holds the name of the network namespace outside. Inside, it differs from one's own.
+/// The environment variable that holds the ID of the outer network namespace. A process is inside a lab if its own
+/// namespace differs.
 const MARKER: &str = "KAIWA_LAB";
 
 const NAMESPACES: [&str; 6] = ["--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"];
 
-/// What the first process of the lab does. That it ends with `exit` keeps it from becoming the harness, which would then be
-/// process 1: deaf to signals, and nobody to bury orphans. Shared memory is the lab's own because libfaketime names its
-/// pieces by process numbers, which each lab counts anew, and never removes those of a killed process.
+/// The shell script that runs as PID 1 of the lab.
+///
+/// The final `exit` stops the shell from replacing itself with the harness, which as PID 1 would ignore signals and
+/// leave orphans unreaped. Each lab has its own `/dev/shm` because libfaketime names shared memory objects by PID,
+/// which is not unique across labs, and never removes those of a killed process.
 const FIRST_PROCESS: &str = r#"set -e
 mkdir -p /run/netns
 mount -t tmpfs -o mode=755 lab /run/netns
@@ -37,33 +39,39 @@ set +e
 "$@"
 exit $?"#;
 
-/// Runs this program again inside a lab, with the same arguments, and ends with its status; inside, returns at once. To be
-/// called before anything else, on the main thread: the lab ends with the thread that made it.
+/// Re-executes this program with the same arguments inside a lab, and exits with its status. Returns immediately if the
+/// process is already inside a lab.
+///
+/// Call this first, on the main thread, because the lab ends with the thread that created it.
+///
+/// # Errors
+/// Returns an error if a prerequisite is missing (see [`is_possible`]) or the lab cannot be started.
 pub fn enter() -> Result<()> {
     if is_inside()? {
         return Ok(());
     }
     is_possible().map_err(anyhow::Error::msg)?;
     let status = in_fresh_namespaces(&own_name_space()?)
-        .arg(env::current_exe().context("to find this program again")?)
+        .arg(env::current_exe().context("cannot find the current executable")?)
         .args(env::args_os().skip(1))
         .status()
-        .context("to start the lab")?;
+        .context("cannot start the lab")?;
     let signal = status.signal().map(|number| 128 + number);
     std::process::exit(status.code().or(signal).unwrap_or(1))
 }
 
 /// Gives this process, and the threads and processes that it starts later, priority over other work on the machine.
 ///
-/// Unoptimized nodes that get half a core beside a build miss their 300 ms election timeout and elect without end. That would be a
-/// fault that no scenario asked for. Call this inside a lab, before starting threads.
+/// Unoptimized nodes that share the CPU with a build miss their 300 ms election timeout and keep holding elections,
+/// which is a fault that no scenario requested. Call this inside a lab, before starting threads.
 ///
 /// # Errors
-/// The kernel refused, for example because the process lacks `CAP_SYS_NICE`.
+/// Returns an error if the kernel denies the change, for example because the process lacks `CAP_SYS_NICE`.
 pub fn raise_priority() -> Result<()> {
     const NICE: i32 = -15;
     rustix::process::setpriority_process(None, NICE).context("cannot raise the scheduling priority")?;
-    // With autogroups, the kernel divides the CPU among sessions first. A session of its own leaves the caller's unchanged.
+    // With autogroups, the kernel divides the CPU among sessions first. Start a new session to leave the caller's
+    // priority unchanged.
     let autogroup = Path::new("/proc/self/autogroup");
     if autogroup.exists() {
         rustix::process::setsid().context("cannot start a session")?;
@@ -72,33 +80,40 @@ pub fn raise_priority() -> Result<()> {
     Ok(())
 }
 
-/// Whether this process is inside a lab.
+/// Returns whether this process runs inside a lab, the namespace sandbox that [`enter`] creates.
+///
+/// # Errors
+/// Returns an error if `/proc/self/ns/net` cannot be read.
 pub fn is_inside() -> Result<bool> {
     let here = own_name_space()?;
     Ok(env::var_os(MARKER).is_some_and(|outside| outside != here))
 }
 
-/// Whether a lab can be made here; if not, why not, in a sentence.
+/// Checks that a lab can be created on this machine.
+///
+/// # Errors
+/// Returns a sentence that explains the problem if the process is not root, a required tool or `/dev/net/tun` is
+/// missing, or a trial lab fails to start.
 pub fn is_possible() -> Result<(), String> {
     if !rustix::process::geteuid().is_root() {
-        return Err("A lab needs root, and this is not root.".into());
+        return Err("The chaos lab must be run as root.".into());
     }
     for name in ["setpriv", "unshare", "nsenter", "mount", "ip", "ss", "nft"] {
         if !is_installed(name) {
-            return Err(format!("A lab needs `{name}`, which is not installed."));
+            return Err(format!("The chaos lab needs `{name}`, which is not installed."));
         }
     }
     if !Path::new("/dev/net/tun").exists() {
-        return Err("A lab needs /dev/net/tun, which is not there.".into());
+        return Err("The chaos lab needs /dev/net/tun, which does not exist.".into());
     }
     let trial = in_fresh_namespaces(OsStr::new("trial"))
         .args(["nft", "list", "tables"])
         .stdin(Stdio::null())
         .output()
-        .map_err(|error| format!("A lab cannot be started: {error}."))?;
+        .map_err(|error| format!("The chaos lab cannot be started: {error}."))?;
     if !trial.status.success() {
         let said = String::from_utf8_lossy(&trial.stderr);
-        return Err(format!("The kernel refuses a lab: {}.", said.trim()));
+        return Err(format!("The chaos lab's namespaces cannot be set up: {}.", said.trim()));
     }
     Ok(())
 }
@@ -108,8 +123,10 @@ fn is_installed(name: &str) -> bool {
     env::split_paths(&path).any(|folder| folder.join(name).is_file())
 }
 
-/// The command that makes the namespaces; to be followed by what runs in them. `unshare` is deaf to SIGINT and SIGTERM
-/// while it waits, so that this process stays in front of it, and takes it along when it dies.
+/// Returns a command that creates the namespaces. The caller appends the program to run in them.
+///
+/// `unshare` ignores SIGINT and SIGTERM while it waits. This process therefore remains its parent, and the parent-death
+/// signal kills `unshare` when this process dies.
 fn in_fresh_namespaces(outside: &OsStr) -> Command {
     let mut command = Command::new("setpriv");
     command
@@ -121,28 +138,29 @@ fn in_fresh_namespaces(outside: &OsStr) -> Command {
 }
 
 fn own_name_space() -> Result<OsString> {
-    let link = std::fs::read_link("/proc/self/ns/net").context("to see which network namespace this is")?;
+    let link = std::fs::read_link("/proc/self/ns/net").context("cannot read /proc/self/ns/net")?;
     Ok(link.into_os_string())
 }
 
-/// Runs a command to its end, with this as its input, and returns what it printed.
+/// Runs a command to completion with `input` on stdin, and returns its stdout.
 pub(crate) fn run(mut command: Command, input: &str) -> Result<String> {
     command
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped());
-    let mut child = command.spawn().with_context(|| format!("to start {command:?}"))?;
-    let mut stdin = child.stdin.take().context("a pipe to the child")?;
+    let mut child = command.spawn().with_context(|| format!("cannot start {command:?}"))?;
+    let mut stdin = child.stdin.take().context("the child process has no stdin pipe")?;
     let written = stdin.write_all(input.as_bytes());
     drop(stdin);
     let output = child
         .wait_with_output()
-        .with_context(|| format!("to wait for {command:?}"))?;
+        .with_context(|| format!("cannot wait for {command:?}"))?;
     ensure!(
         output.status.success(),
         "{command:?}: {}\n{input}",
         String::from_utf8_lossy(&output.stderr).trim()
     );
-    written.with_context(|| format!("to write to {command:?}"))?; // after its own words, which say more
-    String::from_utf8(output.stdout).context("output that is text")
+    // Checked last, because the command's stderr is more informative than a broken pipe.
+    written.with_context(|| format!("cannot write to {command:?}"))?;
+    String::from_utf8(output.stdout).context("the command's output is not UTF-8")
 }

@@ -1,21 +1,26 @@
-//! Whether a history could have been made by one object that does one thing at a time, each operation at some moment between
-//! its call and its return (invariant B).
+//! A linearizability checker for the histories that clients record (invariant B).
 //!
-//! The search is Wing and Gong's, with Lowe's memory of configurations that led nowhere, in the shape that Athalye's porcupine
-//! gave it: the calls and returns lie in a linked list, from which an operation is lifted when it is placed. By locality each
-//! object is judged on its own: [`conversation`] and [`agent`] are the models, [`check_history`] judges all of a run.
+//! A history is linearizable if a sequential object could have produced it, with each operation taking effect at one
+//! instant between its call and its return.
 //!
-//! What is done differently, and why it may be:
-//! - *Unknown operations* lie in a list of their own and are tried only when nothing else fits. Whoever is never placed never
-//!   took effect. Of equal ones only the first called is tried: all that were called stay possible for ever, so it does not matter which.
-//! - A configuration is remembered as (operations with an answer that are placed, state), and with it the sets of unknown ones that
-//!   had been used. Who comes again having used more has nothing that the one before had not, and is turned away. So a thousand
-//!   unknown operations do not make 2^1000 configurations.
-//! - Of answered operations with equal input and outcome that may come next, only the one that returned first is tried. Any order that
-//!   starts with another can swap the two. An outage leaves dozens of an agent's sign-ins and sign-outs pending at once, and this
-//!   symmetry reduction makes their cost quadratic instead of exponential.
-//! - What only tells of the object ([`Model::observes`]) is placed without an alternative where it fits and changes nothing: to place
-//!   it later would hinder others, and help nobody.
+//! The algorithm is Wing and Gong's search with Lowe's memoization of failed configurations, structured as in Athalye's
+//! Porcupine. Calls and returns form a linked list, and an operation is unlinked when it is linearized. Because
+//! linearizability is a local property, each object is checked separately. [`conversation`] and [`agent`] define the
+//! models, and [`check_history`] checks a whole run.
+//!
+//! The search differs from the published algorithm in four ways:
+//!
+//! - Operations with an unknown outcome are in a separate list and are tried only when no completed operation fits. One
+//!   that is never linearized is assumed not to have taken effect. Among equal ones, only the earliest is tried,
+//!   because each stays eligible forever once it is called.
+//! - A memoized configuration consists of the linearized completed operations and the state. Each also stores the sets
+//!   of unknown operations that were used to reach it. A later visit that used a superset has no new options and is
+//!   pruned, so 1,000 unknown operations do not create 2^1000 configurations.
+//! - Among eligible completed operations with equal input and outcome, only the one that returned first is tried. Any
+//!   order that starts with another can swap the two. An outage leaves dozens of an agent's sign-ins and sign-outs
+//!   pending at once, and this symmetry reduction makes their cost quadratic instead of exponential.
+//! - An observation (see [`Model::observes`]) that fits and leaves the state unchanged is linearized immediately,
+//!   without backtracking. Placing it later could only constrain other operations.
 
 use std::fmt;
 use std::hash::Hash;
@@ -32,20 +37,25 @@ mod search;
 
 pub use full_history::{Finding, Findings, Rules, check_history};
 
-/// What one object does, one operation at a time.
+/// The sequential specification of an object, against which a history is checked for linearizability.
 pub trait Model {
-    /// All that decides what it may answer.
+    /// The state of the object, which determines the responses that it may give.
     type State: Clone + Eq + Hash;
-    /// What is asked of it. Equal inputs with unknown outcome must be interchangeable.
+    /// A request to the object. Equal requests with an unknown outcome must be interchangeable.
     type Input: Eq + Hash;
-    /// What it answers.
+    /// The object's response to a successful request.
     type Output: Eq;
 
-    /// Before the first operation.
+    /// Returns the state of the object before the first operation.
     fn start(&self) -> Self::State;
 
-    /// The states after this operation, had it been done in this state: several, where the object is free to choose; or why
-    /// it cannot have been, in words. `Unknown`: how it would have been, had it taken effect.
+    /// Applies an operation to `state` and returns the possible next states. A nondeterministic object may have
+    /// several.
+    ///
+    /// If the outcome is [`Outcome::Unknown`], the operation is assumed to have taken effect.
+    ///
+    /// # Errors
+    /// Returns a human-readable reason if the operation cannot have had this outcome in this state.
     fn step(
         &self,
         state: &Self::State,
@@ -53,98 +63,103 @@ pub trait Model {
         outcome: &Outcome<Self::Output>,
     ) -> Result<Vec<Self::State>, String>;
 
-    /// Whether it only tells of the object: whatever can follow it can follow without it. An unknown one is then left out, and
-    /// one with an answer placed without an alternative where it fits and changes nothing. No is always right, and slower.
+    /// Returns whether the operation is only an observation, meaning that any sequence that is valid after it is also
+    /// valid without it.
+    ///
+    /// The search ignores observations with an unknown outcome. It linearizes a completed observation without
+    /// backtracking if it fits and leaves the state unchanged. Returning `false` is always correct, but slower.
     fn observes(&self, _input: &Self::Input, _outcome: &Outcome<Self::Output>) -> bool {
         false
     }
 
-    /// An operation, in a few words.
+    /// Returns a short description of an operation and its outcome for reports.
     fn words(&self, input: &Self::Input, outcome: &Outcome<Self::Output>) -> String;
 
-    /// A state, in a few words.
+    /// Returns a short description of a state for reports.
     fn state_words(&self, state: &Self::State) -> String;
 }
 
-/// Operations of a model.
+/// A recorded operation with the input and output types of the model `M`.
 pub type OperationOf<M> = Operation<<M as Model>::Input, <M as Model>::Output>;
 
-/// How far to search.
+/// The limit on the work that one linearizability search may do.
 #[derive(Clone, Copy, Debug)]
 pub struct Budget {
-    /// So many times at most an operation is tried in a state.
+    /// The maximum number of search steps. Each step tries one operation in one state.
     pub steps: u64,
 }
 
 impl Default for Budget {
     fn default() -> Self {
-        // Some seconds, and some hundred megabytes at worst.
+        // Takes a few seconds and, at worst, a few hundred megabytes.
         Self { steps: 3_000_000 }
     }
 }
 
-/// What was found.
+/// The result of checking one object's history for linearizability.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// It is.
+    /// The history is linearizable.
     Linearizable {
-        /// An order, as indexes of operations. Unknown ones that are not in it need not have taken effect.
+        /// A valid linearization, as indexes into the operations. Omitted operations have an unknown outcome and need
+        /// not have taken effect.
         order: Vec<usize>,
-        /// What it took.
+        /// The number of search steps used.
         steps: u64,
     },
-    /// It is not.
+    /// The history is not linearizable.
     Violation(Violation),
-    /// The budget is spent.
+    /// The search exhausted its budget without reaching a decision.
     Unknown {
-        /// The longest order that was found.
+        /// The longest valid partial linearization found, as indexes into the operations.
         order: Vec<usize>,
-        /// What it took.
+        /// The number of search steps used.
         steps: u64,
     },
 }
 
-/// Why a history is not linearizable.
+/// An explanation of why a history is not linearizable.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
-    /// The longest order that goes well, as indexes of operations.
+    /// The longest valid partial linearization, as indexes into the operations.
     pub order: Vec<usize>,
-    /// What would have to be next and fits nowhere.
+    /// The operations that were eligible to follow `order`, each with the reason why it cannot.
     pub stuck: Vec<Stuck>,
-    /// The state that the order leads to, in words.
+    /// A description of the model's state after the operations in `order`.
     pub state: String,
-    /// Operations with an answer that are called later.
+    /// The number of completed operations that were called too late to be eligible after `order`.
     pub later: usize,
-    /// What it took.
+    /// The number of search steps used.
     pub steps: u64,
 }
 
-/// An operation that could not be placed.
+/// An operation that cannot extend the longest partial linearization.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Stuck {
-    /// Index of the operation.
+    /// The index of the operation in the checked history.
     pub operation: usize,
-    /// Why not, in words.
+    /// A human-readable reason why the operation cannot come next.
     pub why: String,
 }
 
-/// Judges the operations of one object.
+/// Checks whether the operations on one object are linearizable with respect to `model`. Returns [`Verdict::Unknown`]
+/// if the search exceeds `budget`.
 pub fn check<M: Model>(model: &M, operations: &[OperationOf<M>], budget: Budget) -> Verdict {
     search::Search::new(model, operations, budget).run()
 }
 
 impl Verdict {
-    /// Whether an order of all was found.
+    /// Returns whether the search found a valid linearization of the whole history.
     pub fn is_linearizable(&self) -> bool {
         matches!(self, Self::Linearizable { .. })
     }
 
-    /// Whether there is none.
+    /// Returns whether the search proved that the history is not linearizable.
     pub fn is_violation(&self) -> bool {
         matches!(self, Self::Violation(_))
     }
 
-    /// The order, or the longest beginning of one.
+    /// Returns the linearization, or the longest partial one found, as indexes into the operations.
     pub fn order(&self) -> &[usize] {
         match self {
             Self::Linearizable { order, .. } | Self::Unknown { order, .. } => order,
@@ -152,7 +167,7 @@ impl Verdict {
         }
     }
 
-    /// Times that an operation was tried in a state.
+    /// Returns the number of search steps used. Each step tries one operation in one state.
     pub fn steps(&self) -> u64 {
         match self {
             Self::Linearizable { steps, .. } | Self::Unknown { steps, .. } => *steps,
@@ -167,18 +182,19 @@ impl Verdict {
         }
     }
 
-    /// The verdict for people: the end of the order, and what did not fit.
+    /// Returns a plain-text report that lists the end of the linearization and any operations that could not follow it.
     pub fn text<M: Model>(&self, model: &M, operations: &[OperationOf<M>]) -> String {
         explain::text(self, model, operations)
     }
 
-    /// A page with a picture of the operations as bars over time, and the order as a line through them. It stands alone.
+    /// Returns a self-contained HTML page that shows the operations as bars on a timeline and the linearization as a
+    /// line through them.
     pub fn html<M: Model>(&self, title: &str, model: &M, operations: &[OperationOf<M>]) -> String {
         diagram::page(self, title, model, operations)
     }
 }
 
-/// A moment of a run.
+/// A time since the start of a run, displayed in seconds.
 struct Moment(Duration);
 
 impl fmt::Display for Moment {

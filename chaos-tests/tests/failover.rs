@@ -1,4 +1,4 @@
-//! kill -9 of the node that leads, of another, and of all at once, under 200 conversations.
+//! Kills the leader, another node and then all nodes with SIGKILL while 200 conversations are active.
 
 use std::time::Duration;
 
@@ -7,15 +7,15 @@ use chaos_tests::clients::Clients;
 use chaos_tests::oracle;
 use chaos_tests::world::World;
 
-/// Every metric, and whether it is there before anything happens.
+/// The metrics reference, which lists every metric and whether it is exported from startup.
 const METRICS: &str = include_str!("../../docs/reference/metrics.md");
 
 const CUSTOMERS: usize = 200;
 const AGENTS: usize = 45;
 const CONCURRENT: u16 = 6;
-/// How long a node stays away: time to fail over, for offers to expire and for wrap-ups to end meanwhile.
+/// How long a killed node stays down. This is long enough for a failover and for offers and wrap-ups to expire.
 const AWAY: Duration = Duration::from_secs(4);
-/// How long people go on after a node is back.
+/// How long traffic continues after a node has restarted.
 const AFTER: Duration = Duration::from_secs(2);
 
 #[tokio::test(flavor = "multi_thread")]
@@ -36,7 +36,7 @@ async fn nothing_is_lost_when_nodes_are_killed() -> Result<()> {
         world.cluster.wait_ready(Duration::from_secs(60)).await?;
         tokio::time::sleep(AFTER).await;
         let pause = clients.client_log.lock().await.longest_pause;
-        eprintln!("round {round}: node {node} killed; longest time without any acknowledgement {pause:?}");
+        eprintln!("round {round}: node {node} killed; longest time without any acknowledgment {pause:?}");
         longest_pause = longest_pause.max(pause);
     }
 
@@ -48,26 +48,26 @@ async fn nothing_is_lost_when_nodes_are_killed() -> Result<()> {
     world.cluster.wait_ready(Duration::from_secs(60)).await?;
     tokio::time::sleep(AFTER + AWAY).await;
     let pause = clients.client_log.lock().await.longest_pause;
-    eprintln!("all nodes killed; longest time without any acknowledgement {pause:?}");
+    eprintln!("all nodes killed; longest time without any acknowledgment {pause:?}");
     longest_pause = longest_pause.max(pause);
 
     assert!(
         clients.fall_silent(Duration::from_secs(60)).await,
-        "commands were never settled"
+        "some commands were still pending after 60 s"
     );
     clients.wait_until_offers_ended().await?;
     world.wait_quiet(Duration::from_secs(60)).await?;
     world.wait_equal(Duration::from_secs(60)).await?;
     let verdict = oracle::check(&mut world, &clients.client_log, longest_pause).await?;
     eprintln!("{verdict:?}");
-    assert!(verdict.messages > 2_000, "too little happened: {verdict:?}");
+    assert!(verdict.messages > 2_000, "too few messages were sent: {verdict:?}");
     assert!(verdict.offers.1 > 0, "no offer expired: {verdict:?}");
     assert!(verdict.wrap_ups > 0, "no wrap-up ended: {verdict:?}");
     everything_described_is_told(&world).await
 }
 
-/// After a day like this one, each metric of the table is there on some node: what is described and never told is an alarm that
-/// never rings.
+/// Checks that the documented metrics are exported by at least one node. An alert on a metric that is never exported
+/// would never fire.
 async fn everything_described_is_told(world: &World) -> Result<()> {
     let mut scrapes = Vec::new();
     for id in world.cluster.ids() {
@@ -78,13 +78,19 @@ async fn everything_described_is_told(world: &World) -> Result<()> {
         .filter(|row| !row.contains("| at startup |"))
         .filter_map(|row| row.split('`').nth(1))
         .collect();
-    anyhow::ensure!(names.len() > 50, "docs/reference/metrics.md is read wrongly");
+    anyhow::ensure!(
+        names.len() > 50,
+        "too few metric names were parsed from docs/reference/metrics.md"
+    );
     let missing: Vec<&str> = names
         .into_iter()
-        // A gauge of which there is nothing to tell is left out: it takes a while until waits can be estimated, and nobody has a webhook here.
+        // Gauges without a value are not exported. Wait estimates need more time, and this test has no webhooks.
         .filter(|name| !["kaiwa_estimate_coverage_ratio", "kaiwa_webhook_lag_seconds"].contains(name))
         .filter(|name| !scrapes.iter().any(|scrape| scrape.has(name)))
         .collect();
-    anyhow::ensure!(missing.is_empty(), "described and never told: {missing:?}");
+    anyhow::ensure!(
+        missing.is_empty(),
+        "documented metrics were never exported: {missing:?}"
+    );
     Ok(())
 }

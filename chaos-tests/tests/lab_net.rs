@@ -1,7 +1,8 @@
-//! The lab itself: what it breaks is broken, what it heals is whole, and nothing of it is left.
+//! Tests that the lab's network and clock faults take effect and heal, and that a lab leaves nothing behind.
 //!
-//! It has its own `main` because a lab must be entered before any thread starts. The subcommands `hold`, `leave` and `inside` are
-//! for child processes. Needs root, iproute2, nftables, libfaketime and Python: `cargo xtask suite chaos network-faults`.
+//! This test has its own `main` because a lab must be entered before any thread starts. The subcommands `hold`, `leave`
+//! and `inside` are for child processes. It needs root, iproute2, nftables, libfaketime and Python. Run it with
+//! `cargo xtask suite chaos network-faults`.
 #![allow(clippy::print_stdout)]
 
 #[path = "lab_net/clocks.rs"]
@@ -21,19 +22,25 @@ use libtest_mimic::{Arguments, Trial};
 
 type Check = (&'static str, fn() -> Result<()>);
 
-/// Outside, before the lab is entered.
+/// The tests that observe a lab from outside.
 const OUTSIDE: [Check; 3] = [
-    ("killed_from_outside_all_of_a_lab_ends", ends::killed),
-    ("interrupted_all_of_a_lab_ends", ends::interrupted),
-    ("a_lab_ends_with_the_status_of_its_program", ends::status),
+    ("sigkill_tears_down_the_lab", ends::killed),
+    ("sigint_and_sigterm_tear_down_the_lab", ends::interrupted),
+    ("lab_exits_with_the_status_of_its_program", ends::status),
 ];
 
-/// Each in a lab of its own.
+/// The tests that each run inside a new lab.
 const INSIDE: [Check; 14] = [
-    ("everybody_hears_everybody", cuts::everybody_hears_everybody),
-    ("a_cut_line_goes_on_when_healed", cuts::a_cut_line_goes_on_when_healed),
-    ("partitions_cut_what_they_say", cuts::partitions_cut_what_they_say),
-    ("a_reset_line_resets_the_sender", cuts::a_reset_line_resets_the_sender),
+    ("all_hosts_are_connected", cuts::all_hosts_are_connected),
+    (
+        "connection_resumes_after_cut_is_healed",
+        cuts::connection_resumes_after_cut_is_healed,
+    ),
+    (
+        "partitions_cut_the_expected_links",
+        cuts::partitions_cut_the_expected_links,
+    ),
+    ("reset_rule_resets_the_sender", cuts::reset_rule_resets_the_sender),
     ("resets_are_counted", cuts::resets_are_counted),
     (
         "severed_connections_end_for_both",
@@ -44,22 +51,25 @@ const INSIDE: [Check; 14] = [
         disturbances::a_stream_survives_loss_and_delay,
     ),
     (
-        "datagrams_come_twice_and_out_of_order",
-        disturbances::datagrams_come_twice_and_out_of_order,
+        "datagrams_are_duplicated_and_reordered",
+        disturbances::datagrams_are_duplicated_and_reordered,
     ),
-    ("a_fixed_delay_is_kept", disturbances::a_fixed_delay_is_kept),
-    ("a_seed_repeats_what_is_lost", disturbances::a_seed_repeats_what_is_lost),
+    ("fixed_delay_is_applied", disturbances::fixed_delay_is_applied),
     (
-        "a_rate_is_kept_and_idle_costs_nothing",
-        disturbances::a_rate_is_kept_and_idle_costs_nothing,
-    ),
-    (
-        "an_undisturbed_detour_passes_everything",
-        disturbances::an_undisturbed_detour_passes_everything,
+        "same_seed_drops_same_packets",
+        disturbances::same_seed_drops_same_packets,
     ),
     (
-        "the_wall_clock_jumps_and_drifts_alone",
-        clocks::the_wall_clock_jumps_and_drifts_alone,
+        "rate_limit_is_enforced_and_idle_router_sleeps",
+        disturbances::rate_limit_is_enforced_and_idle_router_sleeps,
+    ),
+    (
+        "router_without_faults_forwards_all_packets",
+        disturbances::router_without_faults_forwards_all_packets,
+    ),
+    (
+        "wall_clock_faults_do_not_affect_monotonic_clock",
+        clocks::wall_clock_faults_do_not_affect_monotonic_clock,
     ),
     ("all_clocks_drift", clocks::all_clocks_drift),
 ];
@@ -68,7 +78,7 @@ fn main() -> Result<()> {
     match std::env::args().nth(1).as_deref() {
         Some("hold") => ends::hold(),
         Some("leave") => ends::leave(),
-        Some("inside") => inside(&std::env::args().nth(2).context("a check's name")?),
+        Some("inside") => inside(&std::env::args().nth(2).context("`inside` needs the name of a test")?),
         _ => {
             let trial =
                 |&(name, _): &Check| Trial::test(name, move || Ok(run(name).map_err(|error| format!("{error:#}"))?));
@@ -92,6 +102,9 @@ fn run(name: &str) -> Result<()> {
 
 fn inside(name: &str) -> Result<()> {
     lab::enter()?;
-    let (_, check) = INSIDE.iter().find(|check| check.0 == name).context("no such check")?;
+    let (_, check) = INSIDE
+        .iter()
+        .find(|check| check.0 == name)
+        .context("unknown test name")?;
     check()
 }

@@ -6,7 +6,7 @@ mod failover;
 mod membership;
 mod routing_failover;
 
-/// Each of them has the machine for itself: their deadlines are those of people.
+/// Returns a guard that makes the tests run one at a time, because they check real-time deadlines.
 async fn alone() -> MutexGuard<'static, ()> {
     static ONE: Mutex<()> = Mutex::const_new(());
     ONE.lock().await

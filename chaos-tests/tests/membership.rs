@@ -1,4 +1,4 @@
-//! A fourth node joins and the first leaves, while people chat; nothing is lost.
+//! Adds a fourth node and removes the first under chat traffic, and checks that nothing is lost.
 
 use std::process::Command;
 use std::time::Duration;
@@ -31,7 +31,7 @@ async fn a_fourth_node_joins_and_the_first_leaves_under_traffic() -> Result<()> 
 
     assert!(
         clients.fall_silent(Duration::from_secs(60)).await,
-        "commands were never settled"
+        "some commands were still pending after 60 s"
     );
     clients.wait_until_offers_ended().await?;
     world.wait_quiet(Duration::from_secs(60)).await?;
@@ -46,11 +46,11 @@ async fn a_fourth_node_joins_and_the_first_leaves_under_traffic() -> Result<()> 
     }
     let verdict = oracle::check(&mut world, &clients.client_log, Duration::from_secs(5)).await?;
     eprintln!("{verdict:?}");
-    assert!(verdict.messages > 200, "too little happened: {verdict:?}");
+    assert!(verdict.messages > 200, "too few messages were sent: {verdict:?}");
     Ok(())
 }
 
-/// `kaiwa cluster …` against a node, as an operator would.
+/// Runs `kaiwa cluster` with `arguments` against a node, and returns its stdout.
 fn cluster_command(world: &World, node: u64, arguments: &[&str]) -> Result<String> {
     let output = Command::new(kaiwa())
         .arg("cluster")

@@ -1,5 +1,7 @@
-//! kill -9 of the leader, and then of every node, while relaxations, rings, escalations, schedules, callbacks, warm transfers,
-//! conferences, parallel offers, invitations and the deadlines of silence are in flight.
+//! Kills the leader, and then every node, with SIGKILL while routing operations are in flight.
+//!
+//! The operations are relaxations, rings, escalations, schedules, callbacks, warm transfers, conferences, parallel
+//! offers, invitations and inactivity timers.
 
 use std::time::{Duration, Instant};
 
@@ -13,14 +15,14 @@ use chaos_tests::situations::offered::{Expiring, Parallel};
 use chaos_tests::situations::scheduled::{Callbacks, Scheduled};
 use chaos_tests::situations::waiting::{Escalating, Night, Placed, Relaxed, Ringed};
 
-/// Who is killed in a round.
+/// The nodes to kill in a round.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Killed {
     Leader,
     All,
 }
 
-/// What has no deadline that could pass while the rest is being set up.
+/// The situations without a deadline that could expire while the others are set up.
 struct Standing {
     warm: Warm,
     conference: Conference,
@@ -28,7 +30,7 @@ struct Standing {
     returning: Returning,
 }
 
-/// What has a deadline [`STEP_MS`] after it began.
+/// The situations whose first deadline is [`STEP_MS`] after they start.
 struct Running {
     relaxed: Relaxed,
     placed: Placed,
@@ -69,7 +71,8 @@ impl Standing {
 
 impl Running {
     async fn begin(stage: &Fixture, returning: &mut Returning) -> Result<Self> {
-        // Two seconds until a customer counts as gone, and only then the hold begins: by then the others are under way.
+        // A customer counts as disconnected after two seconds, and only then does the hold begin. Delay the other
+        // situations to match.
         let others = async {
             tokio::time::sleep(Duration::from_millis(1_500)).await;
             tokio::try_join!(
@@ -114,19 +117,21 @@ impl Running {
         self.idle.check(stage, tally).await.context("idle pauses")?;
         self.silent.check(stage, tally).await.context("silent abandonment")?;
         self.callbacks.check(stage, tally).await.context("callbacks")?;
-        self.placed.check(stage, tally).await.context("places")
+        self.placed.check(stage, tally).await.context("queue positions")
     }
 }
 
-/// Everything is set up, nodes die, all deadlines pass, the nodes come back, and everything is looked at.
+/// Sets up every situation, kills nodes, waits for all deadlines to pass, restarts the nodes and checks the results.
 async fn round(stage: &mut Fixture, killed: Killed, tally: &mut SituationCounts) -> Result<()> {
     let begun = Instant::now();
-    let mut standing = Standing::begin(stage).await.context("setting up what stands")?;
+    let mut standing = Standing::begin(stage)
+        .await
+        .context("cannot set up the situations without deadlines")?;
     let standing_after = begun.elapsed();
     let first_ms = now_ms() + STEP_MS;
     let running = Running::begin(stage, &mut standing.returning)
         .await
-        .context("setting up what runs")?;
+        .context("cannot set up the situations with deadlines")?;
     let last_ms = now_ms() + SECOND_STEP_MS;
     eprintln!(
         "round {}: set up in {standing_after:?} and {:?}",
@@ -138,7 +143,7 @@ async fn round(stage: &mut Fixture, killed: Killed, tally: &mut SituationCounts)
     standing.warm.reach_for_some(stage);
     ensure!(
         now_ms() < first_ms,
-        "too slow: the first deadline has passed before anything died"
+        "setup was too slow: the first deadline passed before any node was killed"
     );
     match killed {
         Killed::Leader => stage.world.cluster.kill(leader)?,
@@ -154,7 +159,7 @@ async fn round(stage: &mut Fixture, killed: Killed, tally: &mut SituationCounts)
     }
     stage.world.cluster.wait_ready(Duration::from_secs(60)).await?;
     eprintln!(
-        "round {}: {killed:?} killed and back after {:?}",
+        "round {}: {killed:?} killed and restarted after {:?}",
         stage.round,
         begun.elapsed()
     );
@@ -167,13 +172,13 @@ async fn round(stage: &mut Fixture, killed: Killed, tally: &mut SituationCounts)
         tally.add(what, many);
     }
     stage.close_all().await?;
-    eprintln!("round {}: over after {:?}", stage.round, begun.elapsed());
+    eprintln!("round {}: finished after {:?}", stage.round, begun.elapsed());
     stage.round += 1;
     Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_is_in_flight_when_nodes_are_killed_is_done_once_and_in_time() -> Result<()> {
+async fn in_flight_routing_completes_once_and_on_time_after_kills() -> Result<()> {
     let _alone = super::alone().await;
     let mut stage = Fixture::open().await?;
     let mut tally = SituationCounts::default();
@@ -186,7 +191,7 @@ async fn what_is_in_flight_when_nodes_are_killed_is_done_once_and_in_time() -> R
     stage.pulse.stop();
     stage.world.wait_equal(Duration::from_secs(60)).await?;
     let verdict = oracle::check(&mut stage.world, &stage.client_log, pause).await?;
-    eprintln!("longest time without any acknowledgement {pause:?}; {tally}; {verdict:?}");
+    eprintln!("longest time without any acknowledgment {pause:?}; {tally}; {verdict:?}");
     let expected = [
         ("relaxed", 16),
         ("kept their place", 16),
@@ -208,8 +213,11 @@ async fn what_is_in_flight_when_nodes_are_killed_is_done_once_and_in_time() -> R
     ];
     for (what, many) in expected {
         let counted = tally.all().find(|(counted, _)| *counted == what);
-        ensure!(counted == Some((what, many)), "{what}: {counted:?} of {many}");
+        ensure!(
+            counted == Some((what, many)),
+            "{what}: counted {counted:?}, expected {many}"
+        );
     }
-    ensure!(verdict.messages > 500, "too little was said: {verdict:?}");
+    ensure!(verdict.messages > 500, "too few messages were sent: {verdict:?}");
     Ok(())
 }

@@ -1,11 +1,23 @@
-//! Decoders of what comes from outside: none may panic, hang, or take memory for bytes that are not there.
+//! Fuzz targets for the decoders of untrusted input.
 //!
-//! `cargo xtask suite fuzz` runs each for a minute; `KAIWA_FUZZ` names the one that this process tries. To add one: a line in [`DECODERS`], and what
-//! it should begin with in [`seeds`].
+//! No input may cause a decoder to panic, hang, or allocate far more memory than the input justifies. The targets do
+//! not check that the decoded values are correct, and they start no node.
+//!
+//! This command runs each target for a minute:
+//!
+//! ```sh
+//! cargo xtask suite fuzz
+//! ```
+//!
+//! `KAIWA_FUZZ` selects the target that a process runs. To add a target, add an entry to [`DECODERS`] and its initial
+//! corpus to [`seeds`].
 
 #![cfg_attr(feature = "libfuzzer", no_main)]
 #![allow(unsafe_code, reason = "libFuzzer calls a function without a mangled name")]
-#![allow(clippy::print_stdout, reason = "the names are for `cargo xtask suite fuzz`")]
+#![allow(
+    clippy::print_stdout,
+    reason = "`cargo xtask suite fuzz` reads the target names from stdout"
+)]
 #![cfg_attr(not(feature = "libfuzzer"), allow(dead_code, reason = "only libFuzzer calls it"))]
 
 use std::fs;
@@ -133,7 +145,7 @@ fn state() -> State {
     static COMMANDS: LazyLock<Vec<Vec<u8>>> = LazyLock::new(commands);
     let mut state = State::new();
     for (index, bytes) in (1..).zip(COMMANDS.iter()) {
-        let envelope = log_codec::decode(bytes).expect("it was just encoded");
+        let envelope = log_codec::decode(bytes).expect("a freshly encoded command decodes");
         state
             .apply(index, 1_000, &envelope, &mut Vec::new())
             .expect("a valid command");
@@ -141,7 +153,7 @@ fn state() -> State {
     state
 }
 
-/// What a decoder begins with.
+/// Returns the initial corpus for the named decoder, or no inputs if it has none.
 fn seeds(decoder: &str) -> Vec<Vec<u8>> {
     match decoder {
         "client-frames" => [
@@ -154,7 +166,7 @@ fn seeds(decoder: &str) -> Vec<Vec<u8>> {
         "commands" => commands(),
         "states" => {
             let mut bytes = Vec::new();
-            state().capture().write(&mut bytes).expect("written to memory");
+            state().capture().write(&mut bytes).expect("writing to memory succeeds");
             vec![bytes]
         }
         "mails" => vec![MAIL.as_bytes().to_vec()],
@@ -166,7 +178,10 @@ fn seeds(decoder: &str) -> Vec<Vec<u8>> {
     }
 }
 
-/// The decoder that the environment names. Without one all names are printed, and that is all.
+/// Returns the decoder named by `KAIWA_FUZZ`, and writes its initial corpus to the directory `KAIWA_FUZZ_SEEDS` if that
+/// is set.
+///
+/// If `KAIWA_FUZZ` names no decoder, prints the names of all decoders and exits.
 fn wanted() -> Decoder {
     let name = std::env::var("KAIWA_FUZZ").unwrap_or_default();
     let Some((_, decoder)) = DECODERS.into_iter().find(|(known, _)| *known == name) else {
@@ -177,7 +192,8 @@ fn wanted() -> Decoder {
     };
     if let Some(folder) = std::env::var_os("KAIWA_FUZZ_SEEDS") {
         for (number, seed) in seeds(&name).into_iter().enumerate() {
-            fs::write(Path::new(&folder).join(format!("seed-{number}")), seed).expect("a folder for seeds");
+            fs::write(Path::new(&folder).join(format!("seed-{number}")), seed)
+                .expect("KAIWA_FUZZ_SEEDS is a writable directory");
         }
     }
     decoder
@@ -201,5 +217,5 @@ mod fuzzing {
 
 #[cfg(not(feature = "libfuzzer"))]
 fn main() {
-    eprintln!("cargo xtask suite fuzz");
+    eprintln!("this binary was built without libFuzzer; run `cargo xtask suite fuzz`");
 }

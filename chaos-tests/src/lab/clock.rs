@@ -1,13 +1,15 @@
-//! A process whose clock is wrong: libfaketime before its C library, and a file that says how wrong.
+//! Clock faults for a child process, injected by preloading libfaketime.
 //!
-//! Usually only the wall clock is: it jumps and drifts while the monotonic one goes on, as when somebody sets the time of a
-//! machine. What the library does not do well:
+//! The library reads the offset and rate from a control file. Usually only the wall clock jumps and drifts while the
+//! monotonic clock runs normally, as when an operator sets the system time. libfaketime has these limitations:
 //!
-//! - While only the wall clock is faked, a wait that is given a moment of the monotonic clock (`clock_nanosleep` with
-//!   `TIMER_ABSTIME`, as Python's `sleep`) fails, and a sleep or poll that is given a duration takes the drift with it: at
-//!   20 % too fast, `thread::sleep` of 200 ms ends after 170. tokio looks at the clock again when it wakes, and waits on.
-//! - While all clocks are, the monotonic one counts from another beginning than the kernel's, and waits that Rust's library
-//!   gives to the kernel as moments (`Condvar::wait_timeout`, `park_timeout`, `recv_timeout`) do not end. tokio's do.
+//! - If only the wall clock is faked, waiting for an absolute monotonic time fails (`clock_nanosleep` with
+//!   `TIMER_ABSTIME`, which Python's `sleep` uses). Relative sleeps and polls are affected by the drift: on a clock
+//!   that is 20% fast, a `thread::sleep` of 200 ms ends after 170 ms. Tokio checks the clock when it wakes and
+//!   continues waiting.
+//! - If all clocks are faked, the monotonic clock has a different origin than the kernel's. Standard library waits that
+//!   pass an absolute deadline to the kernel (`Condvar::wait_timeout`, `park_timeout`, `recv_timeout`) never time out.
+//!   Tokio's timers still work.
 
 use std::env;
 use std::ffi::OsString;
@@ -21,33 +23,36 @@ use anyhow::{Context, Result};
 const LIBRARY: &str = "faketime/libfaketimeMT.so.1";
 const MILLION: i128 = 1_000_000;
 
-/// Which clocks of the process are wrong.
+/// The clocks of a process that libfaketime alters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AffectedClocks {
-    /// The wall clock.
+    /// Only the wall clock. The monotonic clock runs normally.
     Wall,
-    /// The monotonic clock too. It jumps as well, which no real one does: meant for drift, of programs that wait with tokio
-    /// alone.
+    /// Both the wall clock and the monotonic clock. A real monotonic clock never jumps, so use this only for drift, and
+    /// only with programs that use Tokio for all timeouts.
     All,
 }
 
-/// The clock of one process.
+/// A fake clock for one child process, with an adjustable offset and drift.
 pub struct Clock {
     library: PathBuf,
     file: PathBuf,
     hands: AffectedClocks,
     offset_us: i64,
     drift_ppm: i32,
-    /// The library counts drift from when its process began.
+    /// The start time of the process, from which libfaketime accumulates drift.
     began: Instant,
 }
 
-/// Whether clocks can be wrong here; if not, why not, in a sentence.
+/// Checks that clock faults can be injected on this machine.
+///
+/// # Errors
+/// Returns a sentence that explains the problem if libfaketime is not installed.
 pub fn is_possible() -> Result<(), String> {
     match library() {
         Some(_) => Ok(()),
         None => Err(format!(
-            "Wrong clocks need libfaketime; there is no /usr/lib/*/{LIBRARY}."
+            "Clock faults need libfaketime, but /usr/lib/*/{LIBRARY} does not exist."
         )),
     }
 }
@@ -64,7 +69,11 @@ fn library() -> Option<PathBuf> {
 }
 
 impl Clock {
-    /// A clock that is right so far; what it says is kept in this folder, which no other clock may use.
+    /// Creates a clock with no offset or drift. Its control file is stored in the directory `folder`, which no other
+    /// clock may use.
+    ///
+    /// # Errors
+    /// Returns an error if libfaketime is not installed or the control file cannot be written.
     pub fn make(folder: &Path, hands: AffectedClocks) -> Result<Self> {
         let clock = Self {
             library: library().context("libfaketime is not installed")?,
@@ -78,8 +87,13 @@ impl Clock {
         Ok(clock)
     }
 
-    /// Lets a command see this clock. To be called for each process anew, just before it is started: it goes on with the
-    /// error that the one before had come to.
+    /// Sets the environment of `command` so that its process uses this clock.
+    ///
+    /// Call this just before each start of the process. The new process inherits the offset that the previous one
+    /// accumulated.
+    ///
+    /// # Errors
+    /// Returns an error if the control file cannot be written.
     pub fn dress(&mut self, command: &mut Command) -> Result<()> {
         self.offset_us = self.error_us();
         self.began = Instant::now();
@@ -88,13 +102,20 @@ impl Clock {
         Ok(())
     }
 
-    /// Moves the hands by so much.
+    /// Steps the clock forward by `by_ms` milliseconds, or backward if the value is negative.
+    ///
+    /// # Errors
+    /// Returns an error if the control file cannot be written.
     pub fn jump(&mut self, by_ms: i64) -> Result<()> {
         self.offset_us += by_ms * 1000;
         self.write()
     }
 
-    /// From now on the clock gains so many microseconds in each second, or loses them. It does not jump.
+    /// Makes the clock gain `ppm` microseconds per second from now on, or lose them if the value is negative. The clock
+    /// does not jump.
+    ///
+    /// # Errors
+    /// Returns an error if the control file cannot be written.
     pub fn drift(&mut self, ppm: i32) -> Result<()> {
         let error_us = self.error_us();
         self.drift_ppm = ppm;
@@ -102,13 +123,16 @@ impl Clock {
         self.write()
     }
 
-    /// Right again, at one stroke.
+    /// Steps the clock back to the correct time and stops any drift.
+    ///
+    /// # Errors
+    /// Returns an error if the control file cannot be written.
     pub fn heal(&mut self) -> Result<()> {
         (self.offset_us, self.drift_ppm) = (0, 0);
         self.write()
     }
 
-    /// How far it is off at present, in milliseconds.
+    /// Returns the current offset from real time in milliseconds. The offset is positive if the clock is ahead.
     pub fn error_ms(&self) -> i64 {
         self.error_us() / 1000
     }
@@ -131,18 +155,19 @@ impl Clock {
         let mut all = vec![
             ("LD_PRELOAD", preload),
             ("FAKETIME_TIMESTAMP_FILE", self.file.clone().into_os_string()),
-            // Read at each look at the clock: some 3 µs, and a jump is seen at once.
+            // Reread the file on every clock call (about 3 µs), so that a jump takes effect immediately.
             ("FAKETIME_NO_CACHE", "1".into()),
             ("NO_FAKE_STAT", "1".into()),
         ];
         if self.hands == AffectedClocks::Wall {
             all.push(("FAKETIME_DONT_FAKE_MONOTONIC", "1".into()));
-            all.push(("DONT_FAKE_MONOTONIC", "1".into())); // its older name
+            all.push(("DONT_FAKE_MONOTONIC", "1".into())); // the variable's older name
         }
         all
     }
 
-    /// All at once: the process may look at any moment. The rate is always there, because the library does not forget one.
+    /// Replaces the control file atomically, because the process may read it at any time. The rate is always written,
+    /// because libfaketime otherwise keeps the previous one.
     fn write(&self) -> Result<()> {
         let sign = if self.offset_us < 0 { '-' } else { '+' };
         let (offset_s, offset_us) = (self.offset_us.abs() / 1_000_000, self.offset_us.abs() % 1_000_000);
@@ -150,6 +175,6 @@ impl Clock {
         let new = self.file.with_extension("new");
         fs::write(&new, format!("{sign}{offset_s}.{offset_us:06} x{rate:.6}\n"))
             .and_then(|()| fs::rename(&new, &self.file))
-            .with_context(|| format!("to set the clock {}", self.file.display()))
+            .with_context(|| format!("cannot write the clock control file {}", self.file.display()))
     }
 }

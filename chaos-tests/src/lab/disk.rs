@@ -1,14 +1,14 @@
-//! Disks for the nodes of a chaos test: full, slow, failing, losing power, or rotten.
+//! Disk faults for the nodes of a chaos test.
 //!
-//! | fault | here | what is real about it |
+//! | Fault | Module | Mechanism |
 //! |---|---|---|
-//! | power loss | [`loop_disk`] | ext4 or xfs, shut down without a flush, its journal replayed at the next mount |
-//! | disk full | [`loop_disk`] | the file system itself says so |
-//! | slow disk | [`throttle`] | the block layer makes every write to the device wait |
-//! | fsync fails, writes fail, one slow file | [`faulty_fs`] | a FUSE layer answers in the disk's place, and forgets what was not synced |
-//! | bit rot, torn tails | [`damage`] | bytes are changed while the node is stopped |
+//! | Power loss | [`loop_disk`] | ext4 or XFS is shut down without a flush, and replays its journal at the next mount |
+//! | Disk full | [`loop_disk`] | A real file system runs out of space |
+//! | Slow disk | [`throttle`] | The block layer delays every write to the device |
+//! | Failed fsync, failed write, one slow file | [`faulty_fs`] | A FUSE layer injects errors and delays, and discards unsynced data |
+//! | Bit rot, torn writes | [`damage`] | Files are modified while the node is stopped |
 //!
-//! All of it gives back what it took (mounts, loop devices, control groups) when it is dropped, a panic included.
+//! Mounts, loop devices and cgroups are released on drop, including during a panic.
 
 pub mod damage;
 pub mod faulty_fs;
@@ -19,11 +19,11 @@ use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 
-/// Runs a tool; what it said on failure is in the error.
+/// Runs a command and returns its stdout. If the command fails, the error includes its stderr.
 fn run(command: &mut Command) -> Result<String> {
     let output = command
         .output()
-        .with_context(|| format!("{:?} did not start", command.get_program()))?;
+        .with_context(|| format!("cannot start {:?}", command.get_program()))?;
     ensure!(
         output.status.success(),
         "{command:?}: {}",
@@ -32,10 +32,10 @@ fn run(command: &mut Command) -> Result<String> {
     Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
-/// Why a tool cannot be used here, if it cannot.
+/// Returns the reason if the process is not root or one of `tools` is not installed.
 fn missing_tool(tools: &[&str]) -> Option<String> {
     if !rustix::process::geteuid().is_root() {
-        return Some("it needs root".to_owned());
+        return Some("root privileges are required".to_owned());
     }
     let path = std::env::var_os("PATH")?;
     let is_there = |tool: &str| std::env::split_paths(&path).any(|folder| folder.join(tool).exists());

@@ -1,5 +1,5 @@
-//! The network of a cluster: a bridge with a namespace per node, which falls apart, resets connections and disturbs packets
-//! as it is told.
+//! The network of a test cluster, with one namespace per node on a bridge. It supports partitions, TCP resets and
+//! packet-level faults.
 //!
 //! ```text
 //!                clients 10.77.0.254 (the lab's own namespace)
@@ -8,14 +8,15 @@
 //!      |eth0        |eth0        |eth0                | tun0
 //!    n1 10.77.0.1  n2 10.77.0.2  n3 10.77.0.3 …       |
 //!      |tun0        |tun0        |tun0                |
-//!      +------------+------------+---- [`router`] ----+
+//!      +------------+------------+------ Router ------+
 //! ```
 //!
-//! A cut or a reset is a rule where packets come in, by the address that they come from, whichever way they took; so a
-//! cut line loses what is under way on established connections too, and nobody is told. A disturbed line leaves the bridge:
-//! a route sends it through the [`router`], a program, since not every kernel has netem.
+//! Partitions and resets are nftables rules on the receiving host. They match the source address regardless of the
+//! route, so a partition also silently drops the packets of established connections. A link with packet loss, delay or
+//! reordering bypasses the bridge. Its packets go through the user-space [`Router`], because not every kernel has
+//! netem.
 //!
-//! Commands of the system are run and waited for: each call blocks for some milliseconds.
+//! Most calls run system commands and block for a few milliseconds.
 
 mod line;
 mod partition;
@@ -41,20 +42,20 @@ use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 
 use super::run;
 
-/// Most nodes that the addresses have room for, with clients beside them.
+/// The maximum number of nodes in the subnet, which also has an address for the clients.
 const NODES_MAX: usize = 200;
 
-/// One end of a line.
+/// An endpoint of the test network, with its own network namespace and IP address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Host {
-    /// The harness and its clients.
+    /// The host that runs the harness and its simulated clients.
     Clients,
-    /// A node, by its number from 1.
+    /// The cluster node with the given number, starting at 1.
     Node(u8),
 }
 
 impl Host {
-    /// Its address.
+    /// Returns the host's IPv4 address in `10.77.0.0/24`.
     pub fn address(self) -> Ipv4Addr {
         Ipv4Addr::new(10, 77, 0, self.octet())
     }
@@ -84,7 +85,8 @@ impl fmt::Display for Host {
     }
 }
 
-/// Bridge, namespaces, and what is broken at present. It ends with the lab.
+/// The test network, which consists of a bridge, one namespace per node and the active faults. It exists until the lab
+/// exits.
 pub struct Net {
     hosts: Mutex<Hosts>,
 }
@@ -96,11 +98,14 @@ struct Hosts {
 }
 
 impl Net {
-    /// A whole network with so many nodes. Once per lab.
+    /// Creates a fully connected network with `nodes` nodes. Call this at most once per lab.
+    ///
+    /// # Errors
+    /// Returns an error if the process is not inside a lab, `nodes` exceeds 200, or configuring the network fails.
     pub fn make(nodes: u8) -> Result<Self> {
         ensure!(
             super::is_inside()?,
-            "a network is made inside a lab: call lab::enter() first"
+            "a test network can only be created inside a lab; call lab::enter() first"
         );
         let net = Self {
             hosts: Mutex::default(),
@@ -122,10 +127,16 @@ impl Net {
         Ok(net)
     }
 
-    /// One more node.
+    /// Adds a node with the next number to the network, and returns its host.
+    ///
+    /// # Errors
+    /// Returns an error if the network already has 200 nodes or the node's namespace cannot be set up.
     pub fn add(&self) -> Result<Host> {
         let number = self.hosts().nodes.len() + 1;
-        ensure!(number <= NODES_MAX, "no more than {NODES_MAX} nodes");
+        ensure!(
+            number <= NODES_MAX,
+            "the test network supports at most {NODES_MAX} nodes"
+        );
         let node = Host::Node(u8::try_from(number)?);
         let outside = format!(
             "netns add {node}\n\
@@ -144,19 +155,20 @@ impl Net {
         Ok(node)
     }
 
-    /// The nodes there are.
+    /// Returns the hosts of all nodes in ascending order, without [`Host::Clients`].
     pub fn nodes(&self) -> Vec<Host> {
         self.hosts().nodes.clone()
     }
 
-    /// Nodes and clients.
+    /// Returns the hosts of all nodes, followed by [`Host::Clients`].
     pub fn everybody(&self) -> Vec<Host> {
         let mut everybody = self.nodes();
         everybody.push(Host::Clients);
         everybody
     }
 
-    /// A command whose process lives on that host. The process is the program itself, not one that waits for it.
+    /// Returns a command that runs `program` in the host's network namespace. The spawned process is the program
+    /// itself, not a wrapper, so signals reach it directly.
     pub fn command_in(&self, host: Host, program: impl AsRef<std::ffi::OsStr>) -> Command {
         let mut command = Command::new("nsenter");
         command
@@ -166,41 +178,63 @@ impl Net {
         command
     }
 
-    /// Does something on that host, on a thread of its own: sockets that it opens are the host's for ever.
+    /// Runs `act` on a temporary thread in the host's network namespace. Sockets that it opens stay in that namespace.
+    ///
+    /// # Errors
+    /// Returns an error if the namespace cannot be entered, or if `act` fails or panics.
     pub fn inside<T: Send>(&self, host: Host, act: impl FnOnce() -> Result<T> + Send) -> Result<T> {
         let path = name_space(host);
-        let namespace = File::open(&path).with_context(|| format!("to open {path}"))?;
+        let namespace = File::open(&path).with_context(|| format!("cannot open {path}"))?;
         let there = move || {
             move_into_link_name_space(namespace.as_fd(), Some(LinkNameSpaceType::Network))?;
             act()
         };
-        std::thread::scope(|scope| scope.spawn(there).join()).map_err(|_| anyhow!("a panic on {host}"))?
+        std::thread::scope(|scope| scope.spawn(there).join())
+            .map_err(|_| anyhow!("a thread panicked in the namespace of {host}"))?
     }
 
-    /// Breaks the network so among all nodes, on top of what is broken already.
+    /// Applies a partition to all nodes, in addition to the active faults.
+    ///
+    /// # Errors
+    /// Returns an error if the nftables rules cannot be updated.
     pub fn partition(&self, how: &Partition) -> Result<()> {
         self.partition_among(how, &self.nodes())
     }
 
-    /// The same among these nodes; others see everybody.
+    /// Applies a partition as if the cluster consisted only of `nodes`, in addition to the active faults.
+    ///
+    /// # Errors
+    /// Returns an error if the nftables rules cannot be updated.
     pub fn partition_among(&self, how: &Partition, nodes: &[Host]) -> Result<()> {
         let lines = how.lines(nodes);
         self.change(|faults| faults.extend(lines.iter().map(|line| (*line, Fault::Cut))))
     }
 
-    /// Cuts one line, one way.
+    /// Drops all packets that `from` sends to `to`. The opposite direction is unaffected.
+    ///
+    /// # Errors
+    /// Returns an error if the nftables rules cannot be updated.
     pub fn cut(&self, from: Host, to: Host) -> Result<()> {
         self.change(|faults| faults.extend([((from, to), Fault::Cut)]))
     }
 
-    /// TCP segments that come from one to the other are thrown away and answered with a reset, until healed. The receiver
-    /// learns of it when it next sends something itself. For both to know at once, see [`Net::sever`].
+    /// Rejects the selected TCP segments that `from` sends to `to` with a reset, until the link is healed.
+    ///
+    /// The receiver notices only when it next sends on the connection. To end connections on both sides at once, use
+    /// [`Net::sever`].
+    ///
+    /// # Errors
+    /// Returns an error if the nftables rules cannot be updated.
     pub fn reset(&self, from: Host, to: Host, which: Resets) -> Result<()> {
         self.change(|faults| faults.extend([((from, to), Fault::Reset(which))]))
     }
 
-    /// Ends the TCP connections between two that stand now, and returns how many. The first finds its own aborted, the
-    /// second is sent a reset. New ones may be made at once.
+    /// Kills the current TCP connections between two hosts and returns their number.
+    ///
+    /// The sockets on `at` are aborted, and `with` receives a reset. New connections are not blocked.
+    ///
+    /// # Errors
+    /// Returns an error if the `ss` command fails.
     pub fn sever(&self, at: Host, with: Host) -> Result<usize> {
         let mut ss = self.command_in(at, "ss");
         ss.args([
@@ -218,22 +252,32 @@ impl Net {
         Ok(run(ss, "")?.lines().filter(|line| !line.trim().is_empty()).count())
     }
 
-    /// One line is whole again: neither cut nor reset.
+    /// Removes any cut or reset rule from the one-way link between `from` and `to`.
+    ///
+    /// # Errors
+    /// Returns an error if the nftables rules cannot be updated.
     pub fn heal_line(&self, from: Host, to: Host) -> Result<()> {
         self.change(|faults| faults.retain(|line, _| *line != (from, to)))
     }
 
-    /// All lines are whole again. What the [`Router`] does is healed there.
+    /// Removes all cuts and reset rules. Packet-level faults are removed separately, with [`Router::heal_all`].
+    ///
+    /// # Errors
+    /// Returns an error if the nftables rules cannot be updated.
     pub fn heal(&self) -> Result<()> {
         self.change(BTreeMap::clear)
     }
 
-    /// What is cut or reset at present.
+    /// Returns the active cuts and reset rules, by link.
     pub fn faults(&self) -> BTreeMap<Line, Fault> {
         self.hosts().faults.clone()
     }
 
-    /// How many packets cuts and resets have met since the network was made. A fault that met none has tested nothing.
+    /// Returns the number of packets that cuts and reset rules have matched since the network was created. A fault that
+    /// matched no packets has tested nothing.
+    ///
+    /// # Errors
+    /// Returns an error if the nftables counters cannot be read or parsed.
     pub fn met(&self) -> Result<PacketCounts> {
         let mut met = PacketCounts::default();
         for host in self.everybody() {
@@ -244,8 +288,8 @@ impl Net {
         Ok(met)
     }
 
-    /// Changes the faults, and the rules of those hosts that they concern: of each host at one moment, of all within
-    /// milliseconds of each other.
+    /// Updates the active faults and the rules of the affected hosts. Each host changes atomically, and all change
+    /// within milliseconds of each other.
     fn change(&self, change: impl FnOnce(&mut BTreeMap<Line, Fault>)) -> Result<()> {
         let mut hosts = self.hosts();
         let before = hosts.faults.clone();
@@ -262,8 +306,11 @@ impl Net {
                 .map(|(host, rules)| (*host, rules.as_str()))
                 .map(set)
                 .collect();
-            set.into_iter()
-                .try_for_each(|thread| thread.join().map_err(|_| anyhow!("a panic over rules"))?)
+            set.into_iter().try_for_each(|thread| {
+                thread
+                    .join()
+                    .map_err(|_| anyhow!("a thread panicked while updating nftables rules"))?
+            })
         })
     }
 
@@ -274,7 +321,7 @@ impl Net {
     }
 
     fn hosts(&self) -> MutexGuard<'_, Hosts> {
-        self.hosts.lock().expect("nobody panicked")
+        self.hosts.lock().expect("the mutex is not poisoned")
     }
 }
 
@@ -288,9 +335,11 @@ fn command(program: &str, arguments: &[&str]) -> Command {
     command
 }
 
-/// Settings of the namespace that this thread is in. IPv6 would only add packets that nobody asked for; packets that come
-/// over a line of the router come in by another device than the route back goes out; rules of bridges would see frames that
-/// are none of theirs.
+/// Configures the network namespace of the current thread.
+///
+/// IPv6 is disabled because it adds unwanted packets. Reverse path filtering is disabled because packets from the
+/// router arrive on a different device than the replies leave on. Bridge netfilter is disabled so that firewall rules
+/// do not see bridged frames.
 fn settle_name_space() -> Result<()> {
     const SETTINGS: [(&str, &str); 6] = [
         ("ipv6/conf/all/disable_ipv6", "1"),
@@ -303,7 +352,7 @@ fn settle_name_space() -> Result<()> {
     for (name, value) in SETTINGS {
         let path = Path::new("/proc/sys/net").join(name);
         if path.exists() {
-            fs::write(&path, value).with_context(|| format!("to write {}", path.display()))?;
+            fs::write(&path, value).with_context(|| format!("cannot write {}", path.display()))?;
         }
     }
     Ok(())

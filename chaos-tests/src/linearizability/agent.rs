@@ -1,18 +1,20 @@
-//! One agent, as they and their supervisors see it.
+//! The sequential model of one agent, as seen by the agent and by supervisors.
 //!
-//! What it is made of, and what must hold:
-//! - *Presence*: what was said last, by sign-in, sign-out or a change. Of itself the system makes who is available or draining
-//!   away, for its own two reasons, a suspect of anybody who is signed in (that is taken back, and shown in between), and offline
-//!   of who does not come back in time. It makes nobody available, and takes nobody back from offline.
-//! - *Offers* are made to, and taken by, those alone who are available; nothing is assigned to who is offline.
-//! - *Conversations*: under one epoch each is offered, then owned, then wrapped up, then over, and never an earlier one of
-//!   these again; an older epoch never comes back. What ends one (the customer, a deadline, a supervisor) is mostly not the
-//!   agent's to say: [`Rules::ends_by_others`].
-//! - *Capacity*: no answer shows more than [`Rules::capacity`] conversations (offers and wrap-ups count).
-//! - *The stream's position* only rises.
+//! The model enforces these rules:
 //!
-//! That a conversation has one owner among all agents (invariant C) is the other model's to judge. A history may begin in the middle
-//! of an agent's life: what is not known yet contradicts nothing.
+//! - **Presence** is the value set by the last sign-in, sign-out or presence change. The system may also set an
+//!   available agent to away after offer timeouts, and a draining agent to away once drained. It may temporarily show a
+//!   signed-in agent as disconnected, and sign out an agent who does not reconnect in time. It never makes an agent
+//!   available or signs one in.
+//! - **Offers** are made to and accepted by available agents only. Nothing is assigned to an offline agent.
+//! - **Conversations** only move forward within an epoch, from offered to owned, in wrap-up and finished. An older
+//!   epoch never returns. Customers, deadlines and supervisors can also end a conversation (see
+//!   [`Rules::ends_by_others`]).
+//! - **Capacity** is never exceeded in any response (see [`Rules::capacity`]). Offers and wrap-ups count toward it.
+//! - **The sequence number** of the agent's event stream never decreases.
+//!
+//! The conversation model checks that a conversation has only one owner (invariant C). A history may begin at any point
+//! in an agent's life, so state that has not been observed yet is consistent with any response.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -21,22 +23,24 @@ use super::conversation::describe;
 use super::{Model, OperationOf};
 use crate::history::{AssignedConversation, By, Input, Name, Operation, Outcome, Output, Phase, Presence};
 
-/// Why the system itself sends somebody away.
+/// The away reason that the system sets after an agent lets too many offers expire.
 const OFFER_TIMEOUTS: &str = "offer_timeouts";
-/// The same, of who was draining and has finished.
+/// The away reason that the system sets when a draining agent has finished all conversations.
 const DRAINED: &str = "drained";
 
-/// What the system may do of itself, and what it may not exceed.
+/// The changes that the system may make to an agent without a client request, and the agent's capacity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Rules {
-    /// Who lets too many offers pass may be sent away.
+    /// Whether the system may set an agent to away after too many expired offers.
     pub times_out: bool,
-    /// Who is gone for long may be signed out.
+    /// Whether the system may sign out an agent whose presence lease has expired.
     pub leases_end: bool,
-    /// What an agent owns may end without their doing. If not (and nothing is paused), a desk that lacks it is wrong, and
-    /// acknowledged accepts are counted against the capacity.
+    /// Whether an agent's conversations may end without the agent's action.
+    ///
+    /// If false, and no conversation is paused, a workspace snapshot that omits an owned conversation is a violation,
+    /// and acknowledged accepts count toward the capacity.
     pub ends_by_others: bool,
-    /// Conversations at once, if that is known.
+    /// The maximum number of concurrent conversations per agent, or `None` to skip capacity checks.
     pub capacity: Option<u32>,
 }
 
@@ -51,7 +55,7 @@ impl Default for Rules {
     }
 }
 
-/// How far a conversation has come under one epoch.
+/// The progress of a conversation within one epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 enum Stage {
     Offered,
@@ -60,24 +64,25 @@ enum Stage {
     Over,
 }
 
-/// What is known of an agent at one moment.
+/// The state of an agent, as far as the operations linearized so far reveal it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct State {
-    /// `None`: nothing has been said or read yet. Never disconnected: what comes back with the connections.
+    /// The presence, or `None` if it has not been set or read yet. `Disconnected` is never stored, because reconnecting
+    /// restores the previous presence.
     presence: Option<Presence>,
     agent_seq: u64,
-    /// By conversation: the latest epoch, and how far it came at least.
+    /// The latest known epoch of each conversation, and the furthest stage observed in it.
     conversations: Arc<BTreeMap<Name, (u64, Stage)>>,
 }
 
-/// One agent.
+/// The sequential model of one agent's presence, conversations and capacity.
 #[derive(Clone, Debug)]
 pub struct Agent {
     name: Name,
     rules: Rules,
 }
 
-/// The operations on each agent. What concerns two stands with both.
+/// Groups the operations of a history by agent ID. An operation that involves two agents appears in both groups.
 pub fn partitions(history: &[Operation]) -> BTreeMap<Name, Vec<OperationOf<Agent>>> {
     let mut parts: BTreeMap<Name, Vec<Operation>> = BTreeMap::new();
     for operation in history {
@@ -100,25 +105,25 @@ impl State {
     fn available(&self) -> Result<(), String> {
         match &self.presence {
             None | Some(Presence::Available) => Ok(()),
-            Some(other) => Err(format!("the agent was {} before", describe::presence(other))),
+            Some(other) => Err(format!("the agent's presence was {}", describe::presence(other))),
         }
     }
 
     fn signed_in(&self) -> Result<(), String> {
         match &self.presence {
-            Some(Presence::Offline) => Err("the agent was offline before".to_owned()),
+            Some(Presence::Offline) => Err("the agent's presence was offline".to_owned()),
             _ => Ok(()),
         }
     }
 
-    /// It has come so far under this epoch.
+    /// Advances a conversation to `stage` in `epoch`, or fails if that would move it backward.
     fn come(&mut self, conversation: &Name, epoch: u64, stage: Stage) -> Result<(), String> {
         match self.at(conversation) {
             Some((known, _)) if epoch < known => Err(format!(
-                "{conversation}: epoch {epoch} is over: there was {known} before"
+                "{conversation}: epoch {epoch} is stale because epoch {known} was already seen"
             )),
             Some((known, before)) if epoch == known && stage < before => Err(format!(
-                "{conversation} under epoch {epoch} was {} before",
+                "{conversation} in epoch {epoch} was already {}",
                 stage_word(before)
             )),
             _ => {
@@ -134,12 +139,12 @@ fn stage_word(stage: Stage) -> &'static str {
         Stage::Offered => "offered",
         Stage::Owned => "owned",
         Stage::WrapUp => "closed",
-        Stage::Over => "over",
+        Stage::Over => "finished",
     }
 }
 
 impl Agent {
-    /// The model of this agent.
+    /// Creates the model for the agent whose ID is `name`.
     pub fn of(name: Name, rules: Rules) -> Self {
         Self { name, rules }
     }
@@ -164,7 +169,7 @@ impl Agent {
         };
         if !may_be {
             let (is, was) = (describe::presence(presence), describe::presence(before));
-            return Err(format!("it gives {is}, and the agent was {was} before"));
+            return Err(format!("the response shows {is}, but the agent's presence was {was}"));
         }
         if *presence != Presence::Disconnected {
             state.presence = Some(presence.clone());
@@ -174,7 +179,9 @@ impl Agent {
 
     fn within(&self, many: usize, what: &str) -> Result<(), String> {
         match self.rules.capacity {
-            Some(capacity) if many > capacity as usize => Err(format!("{many} {what}, and room for {capacity}")),
+            Some(capacity) if many > capacity as usize => {
+                Err(format!("{many} {what} exceed the capacity of {capacity}"))
+            }
             _ => Ok(()),
         }
     }
@@ -188,7 +195,11 @@ impl Agent {
                 Phase::Assigned | Phase::Paused => Stage::Owned,
                 Phase::WrapUp => Stage::WrapUp,
                 Phase::Waiting | Phase::Closed | Phase::Scheduled => {
-                    return Err(format!("{} is {}", held.conversation, describe::phase(held.phase)));
+                    return Err(format!(
+                        "the snapshot includes {}, which is {}",
+                        held.conversation,
+                        describe::phase(held.phase)
+                    ));
                 }
             };
             let offended = match held.phase {
@@ -196,7 +207,7 @@ impl Agent {
                 Phase::Paused => Ok(()),
                 _ => state.signed_in(),
             };
-            offended.map_err(|why| format!("{} is {}, and {why}", held.conversation, describe::phase(held.phase)))?;
+            offended.map_err(|why| format!("{} is {}, but {why}", held.conversation, describe::phase(held.phase)))?;
             state.come(&held.conversation, held.epoch, stage)?;
         }
         let absent: Vec<(Name, u64, Stage)> = state
@@ -208,32 +219,35 @@ impl Agent {
             .collect();
         for (id, epoch, stage) in absent {
             if stage == Stage::Owned && !self.rules.ends_by_others {
-                return Err(format!("it lacks {id}, owned under {epoch}"));
+                return Err(format!(
+                    "the snapshot is missing {id}, which the agent owns in epoch {epoch}"
+                ));
             }
             state.put(&id, epoch, Stage::Over);
         }
         Ok(())
     }
 
-    /// It is theirs from now on.
+    /// Records that the agent now owns the conversation.
     fn owns(&self, state: &mut State, conversation: &Name, epoch: u64) -> Result<(), String> {
         state.come(conversation, epoch, Stage::Owned)?;
         if self.rules.ends_by_others {
             return Ok(());
         }
         let owned = state.conversations.values().filter(|(_, stage)| *stage == Stage::Owned);
-        self.within(owned.count(), "conversations owned")
+        self.within(owned.count(), "owned conversations")
     }
 
     fn accept(&self, state: &mut State, conversation: &Name, epoch: u64) -> Result<(), String> {
-        // Who has it already is told so once more, whatever their presence.
+        // A repeated accept by the current owner succeeds regardless of presence.
         if state.at(conversation) != Some((epoch, Stage::Owned)) {
             state.available()?;
         }
         self.owns(state, conversation, epoch)
     }
 
-    /// Theirs no longer, under the epoch they named or the latest known.
+    /// Records that the agent gave up the conversation, in the epoch that the request specified or else in the latest
+    /// known one.
     fn gives_up(&self, state: &mut State, conversation: &Name, by: &By, stage: Stage) -> Result<(), String> {
         let By::Owner { agent, epoch } = by else { return Ok(()) };
         if *agent != self.name {
@@ -241,10 +255,10 @@ impl Agent {
         }
         match (epoch, state.at(conversation)) {
             (Some(epoch), known) if known.is_some_and(|(at, stage)| at == *epoch && stage > Stage::Owned) => {
-                Err(format!("{conversation} under epoch {epoch} was over before"))
+                Err(format!("{conversation} in epoch {epoch} was already finished"))
             }
             (Some(epoch), _) => state.come(conversation, *epoch, stage),
-            // Under which, only the node knew: if it is over here, it was a later one.
+            // The request specified no epoch. If the known epoch has already ended, the request applied to a later one.
             (None, Some((epoch, before))) if before <= Stage::Owned => state.come(conversation, epoch, stage),
             (None, _) => Ok(()),
         }
@@ -252,10 +266,10 @@ impl Agent {
 
     fn record(&self, state: &mut State, presence: &Presence, (load, agent_seq): (u32, u64)) -> Result<(), String> {
         self.is_shown(state, presence)?;
-        self.within(load as usize, "conversations by the load")?;
+        self.within(load as usize, "conversations in the reported load")?;
         if agent_seq < state.agent_seq {
             let before = state.agent_seq;
-            return Err(format!("its agent seq is {agent_seq}, and there was {before} before"));
+            return Err(format!("the agent seq is {agent_seq}, but {before} was already seen"));
         }
         state.agent_seq = agent_seq;
         Ok(())
@@ -270,11 +284,11 @@ impl Agent {
         }
     }
 
-    /// An offer, or a wrap-up, is over by the agent's word: it was not before.
+    /// Records that the agent ended an offer or a wrap-up. Fails if the conversation was already past the stage `last`.
     fn ends(&self, state: &mut State, conversation: &Name, epoch: u64, last: Stage) -> Result<(), String> {
         match state.at(conversation) {
             Some((at, stage)) if at == epoch && stage > last => Err(format!(
-                "{conversation} under epoch {epoch} was {} before",
+                "{conversation} in epoch {epoch} was already {}",
                 stage_word(stage)
             )),
             _ => state.come(conversation, epoch, Stage::Over),
@@ -340,7 +354,7 @@ impl Agent {
             ) => {
                 self.ends(state, conversation, *epoch, Stage::WrapUp)?;
             }
-            _ => return Err("this is no answer to that".to_owned()),
+            _ => return Err("the response type does not match the request".to_owned()),
         }
         Ok(())
     }
@@ -364,7 +378,7 @@ impl Model for Agent {
         match (outcome, input) {
             (Outcome::Done(output), _) => self.done(&mut after, input, Some(output))?,
             (Outcome::Unknown, _) => self.done(&mut after, input, None)?,
-            // Only who is offline is refused so.
+            // This rejection implies that the agent is offline.
             (Outcome::Refused(code), Input::SetPresence { .. }) if code == "wrong_presence" => {
                 self.is_shown(&mut after, &Presence::Offline)?;
             }
@@ -377,12 +391,12 @@ impl Model for Agent {
         match (input, outcome) {
             (_, Outcome::Refused(_)) => true,
             (Input::SignIn { .. } | Input::SignOut { .. } | Input::SetPresence { .. }, _) => false,
-            // The system may do the same of itself.
+            // These count as observations if the system can make the same change without a request.
             (Input::Decline { .. } | Input::Transfer { .. } | Input::CompleteTransfer { .. }, _) => {
                 self.rules.ends_by_others
             }
             (Input::Close { .. } | Input::FinishWrapUp { .. }, _) => self.rules.ends_by_others,
-            // All others only forbid what would have been possible.
+            // All other operations only rule out possibilities.
             _ => true,
         }
     }
@@ -401,12 +415,12 @@ impl Model for Agent {
             .iter()
             .filter(|(_, (_, stage))| *stage != Stage::Over);
         let here: Vec<String> = here
-            .map(|(id, (epoch, stage))| format!("{id} {} under {epoch}", stage_word(*stage)))
+            .map(|(id, (epoch, stage))| format!("{id} {} in epoch {epoch}", stage_word(*stage)))
             .collect();
         let presence = state.presence.as_ref();
         format!(
             "{}, agent seq at least {}, last known: [{}]",
-            presence.map_or_else(|| "presence not known".to_owned(), describe::presence),
+            presence.map_or_else(|| "presence unknown".to_owned(), describe::presence),
             state.agent_seq,
             here.join(", ")
         )

@@ -1,23 +1,26 @@
-//! One conversation, as its clients see it.
+//! The sequential model of one conversation, as seen by its clients.
 //!
-//! What it is made of, and what must hold:
-//! - *Entries* share one `seq`, which rises with every one of them, also with those of the system, of which nobody tells us. So the
-//!   seq of an acknowledged entry is above every seq acknowledged or read before, and no more is known of it.
-//! - *Messages*: a read gives all of those, and only those, that come before it (of its page).
-//! - *Epochs* only rise, and each has at most one owner for as long as it lasts: who acts under one that is over, or that another
-//!   owns, is refused. Under which an offer is made the system chooses.
-//! - *Open or closed*: nothing is said in a closed one; only a reopening opens it, or the customer's words ([`Rules::words_reopen`]).
+//! The model enforces these rules:
 //!
-//! What the system does of itself, and [`Rules`] can take away: it closes (a customer who left, silence, the archive), and it takes
-//! the conversation from its owner (a lease that ended, a sign-out, no reply, somebody else's order), under a new epoch each time. It
-//! never reopens unasked, never gives an epoch to two, never takes a message back, and never gives an old epoch again.
+//! - **Entries** share one increasing sequence number, `seq`. System entries also use numbers and may go unobserved.
+//!   The model therefore only requires an acknowledged entry's `seq` to exceed every `seq` acknowledged or read
+//!   earlier.
+//! - **Reads** return exactly the messages of the requested page that were linearized before them.
+//! - **Epochs** only increase, and each has at most one owner. An action under a stale epoch or another agent's epoch
+//!   is rejected. The system chooses the epoch of each offer.
+//! - **A closed conversation** accepts no messages. It opens again only on request or, if [`Rules::words_reopen`] is
+//!   set, when the customer writes.
 //!
-//! The model knows in advance where each message will be: its acknowledgement says so, or the first read that shows it. The seqs are
-//! the system's own word about its order, so there is nothing to guess: the messages that are placed are a beginning of the
-//! known ones, and the state needs only their number. A message whose outcome is unknown and that no read shows is needed
-//! only where it has reopened the conversation.
+//! Unless [`Rules`] forbids it, the system may close a conversation without a request, for example when the customer
+//! leaves or is inactive. It may also unassign the owner, for example after a lease expiry, sign-out or missed reply,
+//! which starts a new epoch. It never reopens a conversation unprompted, gives an epoch to two agents, removes a
+//! message or reuses an epoch.
 //!
-//! A history must begin with the conversation, and hold all of its messages, whoever wrote them.
+//! The position of each message is known in advance, from its acknowledgment or from the first read that shows it. The
+//! linearized messages are thus always a prefix of the known ones, and the state stores only their count. A message
+//! with an unknown outcome that no read shows matters only if it reopened the conversation.
+//!
+//! A history must begin with the start of the conversation and contain the messages of all participants.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -27,14 +30,15 @@ use crate::history::{By, Input, Name, ObservedEntry, Operation, Outcome, Output,
 pub(super) mod describe;
 mod owner;
 
-/// What the system may do of itself.
+/// The changes that the system may make to a conversation without an explicit request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Rules {
-    /// It may close.
+    /// Whether the system may close the conversation.
     pub closes: bool,
-    /// It may take the conversation from its owner.
+    /// Whether the system may unassign the conversation from its owner.
     pub unassigns: bool,
-    /// It may reopen for a customer who writes on: an entry of its own, just before the message.
+    /// Whether a customer's message may reopen a closed conversation. Reopening adds an entry directly before the
+    /// message.
     pub words_reopen: bool,
 }
 
@@ -48,45 +52,46 @@ impl Default for Rules {
     }
 }
 
-/// Who owns it under the epoch of the state.
+/// The owner of a conversation in one assignment epoch, as far as the model knows.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Holder {
-    /// This agent.
+    /// The agent with this ID owns the conversation.
     Agent(Name),
-    /// Nobody, and nobody will.
+    /// The conversation has no owner and cannot get one in this epoch.
     Nobody,
-    /// It was taken from its owner when this epoch began: nobody is offered it; it may have gone to one who took part.
+    /// The epoch began when the previous owner was unassigned. No offer is made in it, but another participant may have
+    /// become the owner.
     Lost,
-    /// Not known: nobody so far, or somebody who has not been seen to act.
+    /// The conversation has no owner yet, or the owner has not been observed.
     Unknown,
 }
 
-/// What is known of the conversation at one moment.
+/// The state of a conversation, as far as the operations linearized so far reveal it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct State {
-    /// How many of the known messages there are.
+    /// The number of known messages that have been linearized.
     messages: usize,
-    /// There is an entry of this seq.
+    /// The highest `seq` known to exist.
     last: u64,
-    /// The epoch is this or a higher one.
+    /// A lower bound on the current epoch.
     epoch: u64,
     holder: Holder,
-    /// To whom it is not offered any more under this epoch.
+    /// The agents whose offer in this epoch has ended, sorted.
     passed: Vec<Name>,
     open: bool,
 }
 
-/// One conversation.
+/// The sequential model of one conversation's transcript, ownership and lifecycle.
 #[derive(Clone, Debug)]
 pub struct Conversation {
     rules: Rules,
-    /// All messages that were acknowledged or read, by seq.
+    /// All messages that were acknowledged or read, as `(seq, text)` in ascending order.
     messages: Vec<(u64, Name)>,
-    /// Where a message is read first.
+    /// The `seq` at which each message text was first read.
     seen: HashMap<Name, u64>,
 }
 
-/// The operations on each conversation.
+/// Groups the operations of a history by conversation ID. Operations that involve no conversation are omitted.
 pub fn partitions(history: &[Operation]) -> BTreeMap<Name, Vec<Operation>> {
     let mut parts: BTreeMap<Name, Vec<Operation>> = BTreeMap::new();
     for operation in history {
@@ -101,7 +106,8 @@ pub fn partitions(history: &[Operation]) -> BTreeMap<Name, Vec<Operation>> {
 }
 
 impl Conversation {
-    /// The model for these operations, all of one conversation.
+    /// Creates the model for one conversation. It takes the position of each message from `operations`, which must all
+    /// belong to that conversation.
     pub fn of(operations: &[OperationOf<Self>], rules: Rules) -> Self {
         let mut seen = HashMap::new();
         for operation in operations {
@@ -149,37 +155,39 @@ impl Conversation {
         must_be_open(state)?;
         self.act(state, by)?;
         let Some(seq) = seq else {
-            return Err("it was acknowledged without a seq, or is nowhere to be read".to_owned());
+            return Err("the message has no acknowledged seq and appears in no read".to_owned());
         };
         if seq <= state.last {
-            return Err(format!("its seq is {seq}, and there was {} before", state.last));
+            return Err(format!("the seq is {seq}, but {} was already seen", state.last));
         }
         match self.messages.get(state.messages) {
             Some((next, known)) if *next == seq && known == text => {
                 (state.messages, state.last) = (state.messages + 1, seq);
                 Ok(())
             }
-            Some((next, known)) if *next == seq => Err(format!("at {seq} there is `{known}`")),
-            Some((next, known)) => Err(format!("its seq is {seq}, and `{known}` at {next} has not come yet")),
-            None => Err(format!("at {seq} there is another")),
+            Some((next, known)) if *next == seq => Err(format!("seq {seq} already belongs to `{known}`")),
+            Some((next, known)) => Err(format!(
+                "the seq is {seq}, but `{known}` at {next} has not been posted yet"
+            )),
+            None => Err(format!("seq {seq} belongs to a different entry")),
         }
     }
 
-    /// An acknowledged act has made an entry.
+    /// Records the entry that an acknowledged request created, if any.
     fn entry(&self, state: &mut State, seq: Option<u64>) -> Result<(), String> {
         let Some(seq) = seq else { return Ok(()) };
         if seq <= state.last {
-            return Err(format!("its seq is {seq}, and there was {} before", state.last));
+            return Err(format!("the seq is {seq}, but {} was already seen", state.last));
         }
         self.reach(state, seq)
     }
 
-    /// Entries up to there exist; no message that has not come yet is among them.
+    /// Records that entries up to `seq` exist. Fails if they include a message that has not been linearized yet.
     fn reach(&self, state: &mut State, seq: u64) -> Result<(), String> {
         match self.messages.get(state.messages) {
             Some((next, text)) if *next <= seq => {
                 return Err(format!(
-                    "there are entries up to {seq}, and `{text}` at {next} has not come yet"
+                    "entries exist up to {seq}, but `{text}` at {next} has not been posted yet"
                 ));
             }
             _ => state.last = state.last.max(seq),
@@ -196,12 +204,12 @@ impl Conversation {
     ) -> Result<(), String> {
         let up_to = entries.last().map_or(after, |entry| entry.seq);
         let rises = entries.iter().try_fold(after, |before, entry| match entry.seq {
-            seq if staff && seq != before + 1 => Err(format!("it gives {seq} after {before}")),
-            seq if seq <= before => Err(format!("it gives {seq} after {before}")),
+            seq if staff && seq != before + 1 => Err(format!("the read shows seq {seq} directly after {before}")),
+            seq if seq <= before => Err(format!("the read shows seq {seq} directly after {before}")),
             seq => Ok(seq),
         });
         rises?;
-        // Of the messages there are, those of the page.
+        // Select the linearized messages that belong on this page.
         let there = &self.messages[..state.messages];
         let from = there.partition_point(|(seq, _)| *seq <= after);
         let to = match more {
@@ -215,15 +223,22 @@ impl Conversation {
         for (seq, text) in shown {
             match expected.next() {
                 Some((at, known)) if *at == seq && known == text => {}
-                Some((at, known)) if *at < seq => return Err(format!("it lacks `{known}` at {at}")),
-                _ => return Err(format!("it gives `{text}` at {seq}, which has not been said there yet")),
+                Some((at, known)) if *at < seq => return Err(format!("the read is missing `{known}` at {at}")),
+                _ => {
+                    return Err(format!(
+                        "the read shows `{text}` at {seq}, where it has not been posted"
+                    ));
+                }
             }
         }
         if let Some((at, known)) = expected.next() {
-            return Err(format!("it lacks `{known}` at {at}"));
+            return Err(format!("the read is missing `{known}` at {at}"));
         }
         if staff && !more && up_to < state.last && after < state.last {
-            return Err(format!("it ends with {up_to}, and there was {} before", state.last));
+            return Err(format!(
+                "the read ends at seq {up_to}, but {} was already seen",
+                state.last
+            ));
         }
         match entries.is_empty() {
             true => Ok(()),
@@ -231,7 +246,7 @@ impl Conversation {
         }
     }
 
-    /// The header says so.
+    /// Checks a read of the conversation's phase, owner, epoch and last `seq`, and updates the state from it.
     fn look(
         &self,
         state: &mut State,
@@ -241,13 +256,13 @@ impl Conversation {
     ) -> Result<(), String> {
         if last_seq < state.last {
             return Err(format!(
-                "its last seq is {last_seq}, and there was {} before",
+                "the last seq is {last_seq}, but {} was already seen",
                 state.last
             ));
         }
         self.reach(state, last_seq)?;
         if phase.open() && !state.open {
-            return Err("it is open, and was closed before".to_owned());
+            return Err("the closed conversation is shown as open without being reopened".to_owned());
         }
         match phase {
             Phase::Offered => self.reach_offer(state, epoch)?,
@@ -267,7 +282,7 @@ impl Conversation {
 
     fn close(&self, state: &mut State) -> Result<(), String> {
         if state.open && !self.rules.closes {
-            return Err("it is closed, and nobody closed it".to_owned());
+            return Err("the conversation is closed, but no client closed it".to_owned());
         }
         state.open = false;
         Ok(())
@@ -281,7 +296,7 @@ impl Conversation {
         match (input, output) {
             (Input::Post { text, by, .. }, _) => self.post(state, text, by, seq),
             (Input::Entry { by, .. }, _) => {
-                // A note or a rating is for closed ones too, and who owns it is asked only of some.
+                // Notes and ratings are also allowed after closing, and only some entries require ownership.
                 if let (By::Owner { epoch: Some(_), .. }, true) = (by, state.open) {
                     self.act(state, by)?;
                 }
@@ -322,14 +337,14 @@ impl Conversation {
                 self.holds(state, agent)?;
                 self.close(state)
             }
-            _ => Err("this is no answer to that".to_owned()),
+            _ => Err("the response type does not match the request".to_owned()),
         }
     }
 
     fn reopen(&self, state: &mut State, seq: Option<u64>, known: bool) -> Result<(), String> {
         match (state.open, known) {
-            // Where it is open, an unknown one has changed nothing.
-            (true, false) => return Err("it is open".to_owned()),
+            // A reopen with an unknown outcome has no effect on an open conversation.
+            (true, false) => return Err("the conversation is already open".to_owned()),
             (true, true) => self.close(state)?,
             _ => {}
         }
@@ -338,7 +353,8 @@ impl Conversation {
         self.entry(state, seq)
     }
 
-    /// What a refusal tells. Others tell nothing.
+    /// Returns the states that are consistent with a rejection. Error codes that reveal nothing leave the state
+    /// unchanged.
     fn refused(&self, state: &State, input: &Input, code: &str) -> Result<Vec<State>, String> {
         let one = |change: &dyn Fn(&mut State) -> Result<(), String>| {
             let mut after = state.clone();
@@ -375,11 +391,11 @@ impl Conversation {
 fn must_be_open(state: &State) -> Result<(), String> {
     match state.open {
         true => Ok(()),
-        false => Err("the conversation was closed before".to_owned()),
+        false => Err("the conversation was already closed".to_owned()),
     }
 }
 
-/// The owner's act, and the epoch that they named.
+/// Returns the agent and epoch of a request that an owner made with an explicit epoch.
 fn named(input: &Input) -> Option<(&Name, u64)> {
     match input {
         Input::Post { by, .. }
@@ -430,10 +446,10 @@ impl Model for Conversation {
             (_, Outcome::Refused(_)) => true,
             (Input::Post { text, by, .. }, Outcome::Unknown) => !self.seen.contains_key(text) && !self.reopens(by),
             (Input::Post { .. } | Input::Reopen { .. }, _) => false,
-            // The system may do the same of itself.
+            // These count as observations if the system can make the same change without a request.
             (Input::Transfer { .. } | Input::CompleteTransfer { .. } | Input::Assign { .. }, _) => self.rules.unassigns,
             (Input::Close { .. }, _) => self.rules.closes,
-            // All others only forbid what would have been possible.
+            // All other operations only rule out possibilities.
             _ => true,
         }
     }

@@ -1,6 +1,8 @@
-//! A verdict as a picture: one row for each client, a bar from call to return for each operation (open to the right when its
-//! outcome is unknown), and the order that was found as a line through the bars. Of a long history the end of the order
-//! is shown, with all that overlaps it.
+//! Renders a verdict as an HTML page with an SVG timeline.
+//!
+//! Each client has its own rows, and each operation is a bar from its call to its return. A bar extends to the right
+//! edge if the outcome is unknown. The linearization is a line through the bars. For a long history, only the end of
+//! the linearization and the operations that overlap it are shown.
 
 use std::collections::{BTreeMap, HashMap};
 use std::fmt::Write as _;
@@ -9,9 +11,10 @@ use std::time::Duration;
 use super::{Model, Moment, OperationOf, Verdict};
 use crate::history::Outcome;
 
-/// Of the order, so many operations are drawn.
+/// The maximum number of linearized operations to draw.
 const DRAWN: usize = 150;
-/// Between two moments of calls and returns: time is not to scale, so that what is close together can be told apart.
+/// The horizontal distance between consecutive events in pixels. Time is not to scale, so that close events remain
+/// distinguishable.
 const STEP: f64 = 14.0;
 const ROW: f64 = 26.0;
 const LEFT: f64 = 250.0;
@@ -25,18 +28,18 @@ pre{white-space:pre-wrap;background:#f6f6f6;padding:.7rem}
 .stuck{fill:#f6b8b3;stroke:#c0271a;stroke-width:2}.line{fill:none;stroke:#222;stroke-width:1.2}.point{fill:#222}
 .grid{stroke:#eee}.time{fill:#777}</style>";
 
-const LEGEND: &str = "<p>Blue: done. Grey: refused. Yellow: unknown, open to the right. Red: fits nowhere. \
-Black: the order, each operation at a moment between its call and its return. Point at a bar to read it. Time is not to scale.</p>";
+const LEGEND: &str = "<p>Blue: succeeded. Gray: rejected. Yellow: outcome unknown. Red: cannot be linearized. \
+The black line is the linearization, with each operation at a point between its call and its return. Hover over a bar for details. Time is not to scale.</p>";
 
-/// What is drawn, and where.
+/// The layout of the diagram.
 struct Canvas {
-    /// Index of each drawn operation.
+    /// The indexes of the operations to draw.
     drawn: Vec<usize>,
-    /// Column of each moment.
+    /// The column of each call or return time.
     columns: BTreeMap<Duration, usize>,
-    /// Row of each operation.
+    /// The row of each operation, by operation index.
     rows: HashMap<usize, usize>,
-    /// Clients, and where their rows begin.
+    /// Each client's name and first row.
     clients: Vec<(String, usize)>,
     height: f64,
 }
@@ -75,7 +78,7 @@ impl Canvas {
         let (mut rows, mut clients, mut next) = (HashMap::new(), Vec::new(), 0);
         for (client, its) in of {
             clients.push((client.to_owned(), next));
-            // One client may have several out at once: each goes into the first row that is free again.
+            // A client may have several operations in flight. Each goes in the first row that is free.
             let mut free: Vec<Duration> = Vec::new();
             for at in its {
                 let until = operations[at].ends().unwrap_or(Duration::MAX);
@@ -113,7 +116,8 @@ impl Canvas {
     }
 }
 
-/// The last of the order, what did not fit, and all with an answer that overlap these.
+/// Selects the end of the linearization, the operations that could not follow it, and the completed operations that
+/// overlap them.
 fn drawn<I, O>(verdict: &Verdict, operations: &[crate::history::Operation<I, O>]) -> Vec<usize> {
     let order = verdict.order();
     let last = &order[order.len().saturating_sub(DRAWN)..];
@@ -187,7 +191,7 @@ fn draw<M: Model>(
     write!(page, "</svg>")
 }
 
-/// Each operation as early as the order allows: not before its call, and not before the one before it.
+/// Draws the linearization, with each operation at the earliest point after both its call and its predecessor.
 fn line_of_the_order<I, O>(
     page: &mut String,
     canvas: &Canvas,
@@ -202,7 +206,7 @@ fn line_of_the_order<I, O>(
         let call = canvas.x(Some(operations[at].call)) + 2.0;
         crowd = if call > x { 0 } else { crowd + 1 };
         x = x.max(call);
-        // Those at one moment lie side by side, within its column.
+        // Spread points that share a time across their column.
         let shift = (STEP - 5.0) * (1.0 - 1.0 / (1.0 + f64::from(crowd) / 4.0));
         points.push((place + 1, x + shift, canvas.y(at) + 9.0));
     }

@@ -1,17 +1,17 @@
-//! A verdict in words.
+//! Renders a verdict as plain text.
 
 use std::fmt::Write as _;
 
 use super::{Model, Moment, OperationOf, Verdict};
 
-/// Of the order that goes well, so many operations are shown.
+/// The maximum number of operations to show from the end of the linearization.
 const LAST: usize = 25;
-/// Of those that do not fit, so many.
+/// The maximum number of operations to show that could not be linearized.
 const STUCK: usize = 40;
 
 pub(super) fn text<M: Model>(verdict: &Verdict, model: &M, operations: &[OperationOf<M>]) -> String {
     let mut text = String::new();
-    // Writing into a string does not fail.
+    // Writing to a `String` cannot fail.
     let _ = write_all(&mut text, verdict, model, operations);
     text
 }
@@ -28,18 +28,18 @@ fn write_all<M: Model>(
         Verdict::Unknown { steps, .. } => {
             writeln!(
                 text,
-                "not decided: {all} operations, the budget of {steps} steps is spent"
+                "undecided: the search over {all} operations exhausted its budget of {steps} steps"
             )?;
         }
         Verdict::Violation(violation) => writeln!(
             text,
-            "not linearizable: of {all} operations at most {} can be placed in an order ({} steps)",
+            "not linearizable: of {all} operations, at most {} can be ordered ({} steps)",
             order.len(),
             violation.steps
         )?,
     }
     if order.len() > LAST {
-        writeln!(text, "  … {} before", order.len() - LAST)?;
+        writeln!(text, "  … {} earlier operations", order.len() - LAST)?;
     }
     let shown = order.iter().enumerate().skip(order.len().saturating_sub(LAST));
     for (place, &at) in shown {
@@ -48,8 +48,8 @@ fn write_all<M: Model>(
     let Verdict::Violation(violation) = verdict else {
         return Ok(());
     };
-    writeln!(text, "then it is: {}", violation.state)?;
-    writeln!(text, "and none of these can be next:")?;
+    writeln!(text, "resulting state: {}", violation.state)?;
+    writeln!(text, "none of these operations can come next:")?;
     for stuck in violation.stuck.iter().take(STUCK) {
         writeln!(text, "       ✗ {}", line(model, &operations[stuck.operation]))?;
         writeln!(text, "         {}", stuck.why)?;
@@ -57,7 +57,7 @@ fn write_all<M: Model>(
     if violation.stuck.len() > STUCK {
         writeln!(text, "       … and {} more", violation.stuck.len() - STUCK)?;
     }
-    writeln!(text, "while {} with an answer were called later", violation.later)
+    writeln!(text, "completed operations that were called later: {}", violation.later)
 }
 
 fn line<M: Model>(model: &M, operation: &OperationOf<M>) -> String {

@@ -1,4 +1,4 @@
-//! The whole history of a run: every conversation and every agent, each on its own.
+//! Checks the history of a whole run by checking each conversation and each agent separately.
 
 use std::fmt;
 use std::io;
@@ -7,46 +7,46 @@ use std::path::Path;
 use super::{Budget, Model, OperationOf, Verdict, agent, check, conversation};
 use crate::history::Operation;
 
-/// What the system may do of itself.
+/// The changes that the models allow the system to make without a client request.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Rules {
-    /// With conversations.
+    /// The rules for every conversation in the history.
     pub conversation: conversation::Rules,
-    /// With agents.
+    /// The rules for every agent in the history.
     pub agent: agent::Rules,
 }
 
-/// An object whose history is not linearizable, or could not be decided.
+/// A report on a conversation or agent whose history is not linearizable or could not be decided within the budget.
 #[derive(Clone, Debug)]
 pub struct Finding {
-    /// Its id.
+    /// The ID of the conversation or agent.
     pub object: String,
-    /// What was found.
+    /// The result of the linearizability search, which is either a violation or undecided.
     pub verdict: Verdict,
-    /// The same in words.
+    /// The verdict as a plain-text report.
     pub text: String,
-    /// The same as a page with a picture.
+    /// The verdict as a self-contained HTML page with a timeline.
     pub html: String,
 }
 
-/// What there is to say of a whole history.
+/// The results of checking the history of a whole run for linearizability.
 #[derive(Clone, Debug, Default)]
 pub struct Findings {
-    /// Conversations and agents.
+    /// The number of conversations and agents checked.
     pub objects: usize,
-    /// Their operations; one that concerns a conversation and an agent counts twice.
+    /// The number of operations checked. An operation counts once for each conversation or agent that it involves.
     pub operations: usize,
-    /// Of the largest of them.
+    /// The highest number of operations on a single conversation or agent.
     pub largest: usize,
-    /// What it took.
+    /// The total number of search steps used.
     pub steps: u64,
-    /// Not linearizable.
+    /// The conversations and agents whose histories are not linearizable.
     pub violations: Vec<Finding>,
-    /// Not decided within the budget.
+    /// The conversations and agents for which the search exhausted its budget.
     pub undecided: Vec<Finding>,
 }
 
-/// Judges every object; the budget is each one's.
+/// Checks every conversation and agent in `history` for linearizability. `budget` applies to each of them separately.
 pub fn check_history(history: &[Operation], rules: &Rules, budget: Budget) -> Findings {
     let mut findings = Findings::default();
     for (name, operations) in conversation::partitions(history) {
@@ -83,12 +83,16 @@ impl Findings {
         }
     }
 
-    /// Whether every object was decided, and well.
+    /// Returns whether the history of every conversation and agent was proved linearizable.
     pub fn all_is_well(&self) -> bool {
         self.violations.is_empty() && self.undecided.is_empty()
     }
 
-    /// Writes words and picture of each finding into a folder, under the object's id.
+    /// Writes the reports of each finding to `<id>.txt` and `<id>.html` in the directory `folder`. Characters of the ID
+    /// other than ASCII letters and digits become `_`.
+    ///
+    /// # Errors
+    /// Returns an error if the directory does not exist or a file cannot be written.
     pub fn write(&self, folder: &Path) -> io::Result<()> {
         for finding in self.violations.iter().chain(&self.undecided) {
             let safe = |c: char| if c.is_ascii_alphanumeric() { c } else { '_' };
@@ -104,7 +108,7 @@ impl fmt::Display for Findings {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
-            "{} objects, {} operations (at most {} on one), {} steps: {} not linearizable, {} not decided",
+            "{} objects, {} operations (at most {} per object), {} steps: {} not linearizable, {} undecided",
             self.objects,
             self.operations,
             self.largest,

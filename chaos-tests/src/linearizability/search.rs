@@ -1,4 +1,5 @@
-//! The search itself. Not recursive: a history may have many thousands of operations.
+//! The backtracking search for a linearization. It uses an explicit stack because a history may have thousands of
+//! operations.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -10,36 +11,37 @@ use timeline::Timeline;
 mod bits;
 mod timeline;
 
-/// Where the next candidate is looked for.
+/// The position from which to look for the next candidate operation.
 #[derive(Clone, Copy)]
 enum Cursor {
-    /// Among those with an answer, from this event on.
+    /// Look among the completed operations, starting at this list node.
     Known(u32),
-    /// Among the unknown that were called by then, from this one on.
+    /// Look among the operations with an unknown outcome that were called by the given time, starting at this list
+    /// node.
     Unknown(u32, Duration),
-    /// Nothing is left to try.
+    /// No candidates remain.
     Nowhere,
 }
 
-/// An operation of the search.
+/// The number of an operation among the completed operations or among those with an unknown outcome.
 #[derive(Clone, Copy)]
 enum SearchOperation {
     Known(u32),
     Unknown(u32),
 }
 
-/// A step that was taken.
+/// A linearized operation on the search stack, with the information needed to backtrack.
 struct Frame<S> {
     place: SearchOperation,
     before: S,
-    /// Other states that it could have led to.
+    /// The other states that the operation could have produced.
     rest: Vec<S>,
-    /// What would have been tried next instead.
+    /// The position at which to resume after undoing this operation.
     after: Cursor,
     forced: bool,
 }
 
-/// What was placed of those with an answer, and the state.
+/// The set of linearized completed operations and the resulting state.
 type Configuration<S> = (Box<[u64]>, S);
 
 pub(super) struct Search<'a, M: Model> {
@@ -51,7 +53,7 @@ pub(super) struct Search<'a, M: Model> {
     placed: Bits,
     used: Bits,
     stack: Vec<Frame<M::State>>,
-    /// With the sets of unknown ones that had been used, none of them part of another.
+    /// The visited configurations, each with the minimal sets of unknown operations that were used to reach it.
     seen: HashMap<Configuration<M::State>, Vec<Box<[u64]>>>,
     best: Vec<usize>,
     best_known: usize,
@@ -59,11 +61,11 @@ pub(super) struct Search<'a, M: Model> {
     steps: u64,
 }
 
-/// Unknown operations in the order of their calls, as a list out of which the used are taken.
+/// The operations with an unknown outcome in call order, linked in a list from which used ones are removed.
 struct Unknowns {
     operations: Vec<usize>,
     call: Vec<Duration>,
-    /// The one called before it that asks for the same.
+    /// For each operation, the previous one with the same input.
     equal_before: Vec<Option<u32>>,
     list: timeline::Links,
 }
@@ -155,7 +157,8 @@ impl<'a, M: Model> Search<'a, M> {
         Cursor::Known(self.known.first())
     }
 
-    /// The next operation that may come now: called before anything that is not placed returned.
+    /// Returns the next eligible operation and the cursor after it. An operation is eligible if it was called before
+    /// any remaining operation returned.
     fn candidate(&self, mut cursor: Cursor) -> Option<(SearchOperation, Cursor)> {
         loop {
             match cursor {
@@ -182,7 +185,8 @@ impl<'a, M: Model> Search<'a, M> {
         }
     }
 
-    /// Returns whether an operation with the same input and outcome may come now and returns earlier. That one is tried instead.
+    /// Returns whether an eligible operation with the same input and outcome returns earlier. That operation is tried
+    /// instead.
     fn has_earlier_equal(&self, place: SearchOperation) -> bool {
         let SearchOperation::Known(number) = place else {
             return false;
@@ -194,7 +198,8 @@ impl<'a, M: Model> Search<'a, M> {
         })
     }
 
-    /// Places an operation, if that leads to anything new; then the search begins from there.
+    /// Linearizes an operation if that leads to an unvisited configuration. Returns the cursor to continue from, or
+    /// `None` to try the next candidate.
     fn forward(&mut self, place: SearchOperation, after: Cursor, state: &mut M::State) -> Option<Cursor> {
         self.steps += 1;
         let operation = &self.operations[self.index(place)];
@@ -218,7 +223,7 @@ impl<'a, M: Model> Search<'a, M> {
         Some(self.beginning())
     }
 
-    /// Takes steps back, up to one that leaves something else to try.
+    /// Backtracks to the latest step that has an untried alternative. Returns `None` if the search is exhausted.
     fn backward(&mut self, state: &mut M::State) -> Option<Cursor> {
         loop {
             let mut frame = self.stack.pop()?;
@@ -235,7 +240,8 @@ impl<'a, M: Model> Search<'a, M> {
         }
     }
 
-    /// Takes the first of these states in which the search has not been yet with what is placed now, and remembers it.
+    /// Removes states from the front of `states` until one forms an unvisited configuration, then memoizes and returns
+    /// it.
     fn unseen(&mut self, states: &mut Vec<M::State>) -> Option<M::State> {
         while !states.is_empty() {
             let state = states.remove(0);
@@ -296,7 +302,8 @@ impl<'a, M: Model> Search<'a, M> {
         }
     }
 
-    /// Everything has been tried. All is put back: what the best order leaves over is what did not fit.
+    /// Builds the verdict for an exhausted search by replaying the best order and collecting the operations that cannot
+    /// follow it.
     fn violation(mut self) -> Verdict {
         let placed: std::collections::HashSet<usize> = self.best.iter().copied().collect();
         for number in 0..self.known.len() as u32 {
@@ -316,7 +323,7 @@ impl<'a, M: Model> Search<'a, M> {
             known += usize::from(matches!(place, SearchOperation::Known(_)));
             let why = match self.model.step(&self.best_state, &one.input, &one.outcome) {
                 Err(why) => why,
-                Ok(_) => "it would fit, but then less of the others than without it".to_owned(),
+                Ok(_) => "the operation is valid here, but does not lead to a longer order".to_owned(),
             };
             stuck.push(Stuck { operation, why });
             cursor = after;

@@ -1,4 +1,4 @@
-//! The search on the smallest of models, a register, against all orders tried one by one.
+//! Tests of the search on a simple register model, including a comparison with brute force.
 
 use std::collections::HashSet;
 use std::time::Duration;
@@ -9,7 +9,7 @@ use super::{Budget, Model, OperationOf, Rules, Verdict, check, check_history};
 use crate::history::{By, Input, Output};
 use crate::history::{Name, Operation, Outcome, Recorder};
 
-/// Holds a number, and forgets it now and then: a read may give 0 instead, and it is 0 from then on.
+/// A register that holds a number. If `forgets` is set, any read may reset it to 0.
 struct Register {
     forgets: bool,
 }
@@ -18,7 +18,7 @@ struct Register {
 enum Ask {
     Write(u8),
     Read,
-    /// Adds one, or adds two.
+    /// Nondeterministically adds one or two.
     Add,
 }
 
@@ -38,7 +38,7 @@ impl Model for Register {
             (Ask::Add, _) => Ok(vec![state + 1, state + 2]),
             (Ask::Read, Outcome::Done(given)) if given == state => Ok(vec![*state]),
             (Ask::Read, Outcome::Done(0)) if self.forgets => Ok(vec![0]),
-            (Ask::Read, _) => Err(format!("it is {state}")),
+            (Ask::Read, _) => Err(format!("the register holds {state}")),
         }
     }
 
@@ -55,7 +55,7 @@ impl Model for Register {
     }
 }
 
-/// Every order that real time allows, with every set of the unknown.
+/// Tries every order that respects real time, with every subset of the operations whose outcome is unknown.
 fn by_brute_force(model: &Register, operations: &[OperationOf<Register>], placed: u32, state: u8) -> bool {
     let rest = || (0..operations.len()).filter(|at| placed & (1 << at) == 0);
     let Some(first_return) = rest().filter_map(|at| operations[at].ends()).min() else {
@@ -88,7 +88,7 @@ fn operation() -> impl Strategy<Value = OperationOf<Register>> {
     })
 }
 
-/// The order keeps real time, holds each with an answer once, and leads from state to state.
+/// Returns whether `order` respects real time, contains each completed operation once and is valid in the model.
 fn is_an_order(model: &Register, operations: &[OperationOf<Register>], order: &[usize]) -> bool {
     let placed: HashSet<usize> = order.iter().copied().collect();
     let all = (0..operations.len()).all(|at| placed.contains(&at) || operations[at].ends().is_none());
@@ -112,7 +112,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(1_000))]
 
     #[test]
-    fn as_by_brute_force(operations in prop::collection::vec(operation(), 0..8), forgets: bool) {
+    fn search_matches_brute_force(operations in prop::collection::vec(operation(), 0..8), forgets: bool) {
         let model = Register { forgets };
         let verdict = check(&model, &operations, Budget::default());
         prop_assert_eq!(verdict.is_linearizable(), by_brute_force(&model, &operations, 0, 0), "{}", verdict.text(&model, &operations));
@@ -133,7 +133,7 @@ fn at(call: u64, returned: u64, input: Ask, output: u8) -> OperationOf<Register>
 }
 
 #[test]
-fn a_budget_that_is_spent_is_no_verdict() {
+fn exhausted_budget_is_undecided() {
     let operations: Vec<_> = (0..9)
         .map(|number| at(0, 9, Ask::Write(number + 1), 0))
         .chain([at(10, 11, Ask::Read, 0)])
@@ -145,7 +145,7 @@ fn a_budget_that_is_spent_is_no_verdict() {
 }
 
 #[test]
-fn what_touches_may_overlap() {
+fn operations_that_share_an_instant_are_concurrent() {
     let model = Register { forgets: false };
     let touching = [at(0, 5, Ask::Write(1), 0), at(5, 6, Ask::Read, 0)];
     assert!(check(&model, &touching, Budget::default()).is_linearizable());
@@ -154,7 +154,7 @@ fn what_touches_may_overlap() {
 }
 
 #[test]
-fn the_picture_stands_alone() {
+fn html_report_is_self_contained() {
     let operations = [
         at(0, 4, Ask::Write(1), 0),
         at(5, 6, Ask::Read, 0),
@@ -162,16 +162,20 @@ fn the_picture_stands_alone() {
     ];
     let model = Register { forgets: false };
     let page = check(&model, &operations, Budget::default()).html("a & b", &model, &operations);
-    assert_eq!(page.matches("<rect").count(), 2, "the last comes after what is wrong");
+    assert_eq!(
+        page.matches("<rect").count(),
+        2,
+        "the operation after the violation must not be drawn"
+    );
     assert_eq!(page.matches("class=\"stuck\"").count(), 1);
     assert_eq!(page.matches("<circle").count(), 1);
     assert!(page.contains("a &amp; b") && page.contains("&lt;b&gt;") && !page.contains("<b>"));
-    assert!(page.contains("it is 1") && page.ends_with("</html>\n"));
+    assert!(page.contains("the register holds 1") && page.ends_with("</html>\n"));
     assert!(!page.contains("href") && !page.contains("src="));
 }
 
 #[test]
-fn a_whole_history_is_judged_by_its_objects() {
+fn full_history_is_checked_per_object() {
     let recorder = Recorder::new();
     let conversation = Name::from("conv_1");
     for (agent, epoch) in [("agt_1", 1), ("agt_2", 3), ("agt_3", 3)] {
@@ -200,15 +204,15 @@ fn a_whole_history_is_judged_by_its_objects() {
     };
     assert_eq!(finding.object, "conv_1");
     assert!(
-        findings.to_string().contains("epoch 3 is agt_2's, not agt_3's"),
+        findings.to_string().contains("epoch 3 belongs to agt_2, not agt_3"),
         "{findings}"
     );
     let folder = std::env::temp_dir().join(format!("findings-{}", std::process::id()));
-    std::fs::create_dir_all(&folder).expect("a folder can be made");
-    findings.write(&folder).expect("they can be written");
+    std::fs::create_dir_all(&folder).expect("the temporary directory can be created");
+    findings.write(&folder).expect("the findings can be written");
     let text = std::fs::read_to_string(folder.join("conv_1.txt"));
     let html = std::fs::read_to_string(folder.join("conv_1.html"));
-    std::fs::remove_dir_all(&folder).expect("it can be removed");
+    std::fs::remove_dir_all(&folder).expect("the temporary directory can be removed");
     assert_eq!(
         (text.ok(), html.ok()),
         (Some(finding.text.clone()), Some(finding.html.clone()))

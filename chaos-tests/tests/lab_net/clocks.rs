@@ -1,4 +1,4 @@
-//! Wrong clocks.
+//! Tests of clock jumps and drift.
 
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Child, ChildStdin, ChildStdout, Command, Stdio};
@@ -7,7 +7,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 use anyhow::{Context, Result, ensure};
 use chaos_tests::lab::clock::{AffectedClocks, Clock};
 
-/// Says both clocks whenever it is asked.
+/// A Python script that prints the wall and monotonic times for each line of input.
 const TELL: &str = "
 import sys, time
 for _ in sys.stdin: print(time.time(), time.monotonic(), flush=True)
@@ -25,19 +25,19 @@ impl ClockReporter {
         python.args(["-c", TELL]).stdin(Stdio::piped()).stdout(Stdio::piped());
         clock.dress(&mut python)?;
         let mut child = python.spawn()?;
-        let ask = child.stdin.take().context("a pipe")?;
-        let answer = BufReader::new(child.stdout.take().context("a pipe")?);
+        let ask = child.stdin.take().context("the child has no stdin pipe")?;
+        let answer = BufReader::new(child.stdout.take().context("the child has no stdout pipe")?);
         let mut teller = Self { child, ask, answer };
-        teller.tells()?; // so long as it takes to start, it tells nothing
+        teller.tells()?; // discard the first reading, which includes the startup time
         Ok(teller)
     }
 
-    /// How far its wall clock is off, and its monotonic clock, in seconds.
+    /// Returns the offsets of the child's wall clock and monotonic clock, in seconds.
     fn tells(&mut self) -> Result<(f64, f64)> {
         writeln!(self.ask)?;
         let mut line = String::new();
         self.answer.read_line(&mut line)?;
-        let (wall, monotonic) = line.trim().split_once(' ').context("two clocks")?;
+        let (wall, monotonic) = line.trim().split_once(' ').context("expected two clock readings")?;
         let now = SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs_f64();
         Ok((wall.parse::<f64>()? - now, monotonic.parse::<f64>()? - uptime()))
     }
@@ -45,8 +45,8 @@ impl ClockReporter {
 
 impl Drop for ClockReporter {
     fn drop(&mut self) {
-        self.child.kill().expect("it still runs");
-        self.child.wait().expect("a child of ours");
+        self.child.kill().expect("the child is still running");
+        self.child.wait().expect("the child can be reaped");
     }
 }
 
@@ -59,7 +59,7 @@ fn near(told: f64, expected: f64) -> bool {
     (told - expected).abs() < 0.1
 }
 
-pub(crate) fn the_wall_clock_jumps_and_drifts_alone() -> Result<()> {
+pub(crate) fn wall_clock_faults_do_not_affect_monotonic_clock() -> Result<()> {
     let folder = tempfile::tempdir()?;
     let mut clock = Clock::make(folder.path(), AffectedClocks::Wall)?;
     let mut teller = ClockReporter::start(&mut clock)?;
@@ -95,7 +95,7 @@ pub(crate) fn the_wall_clock_jumps_and_drifts_alone() -> Result<()> {
     std::thread::sleep(Duration::from_secs(1));
     let slow = stays - begin.elapsed().as_secs_f64() * 0.5;
     expect(&clock, &mut teller, slow)?;
-    let mut next = ClockReporter::start(&mut clock)?; // a process that is started again goes on where the last one was
+    let mut next = ClockReporter::start(&mut clock)?; // a restarted process inherits the accumulated offset
     let slow = stays - begin.elapsed().as_secs_f64() * 0.5;
     expect(&clock, &mut next, slow)?;
     Ok(())

@@ -1,4 +1,4 @@
-//! Partitions and resets.
+//! Tests of partitions and TCP resets.
 
 use std::collections::BTreeSet;
 use std::io::ErrorKind;
@@ -9,47 +9,47 @@ use chaos_tests::lab::net::{Host, Line, Net, Partition, Resets};
 
 use crate::talk::{CLIENTS, N1, N2, N3, SILENCE, Server, Talk, is_heard};
 
-pub(crate) fn everybody_hears_everybody() -> Result<()> {
+pub(crate) fn all_hosts_are_connected() -> Result<()> {
     let net = Net::make(3)?;
     ensure!(net.add()? == Host::Node(4));
     for from in net.everybody() {
         for to in net.everybody() {
-            ensure!(is_heard(&net, from, to)?, "{to} does not hear {from}");
+            ensure!(is_heard(&net, from, to)?, "{to} received nothing from {from}");
         }
     }
     ensure!(net.met()?.total() == 0);
     Ok(())
 }
 
-pub(crate) fn a_cut_line_goes_on_when_healed() -> Result<()> {
+pub(crate) fn connection_resumes_after_cut_is_healed() -> Result<()> {
     let net = Net::make(3)?;
     let server = Server::start(&net, N2)?;
     let mut talk = Talk::begin(&net, N1, &server)?;
     talk.asks("before")?;
-    net.cut(N2, N1)?; // what n1 says still arrives; the answer does not
+    net.cut(N2, N1)?; // n1's requests still arrive, but the responses do not
     talk.say("during")?;
     talk.0.set_read_timeout(Some(SILENCE))?;
-    let error = talk.hears("during").expect_err("the way back is cut");
+    let error = talk.hears("during").expect_err("the return path is cut");
     ensure!(error.kind() == ErrorKind::WouldBlock, "{error}");
     ensure!(is_heard(&net, N1, N2)? && !is_heard(&net, N2, N1)?);
     let met = net.met()?;
     ensure!(met.cut.get(&(N2, N1)).is_some_and(|packets| *packets >= 2), "{met:?}");
     net.heal()?;
     let healed = Instant::now();
-    let met = net.met()?; // until the healing, what was sent again was cut too
+    let met = net.met()?; // retransmissions were also dropped until the link was healed
     talk.0.set_read_timeout(Some(Duration::from_secs(10)))?;
     talk.hears("during")?;
     println!(
-        "  the connection went on {:?} after the cut was healed",
+        "  the connection resumed {:?} after the cut was healed",
         healed.elapsed()
     );
     ensure!(net.met()?.since(&met).total() == 0);
     net.cut(N2, N1)?;
-    ensure!(net.met()?.total() >= met.total(), "counters outlive the rules");
+    ensure!(net.met()?.total() >= met.total(), "counters must survive rule changes");
     Ok(())
 }
 
-pub(crate) fn partitions_cut_what_they_say() -> Result<()> {
+pub(crate) fn partitions_cut_the_expected_links() -> Result<()> {
     let net = Net::make(5)?;
     let all = [
         Partition::OneWay { from: N1, to: CLIENTS },
@@ -86,13 +86,13 @@ pub(crate) fn partitions_cut_what_they_say() -> Result<()> {
             .collect();
         ensure!(met == expected, "{partition}: counted {met:?}");
         net.heal()?;
-        println!("  {partition}: {} lines in {took:?}", expected.len());
+        println!("  {partition}: {} links cut in {took:?}", expected.len());
     }
     ensure!(silent_lines(&net)?.is_empty());
     Ok(())
 }
 
-/// Lines over which nothing comes; all are tried at once.
+/// Probes all links concurrently and returns those that deliver nothing.
 fn silent_lines(net: &Net) -> Result<BTreeSet<Line>> {
     let everybody = net.everybody();
     let lines = everybody
@@ -104,7 +104,7 @@ fn silent_lines(net: &Net) -> Result<BTreeSet<Line>> {
             .collect();
         let mut silent = BTreeSet::new();
         for (line, heard) in tried {
-            if !heard.join().expect("no panic")? {
+            if !heard.join().expect("the probe thread does not panic")? {
                 silent.insert(line);
             }
         }
@@ -112,7 +112,7 @@ fn silent_lines(net: &Net) -> Result<BTreeSet<Line>> {
     })
 }
 
-pub(crate) fn a_reset_line_resets_the_sender() -> Result<()> {
+pub(crate) fn reset_rule_resets_the_sender() -> Result<()> {
     let net = Net::make(3)?;
     let mut server = Server::start(&net, N2)?;
     let mut talk = Talk::begin(&net, CLIENTS, &server)?;
@@ -120,15 +120,15 @@ pub(crate) fn a_reset_line_resets_the_sender() -> Result<()> {
     talk.asks("before")?;
     net.reset(CLIENTS, N2, Resets::Every)?;
     talk.say("during")?;
-    let error = talk.hears("during").expect_err("a reset");
+    let error = talk.hears("during").expect_err("the connection must be reset");
     ensure!(error.kind() == ErrorKind::ConnectionReset, "{error}");
     ensure!(Talk::begin(&net, CLIENTS, &server).is_err_and(|error| error.root_cause().to_string().contains("refused")));
     other.asks("others are left alone")?;
-    ensure!(is_heard(&net, CLIENTS, N2)?, "what is not TCP passes");
+    ensure!(is_heard(&net, CLIENTS, N2)?, "UDP must not be affected");
     ensure!(net.met()?.reset[&(CLIENTS, N2)] == 2, "{:?}", net.met()?);
     net.heal()?;
     Talk::begin(&net, CLIENTS, &server)?.asks("after")?;
-    // The server's half still stands, and ends when it is severed.
+    // The server's side of the connection stays open until it is severed.
     ensure!(net.sever(N2, CLIENTS)? >= 1);
     ensure!(server.says()? == "reset");
     Ok(())
@@ -146,8 +146,8 @@ pub(crate) fn resets_are_counted() -> Result<()> {
     net.reset(N1, N2, Resets::OneIn(40))?;
     let mut talk = Talk::begin(&net, N1, &server)?;
     let asked = (0..100).take_while(|n| talk.asks(&n.to_string()).is_ok()).count();
-    ensure!((5..60).contains(&asked), "reset after {asked} questions");
-    println!("  of one in 40 segments, the reset came after {asked} questions");
+    ensure!((5..60).contains(&asked), "reset after {asked} requests");
+    println!("  with one in 40 segments rejected, the reset came after {asked} requests");
     Ok(())
 }
 
@@ -164,7 +164,7 @@ pub(crate) fn severed_connections_end_for_both() -> Result<()> {
     let ended = net.sever(N2, N1)?;
     ensure!(ended == 3, "{ended} connections were severed");
     for talk in &mut talks {
-        let error = talk.hears("nothing").expect_err("a reset");
+        let error = talk.hears("nothing").expect_err("the connection must be reset");
         ensure!(error.kind() == ErrorKind::ConnectionReset, "{error}");
         ensure!(server.says()? == "reset");
     }

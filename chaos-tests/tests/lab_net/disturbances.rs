@@ -1,4 +1,4 @@
-//! What the router does to packets.
+//! Tests of the router's packet loss, delay, duplication, reordering and rate limit.
 
 use std::collections::BTreeSet;
 use std::io::{BufRead, BufReader, Write};
@@ -15,7 +15,7 @@ pub(crate) fn a_stream_survives_loss_and_delay() -> Result<()> {
     let router = Router::start(&net, 1)?;
     let server = Server::start(&net, N2)?;
     for from in [N1, CLIENTS] {
-        let mut talk = Talk::begin(&net, from, &server)?; // over the bridge; it stands when the disturbance begins
+        let mut talk = Talk::begin(&net, from, &server)?; // established over the bridge, before the disturbance begins
         talk.asks("before")?;
         let how = Disturbance {
             loss_permille: 100,
@@ -28,7 +28,7 @@ pub(crate) fn a_stream_survives_loss_and_delay() -> Result<()> {
         talk.asks("a question")?;
         ensure!(
             begin.elapsed() >= Duration::from_millis(20),
-            "10 ms there and back at least: {:?}",
+            "expected a delay of at least 10 ms in each direction, but the round trip took {:?}",
             begin.elapsed()
         );
         let (took, bytes) = (stream(&mut talk, 1 << 20)?, 1 << 20);
@@ -41,14 +41,17 @@ pub(crate) fn a_stream_survives_loss_and_delay() -> Result<()> {
         let detours = || router.tally(from, N2).came + router.tally(N2, from).came;
         let before = detours();
         stream(&mut talk, 1 << 20)?;
-        let late = detours() - before; // the last answers to the first stream may still have been on their way
-        ensure!(late < 20, "{late} packets took the detour after it was healed");
+        let late = detours() - before; // the last ACKs of the first stream may still have been in flight
+        ensure!(
+            late < 20,
+            "{late} packets passed through the router after the link was healed"
+        );
     }
     ensure!(router.missed(N1)? + router.missed(CLIENTS)? == 0);
     Ok(())
 }
 
-/// Sends so many bytes and compares their digests, as the server sees them and as they were sent.
+/// Sends `bytes` bytes, verifies the SHA-256 digest that the server returns, and returns the transfer time.
 fn stream(talk: &mut Talk, bytes: usize) -> Result<Duration> {
     let begin = Instant::now();
     let data: Vec<u8> = (0..bytes as u32)
@@ -65,11 +68,14 @@ fn stream(talk: &mut Talk, bytes: usize) -> Result<Duration> {
         .stdin(std::process::Stdio::piped())
         .stdout(std::process::Stdio::piped())
         .spawn()?;
-    sum.stdin.take().context("a pipe")?.write_all(&data)?;
+    sum.stdin
+        .take()
+        .context("the child has no stdin pipe")?
+        .write_all(&data)?;
     let expected = String::from_utf8(sum.wait_with_output()?.stdout)?;
     ensure!(
         expected.starts_with(digest.trim_end()) && digest.len() == 65,
-        "{digest} is not {expected}"
+        "the server's digest {digest} does not match {expected}"
     );
     Ok(took)
 }
@@ -78,7 +84,7 @@ fn share(part: u64, whole: u64) -> f64 {
     part as f64 / whole as f64
 }
 
-/// Sends numbered datagrams, one each half millisecond, and returns the numbers as they came.
+/// Sends numbered datagrams 500 µs apart and returns the numbers in arrival order.
 fn datagrams(net: &Net, from: Host, to: Host, many: u32) -> Result<Vec<u32>> {
     let (mouth, ear) = (socket(net, from)?, socket(net, to)?);
     ear.set_read_timeout(Some(Duration::from_millis(500)))?;
@@ -92,11 +98,11 @@ fn datagrams(net: &Net, from: Host, to: Host, many: u32) -> Result<Vec<u32>> {
             mouth.send(&n.to_be_bytes())?;
             std::thread::sleep(Duration::from_micros(500));
         }
-        Ok(heard.join().expect("no panic"))
+        Ok(heard.join().expect("the receiver thread does not panic"))
     })
 }
 
-pub(crate) fn datagrams_come_twice_and_out_of_order() -> Result<()> {
+pub(crate) fn datagrams_are_duplicated_and_reordered() -> Result<()> {
     let net = Net::make(3)?;
     let router = Router::start(&net, 2)?;
     let how = Disturbance {
@@ -115,23 +121,33 @@ pub(crate) fn datagrams_come_twice_and_out_of_order() -> Result<()> {
     });
     let late = heard.iter().zip(highest).filter(|(n, max)| *n < max).count();
     let tally = router.tally(N1, N2);
-    println!("  of 2000, {twice} came twice, {late} late; {tally:?}");
-    ensure!(different.len() == 2000, "none is lost: {}", different.len());
+    println!("  of 2000 datagrams, {twice} were duplicated and {late} reordered; {tally:?}");
+    ensure!(
+        different.len() == 2000,
+        "only {} of 2000 datagrams arrived",
+        different.len()
+    );
     ensure!((140..260).contains(&twice) && twice as u64 == tally.duplicated);
     ensure!((60..160).contains(&late) && late as u64 == tally.reordered);
-    ensure!(router.tally(N2, N1) == LineCounters::default(), "one way");
+    ensure!(
+        router.tally(N2, N1) == LineCounters::default(),
+        "the opposite direction must not be affected"
+    );
     let around = datagrams(&net, N1, N3, 100)?;
-    ensure!(around == (0..100).collect::<Vec<_>>(), "others are left alone");
+    ensure!(
+        around == (0..100).collect::<Vec<_>>(),
+        "other links must not be affected"
+    );
     net.cut(N1, N2)?;
     ensure!(
         datagrams(&net, N1, N2, 20)?.is_empty(),
-        "a cut line is cut on the detour too"
+        "a cut must also apply to packets that pass through the router"
     );
     ensure!(net.met()?.cut[&(N1, N2)] >= 20);
     Ok(())
 }
 
-pub(crate) fn a_fixed_delay_is_kept() -> Result<()> {
+pub(crate) fn fixed_delay_is_applied() -> Result<()> {
     let net = Net::make(2)?;
     let router = Router::start(&net, 7)?;
     let server = Server::start(&net, N2)?;
@@ -151,10 +167,7 @@ pub(crate) fn a_fixed_delay_is_kept() -> Result<()> {
         all.push(begin.elapsed());
     }
     all.sort();
-    println!(
-        "  there and back: {:?} to {:?}, half of them within {:?}",
-        all[0], all[19], all[10]
-    );
+    println!("  round trip: {:?} to {:?}, median {:?}", all[0], all[19], all[10]);
     ensure!(
         all[0] >= Duration::from_millis(60) && all[0] < Duration::from_millis(90),
         "{all:?}"
@@ -162,7 +175,7 @@ pub(crate) fn a_fixed_delay_is_kept() -> Result<()> {
     Ok(())
 }
 
-pub(crate) fn a_seed_repeats_what_is_lost() -> Result<()> {
+pub(crate) fn same_seed_drops_same_packets() -> Result<()> {
     let net = Net::make(2)?;
     let how = Disturbance {
         loss_permille: 200,
@@ -174,13 +187,13 @@ pub(crate) fn a_seed_repeats_what_is_lost() -> Result<()> {
         datagrams(&net, N1, N2, 400)
     };
     let once = lost(5)?;
-    ensure!(once == lost(5)?, "the same seed, another loss");
-    ensure!(once != lost(6)?, "another seed, the same loss");
+    ensure!(once == lost(5)?, "the same seed must drop the same packets");
+    ensure!(once != lost(6)?, "a different seed must drop different packets");
     ensure!((280..360).contains(&once.len()), "{} of 400", once.len());
     Ok(())
 }
 
-pub(crate) fn a_rate_is_kept_and_idle_costs_nothing() -> Result<()> {
+pub(crate) fn rate_limit_is_enforced_and_idle_router_sleeps() -> Result<()> {
     let net = Net::make(2)?;
     let router = Router::start(&net, 3)?;
     let server = Server::start(&net, N2)?;
@@ -203,8 +216,8 @@ pub(crate) fn a_rate_is_kept_and_idle_costs_nothing() -> Result<()> {
     Ok(())
 }
 
-/// How fast it was is shown, and not judged: that depends on what else the machine does.
-pub(crate) fn an_undisturbed_detour_passes_everything() -> Result<()> {
+/// Prints the throughput without checking it, because it depends on the machine's load.
+pub(crate) fn router_without_faults_forwards_all_packets() -> Result<()> {
     const BYTES: usize = 20 << 20;
     let net = Net::make(2)?;
     let router = Router::start(&net, 4)?;
@@ -218,18 +231,21 @@ pub(crate) fn an_undisturbed_detour_passes_everything() -> Result<()> {
     let tally = router.tally(N1, N2);
     let speed = |took: Duration| BYTES as f64 / took.as_secs_f64() / 1e6;
     println!(
-        "  over the bridge {:.0} MB/s, through the router {:.0} MB/s with {cpu:?} of {took:?} of a core",
+        "  over the bridge {:.0} MB/s, through the router {:.0} MB/s using {cpu:?} of CPU time in {took:?}",
         speed(direct),
         speed(took)
     );
     println!("  {tally:?}, {} missed", router.missed(N1)?);
-    ensure!(tally.passed_bytes as usize > BYTES, "all of it came this way");
+    ensure!(
+        tally.passed_bytes as usize > BYTES,
+        "all data must pass through the router"
+    );
     let kept_back = tally.lost + tally.overflowed + tally.refused;
-    ensure!(kept_back == 0, "{tally:?}"); // `passed` may lack an answer that is on its way
+    ensure!(kept_back == 0, "{tally:?}"); // `passed` may not yet include a packet that is in flight
     Ok(())
 }
 
-/// Processor time of the router's thread so far, in ticks of 10 ms.
+/// Returns the CPU time that the router's thread has used, in ticks of 10 ms.
 fn router_cpu() -> Result<u64> {
     let tasks = std::fs::read_dir(format!("/proc/{}/task", getpid().as_raw_nonzero()))?.flatten();
     let stats: Vec<_> = tasks
@@ -238,7 +254,12 @@ fn router_cpu() -> Result<u64> {
     let stat = stats
         .iter()
         .find(|stat| stat.contains("(router)"))
-        .context("a thread of that name")?;
-    let fields: Vec<_> = stat.split(") ").nth(1).context("fields")?.split(' ').collect();
+        .context("no thread is named `router`")?;
+    let fields: Vec<_> = stat
+        .split(") ")
+        .nth(1)
+        .context("the thread's stat file is malformed")?
+        .split(' ')
+        .collect();
     Ok(fields[11].parse::<u64>()? + fields[12].parse::<u64>()?)
 }

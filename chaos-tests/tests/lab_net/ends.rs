@@ -1,4 +1,4 @@
-//! How a lab ends.
+//! Tests that a lab is torn down completely, however it ends.
 
 use std::env;
 use std::fs;
@@ -12,10 +12,10 @@ use chaos_tests::lab;
 use chaos_tests::lab::net::{Host, Net};
 use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 
-/// Far enough away, and found in no other process.
+/// The argument for `sleep`. It outlasts the test and is distinctive enough to identify the process.
 const NAP: &str = "86413.77";
 
-/// A lab with a network and a sleeper in it, which says that it is ready.
+/// Enters a lab, starts a sleeping process on a node, prints `ready` and waits.
 pub(crate) fn hold() -> Result<()> {
     lab::enter()?;
     let net = Net::make(3)?;
@@ -25,7 +25,7 @@ pub(crate) fn hold() -> Result<()> {
     Ok(())
 }
 
-/// A lab that ends with a status of its own, and leaves an orphan behind.
+/// Enters a lab, leaves an orphaned process in it and exits with status 42.
 pub(crate) fn leave() -> Result<()> {
     lab::enter()?;
     let _orphan = Command::new("sleep").arg(NAP).stdout(Stdio::null()).spawn()?;
@@ -38,7 +38,7 @@ fn this(arguments: &[&str]) -> Result<Command> {
     Ok(command)
 }
 
-/// Runs one check inside.
+/// Runs the named test in a child process that enters a new lab.
 pub(crate) fn in_a_lab_of_its_own(name: &str) -> Result<()> {
     let status = this(&["inside", name])?.status()?;
     ensure!(status.success(), "{status}");
@@ -52,7 +52,7 @@ pub(crate) fn killed() -> Result<()> {
     })
 }
 
-/// As a terminal does it: everybody in the foreground is told.
+/// Sends SIGINT to the whole process group, as a terminal does, and then SIGTERM to the outer process of a second lab.
 pub(crate) fn interrupted() -> Result<()> {
     all_ends_when(|lab| {
         kill_process_group(pid(lab)?, Signal::INT)?;
@@ -72,22 +72,22 @@ pub(crate) fn status() -> Result<()> {
 }
 
 fn pid(child: &Child) -> Result<Pid> {
-    Pid::from_raw(i32::try_from(child.id())?).context("a process has a number")
+    Pid::from_raw(i32::try_from(child.id())?).context("the child has an invalid PID")
 }
 
 fn all_ends_when(end: impl FnOnce(&Child) -> Result<()>) -> Result<()> {
     let before = name_spaces()?;
-    // What a shell has put into the background ignores interrupts, and so does all that it starts.
+    // A shell's background jobs and their descendants ignore SIGINT, so restore the default action.
     let mut lab = Command::new("env");
     lab.arg("--default-signal=INT").arg(env::current_exe()?).arg("hold");
     let lab = lab.process_group(0).stdout(Stdio::piped()).spawn()?;
     let mut lab = Held(lab);
-    let mut said = BufReader::new(lab.0.stdout.take().context("a pipe")?);
+    let mut said = BufReader::new(lab.0.stdout.take().context("the child has no stdout pipe")?);
     let mut line = String::new();
     said.read_line(&mut line)?;
-    ensure!(line == "ready\n", "it said {line:?}");
-    // In the middle of an exec a process has no arguments to be seen.
-    until(|| Ok(sleepers()? == 1), "a sleeper in the lab")?;
+    ensure!(line == "ready\n", "expected `ready`, but the lab printed {line:?}");
+    // Poll, because a process has no visible arguments during an exec.
+    until(|| Ok(sleepers()? == 1), "the sleeping process to start")?;
     end(&lab.0)?;
     let mut ended = None;
     until(
@@ -95,15 +95,18 @@ fn all_ends_when(end: impl FnOnce(&Child) -> Result<()>) -> Result<()> {
             ended = lab.0.try_wait()?;
             Ok(ended.is_some())
         },
-        "the end of the lab",
+        "the lab to exit",
     )?;
-    let status = ended.context("it has ended")?;
-    ensure!(status.signal().is_some(), "it ended with {status}");
-    said.read_to_string(&mut line)?; // ends when the last process that could write has ended
+    let status = ended.context("the lab has no exit status")?;
+    ensure!(
+        status.signal().is_some(),
+        "expected the lab to be killed by a signal, but it ended with {status}"
+    );
+    said.read_to_string(&mut line)?; // returns once every process that holds the pipe has exited
     until_nothing_is_left(&before)
 }
 
-/// Ends with the check, should that fail.
+/// Kills the child on drop, in case the test fails.
 struct Held(Child);
 
 impl Drop for Held {
@@ -112,35 +115,35 @@ impl Drop for Held {
     }
 }
 
-/// The kernel takes namespaces apart in its own time.
+/// Waits until the lab's processes and namespaces are gone. The kernel removes namespaces asynchronously.
 fn until_nothing_is_left(before: &[String]) -> Result<()> {
     until(
         || Ok(sleepers()? == 0 && name_spaces()? == before),
-        "nothing left of the lab",
+        "the lab's processes and namespaces to disappear",
     )
 }
 
 fn until(mut is_so: impl FnMut() -> Result<bool>, what: &str) -> Result<()> {
     let until = Instant::now() + Duration::from_secs(10);
     while !is_so()? {
-        ensure!(Instant::now() < until, "not within 10 s: {what}");
+        ensure!(Instant::now() < until, "timed out after 10 s waiting for {what}");
         std::thread::sleep(Duration::from_millis(10));
     }
     Ok(())
 }
 
-/// Processes of a lab, seen from outside.
+/// Counts the sleeping processes that these tests started, as seen from outside the lab.
 fn sleepers() -> Result<usize> {
     let processes = fs::read_dir("/proc")?.flatten();
     let commands = processes.filter_map(|process| fs::read(process.path().join("cmdline")).ok());
-    // By the last argument: a moment earlier it is still `nsenter`.
+    // Match the last argument, because the process may still be `nsenter`.
     let expected = format!("\0{NAP}\0");
     Ok(commands
         .filter(|command| command.ends_with(expected.as_bytes()))
         .count())
 }
 
-/// Named namespaces that can be seen from outside.
+/// Returns the named network namespaces that are visible outside the lab.
 fn name_spaces() -> Result<Vec<String>> {
     let Ok(folder) = fs::read_dir("/run/netns") else {
         return Ok(Vec::new());

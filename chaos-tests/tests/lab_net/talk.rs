@@ -1,4 +1,4 @@
-//! Programs that talk to each other from namespace to namespace.
+//! TCP and UDP helpers that send traffic between the lab's namespaces.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpStream, UdpSocket};
@@ -13,12 +13,12 @@ pub(crate) const N1: Host = Host::Node(1);
 pub(crate) const N2: Host = Host::Node(2);
 pub(crate) const N3: Host = Host::Node(3);
 
-/// How long something must stay away that is cut off.
+/// How long to wait for data before concluding that a link is cut.
 pub(crate) const SILENCE: Duration = Duration::from_millis(400);
 const PORT: u16 = 7777;
 
-/// Answers each line with the same line, says `reset` on its output when a connection is, and takes `sum` for a question
-/// after the bytes that it has got: it then reads so many and answers with their SHA-256.
+/// A line-based echo server in Python. It answers `sum N` by reading N bytes and returning their SHA-256 digest, and
+/// prints `reset` when a connection is reset.
 const SERVER: &str = r#"
 import hashlib, os, socketserver, sys
 class Talk(socketserver.StreamRequestHandler):
@@ -34,7 +34,7 @@ class Talk(socketserver.StreamRequestHandler):
                     line = digest.hexdigest().encode() + b"\n"
                 self.wfile.write(line); self.wfile.flush()
         except (ConnectionResetError, ConnectionAbortedError):
-            os.write(1, b"reset\n") # whole, whatever other threads write
+            os.write(1, b"reset\n") # a single write, so that threads cannot interleave
 class Server(socketserver.ThreadingTCPServer):
     allow_reuse_address = True
     daemon_threads = True
@@ -43,7 +43,7 @@ print("ready", flush=True)
 server.serve_forever()
 "#;
 
-/// A server on a host, ended with this value.
+/// An echo server process on a host. It is killed on drop.
 pub(crate) struct Server {
     host: Host,
     child: Child,
@@ -57,13 +57,13 @@ impl Server {
             .args(["-c", SERVER, &PORT.to_string()])
             .stdout(Stdio::piped())
             .spawn()?;
-        let output = BufReader::new(child.stdout.take().context("a pipe")?);
+        let output = BufReader::new(child.stdout.take().context("the server has no stdout pipe")?);
         let mut server = Self { host, child, output };
         ensure!(server.says()? == "ready");
         Ok(server)
     }
 
-    /// The next line of its output.
+    /// Reads the next line of the server's stdout.
     pub(crate) fn says(&mut self) -> Result<String> {
         let mut line = String::new();
         self.output.read_line(&mut line)?;
@@ -73,8 +73,8 @@ impl Server {
 
 impl Drop for Server {
     fn drop(&mut self) {
-        self.child.kill().expect("it still runs");
-        self.child.wait().expect("a child of ours");
+        self.child.kill().expect("the server is still running");
+        self.child.wait().expect("the server can be reaped");
     }
 }
 
@@ -87,7 +87,7 @@ impl Talk {
         let stream = net.inside(from, || {
             Ok(TcpStream::connect_timeout(&address, Duration::from_secs(1))?)
         });
-        let stream = stream.with_context(|| format!("from {from} to {}", to.host))?;
+        let stream = stream.with_context(|| format!("cannot connect from {from} to {}", to.host))?;
         stream.set_nodelay(true)?;
         stream.set_read_timeout(Some(Duration::from_secs(20)))?;
         Ok(Self(stream))
@@ -97,7 +97,7 @@ impl Talk {
         self.0.write_all(format!("{line}\n").as_bytes())
     }
 
-    /// Whether the answer to that has come.
+    /// Reads the server's response and asserts that it echoes `line`.
     pub(crate) fn hears(&mut self, line: &str) -> std::io::Result<()> {
         let mut answer = vec![0; line.len() + 1];
         self.0.read_exact(&mut answer)?;
@@ -111,14 +111,17 @@ impl Talk {
     }
 }
 
-/// Whether a datagram of one arrives at the other.
+/// Returns whether a datagram that `from` sends arrives at `to`.
 pub(crate) fn is_heard(net: &Net, from: Host, to: Host) -> Result<bool> {
     let ear = socket(net, to)?;
     ear.set_read_timeout(Some(SILENCE))?;
     socket(net, from)?.send_to(b"hello", ear.local_addr()?)?;
     match ear.recv_from(&mut [0; 16]) {
         Ok((_, who)) => {
-            ensure!(who.ip() == from.address(), "{who} is not {from}");
+            ensure!(
+                who.ip() == from.address(),
+                "the datagram came from {who} instead of {from}"
+            );
             Ok(true)
         }
         Err(error) if error.kind() == std::io::ErrorKind::WouldBlock => Ok(false),
@@ -126,7 +129,7 @@ pub(crate) fn is_heard(net: &Net, from: Host, to: Host) -> Result<bool> {
     }
 }
 
-/// A UDP socket on a host.
+/// Binds a UDP socket to an ephemeral port on `host`.
 pub(crate) fn socket(net: &Net, host: Host) -> Result<UdpSocket> {
     net.inside(host, || Ok(UdpSocket::bind((host.address(), 0))?))
 }

@@ -1,14 +1,14 @@
-//! Damage to the data folder of a node that is stopped: rot, zeros, torn tails.
+//! Corruption of a stopped node's data directory with flipped bits, zeroed ranges and torn writes.
 //!
 //! ```text
 //!   <data>/identity                          Target::Identity
-//!   <data>/shards/<n>/log/wal/r-….wal        Target::LogRecords: whole records follow, so nobody takes it for a torn tail
-//!                                            Target::LogLastRecord: looks like a torn tail, and is an acknowledged record
+//!   <data>/shards/<n>/log/wal/r-….wal        Target::LogRecords: followed by intact records, so unlike a torn write
+//!                                            Target::LogLastRecord: an acknowledged record that then looks like a torn write
 //!   <data>/shards/<n>/snapshots/….snapshot   Target::Snapshot, the newest
 //!   <data>/rows/sled/db                      Target::Rows
 //! ```
 //!
-//! A seed names the place. What was done is given back, and can be undone.
+//! A seed determines the position of the corruption. Each function returns a [`Damage`] that can undo the change.
 
 mod records;
 
@@ -22,48 +22,51 @@ use anyhow::{Context, Result, ensure};
 use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
-/// Places tried before a file counts as having nothing to damage (holes and zeros).
+/// The number of random offsets to try before concluding that a file contains only holes and zeros.
 const TRIES: usize = 10_000;
 
-/// What to damage.
+/// The part of a node's data directory to corrupt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Target {
-    /// Inside the log of a shard, with whole records behind it.
+    /// The records of a shard's Raft log that are followed by at least one intact record.
     LogRecords {
-        /// Whose.
+        /// The shard whose log is corrupted.
         shard: u32,
     },
     /// The last record of a shard's log.
     LogLastRecord {
-        /// Whose.
+        /// The shard whose log is corrupted.
         shard: u32,
     },
     /// The newest snapshot of a shard.
     Snapshot {
-        /// Whose.
+        /// The shard whose snapshot is corrupted.
         shard: u32,
     },
-    /// sled's file.
+    /// The database file of sled, the node's key-value store.
     Rows,
-    /// Which cluster, which replicas.
+    /// The identity file, which records the node's cluster and replicas.
     Identity,
 }
 
-/// What was done: at `offset`, `before` became `after`.
+/// A reversible change to a file, in which the bytes `before` at `offset` were replaced by `after`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Damage {
-    /// Relative to the data folder.
+    /// The path of the changed file, relative to the data directory.
     pub path: PathBuf,
-    /// Where in the file.
+    /// The byte offset of the change in the file.
     pub offset: u64,
-    /// What was there; empty when something was appended.
+    /// The original bytes. Empty if data was appended.
     pub before: Vec<u8>,
-    /// What is there now; empty when the tail was cut off.
+    /// The new bytes. Empty if the file was truncated.
     pub after: Vec<u8>,
 }
 
 impl Damage {
-    /// Puts back what was there.
+    /// Restores the original bytes in the data directory `data`.
+    ///
+    /// # Errors
+    /// Returns an error if the file cannot be written, or if its length has changed since it was truncated or extended.
     pub fn undo(&self, data: &Path) -> Result<()> {
         change(data, &self.path, self.offset, &self.after, &self.before)
     }
@@ -73,21 +76,32 @@ fn dice(seed: u64) -> ChaCha8Rng {
     ChaCha8Rng::seed_from_u64(seed)
 }
 
-/// Flips one bit, somewhere in the target.
+/// Flips one bit of `target` in the data directory `data`, at a position chosen by `seed`.
+///
+/// # Errors
+/// Returns an error if the target is missing, is empty or contains only zeros, or if its file cannot be read or
+/// written.
 pub fn flip_bit(data: &Path, target: Target, seed: u64) -> Result<Damage> {
     let mut dice = dice(seed);
     let bit = 1 << dice.random_range(0..8);
     strike(data, target, &mut dice, 1, |byte| byte ^ bit)
 }
 
-/// Sets up to `bytes` bytes to zero, somewhere in the target.
+/// Zeroes up to `bytes` consecutive bytes of `target` in the data directory `data`, at a position chosen by `seed`.
+///
+/// # Errors
+/// Returns an error if the target is missing, is empty or contains only zeros, or if its file cannot be read or
+/// written.
 pub fn zero(data: &Path, target: Target, bytes: u64, seed: u64) -> Result<Damage> {
     strike(data, target, &mut dice(seed), bytes, |_| 0)
 }
 
-/// Cuts the last `bytes` bytes off the target's file.
+/// Removes the last `bytes` bytes from the target's file.
 ///
-/// Of a log these are acknowledged records: the replica has lost them, and cannot know.
+/// Truncating a log removes acknowledged records, and the replica cannot detect the loss.
+///
+/// # Errors
+/// Returns an error if `bytes` is 0, the target is missing or empty, or its file cannot be read or written.
 pub fn cut_tail(data: &Path, target: Target, bytes: u64) -> Result<Damage> {
     let (path, _) = place(data, target)?;
     let length = fs::metadata(data.join(&path))?.len();
@@ -96,8 +110,11 @@ pub fn cut_tail(data: &Path, target: Target, bytes: u64) -> Result<Damage> {
     apply(data, path, offset, before, Vec::new())
 }
 
-/// Appends a part of a record to a shard's log, as a write that the power cut in two leaves it: nothing acknowledged is
-/// touched.
+/// Appends a partial record to a shard's log, as a write interrupted by a power loss would. Acknowledged records are
+/// unchanged.
+///
+/// # Errors
+/// Returns an error if the newest log chunk is missing, contains no record, or cannot be read or written.
 pub fn torn_write(data: &Path, shard: u32, seed: u64) -> Result<Damage> {
     let (path, last) = place(data, Target::LogLastRecord { shard })?;
     let mut dice = dice(seed);
@@ -106,44 +123,47 @@ pub fn torn_write(data: &Path, shard: u32, seed: u64) -> Result<Damage> {
     apply(data, path, last.end, Vec::new(), torn)
 }
 
-/// Appends zeros to a shard's log, as a file system leaves it that wrote the length and not the bytes.
+/// Appends 1 to 8,192 zeros to a shard's log, as if the file system had persisted the new length but not the data.
+///
+/// # Errors
+/// Returns an error if the newest log chunk is missing, contains no record, or cannot be read or written.
 pub fn torn_zeros(data: &Path, shard: u32, seed: u64) -> Result<Damage> {
     let (path, last) = place(data, Target::LogLastRecord { shard })?;
     let zeros = vec![0; 1 + dice(seed).random_range(0..8192)];
     apply(data, path, last.end, Vec::new(), zeros)
 }
 
-/// Changes some bytes of the target, at a place where that makes a difference.
+/// Transforms up to `bytes` bytes of the target with `to`, at a random offset where they are not all zero.
 fn strike(data: &Path, target: Target, dice: &mut ChaCha8Rng, bytes: u64, to: impl Fn(u8) -> u8) -> Result<Damage> {
     let (path, range) = place(data, target)?;
     let full = data.join(&path);
     for _ in 0..TRIES {
         let offset = range.start + dice.random_range(0..range.end - range.start);
         let before = read(&full, offset..(offset + bytes.max(1)).min(range.end))?;
-        // Where there are only zeros, nothing may ever have been written.
+        // A range of zeros may never have been written.
         if before.iter().all(|byte| *byte == 0) {
             continue;
         }
         let after = before.iter().map(|byte| to(*byte)).collect();
         return apply(data, path, offset, before, after);
     }
-    anyhow::bail!("{} holds nothing but zeros", full.display())
+    anyhow::bail!("{} contains only zeros", full.display())
 }
 
-/// The file of a target, and the part of it that counts.
+/// Returns the relative path of the target's file and the byte range that may be corrupted.
 fn place(data: &Path, target: Target) -> Result<(PathBuf, Range<u64>)> {
     let (path, range) = match target {
         Target::LogRecords { shard } => log_records(data, shard)?,
         Target::LogLastRecord { shard } => {
             let chunks = newest_first(data, &log_folder(shard), "wal")?;
-            let path = chunks.into_iter().next().context("there is no chunk")?;
+            let path = chunks.into_iter().next().context("the log has no chunk file")?;
             let last = records::find(&fs::read(data.join(&path))?).pop();
-            (path, last.context("the newest chunk holds no record")?)
+            (path, last.context("the newest log chunk contains no record")?)
         }
         Target::Snapshot { shard } => {
             let folder = Path::new("shards").join(shard.to_string()).join("snapshots");
             let path = newest_first(data, &folder, "snapshot")?.into_iter().next();
-            whole(data, path.context("there is no snapshot")?)?
+            whole(data, path.context("the shard has no snapshot")?)?
         }
         Target::Rows => whole(data, "rows/sled/db".into())?,
         Target::Identity => whole(data, "identity".into())?,
@@ -157,13 +177,13 @@ fn log_records(data: &Path, shard: u32) -> Result<(PathBuf, Range<u64>)> {
     for path in newest_first(data, &log_folder(shard), "wal")? {
         let records = records::find(&fs::read(data.join(&path))?);
         if let [first, .., last] = &records[..] {
-            // The last record of an older chunk has others behind it.
+            // The last record of an older chunk is followed by the records of newer chunks.
             let end = if is_newest { last.start } else { last.end };
             return Ok((path, first.start..end));
         }
         is_newest = false;
     }
-    anyhow::bail!("the log of shard {shard} holds fewer than two records")
+    anyhow::bail!("the log of shard {shard} contains fewer than two records")
 }
 
 fn log_folder(shard: u32) -> PathBuf {
@@ -177,7 +197,7 @@ fn whole(data: &Path, path: PathBuf) -> Result<(PathBuf, Range<u64>)> {
     Ok((path, 0..length))
 }
 
-/// Files by name; chunks and snapshots are numbered so that the newest is the last.
+/// Lists the files with `extension` in descending name order, which is newest first for chunks and snapshots.
 fn newest_first(data: &Path, folder: &Path, extension: &str) -> Result<Vec<PathBuf>> {
     let entries = fs::read_dir(data.join(folder)).with_context(|| folder.display().to_string())?;
     let mut paths = Vec::new();
@@ -198,7 +218,11 @@ fn read(path: &Path, range: Range<u64>) -> Result<Vec<u8>> {
 }
 
 fn apply(data: &Path, path: PathBuf, offset: u64, before: Vec<u8>, after: Vec<u8>) -> Result<Damage> {
-    ensure!(before != after, "{} would stay as it is", path.display());
+    ensure!(
+        before != after,
+        "the corruption would leave {} unchanged",
+        path.display()
+    );
     change(data, &path, offset, &before, &after)?;
     Ok(Damage {
         path,

@@ -1,25 +1,28 @@
-//! A file system that fails on demand: a FUSE layer over a folder, served by threads of this process.
+//! A FUSE file system that injects faults on demand. It overlays a backing directory and is served by threads of this
+//! process.
 //!
 //! ```text
-//!   node ──► kernel ──► FaultyFs ──► the folder underneath
+//!   node ──► kernel ──► FaultyFs ──► backing directory
 //!                          │  ▲
-//!        what is not synced│  │Faults: armed and disarmed while it runs
-//!             (Keeping::UntilSynced)
+//!           unsynced writes│  │Faults: armed and disarmed at run time
+//!         (WriteBuffering::UntilSynced)
 //! ```
 //!
-//! - **Consistent**: files are opened for direct I/O, so each read and write comes here and the kernel keeps no pages, and
-//!   names and attributes are asked for anew each time. Memory cannot be mapped shared; nobody here does. The price is a
-//!   round trip for each call: some tens of microseconds.
-//! - **Locks** (`flock`, `fcntl`) are the kernel's own, and go with the process that holds them.
-//! - **`sync_file_range`** never comes here: the kernel answers it, and nothing becomes durable. As on a real disk.
-//! - **Slow calls** wait on threads of their own, so a slow sync of one file keeps nobody else waiting. Only writers of
-//!   the same file wait for it: the kernel locks the inode during a sync.
-//! - Hard links, symbolic links, extended attributes and `fallocate` are refused.
+//! - **No caching.** Files use direct I/O, and the kernel caches no pages, names or attributes. Each call therefore
+//!   costs a round trip of some tens of microseconds. Shared memory mappings are not supported, and nodes do not use
+//!   them.
+//! - **Locks** (`flock`, `fcntl`) are handled by the kernel and released when their process exits.
+//! - **`sync_file_range`** is handled by the kernel and makes nothing durable, as on a real disk.
+//! - **Delayed calls** wait on dedicated threads, so a slow sync blocks only the writers of the same file. They wait
+//!   because the kernel locks the inode during a sync.
+//! - Hard links, symbolic links, extended attributes and `fallocate` are not supported.
 //!
-//! What a power cut leaves, with [`WriteBuffering::UntilSynced`]: the content of files as at their last sync, and names as a
-//! journal would have them: changes of names are lost from the newest back to the last one that a sync of a file or
-//! folder concerned made durable. A sync that fails drops what it should have written, as Linux does: the file keeps its
-//! length, reads find what was there before or zeros, and the next sync succeeds without it.
+//! With [`WriteBuffering::UntilSynced`], a power loss reverts each file to its content at the last sync. Directory
+//! changes behave as in a journaling file system. They are undone from the newest back to the last one that was made
+//! durable by a sync of an affected file or directory.
+//!
+//! A failed sync discards the data that it should have written, as Linux does. The file keeps its length, reads return
+//! the old data or zeros, and the next sync succeeds without writing the lost data.
 
 mod calls;
 mod faults;
@@ -42,31 +45,31 @@ pub use self::held::Survivors;
 use self::calls::{Layer, Shared};
 use super::missing_tool;
 
-/// How long somebody may still hold files open before an unmount gives up.
+/// How long an unmount waits for open files to be closed before it fails.
 const UNMOUNT_WITHIN: Duration = Duration::from_secs(10);
-/// Threads that take calls; a slow one gets a thread of its own besides.
+/// The number of threads that serve FUSE requests. Each delayed call gets an additional thread.
 const THREADS: usize = 8;
 
-/// Where written bytes are until they are synced.
+/// Where the faulty file system stores written data until it is synced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WriteBuffering {
-    /// In the folder underneath, at once. A power cut or a failed sync loses nothing.
+    /// Writes go directly to the backing directory, so a simulated power loss or failed sync loses nothing.
     Underneath,
-    /// In this process's memory, so that a power cut or a failed sync loses it.
+    /// Writes are buffered in this process's memory, so a simulated power loss or failed sync loses them.
     UntilSynced,
 }
 
-/// How the layer works.
+/// The mount options of a [`FaultyFs`].
 #[derive(Clone, Copy, Debug)]
 pub struct Options {
-    /// Where written bytes are until they are synced.
+    /// Where written data is stored until it is synced.
     pub keeping: WriteBuffering,
-    /// Whether a sync also syncs the file underneath: it then takes as long as the machine's disk takes.
+    /// Whether a sync also syncs the backing file, so that it takes as long as it would on the real disk.
     pub syncs_underneath: bool,
 }
 
 impl Default for Options {
-    /// Unsynced bytes can be lost, and syncs take their time.
+    /// Returns options that buffer writes until they are synced and pass syncs on to the real disk.
     fn default() -> Self {
         Self {
             keeping: WriteBuffering::UntilSynced,
@@ -75,15 +78,15 @@ impl Default for Options {
     }
 }
 
-/// Why there can be no such file system here, if there cannot.
+/// Returns the reason why a [`FaultyFs`] cannot be mounted on this machine, or `None` if it can.
 pub fn why_not_possible() -> Option<String> {
     missing_tool(&[]).or_else(|| {
         let is_there = Path::new("/dev/fuse").exists();
-        (!is_there).then(|| "there is no /dev/fuse".to_owned())
+        (!is_there).then(|| "/dev/fuse does not exist".to_owned())
     })
 }
 
-/// The mounted layer; unmounted when dropped.
+/// A mounted FUSE file system that injects I/O errors, delays and power losses. It is unmounted on drop.
 pub struct FaultyFs {
     point: PathBuf,
     layer: Layer,
@@ -91,10 +94,14 @@ pub struct FaultyFs {
 }
 
 impl FaultyFs {
-    /// Mounts the layer at `point` over `underneath`; both are made if they are missing.
+    /// Mounts the file system at `point`, backed by the directory `underneath`. Both directories are created if they
+    /// are missing.
     ///
-    /// Beside `underneath` a folder `<underneath>.removed` is kept, for what a power cut would bring back. Nobody but the
-    /// layer may change anything in either while it is mounted.
+    /// Deleted files that a power loss could restore are stored in the sibling directory `<underneath>.removed`. Do not
+    /// modify that directory or the backing directory while the file system is mounted.
+    ///
+    /// # Errors
+    /// Returns an error if a directory cannot be created or the mount fails.
     pub fn mount(underneath: &Path, point: &Path, options: Options) -> Result<Self> {
         fs::create_dir_all(underneath)?;
         fs::create_dir_all(point)?;
@@ -110,7 +117,7 @@ impl FaultyFs {
         config.n_threads = Some(THREADS);
         let session = Session::new(layer.clone(), &point, &config)
             .and_then(Session::spawn)
-            .with_context(|| format!("{} cannot be mounted", point.display()))?;
+            .with_context(|| format!("cannot mount {}", point.display()))?;
         Ok(Self {
             point,
             layer,
@@ -118,41 +125,53 @@ impl FaultyFs {
         })
     }
 
-    /// Where it is mounted.
+    /// Returns the canonical path of the mount point.
     pub fn folder(&self) -> &Path {
         &self.point
     }
 
-    /// The faults; clones are the same.
+    /// Returns a shared handle for arming and inspecting the faults of this mount.
     pub fn faults(&self) -> Faults {
         self.layer.0.faults.clone()
     }
 
-    /// Bytes that a power cut would lose now.
+    /// Returns the size in bytes of the unsynced pages that a power loss would discard now.
     pub fn unsynced_bytes(&self) -> u64 {
         self.layer.0.unsynced_bytes()
     }
 
-    /// Cuts the power: from now on every call fails with EIO, and what was not synced is gone, except for what
-    /// `survivors` lets through. Kill who uses it, then [`return_power`](Self::return_power).
+    /// Simulates a power loss. Unsynced data is discarded, except for the pages selected by `survivors`, and later
+    /// calls fail with `EIO`.
+    ///
+    /// Kill the processes that use the file system, then call [`return_power`](Self::return_power).
+    ///
+    /// # Errors
+    /// Returns an error if the backing directory cannot be updated.
     pub fn lose_power(&self, survivors: Survivors) -> Result<()> {
         self.layer.0.lose_power(survivors)
     }
 
-    /// Serves again, with what the cut left.
+    /// Resumes serving calls after a simulated power loss, with the data that survived it.
     pub fn return_power(&self) {
         self.layer.0.return_power();
     }
 
-    /// For a process that is stopped already: loses what was not synced, and goes on.
+    /// Simulates a power loss and immediately restores power. The processes that use the file system must already be
+    /// stopped.
+    ///
+    /// # Errors
+    /// Returns an error if the backing directory cannot be updated.
     pub fn drop_unsynced(&self, survivors: Survivors) -> Result<()> {
         self.lose_power(survivors)?;
         self.return_power();
         Ok(())
     }
 
-    /// Unmounts; what is not synced is written first, as an unmount does. Fails when somebody holds files open for longer
-    /// than some seconds.
+    /// Unmounts the file system and writes unsynced data to the backing directory.
+    ///
+    /// # Errors
+    /// Returns an error if files are still open after 10 seconds, a serving thread failed, or the unsynced data cannot
+    /// be written.
     pub fn unmount(mut self) -> Result<()> {
         self.end(UNMOUNT_WITHIN)
     }
@@ -170,18 +189,18 @@ impl FaultyFs {
             }
         };
         if let Err(error) = unmounted {
-            // The name goes now; the serving threads end by themselves when the last user has closed its files.
+            // Detach the mount now. The serving threads exit when the last open file is closed.
             let _ = rustix::mount::unmount(&self.point, UnmountFlags::DETACH);
-            return Err(error).with_context(|| format!("{} is still used", self.point.display()));
+            return Err(error).with_context(|| format!("cannot unmount {}", self.point.display()));
         }
-        let ended = session.join().context("the serving threads");
+        let ended = session.join().context("a FUSE serving thread failed");
         ended.and(self.layer.0.settle_everything())
     }
 }
 
 impl Drop for FaultyFs {
     fn drop(&mut self) {
-        // Who still uses it would otherwise wait for slow calls, or see them succeed after the test.
+        // Disarm first, so that remaining users of the mount do not wait for delayed calls after the test.
         self.layer.0.faults.disarm_all();
         let _ = self.end(Duration::from_secs(2));
     }

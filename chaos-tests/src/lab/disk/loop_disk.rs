@@ -1,13 +1,13 @@
-//! A file system of its own, on a sparse image behind a loop device.
+//! A real file system on a sparse image behind a loop device, for testing power loss and full disks.
 //!
 //! ```text
-//!   create ──► mounted ──► lose_power ──► (kill who uses it) ──► unmount ──► remount ──► mounted, journal replayed
+//!   create ──► mounted ──► (kill its users) ──► lose_power ──► unmount ──► remount ──► mounted, journal replayed
 //!                 │  ▲
 //!            fill ▼  │ make_room
 //!               full
 //! ```
 //!
-//! The loop device is the mount's: the kernel takes it back when the file system is unmounted, however that comes about.
+//! The kernel releases the loop device automatically whenever the file system is unmounted.
 
 use std::fs::{self, File};
 use std::path::{Path, PathBuf};
@@ -22,21 +22,21 @@ use tempfile::TempDir;
 
 use super::{missing_tool, run};
 
-/// How long somebody may still hold files open before an unmount gives up.
+/// How long an unmount waits for open files to be closed before it fails.
 const UNMOUNT_WITHIN: Duration = Duration::from_secs(10);
-/// mkfs.xfs makes nothing smaller.
+/// The smallest file system that `mkfs.xfs` can create.
 const XFS_MIN_BYTES: u64 = 300 << 20;
-/// Takes up the room on a full disk.
+/// The name of the file that occupies the space on a full disk.
 const BALLAST: &str = ".ballast";
-/// Closer than this to what was asked for, a disk counts as filled.
+/// The tolerance within which the free space must reach its target when the disk is filled.
 const FILL_SLACK_BYTES: u64 = 64 << 10;
 
-/// A file system that the lab knows.
+/// The file system type of a [`LoopDisk`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FileSystem {
-    /// With its usual ordered journal.
+    /// ext4 with its default ordered journaling mode.
     Ext4,
-    /// 300 MiB and more.
+    /// XFS, which needs a disk of at least 300 MiB.
     Xfs,
 }
 
@@ -51,7 +51,7 @@ impl FileSystem {
     fn make_on(self, image: &Path) -> Result<()> {
         let mut command = Command::new(format!("mkfs.{}", self.name()));
         match self {
-            // Nothing is kept back for root, who runs the nodes here and would not find the disk full.
+            // Reserve no blocks for root. The nodes run as root and would otherwise not see a full disk.
             Self::Ext4 => command.args(["-q", "-F", "-m", "0", "-E", "lazy_itable_init=0,lazy_journal_init=0"]),
             Self::Xfs => command.args(["-q", "-f"]),
         };
@@ -59,37 +59,42 @@ impl FileSystem {
     }
 }
 
-/// Why there can be no such disk here, if there cannot.
+/// Returns the reason why a [`LoopDisk`] of this type cannot be created on this machine, or `None` if it can.
 pub fn why_not_possible(file_system: FileSystem) -> Option<String> {
     let mkfs = format!("mkfs.{}", file_system.name());
     if let Some(reason) = missing_tool(&["mount", "xfs_io", &mkfs]) {
         return Some(reason);
     }
     if !Path::new("/dev/loop-control").exists() {
-        return Some("there are no loop devices".to_owned());
+        return Some("loop devices are not available".to_owned());
     }
     let known = fs::read_to_string("/proc/filesystems").unwrap_or_default();
     let is_known = known.lines().any(|line| line.trim() == file_system.name());
-    (!is_known).then(|| format!("the kernel has no {}", file_system.name()))
+    (!is_known).then(|| format!("the kernel does not support {}", file_system.name()))
 }
 
-/// A mounted file system on an image; unmounted, and its image removed, when dropped.
+/// A mounted file system on a loop device. Dropping it unmounts the file system and deletes its image.
 #[derive(Debug)]
 pub struct LoopDisk {
     file_system: FileSystem,
     point: PathBuf,
-    /// `None` while it is not mounted.
+    /// The loop device, or `None` while the file system is not mounted.
     device: Option<PathBuf>,
-    // After the unmount in `drop`.
+    // Contains the image. It is deleted after `drop` has unmounted the file system.
     place: TempDir,
 }
 
 impl LoopDisk {
-    /// Makes a file system of `bytes` and mounts it at `point`, a folder, which is made if it is missing.
+    /// Creates a file system of `bytes` bytes and mounts it at the directory `point`, which is created if it is
+    /// missing.
+    ///
+    /// # Errors
+    /// Returns an error if an XFS disk would be smaller than 300 MiB, or if creating, formatting or mounting the image
+    /// fails.
     pub fn create(file_system: FileSystem, bytes: u64, point: &Path) -> Result<Self> {
         ensure!(
             file_system == FileSystem::Ext4 || bytes >= XFS_MIN_BYTES,
-            "xfs takes {XFS_MIN_BYTES} bytes at least"
+            "an XFS disk needs at least {XFS_MIN_BYTES} bytes"
         );
         let place = tempfile::tempdir()?;
         let image = place.path().join("image");
@@ -106,23 +111,29 @@ impl LoopDisk {
         Ok(disk)
     }
 
-    /// Where it is mounted. On ext4 there is a `lost+found` in it.
+    /// Returns the mount point. On ext4 it contains a `lost+found` directory.
     pub fn folder(&self) -> &Path {
         &self.point
     }
 
-    /// The loop device, as `/dev/loop3`; `None` while it is not mounted.
+    /// Returns the path of the loop device, such as `/dev/loop3`, or `None` while the file system is not mounted.
     pub fn device(&self) -> Option<&Path> {
         self.device.as_deref()
     }
 
-    /// Bytes that can still be written.
+    /// Returns the free space of the file system in bytes.
+    ///
+    /// # Errors
+    /// Returns an error if `statvfs` fails on the mount point.
     pub fn free_bytes(&self) -> Result<u64> {
         let stat = rustix::fs::statvfs(&self.point)?;
         Ok(stat.f_bavail * stat.f_frsize)
     }
 
-    /// Takes up the room until about `leave` bytes are free.
+    /// Fills the disk with a ballast file until about `leave` bytes are free.
+    ///
+    /// # Errors
+    /// Returns an error if the disk is not mounted or the ballast file cannot be created or extended.
     pub fn fill(&self, leave: u64) -> Result<()> {
         ensure!(self.device.is_some(), "the disk is not mounted");
         let flags = OFlags::CREATE | OFlags::RDWR | OFlags::CLOEXEC;
@@ -135,41 +146,56 @@ impl LoopDisk {
                 return Ok(());
             }
             step = step.min(over);
-            // Room for what describes the ballast is needed too, so the last of it goes in smaller steps.
+            // The ballast's metadata also needs space, so the last allocations use smaller steps.
             match rustix::fs::fallocate(&ballast, FallocateFlags::empty(), bytes, step) {
                 Ok(()) => bytes += step,
                 Err(rustix::io::Errno::NOSPC) => step /= 2,
-                Err(error) => return Err(error).context("the ballast"),
+                Err(error) => return Err(error).context("cannot extend the ballast file"),
             }
         }
     }
 
-    /// Gives back the room that [`fill`](Self::fill) took.
+    /// Frees the space that [`fill`](Self::fill) allocated. Does nothing if the disk was not filled.
+    ///
+    /// # Errors
+    /// Returns an error if the ballast file cannot be removed.
     pub fn make_room(&self) -> Result<()> {
         match fs::remove_file(self.point.join(BALLAST)) {
-            Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(error).context("the ballast"),
+            Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
+                Err(error).context("cannot remove the ballast file")
+            }
             _ => Ok(()),
         }
     }
 
-    /// The file system stops where it is: nothing more reaches the device, and every call fails with EIO.
+    /// Simulates a power loss by shutting the file system down without a flush. Later I/O fails with `EIO`.
     ///
-    /// What was not synced is lost, unless the kernel had written it by itself. Kill who uses the disk **before**: about once in a hundred
-    /// times a sync that is under way succeeds, and what it was for is not there afterwards (Linux 6.18, ext4 and xfs). Then
-    /// [`unmount`](Self::unmount) and [`remount`](Self::remount).
+    /// Unsynced data is lost unless the kernel has already written it back. Kill the processes that use the disk
+    /// **first**. Otherwise, in about 1% of cases, a sync in progress reports success although its data is lost (seen
+    /// on Linux 6.18 with ext4 and XFS). Afterward, call [`unmount`](Self::unmount) and [`remount`](Self::remount).
+    ///
+    /// # Errors
+    /// Returns an error if the disk is not mounted, `xfs_io` fails, or the file system still accepts writes.
     pub fn lose_power(&self) -> Result<()> {
         ensure!(self.device.is_some(), "the disk is not mounted");
-        // Without `-f`, which would flush the log first. ext4 knows the same call.
+        // Omit `-f`, which would flush the journal first. ext4 supports the same ioctl.
         run(Command::new("xfs_io").args(["-x", "-c", "shutdown"]).arg(&self.point))?;
-        // The tool succeeds whatever the call said.
+        // `xfs_io` reports success even if the ioctl failed, so verify that writes fail.
         let probe = File::create(self.point.join(".probe")).and_then(|file| file.sync_all());
         if probe.is_ok() {
-            bail!("{} went on after its power was cut", self.point.display());
+            bail!(
+                "{} still accepts writes after the simulated power loss",
+                self.point.display()
+            );
         }
         Ok(())
     }
 
-    /// Unmounts; the loop device is given back. Fails when somebody holds files open for longer than some seconds.
+    /// Unmounts the file system and waits for the loop device to be released. Does nothing if it is not mounted.
+    ///
+    /// # Errors
+    /// Returns an error if the unmount fails, or if files are still open or the device is still attached after 10
+    /// seconds.
     pub fn unmount(&mut self) -> Result<()> {
         let Some(device) = self.device.clone() else {
             return Ok(());
@@ -177,20 +203,27 @@ impl LoopDisk {
         let until = Instant::now() + UNMOUNT_WITHIN;
         while let Err(error) = rustix::mount::unmount(&self.point, UnmountFlags::empty()) {
             if error != rustix::io::Errno::BUSY || Instant::now() > until {
-                return Err(error).with_context(|| format!("{} is still used", self.point.display()));
+                return Err(error).with_context(|| format!("cannot unmount {}", self.point.display()));
             }
             thread::sleep(Duration::from_millis(20));
         }
         self.device = None;
-        // The kernel lets go of the image a moment later, and a mount in that moment would find a second device on it.
+        // The kernel detaches the image asynchronously. Mounting again before then would attach a second device to it.
         while is_bound(&device, &self.image()) {
-            ensure!(Instant::now() < until, "{} is not given back", device.display());
+            ensure!(
+                Instant::now() < until,
+                "the loop device {} was not released in time",
+                device.display()
+            );
             thread::sleep(Duration::from_millis(5));
         }
         Ok(())
     }
 
-    /// Mounts again; what its journal holds is recovered.
+    /// Unmounts the file system if necessary and mounts it again, which replays its journal.
+    ///
+    /// # Errors
+    /// Returns an error if unmounting or mounting fails.
     pub fn remount(&mut self) -> Result<()> {
         self.unmount()?;
         self.mount()
@@ -205,13 +238,13 @@ impl LoopDisk {
         command.args(["-t", self.file_system.name(), "-o", "loop"]);
         run(command.arg(self.image()).arg(&self.point))?;
         let mounts = fs::read_to_string("/proc/self/mounts")?;
-        // The last one is on top.
+        // If mounts are stacked, the last entry is the visible one.
         let line = mounts
             .lines()
             .rfind(|line| line.split(' ').nth(1) == self.point.to_str());
         let device = line
             .and_then(|line| line.split(' ').next())
-            .context("it is not in /proc/self/mounts")?;
+            .context("the new mount is not listed in /proc/self/mounts")?;
         self.device = Some(device.into());
         Ok(())
     }
@@ -220,7 +253,7 @@ impl LoopDisk {
 impl Drop for LoopDisk {
     fn drop(&mut self) {
         if self.unmount().is_err() {
-            // Somebody still has files open: file system and device go when they do.
+            // Files are still open. A lazy unmount releases the file system and the device when they are closed.
             let _ = rustix::mount::unmount(&self.point, UnmountFlags::DETACH);
         }
     }

@@ -1,9 +1,9 @@
-//! A slow disk: the block layer makes what is written to a loop device wait.
+//! Slows down a loop device with the kernel's block I/O throttling.
 //!
-//! The limit is set for two control groups of the controller `blkio` (version 1): for the root, in which the kernel's own
-//! threads write back pages and journals, and for one that the node's process is put in. One without the other has holes:
-//! an fdatasync writes the data in its caller's group, and waits for a journal that a kernel thread writes in the root's.
-//! The device is the node's own, so nobody else is slowed down.
+//! Limits are set in two cgroups of the v1 `blkio` controller. One contains the node's process. The other is the root
+//! cgroup, where kernel threads write back pages and journals. Both are needed because `fdatasync` writes data in the
+//! caller's cgroup and then waits for a kernel thread to write the journal. Only the node uses the device, so other
+//! processes are unaffected.
 
 use std::fs;
 use std::io;
@@ -13,16 +13,16 @@ use anyhow::{Context, Result};
 
 const ROOT: &str = "/sys/fs/cgroup/blkio";
 
-/// What a device may do in a second; `None`: as it likes.
+/// The I/O rate limits of a block device. `None` means unlimited.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Limits {
-    /// Bytes written.
+    /// The maximum number of bytes written per second.
     pub write_bytes_per_s: Option<u64>,
-    /// Writes.
+    /// The maximum number of write operations per second.
     pub writes_per_s: Option<u64>,
-    /// Bytes read.
+    /// The maximum number of bytes read per second.
     pub read_bytes_per_s: Option<u64>,
-    /// Reads.
+    /// The maximum number of read operations per second.
     pub reads_per_s: Option<u64>,
 }
 
@@ -37,41 +37,48 @@ impl Limits {
     }
 }
 
-/// Why no device can be slowed down here, if none can.
+/// Returns the reason why block devices cannot be throttled on this machine, or `None` if they can.
 pub fn why_not_possible() -> Option<String> {
     if !rustix::process::geteuid().is_root() {
-        return Some("it needs root".to_owned());
+        return Some("root privileges are required".to_owned());
     }
     let file = Path::new(ROOT).join("blkio.throttle.write_iops_device");
-    (!file.exists()).then(|| format!("there is no {}", file.display()))
+    (!file.exists()).then(|| format!("{} does not exist", file.display()))
 }
 
-/// A slowed-down device; as fast as before when dropped.
+/// A guard that throttles a block device. Dropping it removes the limits.
 #[derive(Debug)]
 pub struct Throttle {
     group: PathBuf,
-    /// As `7:3`.
+    /// The major and minor device numbers, such as `7:3`.
     device: String,
 }
 
 impl Throttle {
-    /// Slows `device` (as [`LoopDisk::device`](super::loop_disk::LoopDisk::device) gives it) down.
+    /// Applies `limits` to a block device, such as the one returned by
+    /// [`LoopDisk::device`](super::loop_disk::LoopDisk::device).
+    ///
+    /// # Errors
+    /// Returns an error if the device does not exist, or if the cgroup cannot be created or configured.
     pub fn start(device: &Path, limits: Limits) -> Result<Self> {
         let number = rustix::fs::stat(device)?.st_rdev;
         let device = format!("{}:{}", rustix::fs::major(number), rustix::fs::minor(number));
-        // Named by the device, which no other lab has; a process's number says nothing outside its lab.
+        // Name the cgroup after the device, which is unique across labs. PIDs are not.
         let group = Path::new(ROOT).join(format!("kaiwa-lab-{}", device.replace(':', "-")));
         match fs::create_dir(&group) {
-            // Left by a lab that was killed.
+            // Left over from a lab that was killed.
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
-            made => made.with_context(|| format!("{} cannot be made", group.display()))?,
+            made => made.with_context(|| format!("cannot create the cgroup {}", group.display()))?,
         }
         let throttle = Self { group, device };
         throttle.set(limits)?;
         Ok(throttle)
     }
 
-    /// Other limits from now on.
+    /// Replaces the device's current limits.
+    ///
+    /// # Errors
+    /// Returns an error if a cgroup control file cannot be written.
     pub fn set(&self, limits: Limits) -> Result<()> {
         for (file, limit) in limits.files() {
             self.write(&self.group, file, limit)?;
@@ -80,13 +87,20 @@ impl Throttle {
         Ok(())
     }
 
-    /// Puts a process, with all its threads, under the limits. Not needed for what it reads and writes through the
-    /// kernel's threads; see above.
+    /// Moves a process and all its threads into the throttled cgroup. I/O that kernel threads perform for the process
+    /// is throttled even without this call.
+    ///
+    /// # Errors
+    /// Returns an error if the process does not exist or cannot be moved.
     pub fn add_process(&self, pid: u32) -> Result<()> {
-        fs::write(self.group.join("cgroup.procs"), pid.to_string()).with_context(|| format!("process {pid}"))
+        fs::write(self.group.join("cgroup.procs"), pid.to_string())
+            .with_context(|| format!("cannot move process {pid} into the cgroup"))
     }
 
-    /// Writes that the block layer has let through in the process's group, and in the root's.
+    /// Returns the number of writes issued to the device, as `(throttled cgroup, root cgroup)`.
+    ///
+    /// # Errors
+    /// Returns an error if the cgroup statistics cannot be read.
     pub fn writes_done(&self) -> Result<(u64, u64)> {
         let count = |group: &Path| -> Result<u64> {
             let served = fs::read_to_string(group.join("blkio.throttle.io_serviced"))?;
@@ -98,16 +112,16 @@ impl Throttle {
     }
 
     fn write(&self, group: &Path, file: &str, limit: Option<u64>) -> Result<()> {
-        // Zero takes the limit away.
+        // A limit of zero means unlimited.
         let rule = format!("{} {}", self.device, limit.unwrap_or(0));
-        fs::write(group.join(file), &rule).with_context(|| format!("{rule} into {file}"))
+        fs::write(group.join(file), &rule).with_context(|| format!("cannot write `{rule}` to {file}"))
     }
 }
 
 impl Drop for Throttle {
     fn drop(&mut self) {
         let _ = self.set(Limits::default());
-        // A group with processes in it cannot go: they go back to where they came from.
+        // A cgroup must be empty before it can be removed, so move its processes to the root cgroup.
         for pid in fs::read_to_string(self.group.join("cgroup.procs"))
             .unwrap_or_default()
             .lines()

@@ -1,4 +1,5 @@
-//! What befalls the packets of one line, one way. Pure: it is told the time and returns when a packet is due.
+//! The fault model of a one-way link. It performs no I/O. The caller passes in the time and receives each packet's
+//! delivery time.
 
 use std::time::{Duration, Instant};
 
@@ -7,24 +8,25 @@ use rand_chacha::rand_core::{RngCore, SeedableRng};
 
 use super::Line;
 
-/// How a line is disturbed. All zero is a line without fault.
+/// The packet-level faults of a one-way link. The default injects none.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Disturbance {
-    /// Of 1000 packets, so many are lost.
+    /// The probability that a packet is dropped, in thousandths.
     pub loss_permille: u16,
-    /// Of 1000 packets, so many arrive twice.
+    /// The probability that a packet is delivered twice, in thousandths.
     pub duplicate_permille: u16,
-    /// Of 1000 packets, so many are held back so that later ones overtake them.
+    /// The probability that a packet is held back so that later packets overtake it, in thousandths.
     pub reorder_permille: u16,
-    /// For so long.
+    /// The extra delay of a packet that is held back for reordering, in milliseconds.
     pub reorder_ms: u32,
-    /// Every packet takes so long.
+    /// The base delay of every packet, in milliseconds.
     pub delay_ms: u32,
-    /// And up to so much more or less, by chance. Packets stay in their order: only reordering changes it.
+    /// The maximum random deviation from `delay_ms` in either direction, in milliseconds. Jitter does not reorder
+    /// packets.
     pub jitter_ms: u32,
-    /// No more passes than so much; 0 is no limit.
+    /// The bandwidth limit in KiB per second, or 0 for no limit.
     pub rate_kib_s: u32,
-    /// So many packets are under way at most. Those that find no room are dropped and counted as overflow.
+    /// The maximum number of packets in flight. Further packets are dropped and counted as overflow.
     pub queue_packets: u32,
 }
 
@@ -43,47 +45,47 @@ impl Default for Disturbance {
     }
 }
 
-/// What has befallen the packets of a line.
+/// The packet counters of a one-way link through the router.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LineCounters {
-    /// Came in.
+    /// The number of packets that the router received from the sender.
     pub came: u64,
-    /// Went out at the other end, copies included.
+    /// The number of packets delivered, including duplicates.
     pub passed: u64,
-    /// Bytes of those.
+    /// The total size of the delivered packets in bytes.
     pub passed_bytes: u64,
-    /// Lost by chance.
+    /// The number of packets dropped by random loss.
     pub lost: u64,
-    /// Dropped because the queue was full.
+    /// The number of packets dropped because the queue was full.
     pub overflowed: u64,
-    /// Went out later than they came in.
+    /// The number of packets that were not forwarded immediately.
     pub delayed: u64,
-    /// Came out twice.
+    /// The number of packets that were sent twice.
     pub duplicated: u64,
-    /// Came out after a packet that had come in later.
+    /// The number of packets delivered after a packet that was sent later.
     pub reordered: u64,
-    /// The device at the other end would not have them.
+    /// The number of packets that could not be written to the receiver's TUN device.
     pub refused: u64,
 }
 
-/// What becomes of a packet: when it is due, once or twice, or never.
+/// The decision to drop, deliver or duplicate one packet.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct PacketOutcome {
-    /// Its number in its line.
+    /// The packet's sequence number on its link, starting at 1.
     pub number: u64,
-    /// When it goes out.
+    /// The delivery time, or `None` if the packet is dropped.
     pub due: Option<Instant>,
-    /// And a second time right behind.
+    /// Whether a duplicate follows immediately.
     pub twice: bool,
 }
 
 pub(super) struct LineState {
     random: ChaCha8Rng,
     disturbance: Disturbance,
-    /// Packets under way.
+    /// The number of packets in flight.
     waiting: u32,
     last_due: Option<Instant>,
-    /// Until when the rate keeps the line busy.
+    /// The time at which a rate-limited link finishes transmitting its backlog.
     busy_until: Option<Instant>,
     passed_max: u64,
     tally: LineCounters,
@@ -105,7 +107,7 @@ impl LineState {
     }
 
     pub(super) fn disturb(&mut self, disturbance: Disturbance) {
-        self.busy_until = None; // the debts of a slower line
+        self.busy_until = None; // discard the backlog of the previous rate limit
         self.disturbance = disturbance;
     }
 
@@ -113,8 +115,10 @@ impl LineState {
         self.tally
     }
 
-    /// Decides about the next packet. Each packet takes the same number of draws whatever the disturbance: the fate of the
-    /// thousandth depends on the seed and the disturbance alone, not on what was wrong before.
+    /// Decides whether and when the next packet is delivered.
+    ///
+    /// Every packet consumes the same number of random values. The random choices for a packet therefore depend only on
+    /// the seed, its sequence number and the current disturbance, not on earlier disturbances.
     pub(super) fn decide(&mut self, now: Instant, bytes: usize) -> PacketOutcome {
         let [loss, duplicate, reorder, jitter] = std::array::from_fn(|_| self.random.next_u32());
         self.tally.came += 1;
@@ -136,7 +140,7 @@ impl LineState {
         let how = &self.disturbance;
         let mut due = (sent + delay(how, jitter)).max(self.last_due.unwrap_or(now));
         if happens(reorder, how.reorder_permille) {
-            due += millis(how.reorder_ms); // and those behind it do not wait for it
+            due += millis(how.reorder_ms); // later packets do not wait for this one
         } else {
             self.last_due = Some(due);
         }
@@ -150,7 +154,7 @@ impl LineState {
         }
     }
 
-    /// A packet went out, or was refused at the other end.
+    /// Records that a packet was delivered or, if `accepted` is false, rejected by the receiver's device.
     pub(super) fn went_out(&mut self, number: u64, bytes: usize, accepted: bool) {
         self.waiting -= 1;
         if !accepted {
@@ -163,7 +167,7 @@ impl LineState {
         self.passed_max = self.passed_max.max(number);
     }
 
-    /// When its last byte has been sent.
+    /// Returns the time at which the packet's last byte is transmitted under the rate limit.
     fn sent_at(&mut self, now: Instant, bytes: usize) -> Instant {
         let rate = u64::from(self.disturbance.rate_kib_s) * 1024;
         let Some(nanos) = (bytes as u64 * 1_000_000_000).checked_div(rate) else {
@@ -180,7 +184,7 @@ fn happens(drawn: u32, permille: u16) -> bool {
     u64::from(drawn) * 1000 < u64::from(permille) << 32
 }
 
-/// Evenly between `delay - jitter` and `delay + jitter`.
+/// Returns a delay that is uniformly distributed between `delay - jitter` and `delay + jitter`.
 fn delay(how: &Disturbance, drawn: u32) -> Duration {
     let width_us = u64::from(how.jitter_ms) * 2_000;
     let above_us = (u64::from(drawn) * width_us) >> 32;
@@ -204,7 +208,7 @@ mod tests {
         line
     }
 
-    /// What befalls so many packets, one each millisecond, that go out when they are due; how late each is.
+    /// Sends `many` packets, one per millisecond, and returns the delay of each, or `None` if it was dropped.
     fn fates(line: &mut LineState, many: u32) -> Vec<Option<Duration>> {
         let begin = Instant::now();
         let mut out = Vec::new();
@@ -226,7 +230,7 @@ mod tests {
     }
 
     #[test]
-    fn a_seed_names_what_befalls_a_line() {
+    fn seed_determines_packet_outcomes() {
         let how = Disturbance {
             loss_permille: 100,
             delay_ms: 30,
@@ -238,11 +242,15 @@ mod tests {
         assert_ne!(once, fates(&mut line(8, how.clone()), 500));
         let mut back = LineState::new((LINE.1, LINE.0), 7);
         back.disturb(how);
-        assert_ne!(once, fates(&mut back, 500), "the way back has a fate of its own");
+        assert_ne!(
+            once,
+            fates(&mut back, 500),
+            "each direction must have its own random sequence"
+        );
     }
 
     #[test]
-    fn chances_are_met_and_delay_stays_in_its_bounds() {
+    fn fault_rates_and_delays_match_configuration() {
         let how = Disturbance {
             loss_permille: 100,
             duplicate_permille: 50,
@@ -260,14 +268,14 @@ mod tests {
         assert_eq!(
             (tally.reordered, tally.overflowed, line.waiting),
             (0, 0, 0),
-            "jitter keeps the order"
+            "jitter must not reorder packets"
         );
         let (least, most) = (late.iter().min().unwrap(), late.iter().max().unwrap());
         assert!(*least >= millis(10) && *most <= millis(50), "{least:?} to {most:?}");
     }
 
     #[test]
-    fn who_is_held_back_is_overtaken() {
+    fn held_back_packets_are_reordered() {
         let how = Disturbance {
             reorder_permille: 100,
             reorder_ms: 5,
@@ -281,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rate_spreads_packets_and_a_full_queue_drops() {
+    fn rate_limit_paces_packets_and_full_queue_drops_them() {
         let how = Disturbance {
             rate_kib_s: 100,
             queue_packets: 10,
@@ -292,12 +300,12 @@ mod tests {
         let fates: Vec<_> = (0..20).map(|_| line.decide(now, 1024)).collect();
         let due: Vec<_> = fates.iter().filter_map(|fate| fate.due.map(|due| due - now)).collect();
         let even: Vec<_> = (1..=10).map(|n| millis(10) * n).collect();
-        assert_eq!(due, even, "10 ms for each KiB, and room for ten");
+        assert_eq!(due, even, "each KiB takes 10 ms, and the queue holds ten packets");
         assert_eq!(line.tally().overflowed, 10);
     }
 
     #[test]
-    fn without_fault_packets_are_due_at_once() {
+    fn undisturbed_link_adds_no_delay() {
         let mut line = line(1, Disturbance::default());
         assert!(fates(&mut line, 100).iter().all(|late| *late == Some(Duration::ZERO)));
         assert_eq!(line.tally().delayed, 0);

@@ -1,48 +1,49 @@
-//! Ways in which a network falls apart, each as the set of lines that it cuts. A line goes one way.
+//! The shapes of network partitions, each defined by the set of one-way links that it cuts.
 
 use std::collections::BTreeSet;
 use std::fmt;
 
 use super::Host;
 
-/// From whom to whom.
+/// A one-way network link, as `(sender, receiver)`.
 pub type Line = (Host, Host);
 
-/// A way of falling apart. Clients go on seeing the nodes unless it says otherwise.
+/// The shape of a network partition. Clients can still reach every node unless the variant says otherwise.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Partition {
-    /// What one says does not reach the other; the way back is open.
+    /// Packets between two hosts are dropped in one direction only.
     OneWay {
-        /// Who is not heard.
+        /// The host whose packets are dropped.
         from: Host,
-        /// By whom.
+        /// The host that no longer receives the packets.
         to: Host,
     },
-    /// Two do not hear each other.
+    /// Packets between two hosts are dropped in both directions.
     Between(Host, Host),
-    /// A node is cut off from all other nodes, and clients still see it.
+    /// A node is isolated from all other nodes, but clients can still reach it.
     Lonely(Host),
-    /// A node hears all others, and none hears it; or the other way round.
+    /// A node loses either its incoming or its outgoing links to all other nodes.
     Deaf {
-        /// The node.
+        /// The node whose links are cut in one direction.
         node: Host,
-        /// It hears nobody (and is heard), rather than being heard by nobody.
+        /// Whether the node's incoming packets are dropped. If false, its outgoing packets are dropped.
         hears_nobody: bool,
     },
-    /// Clients do not see a node, and the other nodes do.
+    /// A node is isolated from the clients, but other nodes can still reach it.
     Hidden(Host),
-    /// A node is cut off from everybody.
+    /// A node is isolated from all other nodes and from the clients.
     Gone(Host),
-    /// These nodes do not see the rest of them.
+    /// The given nodes are isolated from the remaining nodes, but can reach each other.
     Split(BTreeSet<Host>),
-    /// A node sees both halves of the rest, which do not see each other.
+    /// The other nodes are split into two halves that cannot reach each other. The given node can reach both.
     Bridge(Host),
-    /// Each node sees its two neighbours in the order of their numbers. It cuts something from four nodes on.
+    /// Each node can reach only its two neighbors in a ring ordered by node number. With fewer than four nodes, no link
+    /// is cut.
     Ring,
 }
 
 impl Partition {
-    /// The lines that it cuts among these nodes and the clients.
+    /// Returns the one-way links that the partition cuts in a network of `nodes` and the clients.
     pub fn lines(&self, nodes: &[Host]) -> BTreeSet<Line> {
         let rest = |but: Host| nodes.iter().copied().filter(move |node| *node != but);
         match self {
@@ -88,22 +89,22 @@ fn strangers_in_a_ring(nodes: &[Host]) -> BTreeSet<Line> {
 impl fmt::Display for Partition {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::OneWay { from, to } => write!(f, "{from} is not heard by {to}"),
-            Self::Between(a, b) => write!(f, "{a} and {b} do not hear each other"),
-            Self::Lonely(node) => write!(f, "{node} is cut off from the other nodes"),
+            Self::OneWay { from, to } => write!(f, "packets from {from} to {to} are dropped"),
+            Self::Between(a, b) => write!(f, "{a} and {b} cannot reach each other"),
+            Self::Lonely(node) => write!(f, "{node} is isolated from the other nodes"),
             Self::Deaf {
                 node,
                 hears_nobody: true,
-            } => write!(f, "{node} hears no other node"),
-            Self::Deaf { node, .. } => write!(f, "no other node hears {node}"),
-            Self::Hidden(node) => write!(f, "clients do not see {node}"),
-            Self::Gone(node) => write!(f, "{node} is cut off from everybody"),
+            } => write!(f, "{node} cannot receive from other nodes"),
+            Self::Deaf { node, .. } => write!(f, "{node} cannot send to other nodes"),
+            Self::Hidden(node) => write!(f, "clients cannot reach {node}"),
+            Self::Gone(node) => write!(f, "{node} is isolated from all nodes and clients"),
             Self::Split(part) => {
-                write!(f, "split off:")?;
+                write!(f, "split from the other nodes:")?;
                 part.iter().try_for_each(|node| write!(f, " {node}"))
             }
-            Self::Bridge(middle) => write!(f, "{middle} alone sees both halves"),
-            Self::Ring => write!(f, "each sees its neighbours in the ring"),
+            Self::Bridge(middle) => write!(f, "only {middle} can reach both halves of the cluster"),
+            Self::Ring => write!(f, "each node can reach only its neighbors in a ring"),
         }
     }
 }
@@ -122,16 +123,16 @@ mod tests {
     }
 
     #[test]
-    fn a_bridge_leaves_one_node_that_sees_both_halves() {
+    fn bridge_node_reaches_both_halves() {
         let bridge = Partition::Bridge(Host::Node(3));
         let lines = bridge.lines(&nodes(5));
-        assert_eq!(lines.len(), 8, "two by two, both ways: {lines:?}");
+        assert_eq!(lines.len(), 8, "expected four pairs cut in both directions: {lines:?}");
         assert!(lines.iter().all(|(a, b)| *a != Host::Node(3) && *b != Host::Node(3)));
         assert_eq!(cut(&Partition::Bridge(Host::Node(1)), 3), ["n2>n3", "n3>n2"]);
     }
 
     #[test]
-    fn in_a_ring_each_node_sees_two() {
+    fn ring_leaves_each_node_two_neighbors() {
         let lines = Partition::Ring.lines(&nodes(5));
         for node in nodes(5) {
             assert_eq!(lines.iter().filter(|(from, _)| *from == node).count(), 2, "{lines:?}");
@@ -142,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn one_way_is_one_way_and_clients_are_named() {
+    fn partitions_cut_the_expected_directions_and_client_links() {
         let one_way = Partition::OneWay {
             from: Host::Node(1),
             to: Host::Node(2),

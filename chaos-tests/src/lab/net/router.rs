@@ -1,9 +1,9 @@
-//! A router in user space: what netem does, where the kernel has none.
+//! A user-space replacement for netem, which not every kernel has.
 //!
-//! Each host has a second device, `tun0`, which leads to one thread here. A disturbed line is one with a route through that
-//! device, so that lines without fault go on over the bridge at full speed and never come by. The thread sleeps in `ppoll`
-//! until a packet comes or one is due. What a host sends faster than the thread takes it stays in the device's queue, and
-//! is dropped there when that is full: [`Router::missed`].
+//! Each host has a second device, `tun0`, that the router's thread reads. Disturbing a link adds a route through that
+//! device, so healthy links still use the bridge at full speed. The thread sleeps in `ppoll` until a packet arrives or
+//! is due. If a host sends faster than the thread reads, the device's queue overflows. [`Router::missed`] counts those
+//! drops.
 
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
@@ -24,12 +24,12 @@ use crate::lab::run;
 
 const DEVICE: &str = "tun0";
 const MTU: u16 = 1500;
-/// Packets that wait in a device for the router.
+/// The length of each TUN device's transmit queue, in packets.
 const DEVICE_QUEUE: u32 = 4096;
-/// Packets taken from one device before the others have their turn.
+/// The maximum number of packets read from one device before moving on to the next.
 const TURN: usize = 64;
 
-/// The router, which ends with this value.
+/// A user-space packet forwarder that injects loss, delay, duplication and reordering. Dropping it stops its thread.
 pub struct Router {
     shared: Arc<Shared>,
     diverted: Mutex<BTreeSet<Line>>,
@@ -39,7 +39,7 @@ pub struct Router {
 struct Shared {
     seed: u64,
     state: Mutex<State>,
-    /// Written to when the thread should look up from its devices.
+    /// An eventfd that interrupts the thread's poll.
     wake: OwnedFd,
 }
 
@@ -47,15 +47,18 @@ struct Shared {
 struct State {
     ports: BTreeMap<Host, Arc<SyncDevice>>,
     lines: BTreeMap<Line, LineState>,
-    /// Packets that are no line's: not IPv4, or from or to somebody unknown.
+    /// The number of packets dropped because they were not IPv4 or had an unknown source or destination.
     strays: u64,
     ends: bool,
 }
 
 impl Router {
-    /// A router for all hosts of a network, with nothing disturbed. What befalls each line depends on the seed alone.
+    /// Starts a router for all hosts of `net`, with no faults. `seed` determines the random choices on every link.
+    ///
+    /// # Errors
+    /// Returns an error if the router's thread, its eventfd or a TUN device cannot be created.
     pub fn start(net: &Net, seed: u64) -> Result<Self> {
-        let wake = eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK).context("to make an eventfd")?;
+        let wake = eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK).context("cannot create an eventfd")?;
         let state = Mutex::default();
         let shared = Arc::new(Shared { seed, state, wake });
         let theirs = Arc::clone(&shared);
@@ -72,16 +75,19 @@ impl Router {
         Ok(router)
     }
 
-    /// Reaches a host that was added to the network later.
+    /// Connects a host that joined the network after the router started.
+    ///
+    /// # Errors
+    /// Returns an error if the host's TUN device cannot be created or the router's thread cannot be woken.
     pub fn add(&self, net: &Net, host: Host) -> Result<()> {
-        // No virtio headers: the kernel then cuts what it sends to the MTU and fills in all checksums itself.
+        // Without virtio headers, the kernel segments packets to the MTU and computes all checksums itself.
         let device = net.inside(host, || {
             let builder = DeviceBuilder::new().name(DEVICE).offload(false);
             let device = builder
                 .mtu(MTU)
                 .tx_queue_len(DEVICE_QUEUE)
                 .build_sync()
-                .context("to make a TUN device")?;
+                .context("cannot create a TUN device")?;
             device.set_nonblocking(true)?;
             Ok(device)
         })?;
@@ -89,12 +95,15 @@ impl Router {
         self.shared.wake()
     }
 
-    /// Disturbs a line, one way; it replaces what was wrong with it before.
+    /// Applies `how` to the packets that `from` sends to `to`, replacing any previous disturbance of that link.
+    ///
+    /// # Errors
+    /// Returns an error if the hosts are the same, either is not connected to the router, or the route cannot be added.
     pub fn disturb(&self, from: Host, to: Host, how: &Disturbance) -> Result<()> {
         {
             let mut state = self.shared.state();
             let known = state.ports.contains_key(&from) && state.ports.contains_key(&to) && from != to;
-            ensure!(known, "no line from {from} to {to}");
+            ensure!(known, "the router has no link from {from} to {to}");
             state.line((from, to), self.shared.seed).disturb(how.clone());
         }
         let route = format!("route replace {}/32 dev {DEVICE} src {}", to.address(), from.address());
@@ -103,13 +112,20 @@ impl Router {
         Ok(())
     }
 
-    /// Disturbs both ways between two.
+    /// Applies `how` to the packets between two hosts in both directions.
+    ///
+    /// # Errors
+    /// Returns an error if the hosts are the same, either is not connected to the router, or a route cannot be added.
     pub fn disturb_between(&self, a: Host, b: Host, how: &Disturbance) -> Result<()> {
         self.disturb(a, b, how)?;
         self.disturb(b, a, how)
     }
 
-    /// A line goes over the bridge again. Packets under way still arrive in their time.
+    /// Removes the disturbance of a one-way link and routes it over the bridge again. Packets in flight are still
+    /// delivered on schedule.
+    ///
+    /// # Errors
+    /// Returns an error if the route cannot be removed.
     pub fn heal(&self, from: Host, to: Host) -> Result<()> {
         if !self.diverted().remove(&(from, to)) {
             return Ok(());
@@ -122,45 +138,51 @@ impl Router {
         Ok(())
     }
 
-    /// All lines do.
+    /// Removes the disturbances of all links.
+    ///
+    /// # Errors
+    /// Returns an error if a route cannot be removed.
     pub fn heal_all(&self) -> Result<()> {
         let lines = self.disturbed();
         lines.into_iter().try_for_each(|(from, to)| self.heal(from, to))
     }
 
-    /// The lines that come by here.
+    /// Returns the links whose packets currently pass through the router.
     pub fn disturbed(&self) -> BTreeSet<Line> {
         self.diverted().clone()
     }
 
-    /// What has befallen one line since the router was started.
+    /// Returns the packet counters of a one-way link since the router started.
     pub fn tally(&self, from: Host, to: Host) -> LineCounters {
         let state = self.shared.state();
         state.lines.get(&(from, to)).map(LineState::tally).unwrap_or_default()
     }
 
-    /// Of all lines that were ever disturbed.
+    /// Returns the packet counters of every link that has ever been disturbed.
     pub fn tallies(&self) -> BTreeMap<Line, LineCounters> {
         let state = self.shared.state();
         state.lines.iter().map(|(line, state)| (*line, state.tally())).collect()
     }
 
-    /// Packets that were no line's.
+    /// Returns the number of packets dropped because they were not IPv4 or had an unknown source or destination.
     pub fn strays(&self) -> u64 {
         self.shared.state().strays
     }
 
-    /// Packets of a host that its device dropped because the router was too slow.
+    /// Returns the number of packets that the host's TUN device dropped because the router did not read them in time.
+    ///
+    /// # Errors
+    /// Returns an error if the device's statistics cannot be read or parsed.
     pub fn missed(&self, host: Host) -> Result<u64> {
         let arguments = ["-n", &host.to_string(), "-j", "-s", "link", "show", DEVICE];
         let links: Value = serde_json::from_str(&run(command("ip", &arguments), "")?)?;
         links[0]["stats64"]["tx"]["dropped"]
             .as_u64()
-            .context("a device counts what it drops")
+            .context("the output of `ip link show` has no count of dropped packets")
     }
 
     fn diverted(&self) -> MutexGuard<'_, BTreeSet<Line>> {
-        self.diverted.lock().expect("nobody panicked")
+        self.diverted.lock().expect("the mutex is not poisoned")
     }
 }
 
@@ -171,7 +193,7 @@ impl Drop for Router {
         if let (Ok(()), Some(thread)) = (woken, self.thread.take()) {
             let _its_panic_was_printed = thread.join();
         }
-        // The devices go with the last file, and routes with their device.
+        // Closing the file descriptors removes the TUN devices and their routes.
     }
 }
 
@@ -181,11 +203,11 @@ fn routes(host: Host, change: &str) -> Result<()> {
 
 impl Shared {
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().expect("nobody panicked")
+        self.state.lock().expect("the mutex is not poisoned")
     }
 
     fn wake(&self) -> Result<()> {
-        rustix::io::write(&self.wake, &1_u64.to_ne_bytes()).context("to wake the router")?;
+        rustix::io::write(&self.wake, &1_u64.to_ne_bytes()).context("cannot wake the router's thread")?;
         Ok(())
     }
 }
@@ -196,10 +218,10 @@ impl State {
     }
 }
 
-/// A packet that is under way; the first to go is the greatest.
+/// A packet in flight. The ordering is reversed so that the max-heap yields the earliest packet first.
 struct Waiting {
     due: Instant,
-    /// Packets due at the same moment go in the order in which they came.
+    /// The arrival order, which breaks ties between packets that are due at the same time.
     order: u64,
     line: Line,
     number: u64,
@@ -226,7 +248,7 @@ impl PartialEq for Waiting {
 
 impl Eq for Waiting {}
 
-/// What the thread has to itself.
+/// The state that only the router's thread uses.
 struct Worker {
     shared: Arc<Shared>,
     waiting: BinaryHeap<Waiting>,
@@ -267,7 +289,8 @@ impl Worker {
         }
     }
 
-    /// Until a packet comes, one is due, or something changes. Which devices have packets.
+    /// Blocks until a packet arrives, a packet is due or the thread is woken. Returns, for each port, whether it is
+    /// readable.
     fn sleep(&self, ports: &[(Host, Arc<SyncDevice>)]) -> Vec<bool> {
         let devices = ports.iter().map(|(_, device)| PollFd::new(&**device, PollFlags::IN));
         let wake = PollFd::new(&self.shared.wake, PollFlags::IN);
@@ -276,7 +299,8 @@ impl Worker {
             .waiting
             .peek()
             .map(|first| first.due.saturating_duration_since(Instant::now()));
-        let until = until.map(|time| Timespec::try_from(time.min(Duration::from_secs(60))).expect("a minute fits"));
+        let until = until
+            .map(|time| Timespec::try_from(time.min(Duration::from_secs(60))).expect("60 seconds fit in a timespec"));
         let interrupted = poll(&mut all, until.as_ref()).is_err();
         let ready = |polled: &PollFd<'_>| !interrupted && polled.revents().contains(PollFlags::IN);
         if all.last().is_some_and(ready) {
@@ -286,21 +310,21 @@ impl Worker {
         all[..ports.len()].iter().map(ready).collect()
     }
 
-    /// Takes what a device has, in its turn.
+    /// Reads and routes up to [`TURN`] packets from a device.
     fn take(&mut self, device: &SyncDevice) {
         for _ in 0..TURN {
             match device.recv(&mut self.buffer) {
                 Ok(bytes) => self.route(bytes),
                 Err(error) if error.kind() == ErrorKind::Interrupted => {}
-                Err(_) => return, // empty; a device that is gone goes from the ports too
+                Err(_) => return, // the device is empty or has been removed
             }
         }
     }
 
-    /// Decides about the packet in the buffer. Nothing is kept of one that goes out at once.
+    /// Drops, sends or queues the packet in the buffer. The packet is copied only if it is delayed.
     fn route(&mut self, bytes: usize) {
         let now = Instant::now();
-        let mut state = self.shared.state.lock().expect("nobody panicked");
+        let mut state = self.shared.state.lock().expect("the mutex is not poisoned");
         let packet = &self.buffer[..bytes];
         let Some(line) = line_of(packet).filter(|(_, to)| state.ports.contains_key(to)) else {
             state.strays += 1;
@@ -325,7 +349,7 @@ impl Worker {
         }
     }
 
-    /// Sends what is due.
+    /// Sends the queued packets that are due.
     fn deliver(&mut self) {
         let now = Instant::now();
         while self.waiting.peek().is_some_and(|first| first.due <= now) {
@@ -345,7 +369,7 @@ fn send(state: &mut State, line: Line, number: u64, packet: &[u8]) {
     }
 }
 
-/// Whose packet it is, by the addresses of an IPv4 header.
+/// Returns the link of a packet from its IPv4 header, or `None` if it is not IPv4 or an address is unknown.
 fn line_of(packet: &[u8]) -> Option<Line> {
     let (version, from, to) = (packet.first()? >> 4, packet.get(12..16)?, packet.get(16..20)?);
     let host = |address: &[u8]| Host::from_address(address.try_into().ok()?);

@@ -1,4 +1,4 @@
-//! Cuts and resets as nftables rules of the host that packets come in at, and the counters of what they met.
+//! The nftables rules that implement cuts and resets on the receiving host, and their packet counters.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -8,45 +8,45 @@ use serde_json::Value;
 
 use super::{Host, Line};
 
-/// The table of our own in each namespace.
+/// The name of the lab's nftables table in each namespace.
 pub(super) const TABLE: &str = "lab";
 
-/// What is wrong with a line.
+/// A fault that a firewall rule applies to a one-way link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fault {
-    /// Nothing arrives.
+    /// All packets are silently dropped.
     Cut,
-    /// TCP segments are answered with a reset instead of arriving; other packets pass.
+    /// The selected TCP segments are rejected with a reset. Other packets pass.
     Reset(Resets),
 }
 
-/// Which TCP segments are answered with a reset. Resets themselves always pass.
+/// A selection of the TCP segments to reject with a reset. Segments with the RST flag always pass.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Resets {
-    /// All, so that connections cannot be made either.
+    /// Every segment, which also prevents new connections.
     Every,
-    /// Only so many, then no more.
+    /// Only the first `n` segments, where `n` is the given number.
     First(u32),
-    /// One in so many; connections are made, and end somewhere in the middle of what they carry.
+    /// One in every `n` segments, so that connections are established and then break mid-stream.
     OneIn(u32),
 }
 
-/// How many packets faults have met, by line.
+/// The number of packets that firewall faults have matched, by one-way link.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PacketCounts {
-    /// Packets that a cut threw away.
+    /// The number of packets dropped on each cut link.
     pub cut: BTreeMap<Line, u64>,
-    /// Segments that were answered with a reset.
+    /// The number of TCP segments rejected with a reset on each link.
     pub reset: BTreeMap<Line, u64>,
 }
 
 impl PacketCounts {
-    /// Of all lines together.
+    /// Returns the number of dropped and rejected packets on all links.
     pub fn total(&self) -> u64 {
         self.cut.values().chain(self.reset.values()).sum()
     }
 
-    /// What was met since an earlier look.
+    /// Returns the increase of each counter since the reading `earlier`.
     pub fn since(&self, earlier: &Self) -> Self {
         Self {
             cut: less(&self.cut, &earlier.cut),
@@ -54,19 +54,26 @@ impl PacketCounts {
         }
     }
 
-    /// Adds what `nft --json list counters` printed on a host.
+    /// Adds the counters from the output of `nft --json list counters` on the host `to`.
     pub(super) fn read(&mut self, to: Host, printed: &str) -> Result<()> {
-        let printed: Value = serde_json::from_str(printed).context("counters as JSON")?;
-        let all = printed["nftables"].as_array().context("a list of counters")?;
+        let printed: Value = serde_json::from_str(printed).context("the output of nft is not valid JSON")?;
+        let all = printed["nftables"]
+            .as_array()
+            .context("the output of nft has no list of counters")?;
         for counter in all
             .iter()
             .map(|item| &item["counter"])
             .filter(|counter| counter.is_object())
         {
-            let name = counter["name"].as_str().context("a counter has a name")?;
-            let packets = counter["packets"].as_u64().context("a counter counts")?;
-            let (kind, octet) = name.split_once('_').context("a counter of ours")?;
-            let from = Host::from_address([10, 77, 0, octet.parse()?]).context("a host of ours")?;
+            let name = counter["name"].as_str().context("an nftables counter has no name")?;
+            let packets = counter["packets"]
+                .as_u64()
+                .context("an nftables counter has no packet count")?;
+            let (kind, octet) = name
+                .split_once('_')
+                .context("an nftables counter has an unexpected name")?;
+            let from = Host::from_address([10, 77, 0, octet.parse()?])
+                .context("an nftables counter refers to an unknown host")?;
             let lines = if kind == "cut" { &mut self.cut } else { &mut self.reset };
             lines.insert((from, to), packets);
         }
@@ -81,7 +88,8 @@ fn less(now: &BTreeMap<Line, u64>, earlier: &BTreeMap<Line, u64>) -> BTreeMap<Li
         .collect()
 }
 
-/// A host without faults. `add` leaves alone what is there, counters included.
+/// Returns an nftables script that removes all faults from a host. `add` preserves existing objects, including
+/// counters.
 pub(super) fn none() -> String {
     format!(
         "add table inet {TABLE}\n\
@@ -90,7 +98,7 @@ pub(super) fn none() -> String {
     )
 }
 
-/// The rules of a host, to be put in the place of those that it has. The kernel takes them all at one moment.
+/// Returns an nftables script that atomically replaces the rules of the host `to`.
 pub(super) fn at(to: Host, faults: &BTreeMap<Line, Fault>) -> String {
     let mut script = none();
     for ((from, _), fault) in faults.iter().filter(|((_, end), _)| *end == to) {
@@ -112,7 +120,8 @@ pub(super) fn at(to: Host, faults: &BTreeMap<Line, Fault>) -> String {
 fn only(which: Resets) -> String {
     match which {
         Resets::Every => String::new(),
-        // The allowance is the burst; what the rate gives back in a run is nothing. A burst counts from 1.
+        // The burst is the number of segments to reject, and must be at least 1. The refill rate is negligible during a
+        // run.
         Resets::First(count) => format!("limit rate 1/week burst {} packets", count.max(1)),
         Resets::OneIn(count) => format!("numgen inc mod {0} {1}", count.max(1), count.max(1) - 1),
     }

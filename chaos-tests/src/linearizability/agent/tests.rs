@@ -1,4 +1,4 @@
-//! Histories of an agent by hand, each with one thing wrong or just not wrong.
+//! Handwritten agent histories, each of which either violates one rule or narrowly satisfies it.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ fn name(text: &str) -> Name {
     Name::from(text)
 }
 
-/// From one moment to the next, in milliseconds.
+/// Returns a successful operation that starts at `at` milliseconds and takes one millisecond.
 fn done(at: u64, input: Input, output: Output) -> Operation {
     Operation {
         client: name("ann"),
@@ -105,7 +105,7 @@ fn refused(operation: Operation, code: &str) -> Operation {
     }
 }
 
-/// Judged by these rules; `None`: it is linearizable.
+/// Asserts that the history is a violation whose report contains `why`, or that it is linearizable if `why` is `None`.
 fn judged(operations: &[Operation], rules: Rules, why: Option<&str>) {
     let model = Agent::of(name("ann"), rules);
     let verdict = check(&model, operations, Budget::default());
@@ -114,7 +114,7 @@ fn judged(operations: &[Operation], rules: Rules, why: Option<&str>) {
         None => assert!(verdict.is_linearizable(), "{text}"),
         Some(why) => {
             assert!(verdict.is_violation(), "{text}");
-            assert!(text.contains(why), "`{why}` is not said in:\n{text}");
+            assert!(text.contains(why), "`{why}` is missing from:\n{text}");
         }
     }
 }
@@ -128,23 +128,23 @@ fn bad(operations: &[Operation], why: &str) {
 }
 
 #[test]
-fn a_stale_presence() {
+fn stale_presence_is_a_violation() {
     good(&[sign_in(0), set(2, away("lunch")), record(4, away("lunch"), 0, 2)]);
     bad(
         &[sign_in(0), set(2, away("lunch")), record(4, Presence::Available, 0, 1)],
-        "it gives available, and the agent was away (lunch) before",
+        "the response shows available, but the agent's presence was away (lunch)",
     );
     bad(
         &[
             record(0, Presence::Available, 0, 7),
             record(2, Presence::Available, 0, 6),
         ],
-        "its agent seq is 6, and there was 7 before",
+        "the agent seq is 6, but 7 was already seen",
     );
 }
 
 #[test]
-fn an_unknown_change_shows_late_or_never() {
+fn change_with_unknown_outcome_applies_late_or_never() {
     let lost = unknown(set(2, away("lunch")));
     let is = |at, presence| record(at, presence, 0, 1);
     good(&[
@@ -157,12 +157,12 @@ fn an_unknown_change_shows_late_or_never() {
     good(&[sign_in(0), lost.clone(), is(4, Presence::Available)]);
     bad(
         &[sign_in(0), lost, is(4, away("lunch")), is(6, Presence::Available)],
-        "it gives available",
+        "the response shows available",
     );
 }
 
 #[test]
-fn a_thousand_unknown_changes_do_not_matter() {
+fn thousand_unknown_outcomes_stay_within_budget() {
     let reasons = ["lunch", "talk", "break"];
     let mut operations = vec![sign_in(0)];
     for at in 0..1_000 {
@@ -177,12 +177,12 @@ fn a_thousand_unknown_changes_do_not_matter() {
     }
     good(&operations);
     operations.push(record(4_000, away("holidays"), 0, 400));
-    bad(&operations, "it gives away (holidays)");
+    bad(&operations, "the response shows away (holidays)");
 }
 
 #[test]
 fn sign_ins_and_sign_outs_pending_through_an_outage_are_decided() {
-    // All 60 overlap and return out of order, so there are 2^60 subsets to place first.
+    // All 60 operations overlap and return out of order, so a naive search has 2^60 subsets to try.
     let mut operations: Vec<Operation> = (0..60)
         .map(|at| {
             let operation = match at % 2 {
@@ -198,19 +198,22 @@ fn sign_ins_and_sign_outs_pending_through_an_outage_are_decided() {
     operations.push(accept(2_000, "c", 1));
     good(&operations);
     operations.push(record(2_002, away("lunch"), 0, 1));
-    bad(&operations, "it gives away (lunch)");
+    bad(&operations, "the response shows away (lunch)");
 }
 
 #[test]
-fn what_the_system_does_of_itself() {
+fn automatic_presence_changes_follow_the_rules() {
     let was = |presence: Presence, is: Presence| [set(0, presence), record(2, is, 0, 1)];
     good(&was(Presence::Available, away("offer_timeouts")));
     bad(
         &was(Presence::Draining, away("offer_timeouts")),
-        "it gives away (offer_timeouts)",
+        "the response shows away (offer_timeouts)",
     );
     good(&was(Presence::Draining, away("drained")));
-    bad(&was(Presence::Available, away("drained")), "it gives away (drained)");
+    bad(
+        &was(Presence::Available, away("drained")),
+        "the response shows away (drained)",
+    );
     good(&was(Presence::Available, Presence::Disconnected));
     good(&[
         set(0, away("lunch")),
@@ -223,7 +226,7 @@ fn what_the_system_does_of_itself() {
             record(2, Presence::Disconnected, 0, 1),
             record(4, Presence::Available, 0, 2),
         ],
-        "it gives available",
+        "the response shows available",
     );
     good(&[sign_in(0), record(2, Presence::Offline, 0, 1), sign_in(4)]);
     bad(
@@ -232,7 +235,7 @@ fn what_the_system_does_of_itself() {
             record(2, Presence::Offline, 0, 1),
             set(4, Presence::Available),
         ],
-        "the agent was offline",
+        "the agent's presence was offline",
     );
     let held = Rules {
         leases_end: false,
@@ -241,28 +244,28 @@ fn what_the_system_does_of_itself() {
     judged(
         &was(Presence::Available, Presence::Offline),
         held,
-        Some("it gives offline"),
+        Some("the response shows offline"),
     );
     let not_there = refused(set(2, Presence::Available), "wrong_presence");
     good(&[sign_in(0), not_there.clone()]);
     bad(
         &[sign_in(0), not_there, record(4, Presence::Available, 0, 1)],
-        "it gives available",
+        "the response shows available",
     );
 }
 
 #[test]
-fn offers_are_for_who_is_available() {
+fn offers_require_an_available_agent() {
     good(&[sign_in(0), accept(2, "c", 1)]);
     bad(
         &[sign_in(0), set(2, away("lunch")), accept(4, "c", 1)],
-        "the agent was away (lunch) before",
+        "the agent's presence was away (lunch)",
     );
     bad(
         &[set(2, away("lunch")), desk(4, &[("c", Phase::Offered, 1)])],
-        "c is offered, and the agent was away",
+        "c is offered, but the agent's presence was away",
     );
-    // What is theirs stays theirs, and is confirmed once more.
+    // An agent who is away keeps owned conversations, and a repeated accept succeeds.
     good(&[sign_in(0), accept(2, "c", 1), set(4, away("lunch")), accept(6, "c", 1)]);
     let sign_out = acknowledged(4, Input::SignOut { agent: name("ann") }, None);
     bad(
@@ -272,34 +275,34 @@ fn offers_are_for_who_is_available() {
             sign_out,
             desk(6, &[("c", Phase::Assigned, 1)]),
         ],
-        "c is assigned, and the agent was offline",
+        "c is assigned, but the agent's presence was offline",
     );
 }
 
 #[test]
-fn a_conversation_does_not_come_back_under_its_epoch() {
+fn conversation_never_moves_backward_within_an_epoch() {
     let owned = desk(6, &[("c", Phase::Assigned, 1)]);
     good(&[accept(0, "c", 1), owned.clone()]);
     bad(
         &[accept(0, "c", 1), transfer(2, "c", 1), owned.clone()],
-        "c under epoch 1 was over before",
+        "c in epoch 1 was already finished",
     );
     bad(
         &[accept(0, "c", 1), desk(2, &[]), owned.clone()],
-        "c under epoch 1 was over before",
+        "c in epoch 1 was already finished",
     );
-    bad(&[accept(0, "c", 2), owned], "c: epoch 1 is over");
+    bad(&[accept(0, "c", 2), owned], "c: epoch 1 is stale");
     good(&[accept(0, "c", 1), desk(2, &[]), desk(6, &[("c", Phase::Assigned, 3)])]);
     bad(
         &[accept(0, "c", 1), desk(2, &[("c", Phase::Offered, 1)])],
-        "c under epoch 1 was owned before",
+        "c in epoch 1 was already owned",
     );
     bad(
         &[
             desk(0, &[("c", Phase::WrapUp, 1)]),
             desk(2, &[("c", Phase::Assigned, 1)]),
         ],
-        "c under epoch 1 was closed before",
+        "c in epoch 1 was already closed",
     );
     let finish = Input::FinishWrapUp {
         conversation: name("c"),
@@ -313,12 +316,12 @@ fn a_conversation_does_not_come_back_under_its_epoch() {
             finish,
             desk(4, &[("c", Phase::WrapUp, 1)]),
         ],
-        "c under epoch 1 was over before",
+        "c in epoch 1 was already finished",
     );
 }
 
 #[test]
-fn capacity() {
+fn exceeding_capacity_is_a_violation() {
     let room_for_two = Rules {
         capacity: Some(2),
         ..Rules::default()
@@ -333,21 +336,21 @@ fn capacity() {
     judged(
         &[full(Phase::Offered)],
         room_for_two,
-        Some("3 conversations, and room for 2"),
+        Some("3 conversations exceed the capacity of 2"),
     );
     judged(
         &[record(0, Presence::Available, 3, 1)],
         room_for_two,
-        Some("3 conversations by the load"),
+        Some("3 conversations in the reported load"),
     );
-    // Acknowledged accepts alone tell nothing, as long as others may end what was accepted.
+    // Acknowledged accepts alone prove nothing if other parties may end the conversations.
     let three = [accept(0, "a", 1), accept(2, "b", 1), accept(4, "c", 1)];
     judged(&three, room_for_two, None);
     let alone = Rules {
         ends_by_others: false,
         ..room_for_two
     };
-    judged(&three, alone, Some("3 conversations owned, and room for 2"));
+    judged(&three, alone, Some("3 owned conversations exceed the capacity of 2"));
     let handed_on = [
         accept(0, "a", 1),
         accept(2, "b", 1),
@@ -365,6 +368,6 @@ fn capacity() {
     judged(
         &[accept(0, "a", 1), desk(2, &[])],
         alone,
-        Some("it lacks a, owned under 1"),
+        Some("the snapshot is missing a, which the agent owns in epoch 1"),
     );
 }

@@ -1,4 +1,4 @@
-//! Operations and states for people.
+//! Human-readable descriptions of operations and states.
 
 use super::{Holder, State};
 use crate::history::{AssignedConversation, By, Input, Name, ObservedEntry, Outcome, Output, Phase, Presence};
@@ -6,11 +6,11 @@ use crate::history::{AssignedConversation, By, Input, Name, ObservedEntry, Outco
 fn by(by: &By) -> String {
     match by {
         By::Customer => " by the customer".to_owned(),
-        By::Other => " from beside".to_owned(),
+        By::Other => " by a non-owner".to_owned(),
         By::Owner {
             agent,
             epoch: Some(epoch),
-        } => format!(" by {agent} under {epoch}"),
+        } => format!(" by {agent} in epoch {epoch}"),
         By::Owner { agent, epoch: None } => format!(" by {agent}"),
     }
 }
@@ -44,20 +44,20 @@ fn input(input: &Input) -> String {
         Input::Entries { after, staff, .. } => {
             format!("read after {after}{}", if *staff { " as staff" } else { "" })
         }
-        Input::Look { .. } => "look".to_owned(),
-        Input::Accept { agent, epoch, .. } => format!("{agent} accepts under {epoch}"),
-        Input::Decline { agent, epoch, .. } => format!("{agent} declines under {epoch}"),
+        Input::Look { .. } => "read the conversation".to_owned(),
+        Input::Accept { agent, epoch, .. } => format!("{agent} accepts in epoch {epoch}"),
+        Input::Decline { agent, epoch, .. } => format!("{agent} declines in epoch {epoch}"),
         Input::Assign { agent, .. } => format!("assign to {agent}"),
         Input::Transfer { by: who, .. } => format!("transfer{}", by(who)),
         Input::CompleteTransfer { by: who, to, .. } => format!("transfer to {to}{}", by(who)),
         Input::Close { by: who, .. } => format!("close{}", by(who)),
         Input::Reopen { by: who, .. } => format!("reopen{}", by(who)),
-        Input::FinishWrapUp { agent, epoch, .. } => format!("{agent} finishes the wrap-up under {epoch}"),
+        Input::FinishWrapUp { agent, epoch, .. } => format!("{agent} finishes the wrap-up in epoch {epoch}"),
         Input::SignIn { presence: wish, .. } => format!("sign in {}", presence(wish)),
         Input::SignOut { .. } => "sign out".to_owned(),
         Input::SetPresence { presence: wish, .. } => format!("set {}", presence(wish)),
-        Input::Record { .. } => "read the record".to_owned(),
-        Input::Desk { .. } => "read the desk".to_owned(),
+        Input::Record { .. } => "read the agent's record".to_owned(),
+        Input::Desk { .. } => "read the workspace snapshot".to_owned(),
     }
 }
 
@@ -66,7 +66,7 @@ fn shown(ObservedEntry { seq, text }: &ObservedEntry) -> String {
         .map_or_else(|| format!("{seq}"), |text| format!("{seq} `{text}`"))
 }
 
-/// The last few of a list; the whole is in the file.
+/// Formats the last six items of a list. The history file contains the full list.
 fn last_of<T>(all: &[T], one: impl Fn(&T) -> String) -> String {
     let shown: Vec<String> = all.iter().skip(all.len().saturating_sub(6)).map(one).collect();
     let more = if all.len() > 6 { "…, " } else { "" };
@@ -99,7 +99,7 @@ fn output(output: &Output) -> String {
         } => format!("{}, load {load}, agent seq {agent_seq}", presence(is)),
         Output::Desk { conversations } => {
             let held = |held: &AssignedConversation| {
-                format!("{} {} under {}", held.conversation, phase(held.phase), held.epoch)
+                format!("{} {} in epoch {}", held.conversation, phase(held.phase), held.epoch)
             };
             last_of(conversations, held)
         }
@@ -109,22 +109,22 @@ fn output(output: &Output) -> String {
 pub(in crate::linearizability) fn operation(asked: &Input, outcome: &Outcome<Output>) -> String {
     match outcome {
         Outcome::Done(answer) => format!("{} → {}", input(asked), output(answer)),
-        Outcome::Refused(code) => format!("{} → refused: {code}", input(asked)),
+        Outcome::Refused(code) => format!("{} → rejected: {code}", input(asked)),
         Outcome::Unknown => format!("{} → unknown", input(asked)),
     }
 }
 
 pub(super) fn state(state: &State) -> String {
     let holder = match &state.holder {
-        Holder::Agent(agent) => format!("{agent}'s"),
-        Holder::Nobody => "nobody's".to_owned(),
-        Holder::Lost => "taken from its owner".to_owned(),
-        Holder::Unknown => "not known whose".to_owned(),
+        Holder::Agent(agent) => format!("owned by {agent}"),
+        Holder::Nobody => "no owner".to_owned(),
+        Holder::Lost => "unassigned from its previous owner".to_owned(),
+        Holder::Unknown => "owner unknown".to_owned(),
     };
     let passed: Vec<&str> = state.passed.iter().map(Name::as_ref).collect();
     let passed = match passed.is_empty() {
         true => String::new(),
-        false => format!(", not offered any more to {}", passed.join(", ")),
+        false => format!(", no longer offered to {}", passed.join(", ")),
     };
     format!(
         "{}, {} messages, seq at least {}, epoch at least {} ({holder}{passed})",

@@ -1,7 +1,7 @@
-//! Who owns a conversation, under which epoch.
+//! The ownership and epoch rules of the conversation model.
 //!
-//! The state knows a lower bound of the epoch, and who owns it under exactly that one. Everything that names a higher epoch
-//! says that the system has gone on meanwhile.
+//! The state stores a lower bound on the epoch, and the owner in exactly that epoch. An operation with a higher epoch
+//! shows that the system has advanced in the meantime.
 
 use super::{Conversation, Holder, State, must_be_open};
 use crate::history::{By, Name};
@@ -14,15 +14,19 @@ impl State {
 }
 
 impl Conversation {
-    /// The epoch is this one, or a higher one.
+    /// Advances the state to `epoch`. Fails if that epoch is stale or the rules do not allow the owner to be
+    /// unassigned.
     pub(super) fn reach_epoch(&self, state: &mut State, epoch: u64) -> Result<(), String> {
         if epoch < state.epoch {
-            return Err(format!("epoch {epoch} is over: there was {} before", state.epoch));
+            return Err(format!(
+                "epoch {epoch} is stale because epoch {} was already seen",
+                state.epoch
+            ));
         }
         if epoch > state.epoch {
             if let (Holder::Agent(agent), true, false) = (&state.holder, state.open, self.rules.unassigns) {
                 return Err(format!(
-                    "epoch {epoch}: nobody took it from {agent}, who has {}",
+                    "epoch {epoch} began, but no client unassigned {agent}, the owner in epoch {}",
                     state.epoch
                 ));
             }
@@ -32,7 +36,7 @@ impl Conversation {
         Ok(())
     }
 
-    /// This epoch is over.
+    /// Records that `epoch` has ended.
     pub(super) fn past(&self, state: &mut State, epoch: u64) -> Result<(), String> {
         match epoch < state.epoch {
             true => Ok(()),
@@ -40,13 +44,13 @@ impl Conversation {
         }
     }
 
-    /// Under the epoch of the state it is this agent's.
+    /// Records that `agent` is the owner in the state's epoch.
     pub(super) fn holds(&self, state: &mut State, agent: &Name) -> Result<(), String> {
         let epoch = state.epoch;
         match &state.holder {
             Holder::Agent(holder) if holder == agent => Ok(()),
-            Holder::Agent(holder) => Err(format!("epoch {epoch} is {holder}'s, not {agent}'s")),
-            Holder::Nobody => Err(format!("nobody has it under epoch {epoch}, {agent} neither")),
+            Holder::Agent(holder) => Err(format!("epoch {epoch} belongs to {holder}, not {agent}")),
+            Holder::Nobody => Err(format!("epoch {epoch} has no owner, so it cannot belong to {agent}")),
             Holder::Unknown | Holder::Lost => {
                 state.holder = Holder::Agent(Name::clone(agent));
                 Ok(())
@@ -54,11 +58,11 @@ impl Conversation {
         }
     }
 
-    /// Under the epoch of the state it is nobody's now.
+    /// Records that the conversation has no owner in the state's epoch, and sets the holder to `then`.
     pub(super) fn nobody_holds(&self, state: &mut State, then: Holder) -> Result<(), String> {
         if let Holder::Agent(holder) = &state.holder {
             return Err(format!(
-                "it has no owner, and epoch {} was {holder}'s before",
+                "the conversation is shown without an owner, but epoch {} already belongs to {holder}",
                 state.epoch
             ));
         }
@@ -66,7 +70,7 @@ impl Conversation {
         Ok(())
     }
 
-    /// Somebody acts; who does so as the owner, is the owner.
+    /// Checks that an agent who acts as the owner can be the owner. Other participants are always allowed.
     pub(super) fn act(&self, state: &mut State, by: &By) -> Result<(), String> {
         match by {
             By::Customer | By::Other => Ok(()),
@@ -80,21 +84,21 @@ impl Conversation {
             By::Owner { agent, epoch: None } => match &state.holder {
                 Holder::Unknown | Holder::Lost => Ok(()),
                 Holder::Agent(holder) if holder == agent => Ok(()),
-                // Under some higher epoch, which nobody named.
+                // The agent must own the conversation in a later epoch that the request did not specify.
                 _ => self.reach_epoch(state, state.epoch + 1),
             },
         }
     }
 
-    /// It is offered under this epoch, or was.
+    /// Records that the conversation was offered in `epoch`.
     pub(super) fn reach_offer(&self, state: &mut State, epoch: u64) -> Result<(), String> {
         self.reach_epoch(state, epoch)?;
         match state.holder {
             Holder::Nobody => Err(format!(
-                "it was waiting under epoch {epoch}, and is offered under a later one"
+                "the conversation was waiting in epoch {epoch}, so an offer needs a later epoch"
             )),
             Holder::Lost => Err(format!(
-                "under epoch {epoch} it was taken from its owner, and is offered under a later one"
+                "the owner was unassigned in epoch {epoch}, so an offer needs a later epoch"
             )),
             _ => Ok(()),
         }
@@ -104,7 +108,7 @@ impl Conversation {
         must_be_open(state)?;
         self.reach_offer(state, epoch)?;
         if state.passed.contains(agent) {
-            return Err(format!("the offer of epoch {epoch} to {agent} was over before"));
+            return Err(format!("the offer of epoch {epoch} to {agent} had already ended"));
         }
         self.holds(state, agent)
     }
@@ -113,19 +117,20 @@ impl Conversation {
         must_be_open(state)?;
         self.reach_offer(state, epoch)?;
         if let Holder::Agent(holder) = &state.holder {
-            return Err(format!("epoch {epoch} was {holder}'s before"));
+            return Err(format!("epoch {epoch} already belongs to {holder}"));
         }
         pass(state, agent);
         Ok(())
     }
 
-    /// Given to an agent without an offer.
+    /// Applies a direct assignment without an offer. `given` is the acknowledged epoch, if known.
     pub(super) fn assign(&self, state: &mut State, agent: &Name, given: Option<u64>) -> Result<(), String> {
         must_be_open(state)?;
         match given {
-            Some(epoch) if epoch <= state.epoch => {
-                Err(format!("its epoch is {epoch}, and there was {} before", state.epoch))
-            }
+            Some(epoch) if epoch <= state.epoch => Err(format!(
+                "the new epoch is {epoch}, but {} was already seen",
+                state.epoch
+            )),
             Some(epoch) => {
                 state.new_epoch(epoch, Holder::Agent(Name::clone(agent)));
                 Ok(())
@@ -137,15 +142,16 @@ impl Conversation {
         }
     }
 
-    /// From its owner to the queue or another agent, under a new epoch.
+    /// Applies a transfer to a queue or another agent, which starts a new epoch.
     pub(super) fn hand_over(&self, state: &mut State, by: &By, given: Option<u64>, to: Holder) -> Result<(), String> {
         must_be_open(state)?;
         self.act(state, by)?;
         let exact = matches!(by, By::Owner { epoch: Some(_), .. });
         match given {
-            Some(epoch) if epoch <= state.epoch => {
-                Err(format!("its epoch is {epoch}, and there was {} before", state.epoch))
-            }
+            Some(epoch) if epoch <= state.epoch => Err(format!(
+                "the new epoch is {epoch}, but {} was already seen",
+                state.epoch
+            )),
             Some(epoch) => {
                 state.new_epoch(epoch, to);
                 Ok(())
@@ -158,20 +164,20 @@ impl Conversation {
         }
     }
 
-    /// A refusal says that this agent does not own it under this epoch.
+    /// Applies a rejection that implies that `agent` is not the owner in `epoch`.
     pub(super) fn not_held_by(&self, state: &mut State, agent: &Name, epoch: u64) -> Result<(), String> {
         if epoch > state.epoch {
             return self.reach_epoch(state, epoch);
         }
         match &state.holder {
             Holder::Agent(holder) if holder == agent && epoch == state.epoch => {
-                Err(format!("epoch {epoch} is {agent}'s"))
+                Err(format!("epoch {epoch} belongs to {agent}"))
             }
             _ => Ok(()),
         }
     }
 
-    /// An accept was refused: another has it now.
+    /// Applies an accept that was rejected because another agent owns the conversation.
     pub(super) fn taken(&self, state: &mut State, agent: &Name, epoch: u64) -> Result<(), String> {
         if epoch > state.epoch {
             self.reach_epoch(state, epoch)?;
@@ -189,12 +195,12 @@ impl Conversation {
         }
     }
 
-    /// An accept was refused: there is no such offer any more.
+    /// Applies an accept that was rejected because the offer has ended.
     pub(super) fn over(&self, state: &mut State, agent: &Name, epoch: u64) -> Result<(), String> {
         if epoch > state.epoch {
             self.reach_epoch(state, epoch)?;
         }
-        // Who has it already is told the same.
+        // The current owner can receive the same rejection.
         if epoch == state.epoch && state.holder == Holder::Unknown {
             pass(state, agent);
         }

@@ -1,4 +1,5 @@
-//! Histories by hand, each with one thing wrong or just not wrong; then by chance, against a conversation that is played through.
+//! Handwritten conversation histories, each of which either violates one rule or narrowly satisfies it. Randomized
+//! tests are in `random`.
 
 use super::{Conversation, Rules};
 use crate::history::{By, Input, Name, ObservedEntry, Operation, Outcome, Output, Phase};
@@ -12,7 +13,7 @@ pub(super) fn name(text: &str) -> Name {
     Name::from(text)
 }
 
-/// From one moment to another, in milliseconds.
+/// Returns a successful operation that is called at `from` and returns at `to`, both in milliseconds.
 fn done(client: &str, from: u64, to: u64, input: Input, output: Output) -> Operation {
     Operation {
         client: name(client),
@@ -59,12 +60,12 @@ fn post(text: &str, by: By) -> Input {
     }
 }
 
-/// A customer's message, acknowledged.
+/// Returns an acknowledged customer message.
 fn said(from: u64, to: u64, text: &str, seq: u64) -> Operation {
     done("customer", from, to, post(text, By::Customer), ack(Some(seq), None))
 }
 
-/// A read of the whole by staff: texts in order, empty ones for entries of the system.
+/// Returns a staff read of the whole transcript. Empty strings in `texts` stand for system entries.
 fn read(from: u64, to: u64, texts: &[&str]) -> Operation {
     let entries = (1..).zip(texts).map(|(seq, text)| ObservedEntry {
         seq,
@@ -137,7 +138,7 @@ fn good_by(operations: &[Operation], rules: Rules) {
     assert!(verdict.is_linearizable(), "{text}");
 }
 
-/// It is not, and the explanation says this.
+/// Asserts that the history is not linearizable and that the report contains `why`.
 fn bad(operations: &[Operation], why: &str) {
     bad_by(operations, Rules::default(), why);
 }
@@ -145,11 +146,11 @@ fn bad(operations: &[Operation], why: &str) {
 fn bad_by(operations: &[Operation], rules: Rules, why: &str) {
     let (verdict, text) = judged(operations, rules);
     assert!(verdict.is_violation(), "{text}");
-    assert!(text.contains(why), "`{why}` is not said in:\n{text}");
+    assert!(text.contains(why), "`{why}` is missing from:\n{text}");
 }
 
 #[test]
-fn concurrent_messages_in_either_order() {
+fn concurrent_messages_may_commit_in_either_order() {
     good(&[said(0, 10, "a", 2), said(1, 9, "b", 1), read(20, 21, &["b", "a"])]);
     good(&[
         said(0, 10, "a", 1),
@@ -165,62 +166,71 @@ fn a_read_that_overlaps_may_come_before_or_after() {
 }
 
 #[test]
-fn a_stale_read() {
+fn stale_read_is_a_violation() {
     bad(
         &[said(0, 10, "a", 1), read(2, 3, &["a"]), read(4, 5, &[])],
-        "it lacks `a` at 1",
+        "the read is missing `a` at 1",
     );
     bad(
         &[said(0, 1, "a", 1), said(2, 3, "b", 2), read(4, 5, &["a"])],
-        "it lacks `b` at 2",
+        "the read is missing `b` at 2",
     );
-    // No message is missing, but the close is.
+    // The read has every message but is missing the close entry.
     bad(
         &[said(0, 1, "a", 1), close(2, 3, 2), read(4, 5, &["a"])],
-        "it ends with 1",
+        "the read ends at seq 1",
     );
 }
 
 #[test]
-fn an_acknowledged_message_that_is_lost() {
+fn lost_acknowledged_message_is_a_violation() {
     bad(
         &[said(0, 1, "a", 1), said(2, 3, "b", 2), read(4, 5, &["", "b"])],
-        "it lacks `a` at 1",
+        "the read is missing `a` at 1",
     );
 }
 
 #[test]
-fn a_message_twice() {
-    bad(&[said(0, 1, "a", 1), read(4, 5, &["a", "a"])], "it gives `a` at 2");
+fn duplicate_message_or_seq_is_a_violation() {
+    bad(
+        &[said(0, 1, "a", 1), read(4, 5, &["a", "a"])],
+        "the read shows `a` at 2",
+    );
     bad(
         &[said(0, 1, "a", 1), said(2, 3, "b", 1)],
-        "its seq is 1, and there was 1 before",
+        "the seq is 1, but 1 was already seen",
     );
 }
 
 #[test]
-fn a_message_that_nobody_sent_and_one_that_was_refused() {
-    bad(&[said(0, 1, "a", 1), read(4, 5, &["a", "b"])], "it gives `b` at 2");
+fn reading_an_unsent_or_rejected_message_is_a_violation() {
+    bad(
+        &[said(0, 1, "a", 1), read(4, 5, &["a", "b"])],
+        "the read shows `b` at 2",
+    );
     let refused = refused("customer", 2, 3, post("b", By::Customer), "rate_limited");
     good(&[said(0, 1, "a", 1), refused.clone(), read(4, 5, &["a"])]);
     bad(
         &[said(0, 1, "a", 1), refused, read(4, 5, &["a", "b"])],
-        "it gives `b` at 2",
+        "the read shows `b` at 2",
     );
 }
 
 #[test]
-fn seqs_that_go_back() {
-    bad(&[said(0, 1, "a", 2), said(2, 3, "b", 1)], "`b` at 1 has not come yet");
-    // Nor may they go below what was only read.
+fn decreasing_seq_is_a_violation() {
+    bad(
+        &[said(0, 1, "a", 2), said(2, 3, "b", 1)],
+        "`b` at 1 has not been posted yet",
+    );
+    // A new `seq` must also exceed those that were only read.
     bad(
         &[read(0, 1, &["", ""]), said(2, 3, "a", 2)],
-        "there are entries up to 2, and `a` at 2 has not come yet",
+        "entries exist up to 2, but `a` at 2 has not been posted yet",
     );
 }
 
 #[test]
-fn an_unknown_message_appears_late_or_never() {
+fn message_with_unknown_outcome_appears_late_or_never() {
     let lost = unknown("customer", 0, post("u", By::Customer));
     good(&[
         lost.clone(),
@@ -237,18 +247,18 @@ fn an_unknown_message_appears_late_or_never() {
             read(3, 4, &["a", "u"]),
             read(7, 8, &["a"]),
         ],
-        "it lacks `u` at 2",
+        "the read is missing `u` at 2",
     );
     let mut early = lost;
     early.call = Duration::from_millis(5);
     bad(
         &[said(1, 2, "a", 1), read(3, 4, &["a", "u"]), early],
-        "it gives `u` at 2",
+        "the read shows `u` at 2",
     );
 }
 
 #[test]
-fn pages() {
+fn paginated_read_must_match_its_page() {
     let page = |from, after, texts: &[&str], more| {
         let mut page = read(from, from + 1, texts);
         if let (Input::Entries { after: at, .. }, Outcome::Done(Output::Entries { entries, more: goes_on })) =
@@ -263,51 +273,51 @@ fn pages() {
     let with = |page: Operation| [all.to_vec(), vec![page]].concat();
     good(&with(page(6, 0, &["a", "b"], true)));
     good(&with(page(6, 2, &["c"], false)));
-    bad(&with(page(6, 0, &["a", "b"], false)), "it lacks `c` at 3");
-    bad(&with(page(6, 1, &["c"], true)), "it gives `c` at 2");
+    bad(&with(page(6, 0, &["a", "b"], false)), "the read is missing `c` at 3");
+    bad(&with(page(6, 1, &["c"], true)), "the read shows `c` at 2");
 }
 
 #[test]
-fn two_winners_under_one_epoch() {
+fn two_owners_in_one_epoch_is_a_violation() {
     good(&[accept("ann", 0, 5, 1), accept("bob", 2, 3, 3)]);
-    bad(&[accept("ann", 0, 5, 1), accept("bob", 2, 3, 1)], "epoch 1 is ");
+    bad(&[accept("ann", 0, 5, 1), accept("bob", 2, 3, 1)], "epoch 1 belongs to");
 }
 
 #[test]
-fn epochs_only_rise() {
-    bad(&[accept("ann", 0, 1, 2), accept("bob", 2, 3, 1)], "epoch 1 is over");
+fn epochs_only_increase() {
+    bad(&[accept("ann", 0, 1, 2), accept("bob", 2, 3, 1)], "epoch 1 is stale");
     let late = done("ann", 4, 5, post("late", by("ann", 1)), ack(Some(1), None));
     good(&[accept("ann", 0, 1, 1), late.clone()]);
     bad(
         &[accept("ann", 0, 1, 1), accept("bob", 2, 3, 3), late],
-        "epoch 1 is over",
+        "epoch 1 is stale",
     );
-    // What is lost under one epoch waits under the next, and is offered under the one after that.
+    // An unassigned conversation waits in the next epoch and is offered in the one after that.
     bad(
         &[accept("ann", 0, 1, 1), accept("bob", 2, 3, 2)],
-        "under epoch 2 it was taken from its owner",
+        "the owner was unassigned in epoch 2",
     );
     bad(
         &[
             look(0, 1, Phase::Offered, None, 3, 0),
             look(2, 3, Phase::Waiting, None, 2, 0),
         ],
-        "epoch 2 is over",
+        "epoch 2 is stale",
     );
 }
 
 #[test]
-fn a_message_under_an_epoch_that_was_handed_on() {
+fn message_from_previous_owner_after_transfer_is_a_violation() {
     let transfer = Input::Transfer {
         conversation: name("c"),
         by: by("ann", 1),
     };
     let transfer = done("ann", 2, 3, transfer, ack(Some(2), Some(2)));
     let late = |epoch| done("ann", 4, 5, post("late", by("ann", epoch)), ack(Some(3), None));
-    bad(&[accept("ann", 0, 1, 1), transfer.clone(), late(1)], "epoch 1 is over");
+    bad(&[accept("ann", 0, 1, 1), transfer.clone(), late(1)], "epoch 1 is stale");
     bad(
         &[accept("ann", 0, 1, 1), transfer.clone(), late(2)],
-        "nobody has it under epoch 2",
+        "epoch 2 has no owner",
     );
     good(&[
         accept("ann", 0, 1, 1),
@@ -315,7 +325,7 @@ fn a_message_under_an_epoch_that_was_handed_on() {
         accept("ann", 3, 4, 3),
         late(3),
     ]);
-    // A warm one gives it to whom it names.
+    // A warm transfer makes its target the owner.
     let warm = Input::CompleteTransfer {
         conversation: name("c"),
         by: by("ann", 1),
@@ -324,30 +334,36 @@ fn a_message_under_an_epoch_that_was_handed_on() {
     let warm = done("ann", 2, 3, warm, ack(Some(2), Some(2)));
     let says = |agent: &str| done(agent, 4, 5, post("hello", by(agent, 2)), ack(Some(3), None));
     good(&[accept("ann", 0, 1, 1), warm.clone(), says("bob")]);
-    bad(&[accept("ann", 0, 1, 1), warm, says("ann")], "epoch 2 is bob's");
+    bad(&[accept("ann", 0, 1, 1), warm, says("ann")], "epoch 2 belongs to bob");
 }
 
 #[test]
-fn what_is_waiting_has_no_owner_under_its_epoch() {
+fn waiting_conversation_has_no_owner_in_its_epoch() {
     bad(
         &[look(0, 1, Phase::Waiting, None, 3, 0), accept("ann", 2, 3, 3)],
-        "it was waiting under epoch 3",
+        "the conversation was waiting in epoch 3",
     );
     bad(
         &[accept("ann", 0, 1, 3), look(2, 3, Phase::Waiting, None, 3, 0)],
-        "epoch 3 was ann's",
+        "epoch 3 already belongs to ann",
     );
     good(&[accept("ann", 0, 1, 3), look(2, 3, Phase::Waiting, None, 4, 1)]);
 }
 
 #[test]
-fn an_offer_that_is_over_is_not_taken() {
+fn ended_offer_cannot_be_accepted() {
     let accept_input = accept("ann", 0, 1, 3).input;
     let over = refused("ann", 0, 1, accept_input.clone(), "offer_over");
-    bad(&[over, accept("ann", 2, 3, 3)], "the offer of epoch 3 to ann was over");
+    bad(
+        &[over, accept("ann", 2, 3, 3)],
+        "the offer of epoch 3 to ann had already ended",
+    );
     let taken = refused("ann", 0, 1, accept_input, "offer_taken");
     good(&[taken.clone(), accept("bob", 2, 3, 3)]);
-    bad(&[taken, accept("ann", 2, 3, 3)], "the offer of epoch 3 to ann was over");
+    bad(
+        &[taken, accept("ann", 2, 3, 3)],
+        "the offer of epoch 3 to ann had already ended",
+    );
     let decline = Input::Decline {
         conversation: name("c"),
         agent: name("ann"),
@@ -357,87 +373,91 @@ fn an_offer_that_is_over_is_not_taken() {
     good(&[decline.clone(), accept("bob", 2, 3, 3)]);
     bad(
         &[decline, accept("ann", 2, 3, 3)],
-        "the offer of epoch 3 to ann was over",
+        "the offer of epoch 3 to ann had already ended",
     );
 }
 
 #[test]
-fn a_refusal_as_stale_is_never_taken_back() {
+fn epoch_rejected_as_stale_stays_stale() {
     let stale = refused("ann", 2, 3, post("x", by("ann", 1)), "stale_epoch");
     let again = done("ann", 4, 5, post("y", by("ann", 1)), ack(Some(1), None));
     good(&[accept("ann", 0, 1, 1), stale.clone()]);
-    bad(&[accept("ann", 0, 1, 1), stale.clone(), again], "epoch 1 is over");
+    bad(&[accept("ann", 0, 1, 1), stale.clone(), again], "epoch 1 is stale");
     let strict = Rules {
         unassigns: false,
         ..Rules::default()
     };
-    bad_by(&[accept("ann", 0, 1, 1), stale], strict, "nobody took it from ann");
+    bad_by(&[accept("ann", 0, 1, 1), stale], strict, "no client unassigned ann");
 }
 
 #[test]
-fn nothing_is_said_in_a_closed_one() {
+fn closed_conversation_accepts_no_messages() {
     bad(
         &[close(0, 1, 1), said(2, 3, "a", 2)],
-        "the conversation was closed before",
+        "the conversation was already closed",
     );
     good(&[close(0, 1, 1), reopen(2, 3, 2), said(4, 5, "a", 3)]);
-    // Closed by whom, nobody says; that it was is not taken back.
+    // The rejection shows that the conversation was closed, and it must then stay closed.
     let refused = refused("customer", 0, 1, post("x", By::Customer), "wrong_state");
     good(std::slice::from_ref(&refused));
     bad(
         &[refused.clone(), said(2, 3, "a", 1)],
-        "the conversation was closed before",
+        "the conversation was already closed",
     );
     let strict = Rules {
         closes: false,
         ..Rules::default()
     };
-    bad_by(&[refused], strict, "nobody closed it");
-    // An unknown reopening can explain it.
+    bad_by(&[refused], strict, "no client closed it");
+    // A reopen with an unknown outcome can explain the later message.
     let reopening = unknown("customer", 0, reopen(0, 0, 0).input);
     good(&[close(0, 1, 1), reopening, said(2, 3, "a", 3)]);
 }
 
 #[test]
-fn a_customer_who_writes_on_reopens_it() {
+fn customer_message_reopens_a_closed_conversation() {
     let rules = Rules {
         words_reopen: true,
         ..Rules::default()
     };
-    // Given up on while a node started, and carried out after the close.
+    // The client gave up on this message while a node was starting, and it was applied after the close.
     let late = unknown("customer", 0, post("late", By::Customer));
     let (next, all) = (said(4, 5, "a", 4), read(6, 7, &["", "", "late", "a"]));
     good_by(&[late.clone(), close(2, 3, 1), next, all], rules);
     let waits = look(4, 5, Phase::Waiting, None, 1, 3);
     good_by(&[late, close(2, 3, 1), waits.clone()], rules);
-    bad_by(&[close(2, 3, 1), waits], rules, "it is open, and was closed before");
-    // There is no room for the entry that tells of it.
-    bad_by(&[close(0, 1, 1), said(2, 3, "a", 2)], rules, "there was 1 before");
-    // Nobody else does, and whoever had it has it no more.
+    bad_by(&[close(2, 3, 1), waits], rules, "shown as open without being reopened");
+    // No `seq` is left for the reopen entry.
+    bad_by(&[close(0, 1, 1), said(2, 3, "a", 2)], rules, "but 1 was already seen");
+    // An agent's message does not reopen the conversation, and reopening ends the previous owner's epoch.
     let ann = |from, seq| done("ann", from, from + 1, post("x", by("ann", 1)), ack(Some(seq), None));
     let (hers, closed) = (accept("ann", 0, 1, 1), close(2, 3, 1));
-    bad_by(&[hers.clone(), closed.clone(), ann(4, 3)], rules, "closed before");
-    bad_by(&[hers, closed, said(4, 5, "a", 3), ann(6, 4)], rules, "epoch 1 is over");
+    bad_by(&[hers.clone(), closed.clone(), ann(4, 3)], rules, "already closed");
+    bad_by(
+        &[hers, closed, said(4, 5, "a", 3), ann(6, 4)],
+        rules,
+        "epoch 1 is stale",
+    );
 }
 
 #[test]
-fn the_header_is_as_new_as_the_entries() {
+fn conversation_header_is_consistent_with_entries() {
     bad(
         &[said(0, 1, "a", 4), look(2, 3, Phase::Waiting, None, 0, 3)],
-        "its last seq is 3",
+        "the last seq is 3",
     );
     bad(
         &[look(2, 3, Phase::Waiting, None, 0, 4), said(4, 5, "a", 4)],
-        "`a` at 4 has not come yet",
+        "`a` at 4 has not been posted yet",
     );
     bad(
         &[close(0, 1, 4), look(2, 3, Phase::Waiting, None, 0, 4)],
-        "it is open, and was closed before",
+        "shown as open without being reopened",
     );
 }
 
 #[test]
-fn the_explanation_names_who_and_when() {
+fn violation_report_shows_clients_and_times() {
     let (_, text) = judged(
         &[
             said(0, 1, "a", 1),
@@ -448,14 +468,14 @@ fn the_explanation_names_who_and_when() {
         Rules::default(),
     );
     let expected = "\
-not linearizable: of 4 operations at most 2 can be placed in an order (3 steps)
+not linearizable: of 4 operations, at most 2 can be ordered (3 steps)
       1. 0.000000 s – 0.001000 s  customer: post `a` by the customer → ack seq 1
       2. 0.002000 s – 0.003000 s  customer: post `b` by the customer → ack seq 2
-then it is: open, 2 messages, seq at least 2, epoch at least 0 (nobody's)
-and none of these can be next:
+resulting state: open, 2 messages, seq at least 2, epoch at least 0 (no owner)
+none of these operations can come next:
        ✗ 0.004000 s – 0.005000 s  reader: read after 0 as staff → [1 `a`]
-         it lacks `b` at 2
-while 1 with an answer were called later
+         the read is missing `b` at 2
+completed operations that were called later: 1
 ";
     assert_eq!(text, expected);
 }

@@ -1,11 +1,11 @@
-//! Sets of operations.
+//! Bit sets of operation numbers.
 
-/// A set that grows from its beginning, mostly: written down, it is only as long as its ragged end.
+/// A bit set that mostly fills from the low end, so that its compact form can omit the leading full words.
 pub(super) struct Bits {
     words: Vec<u64>,
-    /// Words before it are full.
+    /// The index of the first word that is not full.
     low: usize,
-    /// Words from it on are empty.
+    /// The index from which all words are empty.
     high: usize,
     count: usize,
 }
@@ -48,19 +48,20 @@ impl Bits {
         self.count
     }
 
-    /// The number of full words, and what comes after them: equal for equal sets alone.
+    /// Returns the number of leading full words, followed by the remaining words up to the last nonzero one. The result
+    /// identifies the set uniquely.
     pub(super) fn window(&self) -> Box<[u64]> {
         let ragged = self.words.get(self.low..self.high).unwrap_or_default();
         std::iter::once(self.low as u64).chain(ragged.iter().copied()).collect()
     }
 
-    /// All words up to the last that is not empty.
+    /// Returns all words up to the last nonzero one.
     pub(super) fn all(&self) -> Box<[u64]> {
         self.words[..self.high].into()
     }
 }
 
-/// Whether every element of the one is in the other; both as [`Bits::all`] gives them.
+/// Returns whether `one` is a subset of `other`. Both are in the form that [`Bits::all`] returns.
 pub(super) fn part_of(one: &[u64], other: &[u64]) -> bool {
     one.len() <= other.len() && one.iter().zip(other).all(|(one, other)| one & !other == 0)
 }
@@ -70,7 +71,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_set_that_is_taken_back_is_the_set_from_before() {
+    fn clearing_bits_restores_earlier_windows() {
         let mut bits = Bits::new(300);
         let mut windows = vec![bits.window()];
         for bit in 0..300 {
@@ -88,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn part_of_another() {
+    fn part_of_detects_subsets() {
         assert!(part_of(&[], &[]));
         assert!(part_of(&[0b01], &[0b11, 1]));
         assert!(!part_of(&[0b100], &[0b11, 1]));

@@ -1,8 +1,9 @@
-//! Lists out of which items are taken and put back again, last out first in.
+//! Linked lists whose items can be removed and then restored in reverse order.
 
 use std::time::Duration;
 
-/// A doubly linked list of the numbers below its size, in order. Node 0 is before the first and after the last.
+/// A circular doubly linked list of the numbers `0..size`. Node 0 is the sentinel, and node `n + 1` holds the number
+/// `n`.
 pub(super) struct Links {
     next: Vec<u32>,
     previous: Vec<u32>,
@@ -10,7 +11,7 @@ pub(super) struct Links {
 
 impl Links {
     pub(super) fn new(size: usize) -> Self {
-        let nodes = u32::try_from(size + 1).expect("fewer than four thousand million operations");
+        let nodes = u32::try_from(size + 1).expect("the number of list nodes fits in a u32");
         Self {
             next: (0..nodes).map(|node| (node + 1) % nodes).collect(),
             previous: (0..nodes).map(|node| (node + nodes - 1) % nodes).collect(),
@@ -25,7 +26,7 @@ impl Links {
         self.next[node as usize]
     }
 
-    /// The number at a node; `None`: the list is over.
+    /// Returns the number at `node`, or `None` at the end of the list.
     pub(super) fn item(node: u32) -> Option<u32> {
         node.checked_sub(1)
     }
@@ -45,20 +46,20 @@ impl Links {
     }
 }
 
-/// Calls and returns of the operations that have an answer, by time. Operations are numbered in the order of their calls.
+/// The call and return events of the completed operations in time order. Operations are numbered in call order.
 pub(super) struct Timeline {
     operations: Vec<usize>,
-    /// Of each event.
+    /// The time of each event.
     time: Vec<Duration>,
-    /// Of each event: the number of the operation that is called.
+    /// For each event, the number of the operation that is called, or `None` for a return.
     call: Vec<Option<u32>>,
-    /// Of each operation: call and return.
+    /// The call event and the return event of each operation.
     events: Vec<(u32, u32)>,
     list: Links,
 }
 
 impl Timeline {
-    /// Of (operation, call, return).
+    /// Creates a timeline from `(operation index, call time, return time)` tuples.
     pub(super) fn new(mut spans: Vec<(usize, Duration, Duration)>) -> Self {
         spans.sort_by_key(|(_, call, _)| *call);
         let mut events: Vec<(Duration, bool, u32)> = Vec::with_capacity(spans.len() * 2);
@@ -66,7 +67,7 @@ impl Timeline {
             events.push((*call, false, number));
             events.push((*returned.max(call), true, number));
         }
-        // At one moment calls come before returns: what touches may have overlapped.
+        // Calls sort before returns with the same time, because such operations may have overlapped.
         events.sort_unstable();
         let mut of = vec![(0, 0); spans.len()];
         for (event, (_, returns, number)) in (0u32..).zip(&events) {
@@ -91,7 +92,7 @@ impl Timeline {
         self.operations.len()
     }
 
-    /// Nothing is left.
+    /// Returns whether every operation has been removed.
     pub(super) fn is_empty(&self) -> bool {
         self.list.first() == 0
     }
@@ -108,7 +109,7 @@ impl Timeline {
         self.list.after(node)
     }
 
-    /// The operation that is called at this node; `None`: it is a return, or there is nothing left.
+    /// Returns the operation that is called at `node`, or `None` for a return event or the end of the list.
     pub(super) fn call_of(&self, node: u32) -> Option<u32> {
         self.call[Links::item(node)? as usize]
     }
@@ -121,7 +122,7 @@ impl Timeline {
             .filter(move |other| returns(*other) < returns(number))
     }
 
-    /// The moment of a node; after the last: for ever.
+    /// Returns the time of the event at `node`, or `Duration::MAX` at the end of the list.
     pub(super) fn time(&self, node: u32) -> Duration {
         Links::item(node).map_or(Duration::MAX, |event| self.time[event as usize])
     }

@@ -1,15 +1,16 @@
-//! Where the records of a log's chunk begin and end.
+//! Finds the record boundaries in a chunk file of the Raft log.
 //!
-//! A record is a type, what belongs to the type, and a checksum of both: four zeros and the CRC-32 of all before. How long it
-//! is only its type tells. But the checksum tells too: a record ends where one is right.
+//! A record consists of a type, a payload and an 8-byte checksum, which is four zero bytes followed by the CRC-32 of
+//! the type and payload. Records have no length field. Instead of parsing each type, this module scans for the first
+//! position with a matching checksum.
 
 use std::ops::Range;
 
-/// Types of records: vote, append, commit, truncate, purge, checkpoint.
+/// The number of record types: vote, append, commit, truncate, purge and checkpoint.
 const TYPES: u32 = 6;
 const TYPE_BYTES: usize = 4;
 
-/// The records of a chunk, up to the first that is damaged or torn.
+/// Returns the byte ranges of the records in `chunk`, stopping before the first corrupt or incomplete one.
 pub(super) fn find(chunk: &[u8]) -> Vec<Range<u64>> {
     let table = table();
     let mut records = Vec::new();
@@ -39,7 +40,7 @@ fn find_end(table: &[u32; 256], rest: &[u8]) -> Option<usize> {
     None
 }
 
-/// CRC-32 as in zip and Ethernet.
+/// Returns the lookup table for CRC-32 (IEEE 802.3).
 fn table() -> [u32; 256] {
     std::array::from_fn(|byte| {
         (0..8).fold(byte as u32, |sum, _| {
@@ -53,8 +54,8 @@ mod tests {
     use super::find;
 
     #[test]
-    fn it_finds_the_records_of_raft_log() {
-        // Out of raft-log's own tests: a vote, an append, a commit.
+    fn raft_log_record_boundaries_are_found() {
+        // A vote, an append and a commit, from the tests of the `raft-log` crate.
         let vote = b"\0\0\0\0\0\0\0\0\0\0\0\x01\0\0\0\0\0\0\0\x02\0\0\0\0\xf6\xa0\xee\xe2";
         let append = b"\0\0\0\x01\0\0\0\0\0\0\0\x01\0\0\0\0\0\0\0\x02\0\0\0\x05hello\0\0\0\0\xa7\x11\xc5\x45";
         let commit = b"\0\0\0\x02\0\0\0\0\0\0\0\x01\0\0\0\0\0\0\0\x02\0\0\0\0\x22\x9c\x7e\x25";

@@ -1,4 +1,4 @@
-//! That damage is where it should be, and can be undone. What a node makes of it is for the situations.
+//! Tests that corruption hits its target and can be undone. The chaos scenarios test how a node reacts to it.
 
 use tempfile::TempDir;
 
@@ -31,7 +31,7 @@ fn everything(data: &Path) -> Vec<Vec<u8>> {
 }
 
 #[test]
-fn it_strikes_where_it_should_and_can_be_undone() {
+fn corruption_hits_its_target_and_can_be_undone() {
     let folder = data();
     let data = folder.path();
     let sound = everything(data);
@@ -63,7 +63,11 @@ fn it_strikes_where_it_should_and_can_be_undone() {
                 assert!(everything(data) != sound);
                 damage.undo(data).unwrap();
                 assert!(everything(data) == sound);
-                assert_eq!(strike().unwrap(), damage, "a seed names its damage");
+                assert_eq!(
+                    strike().unwrap(),
+                    damage,
+                    "the same seed must cause the same corruption"
+                );
                 damage.undo(data).unwrap();
             }
         }
@@ -71,7 +75,7 @@ fn it_strikes_where_it_should_and_can_be_undone() {
 }
 
 #[test]
-fn tails_are_cut_and_torn() {
+fn truncation_and_torn_writes_can_be_undone() {
     let folder = data();
     let data = folder.path();
     let sound = everything(data);

@@ -1,4 +1,4 @@
-//! The calls that the kernel passes on.
+//! The file system operations behind the FUSE requests.
 
 mod answers;
 
@@ -21,11 +21,11 @@ use super::names::{Change, Names};
 use super::tree::{ROOT, Tree, below};
 use super::{Options, WriteBuffering};
 
-/// What fuser drives; clones are the same layer.
+/// The handle that implements `fuser::Filesystem`. Clones share their state.
 #[derive(Clone)]
 pub(super) struct Layer(pub Arc<Shared>);
 
-/// The layer. Locks are taken in the order tree, file.
+/// The state of one mount. The tree is always locked before a file.
 pub(super) struct Shared {
     underneath: PathBuf,
     options: Options,
@@ -35,7 +35,8 @@ pub(super) struct Shared {
     listings: Mutex<Listings>,
 }
 
-/// What open folders were found to hold, by handle: a listing that is read in parts must not change in between.
+/// The cached entries of open directories, by handle. A listing that is read in several calls must not change between
+/// them.
 #[derive(Default)]
 struct Listings {
     last: u64,
@@ -44,11 +45,11 @@ struct Listings {
 
 struct State {
     tree: Tree,
-    /// `None` when nothing is kept back.
+    /// The directory changes that are not yet durable, or `None` if writes are not buffered.
     names: Option<Names>,
 }
 
-/// A file or folder, and what the kernel wants to know of it.
+/// The inode number and attributes of a file or directory.
 struct Found {
     number: u64,
     metadata: Metadata,
@@ -81,7 +82,7 @@ impl Shared {
 
     pub(super) fn lose_power(&self, survivors: Survivors) -> Result<()> {
         let mut state = self.lock();
-        // Whoever waits for a file's lock finds the power gone when it gets it.
+        // A call that is waiting for a file's lock sees the flag once it acquires the lock.
         self.has_power.store(false, Ordering::SeqCst);
         for (number, file) in state.tree.files() {
             file.lose(survivors, number)?;
@@ -97,7 +98,7 @@ impl Shared {
         self.has_power.store(true, Ordering::SeqCst);
     }
 
-    /// What an unmount does.
+    /// Writes all buffered data and makes all directory changes durable, as an unmount does.
     pub(super) fn settle_everything(&self) -> Result<()> {
         let mut state = self.lock();
         for (_, file) in state.tree.files() {
@@ -117,7 +118,7 @@ impl Shared {
         self.has_power.load(Ordering::SeqCst)
     }
 
-    /// The tree, unless the power is gone.
+    /// Locks the state, or fails with `EIO` during a simulated power loss.
     fn powered(&self) -> io::Result<MutexGuard<'_, State>> {
         let state = self.lock();
         if self.is_on() { Ok(state) } else { Err(Errno::IO.into()) }
@@ -131,7 +132,7 @@ impl Shared {
         below(&self.underneath, path)
     }
 
-    /// What the faults say to a call on a node.
+    /// Returns the path of inode `number`, and the delay and error that the armed faults inject into `call`.
     fn judge(&self, call: Call, number: u64) -> io::Result<(PathBuf, Verdict)> {
         let path = self.powered()?.tree.path(number)?;
         let verdict = self.faults.judge(call, &path);
@@ -177,7 +178,7 @@ impl Shared {
 
     fn attributes(&self, number: u64) -> io::Result<Found> {
         let state = self.powered()?;
-        // The file first: it may have been removed, and be open still.
+        // Prefer the open file, because it may have been unlinked.
         let metadata = match state.tree.open_file(number) {
             Some(file) => file.file().metadata()?,
             None => self.below(&state.tree.path(number)?).symlink_metadata()?,
@@ -312,7 +313,8 @@ impl Shared {
         file.write(offset, bytes, self.holds(), || self.is_on())
     }
 
-    /// A sync of a file or folder that was judged before, at `at`.
+    /// Syncs a file or directory, or fails as `verdict` requires, and records the result. `at` is the start time of the
+    /// call.
     fn sync(&self, number: u64, is_data_only: bool, at: Duration, path: PathBuf, verdict: Verdict) -> io::Result<()> {
         let synced = match verdict.error {
             None => self.sync_underneath(number, &path, is_data_only),

@@ -1,4 +1,4 @@
-//! Which calls fail or take long, and a record of those that did.
+//! The rules that make file system calls fail or stall, and the records of injected faults and syncs.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::fmt;
@@ -8,38 +8,40 @@ use std::time::{Duration, Instant};
 
 use rustix::io::Errno;
 
-/// Records kept of each kind; the oldest go first.
+/// The maximum number of records of each kind. The oldest are dropped first.
 const RECORDS_MAX: usize = 100_000;
 
-/// Which paths a fault strikes. Paths are relative to the mount, as `shards/1/log/wal/r-000_000.wal`; the mount itself is
-/// the empty path.
+/// A predicate that selects the paths that a fault affects.
+///
+/// Paths are relative to the mount point, for example `shards/1/log/wal/r-000_000.wal`. The mount point itself is the
+/// empty path.
 pub type PathMatch = Arc<dyn Fn(&Path) -> bool + Send + Sync>;
 
-/// Every path.
+/// Returns a predicate that matches every path.
 pub fn any_path() -> PathMatch {
     Arc::new(|_| true)
 }
 
-/// A folder and what is in it, or one file.
+/// Returns a predicate that matches the path `place` and everything below it.
 pub fn under(place: impl Into<PathBuf>) -> PathMatch {
     let place = place.into();
     Arc::new(move |path| path.starts_with(&place))
 }
 
-/// What goes wrong.
+/// An error or delay to inject into file system calls.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fault {
-    /// fsync and fdatasync, of files and folders, fail with EIO; what they should have written is dropped.
+    /// `fsync` and `fdatasync` of files and directories fail with `EIO`, and the unsynced data is discarded.
     SyncFails,
-    /// Writes, and the making of files and folders, fail with ENOSPC.
+    /// Writes, and the creation of files and directories, fail with `ENOSPC`.
     NoSpace,
-    /// Writes fail with EIO.
+    /// Writes fail with `EIO`.
     WriteFails,
-    /// Reads fail with EIO.
+    /// Reads fail with `EIO`.
     ReadFails,
-    /// fsync and fdatasync take longer by so much.
+    /// `fsync` and `fdatasync` are delayed by the given duration.
     SlowSync(Duration),
-    /// Reads take longer by so much.
+    /// Reads are delayed by the given duration.
     SlowRead(Duration),
 }
 
@@ -54,50 +56,50 @@ impl Fault {
     }
 }
 
-/// How often a fault strikes.
+/// The number of matching calls that a fault affects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Times {
-    /// So many times, then never again.
+    /// The fault affects only the given number of calls.
     First(u64),
-    /// Until it is disarmed.
+    /// The fault affects every matching call until it is disarmed.
     Always,
 }
 
-/// Names a fault that was armed, also after it was disarmed.
+/// The ID of a fault, returned by [`Faults::arm`]. It remains valid after the fault is disarmed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct ArmedFault(usize);
 
-/// A fault that struck.
+/// A record of one fault injected into one file system call.
 #[derive(Clone, Debug)]
 pub struct Firing {
-    /// Since the mount.
+    /// The time of the injection, measured from the mount.
     pub at: Duration,
-    /// Which one.
+    /// The ID of the armed fault that fired.
     pub armed: ArmedFault,
-    /// What it was.
+    /// The error or delay that was injected.
     pub fault: Fault,
-    /// Whom it met, relative to the mount.
+    /// The affected path, relative to the mount point.
     pub path: PathBuf,
 }
 
-/// A sync of a file or folder, and how it ended.
+/// A record of one completed sync of a file or directory.
 #[derive(Clone, Debug)]
 pub struct SyncRecord {
-    /// Relative to the mount.
+    /// The synced path, relative to the mount point.
     pub path: PathBuf,
-    /// When it began, since the mount.
+    /// The start time of the sync, measured from the mount.
     pub at: Duration,
-    /// How long it took.
+    /// The duration of the sync, including any injected delay.
     pub took: Duration,
-    /// Bytes that it wrote underneath; 0 when nothing is kept back.
+    /// The number of bytes that the sync wrote to the backing file. It is 0 if no data was buffered or the sync failed.
     pub bytes: u64,
-    /// Whether it was an fdatasync.
+    /// Whether the call was `fdatasync` rather than `fsync`.
     pub is_data_only: bool,
-    /// EIO mostly, when it failed.
+    /// The result of the sync. The error is usually `EIO`.
     pub result: Result<(), Errno>,
 }
 
-/// What a call is, as far as faults go.
+/// The categories of file system calls that faults distinguish.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Call {
     Sync,
@@ -106,14 +108,14 @@ pub(super) enum Call {
     Read,
 }
 
-/// What happens to a call.
+/// The delay and error to inject into one call.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Verdict {
     pub delay: Duration,
     pub error: Option<Errno>,
 }
 
-/// The faults of one mount; clones are the same.
+/// A handle for arming and inspecting the faults of one mount. Clones share their state.
 #[derive(Clone)]
 pub struct Faults {
     inner: Arc<Inner>,
@@ -148,8 +150,9 @@ impl Faults {
         }
     }
 
-    /// Arms a fault: it strikes the next calls that it is about. Several may be armed; the first that fails a call wins,
-    /// delays add up.
+    /// Arms a fault for subsequent calls on the paths that match `paths`, and returns its ID.
+    ///
+    /// If several faults match a call, their delays add up and the error of the fault that was armed first is returned.
     pub fn arm(&self, fault: Fault, times: Times, paths: PathMatch) -> ArmedFault {
         let left = match times {
             Times::First(count) => count,
@@ -165,35 +168,37 @@ impl Faults {
         ArmedFault(state.rules.len() - 1)
     }
 
-    /// Takes one fault away. Calls that it met already are not called back.
+    /// Disarms one fault. Calls that it has already affected still fail or complete late.
     pub fn disarm(&self, armed: ArmedFault) {
         if let Some(rule) = self.lock().rules.get_mut(armed.0) {
             rule.left = 0;
         }
     }
 
-    /// Takes all faults away.
+    /// Disarms every fault of this mount.
     pub fn disarm_all(&self) {
         self.lock().rules.iter_mut().for_each(|rule| rule.left = 0);
     }
 
-    /// How often a fault has struck.
+    /// Returns the number of calls that the fault has affected.
     pub fn fired(&self, armed: ArmedFault) -> u64 {
         self.lock().rules.get(armed.0).map_or(0, |rule| rule.fired)
     }
 
-    /// The faults that struck, oldest first; of very many the latest.
+    /// Returns the records of the last 100,000 injected faults, oldest first.
     pub fn firings(&self) -> Vec<Firing> {
         self.lock().firings.iter().cloned().collect()
     }
 
-    /// The syncs that ended, oldest first; of very many the latest.
+    /// Returns the records of the last 100,000 completed syncs, oldest first.
     pub fn syncs(&self) -> Vec<SyncRecord> {
         self.lock().syncs.iter().cloned().collect()
     }
 
-    /// Syncs of files that had failed to sync before: nobody may trust such a file again, so a process that has not been
-    /// started anew since may not try. Of a folder the same.
+    /// Returns the syncs of files and directories for which an earlier sync had failed.
+    ///
+    /// A sync that succeeds after a failed one does not make the lost data durable, so a process must restart instead
+    /// of retrying.
     pub fn syncs_after_failure(&self) -> Vec<SyncRecord> {
         let mut failed = BTreeSet::new();
         let mut again = Vec::new();
@@ -207,12 +212,12 @@ impl Faults {
         again
     }
 
-    /// Time since the mount: what the records count in.
+    /// Returns the time since the mount, which is the time base of all records.
     pub fn now(&self) -> Duration {
         self.inner.since.elapsed()
     }
 
-    /// What happens to a call; the faults that decide it have struck with this.
+    /// Returns the delay and error to inject into a call, and records that the matching faults have fired.
     pub(super) fn judge(&self, call: Call, path: &Path) -> Verdict {
         let at = self.now();
         let mut verdict = Verdict::default();
@@ -265,7 +270,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_fault_strikes_as_often_as_it_was_told() {
+    fn fault_fires_the_configured_number_of_times() {
         let faults = Faults::new();
         let log = Path::new("shards/1/log/wal/r-0.wal");
         let twice = faults.arm(Fault::SyncFails, Times::First(2), under("shards/1/log"));

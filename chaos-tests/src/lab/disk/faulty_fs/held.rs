@@ -1,4 +1,4 @@
-//! The content of one file: what is underneath, and over it what was written and not synced.
+//! The content of one file, modeled as a backing file overlaid with unsynced pages.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -10,31 +10,32 @@ use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 const PAGE: usize = 4096;
-/// Pages written underneath at once.
+/// The maximum size of one write to the backing file.
 const RUN_MAX_BYTES: usize = 1 << 20;
 
-/// What of the unsynced bytes a power cut leaves.
+/// The part of the unsynced data that survives a simulated power loss.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Survivors {
-    /// Nothing: the worst for whoever did not sync.
+    /// All unsynced data is lost.
     None,
-    /// Each page or not, by the seed, as if the kernel had been writing back when the power failed: torn writes, holes.
+    /// Each unsynced page survives with a probability of 50%, as if power had failed during writeback. This causes torn
+    /// writes and holes.
     Some {
-        /// Names the choice.
+        /// The random seed that selects the surviving pages.
         seed: u64,
     },
 }
 
-/// A file, open underneath.
+/// An open backing file and its unsynced writes.
 pub(super) struct HeldFile {
     file: File,
     held: Mutex<Option<UnsyncedWrites>>,
 }
 
-/// What a sync would write.
+/// The changes to a file that the next sync will write.
 struct UnsyncedWrites {
     bytes: u64,
-    /// Up to here the bytes underneath still count; beyond, they were cut off.
+    /// The length up to which the backing file is still valid. The rest has been truncated.
     counts: u64,
     pages: BTreeMap<u64, Box<[u8; PAGE]>>,
 }
@@ -47,7 +48,7 @@ impl HeldFile {
         }
     }
 
-    /// The file underneath.
+    /// Returns the backing file.
     pub(super) fn file(&self) -> &File {
         &self.file
     }
@@ -124,14 +125,14 @@ impl HeldFile {
         held.bytes = bytes;
         held.counts = held.counts.min(bytes);
         held.pages.split_off(&bytes.div_ceil(PAGE as u64));
-        // What is cut off inside a page must not come back when the file grows again.
+        // Zero the truncated part of the page, so that it does not reappear if the file grows.
         if let Some(page) = held.pages.get_mut(&(bytes / PAGE as u64)) {
             page[(bytes % PAGE as u64) as usize..].fill(0);
         }
         Ok(())
     }
 
-    /// Writes what is held underneath; how many bytes that were.
+    /// Writes the buffered pages to the backing file and returns the number of bytes written.
     pub(super) fn settle(&self, is_on: impl Fn() -> bool) -> io::Result<u64> {
         let mut held = self.lock();
         if !is_on() {
@@ -143,14 +144,14 @@ impl HeldFile {
         held.write_underneath(&self.file)
     }
 
-    /// A sync that failed: the pages count as written, and were not.
+    /// Discards the buffered pages but keeps the file's length, as a failed sync does.
     pub(super) fn lose_pages(&self) {
         if let Some(held) = &mut *self.lock() {
             held.pages.clear();
         }
     }
 
-    /// A power cut.
+    /// Discards the unsynced changes that do not survive a power loss. `salt` varies the random choice between files.
     pub(super) fn lose(&self, survivors: Survivors, salt: u64) -> io::Result<()> {
         let Some(mut held) = self.lock().take() else {
             return Ok(());
@@ -160,7 +161,7 @@ impl HeldFile {
         };
         let mut dice = ChaCha8Rng::seed_from_u64(seed ^ salt.rotate_left(32));
         held.pages.retain(|_, _| dice.random_bool(0.5));
-        // A file grows when its last pages arrive, and is cut short in a change of its own.
+        // The file grows to its last surviving page. A truncation survives or is lost independently.
         let last = held.pages.keys().next_back().map_or(0, |last| (last + 1) * PAGE as u64);
         let before = self.file.metadata()?.len();
         let grown = last.min(held.bytes);
@@ -186,7 +187,8 @@ impl UnsyncedWrites {
                 pages: BTreeMap::new(),
             });
         }
-        held.as_mut().ok_or_else(|| io::Error::other("nothing is held"))
+        held.as_mut()
+            .ok_or_else(|| io::Error::other("the file has no write buffer"))
     }
 
     fn page(&mut self, file: &File, number: u64) -> io::Result<&mut Box<[u8; PAGE]>> {
@@ -197,10 +199,10 @@ impl UnsyncedWrites {
         }
         self.pages
             .get_mut(&number)
-            .ok_or_else(|| io::Error::other("the page is gone"))
+            .ok_or_else(|| io::Error::other("the buffered page is missing"))
     }
 
-    /// Fills `to` with what still counts underneath; the rest of it stays as it is.
+    /// Reads the valid part of the backing file into `to`, and leaves the rest of `to` unchanged.
     fn read_underneath(&self, file: &File, to: &mut [u8], offset: u64) -> io::Result<()> {
         let counts = usize::try_from(self.counts.saturating_sub(offset)).unwrap_or(usize::MAX);
         let counts = counts.min(to.len());
@@ -258,9 +260,9 @@ mod tests {
         content
     }
 
-    /// The same calls on a held file and on a plain vector, with syncs and losses in between.
+    /// Applies the same random operations to a buffered file and a vector, with syncs and power losses in between.
     #[test]
-    fn it_reads_as_a_plain_file_does() {
+    fn buffered_file_matches_reference_model() {
         for seed in 0..200 {
             let mut dice = ChaCha8Rng::seed_from_u64(seed);
             let (held, mut model, mut synced) = (file(b""), Vec::<u8>::new(), Vec::new());
@@ -300,7 +302,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failed_sync_leaves_the_length_and_not_the_bytes() {
+    fn failed_sync_keeps_length_but_loses_data() {
         let held = file(b"old");
         held.write(0, b"new and longer", true, || true).unwrap();
         held.lose_pages();
@@ -310,7 +312,7 @@ mod tests {
     }
 
     #[test]
-    fn some_pages_survive_a_cut_and_some_do_not() {
+    fn power_loss_keeps_a_random_subset_of_pages() {
         let (mut kept, mut lost) = (0, 0);
         for seed in 0..20 {
             let held = file(&[1; 8 * PAGE]);
@@ -319,7 +321,10 @@ mod tests {
             let content = underneath(&held);
             assert!(content.len() >= 8 * PAGE && content.len().is_multiple_of(PAGE));
             for page in content.chunks(PAGE) {
-                assert!(page.iter().all(|byte| *byte == page[0]), "a page is one or the other");
+                assert!(
+                    page.iter().all(|byte| *byte == page[0]),
+                    "a page must not mix old and new data"
+                );
                 kept += u64::from(page[0] == 2);
                 lost += u64::from(page[0] != 2);
             }

@@ -1,19 +1,19 @@
-//! Changes of names that are not durable yet, and how a power cut takes them back.
+//! A journal of the directory changes that are not yet durable, which a simulated power loss rolls back.
 //!
-//! As in a journal they are lost from the newest back: what becomes durable takes everything before it along.
+//! Changes become durable in order, so syncing one change also makes all earlier ones durable.
 
 use std::collections::VecDeque;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// What was done, with paths as they were then, relative to the folder underneath.
+/// A creation, removal or rename. Original paths are relative to the backing directory at the time of the change.
 #[derive(Debug)]
 pub(super) enum Change {
     Made {
         path: PathBuf,
     },
-    /// The one removed waits under its new name.
+    /// A removal. The removed file or directory is stored at `waits` until the change is durable.
     Removed {
         path: PathBuf,
         waits: PathBuf,
@@ -21,7 +21,7 @@ pub(super) enum Change {
     Renamed {
         from: PathBuf,
         to: PathBuf,
-        /// What was at `to` before.
+        /// The location of the file that the rename replaced, if any, until the change is durable.
         replaced: Option<PathBuf>,
     },
 }
@@ -29,11 +29,11 @@ pub(super) enum Change {
 #[derive(Debug)]
 struct Entry {
     change: Change,
-    /// Numbers of the nodes whose sync makes it durable: the thing itself, and the folders.
+    /// The inodes whose sync makes the change durable, which are the changed entry and its parent directories.
     concerned: Vec<u64>,
 }
 
-/// The changes, oldest first, and where removed things wait.
+/// The pending directory changes, oldest first, and the directory that stores removed files.
 #[derive(Debug)]
 pub(super) struct Names {
     underneath: PathBuf,
@@ -48,7 +48,7 @@ impl Names {
         removed.push(".removed");
         let removed = PathBuf::from(removed);
         if removed.exists() {
-            // Of a mount that ended badly.
+            // Left over from a mount that was not cleanly unmounted.
             fs::remove_dir_all(&removed)?;
         }
         fs::create_dir(&removed)?;
@@ -60,7 +60,7 @@ impl Names {
         })
     }
 
-    /// A place for something that goes, and may come back.
+    /// Returns an unused path at which to store a removed file in case the removal is rolled back.
     pub(super) fn waiting_place(&mut self) -> PathBuf {
         self.count += 1;
         self.removed.join(self.count.to_string())
@@ -70,7 +70,7 @@ impl Names {
         self.changes.push_back(Entry { change, concerned });
     }
 
-    /// A sync of `node`: the last change that concerns it is durable, with all before it.
+    /// Makes the last change that involves the inode `node` durable, along with all earlier changes.
     pub(super) fn settle(&mut self, node: u64) -> io::Result<()> {
         let last = self.changes.iter().rposition(|entry| entry.concerned.contains(&node));
         let count = last.map_or(0, |last| last + 1);
@@ -82,7 +82,7 @@ impl Names {
         fs::remove_dir_all(&self.removed)
     }
 
-    /// A power cut: takes back what is not durable, the newest first.
+    /// Rolls back all changes that are not durable, newest first.
     pub(super) fn take_back(&mut self) -> io::Result<()> {
         while let Some(entry) = self.changes.pop_back() {
             let at = |path: &Path| self.underneath.join(path);
@@ -101,7 +101,7 @@ impl Names {
     }
 }
 
-/// What waited need wait no longer.
+/// Deletes the file that was stored in case `change` had to be rolled back.
 fn forget(change: &Change) -> io::Result<()> {
     match change {
         Change::Removed { waits, .. }

@@ -1,4 +1,4 @@
-//! What a node needs of a file system, what faults do to it, and what a power cut leaves.
+//! Tests of ordinary file operations, injected faults and power losses on a mounted `FaultyFs`.
 
 use std::fs::{File, OpenOptions};
 use std::io::{Read, Seek, SeekFrom, Write};
@@ -12,7 +12,7 @@ use super::super::require;
 use super::*;
 
 struct TestMount {
-    // In this order: unmount, then remove.
+    // Fields drop in order, so the file system is unmounted before its directory is removed.
     fs: FaultyFs,
     folder: TempDir,
 }
@@ -62,7 +62,7 @@ fn serves_a_node(keeping: WriteBuffering) {
     for part in ["one ", "two ", "three"] {
         file.write_all(part.as_bytes()).unwrap();
     }
-    // Others see it at once, synced or not.
+    // Other handles see the data immediately, even if it is not synced.
     assert_eq!(fs::read(&path).unwrap(), b"one two three");
     assert_eq!(fs::metadata(&path).unwrap().len(), 13);
     file.set_len(8).unwrap();
@@ -74,14 +74,14 @@ fn serves_a_node(keeping: WriteBuffering) {
     assert_eq!(rest, "two four");
     assert_eq!(fs::read(place.under("shards/1/log/chunk")).unwrap(), b"one two four");
 
-    // Locks, as sled and we take them.
+    // The kind of file lock that sled and the node use.
     rustix::fs::flock(&file, FlockOperation::NonBlockingLockExclusive).unwrap();
     let other = File::open(&path).unwrap();
     assert!(rustix::fs::flock(&other, FlockOperation::NonBlockingLockExclusive).is_err());
     drop(file);
     rustix::fs::flock(&other, FlockOperation::NonBlockingLockExclusive).unwrap();
 
-    // A file without a name, which lives as long as its handle.
+    // An unlinked file remains usable while it is open.
     let spool = place.path("spool");
     let nameless = File::options()
         .read(true)
@@ -96,7 +96,7 @@ fn serves_a_node(keeping: WriteBuffering) {
     assert_eq!((found, nameless.metadata().unwrap().len()), ([9; 10], 150_000));
     assert!(!spool.exists());
 
-    // Renamed onto another, and a folder with all that is in it.
+    // Rename a file over another, and rename a directory with its contents.
     fs::write(place.path("partial"), "new").unwrap();
     fs::write(place.path("identity"), "old").unwrap();
     fs::rename(place.path("partial"), place.path("identity")).unwrap();
@@ -125,19 +125,19 @@ fn serves_a_node(keeping: WriteBuffering) {
 
 #[test]
 #[ignore = "needs root and /dev/fuse: cargo xtask suite chaos"]
-fn it_serves_a_node() {
+fn file_operations_work_without_buffering() {
     serves_a_node(WriteBuffering::Underneath);
 }
 
 #[test]
 #[ignore = "needs root and /dev/fuse: cargo xtask suite chaos"]
-fn it_serves_a_node_that_could_lose_power() {
+fn file_operations_work_with_buffering() {
     serves_a_node(WriteBuffering::UntilSynced);
 }
 
 #[test]
 #[ignore = "needs root and /dev/fuse: cargo xtask suite chaos"]
-fn a_power_cut_takes_what_was_not_synced() {
+fn power_loss_discards_unsynced_data() {
     let place = TestMount::new(WriteBuffering::UntilSynced);
     let mut kept = synced(&place.path("kept"), b"kept");
     kept.write_all(b" not this").unwrap();
@@ -154,13 +154,13 @@ fn a_power_cut_takes_what_was_not_synced() {
 
 #[test]
 #[ignore = "needs root and /dev/fuse: cargo xtask suite chaos"]
-fn a_power_cut_takes_names_back_from_the_newest() {
+fn power_loss_rolls_back_unsynced_directory_changes() {
     let place = TestMount::new(WriteBuffering::UntilSynced);
     fs::create_dir(place.path("folder")).unwrap();
     drop(synced(&place.path("folder/a"), b"a"));
     drop(synced(&place.path("b"), b"b"));
     place.sync_folder("");
-    // Not durable: a file removed, one renamed onto another, a folder moved, a new one.
+    // None of these changes is synced, so all are rolled back.
     fs::rename(place.path("b"), place.path("folder/a")).unwrap();
     fs::rename(place.path("folder"), place.path("moved")).unwrap();
     fs::create_dir(place.path("new")).unwrap();
@@ -170,7 +170,7 @@ fn a_power_cut_takes_names_back_from_the_newest() {
     assert_eq!(fs::read(place.path("b")).unwrap(), b"b");
     assert!(!place.path("new").exists() && !place.path("moved").exists());
 
-    // Durable: what a sync of the folder covers, and what came before it.
+    // Syncing a directory makes its changes and all earlier ones durable.
     fs::create_dir(place.path("earlier")).unwrap();
     fs::rename(place.path("b"), place.path("c")).unwrap();
     place.sync_folder("");
@@ -182,7 +182,7 @@ fn a_power_cut_takes_names_back_from_the_newest() {
 
 #[test]
 #[ignore = "needs root and /dev/fuse: cargo xtask suite chaos"]
-fn a_sync_that_fails_drops_what_it_should_have_written() {
+fn failed_sync_discards_unsynced_data() {
     let place = TestMount::new(WriteBuffering::UntilSynced);
     fs::create_dir_all(place.path("shards/1/log")).unwrap();
     let mut log = synced(&place.path("shards/1/log/chunk"), b"durable");
@@ -195,7 +195,7 @@ fn a_sync_that_fails_drops_what_it_should_have_written() {
     let error = log.sync_data().unwrap_err();
     assert_eq!(error.raw_os_error(), Some(rustix::io::Errno::IO.raw_os_error()));
     assert_eq!(faults.fired(armed), 1);
-    // What makes such errors dangerous: the next sync succeeds.
+    // The next sync succeeds although the data is lost, which is why a retry is unsafe.
     assert!(faults.syncs_after_failure().is_empty());
     log.sync_data().unwrap();
     assert_eq!(faults.syncs_after_failure().len(), 1);
@@ -212,7 +212,7 @@ fn a_sync_that_fails_drops_what_it_should_have_written() {
 
 #[test]
 #[ignore = "needs root and /dev/fuse: cargo xtask suite chaos"]
-fn writes_and_reads_fail_as_told() {
+fn armed_faults_fail_reads_and_writes() {
     let place = TestMount::new(WriteBuffering::Underneath);
     let mut file = synced(&place.path("file"), b"content");
     let faults = place.fs.faults();
@@ -237,7 +237,7 @@ fn writes_and_reads_fail_as_told() {
 
 #[test]
 #[ignore = "needs root and /dev/fuse: cargo xtask suite chaos"]
-fn a_slow_sync_keeps_nobody_else_waiting() {
+fn slow_sync_does_not_block_other_calls() {
     let place = TestMount::new(WriteBuffering::UntilSynced);
     let slow_time = Duration::from_millis(1_500);
     let faults = place.fs.faults();
@@ -247,7 +247,7 @@ fn a_slow_sync_keeps_nobody_else_waiting() {
         .collect();
     drop(files);
     fs::create_dir(place.path("slow")).unwrap();
-    // More than there are serving threads.
+    // Use more files than there are serving threads.
     let files: Vec<File> = (0..20)
         .map(|n| File::create(place.path(&format!("slow/{n}"))).unwrap())
         .collect();
@@ -295,7 +295,7 @@ fn a_panic_leaves_no_mount() {
 
 #[test]
 #[ignore = "needs root and /dev/fuse: cargo xtask suite chaos"]
-fn it_goes_although_somebody_has_files_open() {
+fn drop_unmounts_despite_open_files() {
     let place = TestMount::new(WriteBuffering::UntilSynced);
     let point = place.fs.folder().to_owned();
     let mut file = synced(&place.path("file"), b"content");
@@ -303,7 +303,7 @@ fn it_goes_although_somebody_has_files_open() {
     drop(place);
     let mounts = fs::read_to_string("/proc/self/mounts").unwrap();
     assert!(!mounts.contains(point.to_str().unwrap()));
-    // Served to the end, and without faults, so that nobody hangs.
+    // The open file is still served, without faults, so its user does not hang.
     file.write_all(b" and more").unwrap();
     file.sync_all().unwrap();
 }

@@ -1,4 +1,4 @@
-//! Files and folders by the numbers that the kernel knows them by.
+//! The inode table, which maps FUSE inode numbers to files and directories.
 
 use std::collections::HashMap;
 use std::ffi::{OsStr, OsString};
@@ -10,18 +10,18 @@ use std::sync::Arc;
 
 use super::held::HeldFile;
 
-/// The mount itself.
+/// The inode number of the mount's root directory.
 pub(super) const ROOT: u64 = 1;
 
 pub(super) struct Node {
     parent: u64,
     name: OsString,
-    /// The inode underneath: tells whether a name is still the same thing.
+    /// The inode number in the backing file system, used to detect that a name now refers to a different file.
     inode: u64,
     children: HashMap<OsString, u64>,
     opens: u64,
     file: Option<Arc<HeldFile>>,
-    /// Removed; it lives until it is closed.
+    /// Whether the file has been unlinked. The node remains until the file is closed.
     is_gone: bool,
 }
 
@@ -40,13 +40,13 @@ impl Tree {
         tree
     }
 
-    /// Forgets everything but the root. Numbers are not used again.
+    /// Removes all nodes except the root. Inode numbers are not reused.
     pub(super) fn clear(&mut self) {
         self.nodes.clear();
         self.nodes.insert(ROOT, Node::new(ROOT, OsStr::new(""), 0));
     }
 
-    /// The path below the mount; of what was removed, the last one.
+    /// Returns the path of an inode relative to the mount point. For an unlinked file, returns its last path.
     pub(super) fn path(&self, number: u64) -> io::Result<PathBuf> {
         let mut names = Vec::new();
         let mut at = number;
@@ -62,7 +62,7 @@ impl Tree {
         Ok(self.path(parent)?.join(name))
     }
 
-    /// The number of a name, which is known to be there, with `metadata`.
+    /// Returns the inode number of an existing directory entry, and assigns one if the entry is new or was replaced.
     pub(super) fn child(&mut self, parent: u64, name: &OsStr, metadata: &Metadata) -> io::Result<u64> {
         let known = self.node(parent)?.children.get(name).copied();
         if let Some(known) = known {
@@ -82,7 +82,7 @@ impl Tree {
         self.nodes.get(&number).map(|node| node.parent)
     }
 
-    /// A name that is gone.
+    /// Removes a directory entry and marks its node as unlinked.
     pub(super) fn remove(&mut self, parent: u64, name: &OsStr) {
         let removed = self.nodes.get_mut(&parent).and_then(|node| node.children.remove(name));
         if let Some(number) = removed {
@@ -105,7 +105,7 @@ impl Tree {
         Ok(())
     }
 
-    /// The file of a number, opened by `open` if nobody has it open.
+    /// Returns the file of an inode, calling `open` if it is not already open.
     pub(super) fn file(&mut self, number: u64, open: impl FnOnce() -> io::Result<File>) -> io::Result<Arc<HeldFile>> {
         let node = self.node_mut(number)?;
         if let Some(file) = &node.file {
@@ -116,7 +116,7 @@ impl Tree {
         Ok(file)
     }
 
-    /// The file of a number, if it is open or holds something.
+    /// Returns the file of an inode if it is open or has unsynced writes.
     pub(super) fn open_file(&self, number: u64) -> Option<Arc<HeldFile>> {
         self.nodes.get(&number)?.file.clone()
     }
@@ -133,7 +133,8 @@ impl Tree {
         self.tidy(number);
     }
 
-    /// Closes what nobody has open and nothing is held for; forgets what is gone besides.
+    /// Cleans up an inode that has no open handles. Removes the node if it is unlinked, or closes its backing file if
+    /// it has no unsynced writes.
     pub(super) fn tidy(&mut self, number: u64) {
         let Some(node) = self.nodes.get_mut(&number).filter(|node| node.opens == 0) else {
             return;
@@ -145,7 +146,7 @@ impl Tree {
         }
     }
 
-    /// All files that are open or hold something.
+    /// Returns all files that are open or have unsynced writes, sorted by inode number.
     pub(super) fn files(&self) -> Vec<(u64, Arc<HeldFile>)> {
         let files = self.nodes.iter();
         let mut files: Vec<_> = files.filter_map(|(n, node)| Some((*n, node.file.clone()?))).collect();
@@ -180,7 +181,7 @@ fn stale() -> io::Error {
     rustix::io::Errno::STALE.into()
 }
 
-/// The path underneath; `path` is below the mount.
+/// Converts a path relative to the mount point into a path in the backing directory.
 pub(super) fn below(underneath: &Path, path: &Path) -> PathBuf {
     // Joining an empty path would leave a slash at the end.
     if path.as_os_str().is_empty() {

@@ -1,4 +1,4 @@
-//! That the power really fails, and that a full disk is full.
+//! Tests of power loss and full disks on real file systems.
 
 use std::fs::{self, File};
 use std::io::Write;
@@ -34,8 +34,8 @@ fn power_fails_on(file_system: FileSystem) {
     disk.remount().unwrap();
 
     assert_eq!(fs::read(&synced).unwrap(), b"kept");
-    assert!(!unsynced.exists(), "never synced, and yet there");
-    // It is usable, and the next cut works as well.
+    assert!(!unsynced.exists(), "an unsynced file survived the power loss");
+    // The disk is usable again, and a second power loss also works.
     fs::write(&unsynced, "again").unwrap();
     disk.lose_power().unwrap();
     disk.remount().unwrap();
@@ -71,14 +71,14 @@ fn fills_up(file_system: FileSystem) {
 
     disk.make_room().unwrap();
     disk.make_room().unwrap();
-    // xfs gives room back in the background, and keeps a little for inodes.
+    // XFS frees space in the background and keeps some for inodes.
     let until = Instant::now() + Duration::from_secs(10);
     while let Err(error) = fs::write(disk.folder().join("big"), vec![7; 16 << 20]) {
         assert!(Instant::now() < until, "{error}");
         thread::yield_now();
     }
     fs::remove_file(disk.folder().join("big")).unwrap();
-    // xfs had not even room for the inode.
+    // On XFS there may not have been enough space to create the inode.
     let _ = fs::remove_file(disk.folder().join("small"));
     while disk.free_bytes().unwrap() + (4 << 20) < free {
         assert!(Instant::now() < until, "{} of {free}", disk.free_bytes().unwrap());

@@ -1,4 +1,4 @@
-//! That an fdatasync really takes longer.
+//! Tests that throttling slows down writes and `fdatasync`.
 
 use std::fs::File;
 use std::io::Write;
@@ -11,7 +11,7 @@ use super::*;
 
 const SYNCS: u32 = 20;
 
-/// Median of some appends with fdatasync, from this process.
+/// Returns the median time that `fdatasync` takes after a 4 KiB append by this process.
 fn sync_median(disk: &LoopDisk) -> Duration {
     let mut file = File::create(disk.folder().join("file")).unwrap();
     let mut took: Vec<Duration> = (0..SYNCS)
@@ -45,7 +45,10 @@ fn slows_down(file_system: FileSystem) {
     assert!(slow >= Duration::from_millis(30), "{fast:?} before, {slow:?} throttled");
     drop(throttle);
     let again = sync_median(&disk);
-    assert!(again < slow / 2, "{again:?} after it, {slow:?} throttled");
+    assert!(
+        again < slow / 2,
+        "{again:?} after removing the limits, {slow:?} throttled"
+    );
 }
 
 #[test]
@@ -72,7 +75,7 @@ fn a_process_in_the_group_writes_under_its_limit() {
         ..Limits::default()
     };
     let throttle = Throttle::start(disk.device().unwrap(), limits).unwrap();
-    // It waits for a line, so that it is in the group before it writes.
+    // The child waits for a line on stdin, so it is in the cgroup before it writes.
     let mut child = Command::new("sh")
         .args([
             "-c",

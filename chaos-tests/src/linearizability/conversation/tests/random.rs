@@ -1,5 +1,8 @@
-//! Histories by chance: a conversation is played, each operation taking effect at some moment between its call and its return.
-//! They are always accepted. Then one answer is falsified, and what the brute force says of it must be what the search says.
+//! Randomized tests of the conversation model.
+//!
+//! Histories come from the reference implementation, with each operation taking effect between its call and its return,
+//! so the checker must accept them. One response is then corrupted, and the checker's verdict is compared with a
+//! brute-force search.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,7 +14,7 @@ use super::{by, judged, name, post};
 use crate::history::{By, Input, Name, Operation, Outcome, Output};
 use crate::linearizability::conversation::Rules;
 
-/// Numbers from a seed (splitmix).
+/// A SplitMix64 pseudorandom number generator.
 pub(super) struct Draw(pub(super) u64);
 
 impl Draw {
@@ -28,18 +31,18 @@ impl Draw {
     }
 }
 
-/// What kind of history.
+/// The parameters of a generated history.
 #[derive(Clone, Copy)]
 pub(super) struct HistoryOptions {
     pub(super) operations: usize,
     pub(super) clients: u64,
-    /// Of a hundred.
+    /// The percentage of operations with an unknown outcome.
     pub(super) unknown: u64,
-    /// Whether agents act, too.
+    /// Whether agents perform operations in addition to the customer.
     pub(super) agents: bool,
-    /// Whether it is closed, now and then.
+    /// Whether the conversation is occasionally closed.
     pub(super) ends: bool,
-    /// Of a hundred.
+    /// The percentage of operations that are reads.
     pub(super) reads: u64,
 }
 
@@ -74,7 +77,7 @@ fn input(draw: &mut Draw, wish: HistoryOptions, number: usize, played: &Referenc
             _ => post(&text, By::Customer),
         };
     }
-    // Mostly the epoch of now, sometimes one that is over soon or already.
+    // Usually use the current epoch, and sometimes the previous one.
     let epoch = played.epoch.saturating_sub(u64::from(draw.percent(20)));
     match draw.below(if wish.agents { 8 } else { 3 }) {
         0..=2 => post(&text, By::Customer),
@@ -96,7 +99,7 @@ fn input(draw: &mut Draw, wish: HistoryOptions, number: usize, played: &Referenc
     }
 }
 
-/// The system goes on by itself.
+/// Randomly applies a transition that the system makes without a request.
 fn wander(draw: &mut Draw, wish: HistoryOptions, played: &mut ReferenceConversation) {
     if !draw.percent(50) {
         return;
@@ -131,7 +134,7 @@ pub(super) fn history(draw: &mut Draw, wish: HistoryOptions) -> Vec<Operation> {
                 let returned = effect + 1 + draw.below(10);
                 let unknown = draw.percent(wish.unknown);
                 match unknown {
-                    // Late, or never.
+                    // An operation with an unknown outcome takes effect late or never.
                     true if draw.percent(50) => soon(effect + draw.below(100), Moment::Effect(number), client),
                     true => {}
                     false => soon(effect, Moment::Effect(number), client),
@@ -160,7 +163,7 @@ pub(super) fn history(draw: &mut Draw, wish: HistoryOptions) -> Vec<Operation> {
     operations
 }
 
-/// One answer is falsified, or its time.
+/// Returns a copy of the history in which one operation's response or timing is corrupted.
 fn falsified(draw: &mut Draw, history: &[Operation]) -> Vec<Operation> {
     let mut history = history.to_vec();
     let known: Vec<usize> = (0..history.len()).filter(|at| history[*at].ends().is_some()).collect();
@@ -188,7 +191,7 @@ fn falsified(draw: &mut Draw, history: &[Operation]) -> Vec<Operation> {
     match outcome {
         Outcome::Done(Output::Ack { seq: Some(seq), .. }) => *seq = turned(*seq),
         Outcome::Done(Output::Ack { epoch, .. }) => {
-            // An accept that another made.
+            // Make the request's epoch match, so that the accept may conflict with another agent's.
             *epoch = epoch.map(turned);
             if let (Input::Accept { epoch: named, .. } | Input::Decline { epoch: named, .. }, Some(given)) =
                 (input, *epoch)
@@ -208,7 +211,7 @@ fn falsified(draw: &mut Draw, history: &[Operation]) -> Vec<Operation> {
             0 => *epoch = turned(*epoch),
             _ => *last_seq = turned(*last_seq),
         },
-        // The same answer, much later.
+        // Keep the response but move the operation much later.
         _ => {
             *call += late;
             *returned = returned.map(|returned| returned + late);
@@ -229,7 +232,7 @@ const SMALL: HistoryOptions = HistoryOptions {
 fn agrees(history: &[Operation], exactly: bool) -> Result<bool, TestCaseError> {
     let (verdict, text) = judged(history, Rules::default());
     let possible = BruteForce::new(history).linearizable();
-    // Never a false alarm.
+    // The checker must never report a false positive.
     prop_assert!(
         possible == verdict.is_linearizable() || (!possible && !exactly),
         "possible: {possible}\n{text}"
@@ -241,14 +244,14 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(150))]
 
     #[test]
-    fn what_was_played_is_accepted(seed in any::<u64>(), clients in 1u64..9, unknown in 0u64..30, agents: bool, ends: bool) {
+    fn generated_histories_are_linearizable(seed in any::<u64>(), clients in 1u64..9, unknown in 0u64..30, agents: bool, ends: bool) {
         let wish = HistoryOptions { operations: 400, clients, unknown, agents, ends, reads: 30 };
         let (verdict, text) = judged(&history(&mut Draw(seed), wish), Rules::default());
         prop_assert!(verdict.is_linearizable(), "{text}");
     }
 
     #[test]
-    fn what_is_falsified_is_judged_as_by_brute_force(seed in any::<u64>()) {
+    fn verdict_on_corrupted_history_matches_brute_force(seed in any::<u64>()) {
         let draw = &mut Draw(seed);
         let history = history(draw, SMALL);
         prop_assert!(agrees(&history, true)?);
@@ -256,7 +259,7 @@ proptest! {
     }
 
     #[test]
-    fn with_agents_there_is_no_false_alarm(seed in any::<u64>(), ends: bool) {
+    fn histories_with_agents_cause_no_false_positives(seed in any::<u64>(), ends: bool) {
         let draw = &mut Draw(seed);
         let history = history(draw, HistoryOptions { operations: 5, agents: true, ends, ..SMALL });
         prop_assert!(agrees(&history, false)?);
@@ -264,7 +267,8 @@ proptest! {
     }
 }
 
-/// Of a few hundred falsified histories, how many brute force finds impossible, and how many of these the search does.
+/// Corrupts 200 histories. Returns how many the brute-force search rejects, and how many of those the checker also
+/// rejects.
 fn caught(wish: HistoryOptions) -> (usize, usize) {
     let (mut impossible, mut found) = (0, 0);
     for seed in 0..200 {
@@ -280,9 +284,9 @@ fn caught(wish: HistoryOptions) -> (usize, usize) {
 }
 
 #[test]
-fn most_of_what_is_falsified_is_impossible_and_found() {
+fn most_corrupted_histories_are_detected() {
     let (impossible, found) = caught(SMALL);
-    eprintln!("of 200 falsified, {impossible} impossible, {found} found");
+    eprintln!("of 200 corrupted histories, {impossible} are invalid and {found} were detected");
     assert!(impossible > 100 && found == impossible, "{impossible}, {found}");
     let (impossible, found) = caught(HistoryOptions {
         operations: 5,
@@ -290,14 +294,14 @@ fn most_of_what_is_falsified_is_impossible_and_found() {
         ends: true,
         ..SMALL
     });
-    eprintln!("with agents: of 200 falsified, {impossible} impossible, {found} found");
+    eprintln!("with agents: of 200 corrupted histories, {impossible} are invalid and {found} were detected");
     assert!(
         impossible > 40 && found * 100 >= impossible * 90,
         "{impossible}, {found}"
     );
 }
 
-/// Figures, not a test: `cargo test --release -- --ignored --nocapture ten_thousand`.
+/// Measures the checker's speed. Run it with `cargo test --release -- --ignored --nocapture ten_thousand`.
 #[test]
 #[ignore = "a measurement"]
 fn ten_thousand_operations() {
@@ -317,7 +321,7 @@ fn ten_thousand_operations() {
             reads: 20,
         };
         let mut history = history(&mut Draw(7), wish);
-        // Reads of the whole would make it a measurement of comparing lists: the last fifty instead.
+        // Limit reads to the last 50 entries, or comparing lists would dominate the measurement.
         for operation in &mut history {
             if let (Input::Entries { after, .. }, Outcome::Done(Output::Entries { entries, .. })) =
                 (&mut operation.input, &mut operation.outcome)
@@ -330,7 +334,7 @@ fn ten_thousand_operations() {
         let (verdict, _) = judged(&history, Rules::default());
         let good = start.elapsed();
         assert!(verdict.is_linearizable());
-        // The last read with anything in it loses its last message.
+        // Remove the last message from the last read that has one.
         let read = history
             .iter_mut()
             .rev()
@@ -340,13 +344,13 @@ fn ten_thousand_operations() {
                 }
                 _ => None,
             });
-        read.expect("somebody has read").text = None;
+        read.expect("the history contains a read with a message").text = None;
         let start = std::time::Instant::now();
         let (falsified, _) = judged(&history, Rules::default());
         assert!(!falsified.is_linearizable());
-        let decided = if falsified.is_violation() { "" } else { " (not decided)" };
+        let decided = if falsified.is_violation() { "" } else { " (undecided)" };
         eprintln!(
-            "10,000 operations of 8 clients, {unknown} % unknown, agents: {agents}, ends: {ends}: {good:?}, {} steps; falsified: {:?}, {} steps{decided}",
+            "10,000 operations of 8 clients, {unknown} % unknown, agents: {agents}, ends: {ends}: {good:?}, {} steps; corrupted: {:?}, {} steps{decided}",
             verdict.steps(),
             start.elapsed(),
             falsified.steps()

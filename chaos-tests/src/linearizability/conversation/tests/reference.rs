@@ -1,21 +1,23 @@
-//! A conversation that is really played: every step that the system takes of itself is one, no seq is known in advance, and all
-//! orders are tried. Much too slow for anything but a handful of operations, and therefore simple enough to be right.
+//! A reference implementation of a conversation, and a brute-force linearizability check.
+//!
+//! Every system transition is explicit, no `seq` is known in advance, and all orders are tried. This is simple enough
+//! to trust, but fast enough for only a few operations.
 
 use std::collections::BTreeSet;
 
 use crate::history::{By, Input, Name, ObservedEntry, Operation, Outcome, Output, Phase};
 
-/// Where it is.
+/// The lifecycle stage of the conversation.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Stage {
     Waiting,
-    /// To whom it is not offered any more.
+    /// An open offer, with the agents who have declined it.
     Offered(BTreeSet<Name>),
     Assigned(Name),
     Closed,
 }
 
-/// All of it: entry n of the list has seq n + 1.
+/// The complete state of a conversation. The entry at index `n` has the `seq` `n + 1`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct ReferenceConversation {
     pub(super) entries: Vec<Option<Name>>,
@@ -32,7 +34,8 @@ impl ReferenceConversation {
         }
     }
 
-    /// What the system may do next: an entry, an offer or its end, taking it from its owner, closing.
+    /// Returns the states that the system can reach in one step by adding an entry, making or ending an offer,
+    /// unassigning or closing.
     pub(super) fn moves(&self) -> Vec<Self> {
         let mut moves = Vec::new();
         let mut to = |entry: bool, epoch: u64, stage: Stage| {
@@ -61,7 +64,7 @@ impl ReferenceConversation {
             return Ok(());
         };
         match &self.stage {
-            // Nobody names an epoch that they have not been told.
+            // A real client never uses an epoch that has not begun.
             _ if *epoch > self.epoch => Err("not_begun"),
             _ if *epoch < self.epoch => Err("stale_epoch"),
             Stage::Assigned(owner) if owner == agent => Ok(()),
@@ -90,7 +93,7 @@ impl ReferenceConversation {
         }
     }
 
-    /// Does it, or refuses.
+    /// Applies a request and returns its response, or the error code if it is rejected.
     pub(super) fn apply(&mut self, input: &Input) -> Result<Output, &'static str> {
         let mut ack = (None, None);
         match input {
@@ -143,7 +146,7 @@ impl ReferenceConversation {
                 (self.epoch, self.stage) = (self.epoch + 1, Stage::Waiting);
                 ack = (self.says(None), Some(self.epoch));
             }
-            other => panic!("not played: {other:?}"),
+            other => panic!("the reference implementation does not support: {other:?}"),
         }
         Ok(Output::Ack {
             seq: ack.0,
@@ -152,10 +155,10 @@ impl ReferenceConversation {
     }
 }
 
-/// Whether any order of the operations, with any moves of the system in between, gives what was answered.
+/// An exhaustive search for an order of operations and system transitions that produces the recorded responses.
 pub(super) struct BruteForce<'a> {
     operations: &'a [Operation],
-    /// Beyond these no answer tells anything.
+    /// The highest observed `seq`, which bounds the search together with `epoch_max`.
     last_max: usize,
     epoch_max: u64,
 }
@@ -184,7 +187,7 @@ impl<'a> BruteForce<'a> {
         Self {
             operations,
             last_max,
-            // Past the highest one it may be a few further on, so that a refusal can be late.
+            // Allow a few more epochs than were observed, so that a late rejection can be explained.
             epoch_max: epoch_max + 2,
         }
     }
@@ -219,12 +222,12 @@ impl<'a> BruteForce<'a> {
         })
     }
 
-    /// All that the system can make of these.
+    /// Returns all states that system transitions can reach from `states`, within the bounds.
     fn all_after(&self, mut states: BTreeSet<ReferenceConversation>) -> BTreeSet<ReferenceConversation> {
         let mut new: Vec<ReferenceConversation> = states.iter().cloned().collect();
         while let Some(state) = new.pop() {
             for next in state.moves() {
-                // An unknown message may come after everything that is seen.
+                // A message with an unknown outcome may follow every observed entry.
                 if next.entries.len() <= self.last_max + 1
                     && next.epoch <= self.epoch_max
                     && states.insert(next.clone())

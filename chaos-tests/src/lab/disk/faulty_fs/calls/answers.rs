@@ -1,4 +1,5 @@
-//! From fuser's calls to ours, and back.
+//! The `fuser::Filesystem` implementation, which converts between FUSE requests and the operations of the parent
+//! module.
 
 use std::ffi::OsStr;
 use std::io;
@@ -16,15 +17,15 @@ use fuser::{
 use super::super::faults::Call;
 use super::{Found, Layer, Shared};
 
-/// The kernel asks anew each time.
+/// A TTL of zero, which stops the kernel from caching names and attributes.
 const NOT_KEPT: Duration = Duration::ZERO;
-/// Numbers are not used again, so there is one generation.
+/// The generation of every inode. One is enough because inode numbers are never reused.
 const GENERATION: Generation = Generation(0);
-/// Files are not named by handle: all there is to know goes by the node's number.
+/// A placeholder file handle. Open files are identified by inode number instead.
 const NO_HANDLE: FileHandle = FileHandle(0);
 
 impl Layer {
-    /// A sync of a file or folder: at once, or, when it is to be slow, on a thread of its own.
+    /// Syncs a file or directory. A sync that a fault delays runs on a dedicated thread.
     fn sync(&self, node: INodeNo, is_data_only: bool, reply: ReplyEmpty) {
         let shared = self.0.clone();
         let at = shared.faults.now();
@@ -38,7 +39,7 @@ impl Layer {
     }
 }
 
-/// Runs a call after a delay, without keeping a serving thread.
+/// Runs `call` after `delay` without blocking a serving thread.
 fn wait_for(delay: Duration, call: impl FnOnce() + Send + 'static) {
     if delay.is_zero() {
         return call();
@@ -122,7 +123,7 @@ impl Filesystem for Layer {
         _flags: Option<BsdFileFlags>,
         reply: ReplyAttr,
     ) {
-        // Owners and times are those of the folder underneath: no node sets them.
+        // Ignore owners and timestamps, which kaiwa nodes never set.
         answer_attributes(self.0.change_attributes(node.0, mode, bytes), reply);
     }
 
@@ -224,7 +225,7 @@ impl Filesystem for Layer {
         reply: ReplyWrite,
     ) {
         match self.0.write(node.0, offset, bytes) {
-            // A call brings 16 MiB at most.
+            // A FUSE write carries at most 16 MiB.
             Ok(()) => reply.written(bytes.len() as u32),
             Err(error) => reply.error(error.into()),
         }
@@ -285,7 +286,7 @@ impl Filesystem for Layer {
     }
 }
 
-/// Part of a folder's listing, from `offset` on.
+/// Fills `reply` with the entries of a directory, starting at `offset`.
 fn fill(shared: &Arc<Shared>, node: u64, handle: u64, offset: u64, reply: &mut ReplyDirectory) -> io::Result<()> {
     if offset == 0 {
         let listing = shared.list(node)?;

@@ -1,7 +1,9 @@
-//! What single commands of the routing core cost, by how many wait: it must not grow faster than what they have to do.
+//! Measures how the cost of individual routing commands grows with the number of waiting conversations.
+//!
+//! A command's cost should grow no faster than the number of conversations that it affects. Run with
 //! `cargo bench -p kaiwa-bench --bench command_costs`.
 
-#![allow(clippy::print_stdout)] // a program that reports
+#![allow(clippy::print_stdout)] // The benchmark prints its results.
 
 use std::time::{Duration, Instant};
 
@@ -24,7 +26,8 @@ struct World {
 }
 
 impl World {
-    /// So many wait in a queue with closing words, all for one agent first who could take them all.
+    /// Creates a state with `many` conversations waiting in a queue that has a closing message. All of them prefer one
+    /// agent, whose capacity is effectively unlimited.
     fn waiting(many: u128) -> Self {
         let mut world = Self {
             state: State::new(),
@@ -130,7 +133,7 @@ fn start(id: u128) -> Command {
     }
 }
 
-/// Everybody waits at closing time; the best of three.
+/// Returns the time to process closing time for a queue with `many` waiting conversations (best of three runs).
 fn closing(many: u128) -> Duration {
     let once = |_| {
         let timer = Timer::CalendarEdge { calendar: OFFICE };
@@ -139,7 +142,7 @@ fn closing(many: u128) -> Duration {
     (0..3).map(once).min().unwrap_or_default()
 }
 
-/// An agent, for whom so many wait, is offered one and accepts it; the best of a hundred.
+/// Returns the time to apply one offer and its acceptance while `many` conversations wait for the agent (best of 100).
 fn offer(many: u128) -> Duration {
     let mut world = World::waiting(many);
     let mut once = |id| {
@@ -168,12 +171,12 @@ fn offer(many: u128) -> Duration {
 }
 
 fn main() {
-    println!("| command | 2,000 wait | 32,000 wait | 16 times as many cost |\n|---|---|---|---|");
+    println!("| command | 2,000 waiting | 32,000 waiting | ratio (16x the backlog) |\n|---|---|---|---|");
     for (what, few, many) in [
         ("closing time", closing(2_000), closing(32_000)),
-        ("an offer and its acceptance", offer(2_000), offer(32_000)),
+        ("offer and accept", offer(2_000), offer(32_000)),
     ] {
         let times = many.as_secs_f64() / few.as_secs_f64();
-        println!("| {what} | {few:.1?} | {many:.1?} | {times:.1} times as much |");
+        println!("| {what} | {few:.1?} | {many:.1?} | {times:.1}x |");
     }
 }

@@ -1,14 +1,15 @@
-//! The routing core alone: what a decision costs with 10,000 agents of 1,000 profiles and up to 100,000 conversations of 1,000
-//! classes waiting. First some figures that criterion does not give (percentiles, their growth, memory), then criterion's own.
+//! Benchmarks routing decisions with 10,000 agents in 1,000 profiles and up to 100,000 waiting conversations in 1,000
+//! classes. Latency percentiles and memory use are printed first, followed by Criterion's results.
 //!
-//! Every agent is busy and the queues are long: a slot becomes free, the queue manager decides who gets it, the decision comes
-//! back with its events, a newcomer takes the place of who was served. Only the named part of that circle is timed.
+//! Every agent is busy and the queues are long. In each cycle a slot is freed, the queue manager assigns it, the
+//! decision's events are fed back, and a new conversation replaces the assigned one. Each benchmark times only the step
+//! that it names.
 //!
-//! `cargo bench -p kaiwa-bench --bench routing_core -- sweep` shows what a decision costs against the number of agents, profiles,
-//! classes and waiting conversations, and draws it (`benches/plots/decision_cost.svg`).
+//! `cargo bench -p kaiwa-bench --bench routing_core -- sweep` measures the cost of a decision against the number of
+//! agents, profiles, classes and waiting conversations, and plots it in `benches/plots/decision_cost.svg`.
 
-#![allow(unsafe_code)] // a global allocator that counts
-#![allow(clippy::print_stdout)] // a program that reports
+#![allow(unsafe_code)] // Needed for the counting allocator and `clock_gettime`.
+#![allow(clippy::print_stdout)] // The benchmark prints its results.
 
 #[path = "routing_core/shop.rs"]
 mod shop;
@@ -31,23 +32,23 @@ struct CountingAllocator;
 
 static LIVE_BYTES: AtomicIsize = AtomicIsize::new(0);
 
-// SAFETY: every call is handed on to the system's allocator unchanged.
+// SAFETY: every call is forwarded unchanged to the system allocator.
 unsafe impl GlobalAlloc for CountingAllocator {
     unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
         LIVE_BYTES.fetch_add(layout.size() as isize, Ordering::Relaxed);
-        // SAFETY: the caller's promises are passed on.
+        // SAFETY: the caller upholds the contract of `GlobalAlloc::alloc`.
         unsafe { System.alloc(layout) }
     }
 
     unsafe fn dealloc(&self, at: *mut u8, layout: Layout) {
         LIVE_BYTES.fetch_sub(layout.size() as isize, Ordering::Relaxed);
-        // SAFETY: the caller's promises are passed on.
+        // SAFETY: the caller upholds the contract of `GlobalAlloc::dealloc`.
         unsafe { System.dealloc(at, layout) }
     }
 
     unsafe fn realloc(&self, at: *mut u8, layout: Layout, size: usize) -> *mut u8 {
         LIVE_BYTES.fetch_add(size as isize - layout.size() as isize, Ordering::Relaxed);
-        // SAFETY: the caller's promises are passed on.
+        // SAFETY: the caller upholds the contract of `GlobalAlloc::realloc`.
         unsafe { System.realloc(at, layout, size) }
     }
 }
@@ -55,8 +56,10 @@ unsafe impl GlobalAlloc for CountingAllocator {
 #[global_allocator]
 static ALLOCATOR: CountingAllocator = CountingAllocator;
 
-/// Time that this thread has spent on a core, so that neighbours on a shared machine do not count; a system call, for batches.
-/// Elsewhere than on Linux, time that has passed.
+/// Returns this thread's CPU time, which excludes other load on the machine. Falls back to wall-clock time outside
+/// Linux.
+///
+/// This makes a system call, so use it to time batches rather than single decisions.
 fn cpu_time() -> Duration {
     #[cfg(target_os = "linux")]
     {
@@ -70,9 +73,9 @@ fn cpu_time() -> Duration {
         }
         const THREAD_CPU_TIME: i32 = 3;
         let mut time = Timespec { seconds: 0, nanos: 0 };
-        // SAFETY: `time` is as the C library wants it on 64-bit Linux, and outlives the call.
+        // SAFETY: `time` has the layout of `struct timespec` on 64-bit Linux and outlives the call.
         let failed = unsafe { clock_gettime(THREAD_CPU_TIME, &mut time) };
-        assert_eq!(failed, 0, "the thread has a clock");
+        assert_eq!(failed, 0, "failed to read the thread's CPU clock");
         Duration::new(time.seconds as u64, time.nanos as u32)
     }
     #[cfg(not(target_os = "linux"))]
@@ -85,10 +88,10 @@ fn cpu_time() -> Duration {
 
 const FEW: usize = 1_000;
 const MANY: usize = 100_000;
-/// Slots that become free together, where decisions are taken in a batch.
+/// The number of slots freed at once in the batched benchmarks.
 const BATCH: usize = 1_000;
 
-/// Processor time in `decide` for `decisions` of them, taken in batches.
+/// Returns the CPU time that the queue manager needs to make `decisions` decisions in batches.
 fn batched(shop: &mut ContactCenter, decisions: u64, explained: bool) -> Duration {
     let (mut spent, mut made) = (Duration::ZERO, 0);
     while made < decisions {
@@ -102,10 +105,11 @@ fn batched(shop: &mut ContactCenter, decisions: u64, explained: bool) -> Duratio
     spent.mul_f64(decisions as f64 / made as f64)
 }
 
-/// Time that passes in each single decision, one freed slot at a time.
+/// Frees one slot at a time and returns a histogram of the wall-clock time per decision, in nanoseconds.
 fn singly(shop: &mut ContactCenter, decisions: usize, explained: bool) -> Histogram<u64> {
-    let mut nanos = Histogram::new_with_bounds(1, 60_000_000_000, 3).expect("a range and three digits");
-    // A batch may have left room for others (an offer to several gives some back): everybody is busy from here on.
+    let mut nanos =
+        Histogram::new_with_bounds(1, 60_000_000_000, 3).expect("the histogram bounds and precision are valid");
+    // An earlier batch may have left free capacity, because parallel offers release the unused slots. Fill it first.
     shop.exhaust();
     while nanos.len() < decisions as u64 {
         shop.free(1);
@@ -125,24 +129,25 @@ fn median(mut values: Vec<f64>) -> f64 {
     values[values.len() / 2]
 }
 
-/// What criterion does not tell: percentiles of single decisions, how they grow with what waits, and memory.
+/// Prints the results that Criterion does not provide: latency percentiles of single decisions, their growth with the
+/// backlog, and memory use.
 fn figures() {
     for (name, policies) in [
-        ("longest idle, linear ageing", Policies::Plain),
-        ("four choices and two orders mixed", Policies::Mixed),
-        ("every feature on", Policies::Everything),
+        ("longest idle, linear aging", Policies::Plain),
+        ("four assignment methods and two queue orders", Policies::Mixed),
+        ("all features enabled", Policies::Everything),
     ] {
         println!("\n== {name}: 10,000 agents, 1,000 profiles, 1,000 classes, {MANY} waiting");
         let (mut few, mut many) = (
             ContactCenter::new(Size::of(FEW), policies),
             ContactCenter::new(Size::of(MANY), policies),
         );
-        for (what, explained) in [("choice alone", false), ("choice with explanation", true)] {
+        for (what, explained) in [("decision only", false), ("decision with explanation", true)] {
             batched(&mut many, 20_000, explained);
             let rates = (0..5)
                 .map(|_| 50_000.0 / batched(&mut many, 50_000, explained).as_secs_f64())
                 .collect();
-            // Both sizes by turns, so that what else the machine does hits both.
+            // Alternate between the two sizes so that background load affects both equally.
             let rounds: Vec<_> = (0..7)
                 .map(|_| {
                     (
@@ -166,7 +171,7 @@ fn figures() {
                     .collect(),
             );
             println!(
-                "{what}: {:.0} decisions per second of one core, in batches of {BATCH}; single: p50 {many_50:.0} ns, p99 {many_99:.0} ns \
+                "{what}: {:.0} decisions per second per core, in batches of {BATCH}; single: p50 {many_50:.0} ns, p99 {many_99:.0} ns \
                  (with {FEW} waiting: p50 {few_50:.0} ns, p99 {few_99:.0} ns); p99 ratio {ratio:.2}",
                 median(rates)
             );
@@ -177,7 +182,7 @@ fn figures() {
     whole.circle(5_000);
     let rates: Vec<f64> = (0..5).map(|_| 10_000.0 / whole.circle(10_000).as_secs_f64()).collect();
     println!(
-        "\nwith apply (decide, State::apply, observe, settle): {:.0} decisions per second of one core",
+        "\nwith apply (decide, State::apply, observe, settle): {:.0} decisions per second per core",
         median(rates)
     );
 }
@@ -192,7 +197,7 @@ fn memory() {
     let with = live() - before;
     black_box((&empty, &full));
     println!(
-        "\nmemory of the queue manager: {} bytes per waiting conversation ({MANY} of them), {} KiB without any",
+        "\nqueue manager memory: {} bytes per waiting conversation ({MANY} waiting), {} KiB with empty queues",
         (with - without) / MANY as isize,
         without / 1024
     );
@@ -218,7 +223,7 @@ fn criteria(criterion: &mut Criterion) {
 }
 
 fn main() {
-    // `cargo test --benches` only wants to know that it runs.
+    // `--test` only checks that the benchmarks run, so it skips the slow measurements.
     let asked = |word: &str| std::env::args().any(|argument| argument == word);
     let trial = asked("--test");
     if asked("sweep") {

@@ -1,6 +1,7 @@
-//! `kaiwa-bench find-max SCENARIO --slo …`: by how much all rates of a scenario can be multiplied until a limit is broken.
+//! `kaiwa-bench find-max SCENARIO --slo LIMITS`: finds the largest factor by which a scenario's rates can be scaled
+//! without violating the SLO.
 //!
-//! Every try is a run of its own, on a fresh cluster unless there is a target, with another seed.
+//! Each trial is a separate run with its own seed. It uses a fresh cluster unless `--target` is given.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -14,37 +15,38 @@ use crate::report::{Report, Verdict};
 use crate::run::{self, Job, TargetArgs};
 use crate::search::Search;
 
-/// The search's unit: scales are looked for in percent.
+/// The conversion from a scale factor to the search's unit, which is percent.
 const PERCENT: f64 = 100.0;
-/// A cluster keeps up when it acknowledges this share of what was meant to be sent.
+/// The fraction of scheduled messages that the cluster must acknowledge for a trial to pass.
 const KEPT_UP: f64 = 0.95;
 
-/// What to look for.
+/// The arguments of `kaiwa-bench find-max`.
 #[derive(Debug, Args)]
 pub(crate) struct FindMaxArgs {
-    /// The scenario's file, or the name of a shipped one
+    /// Path of a scenario file, or the name of a built-in scenario
     #[arg(value_name = "SCENARIO")]
     scenario: PathBuf,
-    /// The limit: [MEASURE.](p50|p90|p99|p999|max|mean)<TIME, separated by commas; the measure is message_ack if none is named
+    /// Comma-separated latency limits, each of the form `[MEASURE.](p50|p90|p99|p999|max|mean)<TIME`. MEASURE defaults
+    /// to `message_ack`
     #[arg(long, value_name = "LIMITS", default_value = "p99<100ms", value_parser = slo)]
     slo: Slo,
-    /// First try: all rates are multiplied by it
+    /// Factor by which all rates are multiplied in the first trial
     #[arg(long, default_value_t = 1.0)]
     scale: f64,
-    /// Measured time of each try, instead of the scenario's
+    /// Measurement duration of each trial, overriding the scenario's
     #[arg(long = "for", value_name = "TIME", value_parser = run::time)]
     length_ms: Option<u64>,
-    /// Folder for the report of each try
+    /// Directory in which to write each trial's report
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
-    /// A line every few seconds, on a terminal too
+    /// Print a progress line every few seconds instead of the interactive display
     #[arg(long)]
     plain: bool,
     #[command(flatten)]
     place: TargetArgs,
 }
 
-/// Limits, all of which must hold.
+/// A service level objective: a list of latency limits that must all hold.
 #[derive(Clone, Debug, PartialEq)]
 struct Slo(Vec<Limit>);
 
@@ -57,7 +59,7 @@ struct Limit {
 
 fn slo(text: &str) -> Result<Slo, String> {
     let limit = |part: &str| {
-        let wrong = || format!("`{part}` is not a limit: write p99<100ms or start_offer.p99<25ms");
+        let wrong = || format!("invalid limit `{part}`: expected a value such as p99<100ms or start_offer.p99<25ms");
         let (what, most) = part.split_once('<').ok_or_else(wrong)?;
         let (measure, value) = what.trim().split_once('.').unwrap_or(("message_ack", what.trim()));
         let known = run::record::MEASURES.iter().any(|(_, name, _)| *name == measure);
@@ -79,12 +81,12 @@ fn slo(text: &str) -> Result<Slo, String> {
 }
 
 impl Slo {
-    /// Why a run does not keep within it. Refused commands and a generator that is late are reasons too; faults are worse than that, and
-    /// end the search.
+    /// Returns the reason why a run violates the SLO, or `None` if it complies. A run also violates it if the cluster
+    /// fell behind or the verdict is not a pass, for example because of rejected commands or generator lag.
     fn broken(&self, report: &Report) -> Option<String> {
         for limit in &self.0 {
             let Some(summary) = report.measures.get(&limit.measure) else {
-                return Some(format!("nothing was measured of {}", limit.measure));
+                return Some(format!("no samples were recorded for {}", limit.measure));
             };
             let found_ms = match limit.value.as_str() {
                 "p50" => summary.p50_ms,
@@ -101,7 +103,7 @@ impl Slo {
         let count = |name: &str| report.counts.get(name).copied().unwrap_or(0) as f64;
         if count("acknowledged") < KEPT_UP * count("messages") {
             return Some(format!(
-                "{} of {} messages were acknowledged in time",
+                "only {} of {} messages were acknowledged in time",
                 count("acknowledged"),
                 count("messages")
             ));
@@ -110,11 +112,19 @@ impl Slo {
     }
 }
 
-/// Searches. Success: a scale was found and confirmed, and nothing was ever lost, doubled or misordered.
+/// Searches for the highest scale that meets the SLO. The exit code is success if a scale was confirmed and no trial
+/// violated a correctness check, such as by losing, duplicating or misordering a message.
+///
+/// # Errors
+///
+/// Fails if the scenario or `--scale` is invalid, a trial cannot run or is interrupted, or a report cannot be written.
 pub(crate) fn run(args: &FindMaxArgs) -> Result<ExitCode> {
     let mut scenario = run::scenario(&args.scenario)?;
     scenario.length_ms = args.length_ms.unwrap_or(scenario.length_ms);
-    ensure!(args.scale > 0.0 && args.scale.is_finite(), "--scale must be above 0");
+    ensure!(
+        args.scale > 0.0 && args.scale.is_finite(),
+        "--scale must be greater than 0"
+    );
     let scenario = Arc::new(scenario);
     let runtime = run::runtime()?;
     let mut search = Search::from(args.scale * PERCENT);
@@ -140,13 +150,13 @@ pub(crate) fn run(args: &FindMaxArgs) -> Result<ExitCode> {
         if let Some(out) = &args.out {
             report.write(&out.join(format!("try-{tries:02}")))?;
         }
-        ensure!(!report.cut_short, "ended by hand");
+        ensure!(!report.cut_short, "the search was interrupted");
         let broken = args.slo.broken(&report);
         faults += report.faults.count() - report.faults.unanswered;
         let rate = report.counts.get("acknowledged").copied().unwrap_or(0) as f64 / report.length_s;
-        let word = broken.as_deref().unwrap_or("kept within the limit");
+        let word = broken.as_deref().unwrap_or("SLO met");
         run::say(&format!(
-            "try {tries}: scale {scale:.3}, {rate:.0} messages/s: {word}\n"
+            "trial {tries}: scale {scale:.3}, {rate:.0} messages/s: {word}\n"
         ))?;
         if broken.is_none() {
             best = Some((search.next, rate));
@@ -156,15 +166,15 @@ pub(crate) fn run(args: &FindMaxArgs) -> Result<ExitCode> {
     match (found, best) {
         (Some(percent), Some((_, rate))) => {
             run::say(&format!(
-                "highest scale within the limit, confirmed: {:.3} ({rate:.0} messages/s)\n",
+                "highest confirmed scale that meets the SLO: {:.3} ({rate:.0} messages/s)\n",
                 percent / PERCENT
             ))?;
         }
-        _ => run::say("no scale within the limit was found\n")?,
+        _ => run::say("found no scale that meets the SLO\n")?,
     }
     if faults > 0 {
         run::say(&format!(
-            "FAIL: {faults} messages or conversations were not as they should be\n"
+            "FAIL: {faults} messages or conversations failed correctness checks\n"
         ))?;
     }
     Ok(if found.is_some() && faults == 0 {
@@ -179,7 +189,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn limits_are_read() {
+    fn slo_limits_are_parsed() {
         let limit = |measure: &str, value: &str, most_ms| Limit {
             measure: measure.to_owned(),
             value: value.to_owned(),

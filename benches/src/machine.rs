@@ -1,4 +1,4 @@
-//! What the machine says of a run: CPU by process and thread, load, and the nodes' own metrics before and after.
+//! Reads CPU time, memory use and system load from Linux's `/proc` file system.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -7,34 +7,38 @@ use std::path::Path;
 use anyhow::{Context, Result};
 use serde::{Deserialize, Serialize};
 
-/// Unit of CPU times in `/proc`: Linux shows them at 100 per second on every architecture.
+/// The number of clock ticks per second (`USER_HZ`) in the CPU times that `/proc` reports.
 const TICKS_PER_SECOND: f64 = 100.0;
 const PAGE_KIB: f64 = 4.0;
 
-/// CPU time so far, seconds.
+/// Cumulative CPU times, in seconds.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct CpuTimes {
-    /// Busy time of all cores, whoever used it.
+    /// The busy time of all cores, including time used by unrelated processes.
     pub machine: f64,
-    /// By process, in the order asked.
+    /// The CPU time of each process, in the order of the requested PIDs.
     pub processes: Vec<f64>,
-    /// By process and name of thread (threads of one name together).
+    /// For each process, the CPU time by thread name. Threads with the same name are summed.
     pub threads: Vec<BTreeMap<String, f64>>,
 }
 
 impl CpuTimes {
-    /// Of these processes, now.
+    /// Reads the current CPU times of the machine and of the given processes.
+    ///
+    /// # Errors
+    ///
+    /// Fails if `/proc` cannot be read or one of the processes has exited.
     pub(crate) fn now(pids: &[u32]) -> Result<Self> {
         let mut times = Self {
-            machine: machine_busy(&fs::read_to_string("/proc/stat")?).context("/proc/stat is not as expected")?,
+            machine: machine_busy(&fs::read_to_string("/proc/stat")?).context("failed to parse /proc/stat")?,
             ..Self::default()
         };
         for pid in pids {
-            let stat = fs::read_to_string(format!("/proc/{pid}/stat")).context("a process has ended")?;
+            let stat = fs::read_to_string(format!("/proc/{pid}/stat")).context("a monitored process has exited")?;
             times.processes.push(name_and_time(&stat).map_or(0.0, |(_, time)| time));
             let mut threads = BTreeMap::new();
             for thread in fs::read_dir(format!("/proc/{pid}/task"))?.flatten() {
-                // A thread may end meanwhile.
+                // The thread may have exited since the directory was listed.
                 let stat = fs::read_to_string(thread.path().join("stat")).unwrap_or_default();
                 if let Some((name, time)) = name_and_time(&stat) {
                     *threads.entry(name).or_default() += time;
@@ -45,7 +49,7 @@ impl CpuTimes {
         Ok(times)
     }
 
-    /// What was used since `earlier`.
+    /// Returns the CPU time used between `earlier` and this sample.
     pub(crate) fn since(&self, earlier: &Self) -> Self {
         let threads = |(now, before): (&BTreeMap<String, f64>, &BTreeMap<String, f64>)| {
             let used = |(name, time): (&String, &f64)| (name.clone(), time - before.get(name).copied().unwrap_or(0.0));
@@ -64,7 +68,8 @@ impl CpuTimes {
     }
 }
 
-/// User, nice, system, irq, softirq and steal of the first line.
+/// Returns the machine's busy time in seconds: the sum of user, nice, system, irq, softirq and steal time in
+/// `/proc/stat`.
 fn machine_busy(stat: &str) -> Option<f64> {
     let mut ticks = stat.lines().next()?.strip_prefix("cpu ")?.split_whitespace();
     let mut next = || ticks.next()?.parse::<f64>().ok();
@@ -73,7 +78,8 @@ fn machine_busy(stat: &str) -> Option<f64> {
     Some((user + nice + system + irq + softirq + steal) / TICKS_PER_SECOND)
 }
 
-/// Of a `stat` file of a process or thread. The name is in brackets and may hold anything.
+/// Parses the name and the CPU time in seconds from the `stat` file of a process or thread. The name is in parentheses
+/// and may contain any character.
 fn name_and_time(stat: &str) -> Option<(String, f64)> {
     let (name, rest) = stat.split_once('(')?.1.rsplit_once(')')?;
     let mut fields = rest.split_whitespace().skip(11);
@@ -82,18 +88,18 @@ fn name_and_time(stat: &str) -> Option<(String, f64)> {
     Some((name.to_owned(), (user + system) / TICKS_PER_SECOND))
 }
 
-/// Memory of a process, KiB.
+/// The memory use of a process, in KiB.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Memory {
-    /// Resident.
+    /// The resident set size (RSS).
     pub rss_kib: f64,
-    /// Resident, shared pages divided among those who share them.
+    /// The proportional set size (PSS), which divides shared pages among the processes that share them.
     pub pss_kib: f64,
-    /// Neither file nor shared: heap and stacks.
+    /// Memory that is not backed by a file, such as the heap and stacks.
     pub anonymous_kib: f64,
 }
 
-/// A field of a file of `/proc` such as `Rss:  1780 kB`, in KiB.
+/// Returns the value in KiB of a `/proc` line such as `Rss: 1780 kB`.
 fn field_kib(text: &str, name: &str) -> Option<f64> {
     let line = text
         .lines()
@@ -102,7 +108,11 @@ fn field_kib(text: &str, name: &str) -> Option<f64> {
 }
 
 impl Memory {
-    /// Of a process, now.
+    /// Reads the current memory use of a process.
+    ///
+    /// # Errors
+    ///
+    /// Fails if `/proc/PID/smaps_rollup` cannot be read, for example because the process has exited.
     pub(crate) fn of(pid: u32) -> Result<Self> {
         let file = format!("/proc/{pid}/smaps_rollup");
         let text = fs::read_to_string(&file).context(file)?;
@@ -114,7 +124,7 @@ impl Memory {
         })
     }
 
-    /// Of several together.
+    /// Returns the total memory use of several processes.
     pub(crate) fn sum(all: impl IntoIterator<Item = Self>) -> Self {
         all.into_iter().fold(Self::default(), |sum, one| Self {
             rss_kib: sum.rss_kib + one.rss_kib,
@@ -124,22 +134,22 @@ impl Memory {
     }
 }
 
-/// What the kernel keeps for everybody on this machine.
+/// Machine-wide kernel memory use and TCP statistics.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct KernelMemory {
-    /// TCP sockets in use.
+    /// The number of TCP sockets in use.
     pub tcp_sockets: f64,
-    /// What waits in their buffers, KiB.
+    /// The memory used by TCP socket buffers, in KiB.
     pub tcp_buffers_kib: f64,
-    /// Objects of the kernel, sockets among them, KiB …
+    /// The memory used by kernel objects, including sockets, in KiB.
     pub slab_kib: f64,
-    /// … and those that are not caches.
+    /// The part of `slab_kib` that the kernel cannot reclaim, in KiB.
     pub unreclaimable_kib: f64,
-    /// So far: connections that came while the queue of their listener was full.
+    /// The cumulative number of connections that arrived while a listener's accept queue was full.
     pub listen_overflows: f64,
 }
 
-/// A counter of `/proc/net/netstat`: a line of names, and one of values below it.
+/// Returns a `TcpExt` counter from `/proc/net/netstat`, which has a line of names followed by a line of values.
 fn event(events: &str, name: &str) -> Option<f64> {
     let mut lines = events.lines().filter_map(|line| line.strip_prefix("TcpExt:"));
     let at = lines.next()?.split_whitespace().position(|known| known == name)?;
@@ -147,7 +157,11 @@ fn event(events: &str, name: &str) -> Option<f64> {
 }
 
 impl KernelMemory {
-    /// Now.
+    /// Reads the current kernel statistics.
+    ///
+    /// # Errors
+    ///
+    /// Fails if a file in `/proc` cannot be read.
     pub(crate) fn now() -> Result<Self> {
         let sockets = fs::read_to_string("/proc/net/sockstat").context("/proc/net/sockstat")?;
         let memory = fs::read_to_string("/proc/meminfo").context("/proc/meminfo")?;
@@ -175,13 +189,13 @@ impl KernelMemory {
     }
 }
 
-/// Load averages of 1, 5 and 15 minutes.
+/// Returns the 1-, 5- and 15-minute load averages, separated by spaces.
 pub(crate) fn load_average() -> String {
     let load = fs::read_to_string("/proc/loadavg").unwrap_or_default();
     load.split_whitespace().take(3).collect::<Vec<_>>().join(" ")
 }
 
-/// Kind of the file system that holds a path.
+/// Returns the type of the file system that contains `path`, or `unknown`.
 pub(crate) fn file_system(path: &Path) -> String {
     let path = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());
     let mounts = fs::read_to_string("/proc/mounts").unwrap_or_default();
@@ -198,7 +212,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn proc_files_are_read() {
+    fn proc_files_are_parsed() {
         let stat = "7 (tokio (a) b) S 1 7 7 0 -1 4194304 100 0 0 0 250 150 0 0 20 0 4 0 100 1000 10";
         assert_eq!(name_and_time(stat), Some(("tokio (a) b".to_owned(), 4.0)));
         let stat = "cpu  100 200 300 4000 50 6 7 8 0 0\ncpu0 1 2 3 4 5 6 7 8 9 9\n";

@@ -1,5 +1,7 @@
-//! `kaiwa-bench messages`: three real nodes, customers and agents over WebSocket on different nodes, messages both ways
-//! on a schedule that does not wait for answers.
+//! `kaiwa-bench messages`: measures message throughput and latency on three local nodes.
+//!
+//! Customers and agents connect to different nodes over WebSocket and send messages in both directions. The schedule is
+//! open-loop, so it does not wait for responses.
 
 mod connection;
 mod drive;
@@ -25,52 +27,52 @@ use drive::{Plan, Run};
 use fixture::{MessageFixture, Population};
 use schedule::Arrivals;
 
-/// What to measure.
+/// The arguments of `kaiwa-bench messages`.
 #[derive(Debug, Args)]
 pub(crate) struct MessagesArgs {
-    /// Messages per second, both ways together; the first try with --find-max
+    /// Messages per second, summed over both directions. With --find-max, the rate of the first trial
     #[arg(long, default_value_t = 200.0)]
     rate: f64,
-    /// Measured time of each run
+    /// Measurement duration of each run, in seconds
     #[arg(long, default_value_t = 20)]
     seconds: u64,
-    /// Time before anything is measured
+    /// Warm-up time before the measurement starts
     #[arg(long, value_name = "SECONDS", default_value_t = 3)]
     warm_up: u64,
-    /// Conversations
+    /// Number of active conversations
     #[arg(long, default_value_t = 100)]
     conversations: usize,
-    /// Conversations of one customer: with more of them fewer connections carry the load
+    /// Conversations per customer. Higher values carry the same load over fewer connections
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=200))]
     per_customer: u16,
-    /// Conversations of one agent
+    /// Conversations per agent
     #[arg(long, default_value_t = 8, value_parser = clap::value_parser!(u16).range(1..=200))]
     per_agent: u16,
-    /// Conversations that are open beside these and silent: for a state of a size
+    /// Number of additional idle conversations to open first, to test with a large state
     #[arg(long, default_value_t = 0)]
     standing: u64,
-    /// Bytes of a message's text
+    /// Length of each message's text, in bytes
     #[arg(long, default_value_t = 200)]
     bytes: usize,
-    /// How arrivals are spread
+    /// Distribution of message send times
     #[arg(long, value_enum, default_value_t = Arrivals::Poisson)]
     arrivals: Arrivals,
-    /// Seed of the schedule
+    /// Random seed for the message schedule
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Looks for the highest rate at which the p99 of acknowledgements keeps within --p99-ms
+    /// Search for the highest rate at which the p99 acknowledgment latency stays within --p99-ms
     #[arg(long)]
     find_max: bool,
-    /// The limit for --find-max
+    /// Limit on the p99 acknowledgment latency for --find-max
     #[arg(long, value_name = "MS", default_value_t = 100.0)]
     p99_ms: f64,
-    /// The results as JSON
+    /// Print the results as JSON
     #[arg(long)]
     json: bool,
-    /// The `kaiwa` binary; the one beside this program if not given
+    /// Path of the `kaiwa` binary. Defaults to the one in this program's directory
     #[arg(long)]
     binary: Option<PathBuf>,
-    /// Folder for the nodes' data (on the disk that is to be measured); a temporary one if not given
+    /// Data directory for the nodes, on the disk to be measured. Defaults to a temporary directory
     #[arg(long)]
     dir: Option<PathBuf>,
 }
@@ -89,23 +91,31 @@ impl MessagesArgs {
     }
 }
 
-/// Measures and prints. `false`: something was wrong with what came, or the measurement is not valid.
+/// Runs the message benchmark and prints the results. Returns `false` if a correctness check failed, the measurement is
+/// invalid, or `--find-max` found no rate.
+///
+/// # Errors
+///
+/// Fails if an argument is out of range or the cluster cannot be started or queried.
 pub(crate) fn run(args: &MessagesArgs) -> Result<bool> {
-    ensure!(args.conversations > 0, "there must be a conversation");
-    ensure!(args.rate > 0.0 && args.seconds > 0, "rate and seconds must be above 0");
+    ensure!(args.conversations > 0, "--conversations must be at least 1");
+    ensure!(
+        args.rate > 0.0 && args.seconds > 0,
+        "--rate and --seconds must be greater than 0"
+    );
     ensure!(
         args.bytes <= routing::limits::BODY_MAX_BYTES,
-        "a message has at most 32 KiB"
+        "--bytes exceeds the message size limit of 32 KiB"
     );
     let runtime = tokio::runtime::Builder::new_multi_thread()
-        // The sender has a thread of its own; more would only take turns with the nodes.
+        // The sender has its own thread. More workers would only compete with the nodes for CPU.
         .worker_threads(1)
         .enable_all()
         .build()?;
     runtime.block_on(measure(args))
 }
 
-/// The one that is named, or the one beside this program.
+/// Returns the path of the `kaiwa` binary: `named` if given, otherwise the one in this program's directory.
 fn binary(named: Option<&Path>) -> Result<PathBuf> {
     let binary = match named {
         Some(binary) => binary.to_owned(),
@@ -113,7 +123,7 @@ fn binary(named: Option<&Path>) -> Result<PathBuf> {
     };
     ensure!(
         binary.exists(),
-        "{} is not there: cargo build --release -p kaiwa -p kaiwa-bench",
+        "{} does not exist; build it with `cargo build --release -p kaiwa -p kaiwa-bench`",
         binary.display()
     );
     Ok(binary)
@@ -133,7 +143,7 @@ async fn measure(args: &MessagesArgs) -> Result<bool> {
     };
     let stage = MessageFixture::set(options, crowd)
         .await
-        .context("the cluster was not made ready")?;
+        .context("failed to set up the cluster")?;
     let pids: Vec<u32> = stage
         .cluster
         .ids()
@@ -142,7 +152,7 @@ async fn measure(args: &MessagesArgs) -> Result<bool> {
         .collect();
     let mut out = io::stdout();
     let about = format!(
-        "3 nodes (processes {pids:?}), {} conversations, {} customers and {} agents (a connection each), {} bytes a message, both ways in equal parts\n\
+        "3 nodes (processes {pids:?}), {} conversations, {} customers and {} agents (one connection each), {} bytes per message, equal traffic in both directions\n\
          data on {} ({}); durability: {}",
         args.conversations,
         stage.customers,
@@ -167,7 +177,7 @@ async fn measure(args: &MessagesArgs) -> Result<bool> {
         let rate = cost.count as f64 / cost.took.as_secs_f64();
         writeln!(
             out,
-            "{} conversations stand, opened at {rate:.0}/s; resident memory of the nodes: {}",
+            "{} idle conversations opened at {rate:.0}/s; resident memory of the nodes: {}",
             cost.count,
             nodes.join(", "),
         )?;
@@ -208,10 +218,10 @@ async fn measure(args: &MessagesArgs) -> Result<bool> {
         match found {
             Some(rate) => writeln!(
                 out,
-                "highest rate with p99 ≤ {} ms, confirmed: {rate:.0} messages/s",
+                "highest confirmed rate with p99 ≤ {} ms: {rate:.0} messages/s",
                 args.p99_ms
             )?,
-            None => writeln!(out, "no rate with p99 ≤ {} ms was found", args.p99_ms)?,
+            None => writeln!(out, "found no rate with p99 ≤ {} ms", args.p99_ms)?,
         }
     }
     Ok(good)

@@ -1,5 +1,7 @@
-//! Modes: what a scenario does not ask for. Each is a sub-command of its own that says what it found in the same way: a text or JSON,
-//! a verdict, and the same exit codes as `run`.
+//! Specialized load tests that a scenario file cannot express.
+//!
+//! Each mode is a subcommand. All modes report their results as text or JSON with a verdict, and use the same exit
+//! codes as `run`.
 
 mod channels;
 mod connect_storm;
@@ -35,31 +37,35 @@ use crate::run::record::{Summary, histogram, took};
 use crate::run::sampler::Sample;
 use crate::run::{environment, say, verdict};
 
-/// A mode.
+/// A specialized load test, selected by subcommand.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Mode {
-    /// Kills, pauses or restarts the leader of all shards under a steady load: how long until it goes on
+    /// Measure failover time by killing, pausing or restarting the leader of all shards under steady load
     Fault(fault::FaultArgs),
-    /// Many connect at once or at a rate, and then do nothing: time, failures, memory
+    /// Open many idle connections, and measure connect time, failures and memory use
     ConnectStorm(connect_storm::ConnectStormArgs),
-    /// A scenario for a long time: whether memory, latency or disk grow
+    /// Run a scenario for a long time, and check for growth in memory, latency and disk use
     Soak(soak::SoakArgs),
-    /// One conversation to which many listen
+    /// Measure delivery latency for one conversation with many listeners
     FanOut(fan_out::FanOutArgs),
-    /// Conversations that wait with nobody there, and then agents sign in
+    /// Measure how fast a backlog of waiting conversations is assigned once agents sign in
     Drain(drain::DrainArgs),
-    /// Connections that stop reading, beside healthy ones
+    /// Check that clients that stop reading are disconnected without affecting other clients
     SlowConsumers(slow_consumers::SlowConsumersArgs),
-    /// What happens goes to many receivers, of which one becomes slow and one dies
+    /// Measure webhook delivery to many receivers while one becomes slow and another fails
     Webhooks(webhooks::WebhooksArgs),
-    /// A messaging service tells of what its customers write, twice and again, while the node that leads is killed
+    /// Check that inbound provider messages and email are stored exactly once despite redeliveries and a leader failure
     Channels(channels::ChannelsArgs),
-    /// A generator of connect-storm
+    /// Run a generator subprocess for connect-storm (internal)
     #[command(hide = true)]
     ConnectStormShare,
 }
 
-/// Runs a mode, and gives the exit code.
+/// Runs the selected mode and returns the exit code for its verdict.
+///
+/// # Errors
+///
+/// Fails if the arguments are invalid or the test cannot be set up or completed.
 pub(crate) fn run(mode: &Mode) -> Result<ExitCode> {
     match mode {
         Mode::Fault(args) => fault::run(args),
@@ -74,29 +80,29 @@ pub(crate) fn run(mode: &Mode) -> Result<ExitCode> {
     }
 }
 
-/// How to tell what was found.
+/// The output options shared by all modes.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct Output {
-    /// The result as JSON, and nothing else
+    /// Print only the result, as JSON
     #[arg(long)]
     json: bool,
-    /// Folder for report.json and report.html
+    /// Directory in which to write report.json and report.html
     #[arg(long, value_name = "DIR")]
     out: Option<PathBuf>,
 }
 
-/// What a mode found.
+/// The report of a mode's run: its verdict, fault counts and measurements.
 #[derive(Debug, Serialize)]
 pub(crate) struct Finding {
     mode: &'static str,
     verdict: Verdict,
-    /// Why it is not a pass.
+    /// The reasons why the verdict is not a pass.
     reasons: Vec<String>,
     durability: String,
     environment: Environment,
-    /// By name; each must be 0.
+    /// The number of correctness violations, by name. Every count must be 0 for a pass.
     faults: BTreeMap<&'static str, u64>,
-    /// The mode's own.
+    /// The measurements that are specific to the mode.
     figures: Value,
     #[serde(skip)]
     text: String,
@@ -104,7 +110,7 @@ pub(crate) struct Finding {
     pictures: Vec<Chart>,
 }
 
-/// Where it was found.
+/// The environment and durability settings in which a mode ran.
 #[derive(Debug)]
 struct ModeEnvironment {
     durability: String,
@@ -120,7 +126,7 @@ impl ModeEnvironment {
     }
 }
 
-/// Who uses how much CPU from a time on.
+/// Measures the CPU use of the nodes, the load generators and the machine over a period.
 struct CpuMonitor {
     nodes: usize,
     all: Vec<u32>,
@@ -129,7 +135,7 @@ struct CpuMonitor {
 }
 
 impl CpuMonitor {
-    /// Of nodes and generators, by their processes.
+    /// Starts measuring the node and generator processes with the given PIDs.
     fn begin(nodes: &[u32], generators: &[u32]) -> Result<Self> {
         let all = [nodes, generators].concat();
         Ok(Self {
@@ -140,7 +146,7 @@ impl CpuMonitor {
         })
     }
 
-    /// In cores, until now.
+    /// Returns the average CPU use since the start of the measurement, in cores.
     fn end(&self) -> Result<Sample> {
         let (used, took_s) = (
             CpuTimes::now(&self.all)?.since(&self.before),
@@ -157,17 +163,17 @@ impl CpuMonitor {
     }
 }
 
-/// For people: who used how much CPU.
+/// Formats the CPU use of the nodes, the generator and the machine as one report line.
 fn cpu(sample: &Sample) -> String {
     let nodes: Vec<String> = sample.nodes_cpu.iter().map(|cores| format!("{cores:.2}")).collect();
     let nodes = if nodes.is_empty() {
-        // They are on other machines, or nobody knows where.
-        "not known".to_owned()
+        // The nodes are remote, or their PIDs are unknown.
+        "unknown".to_owned()
     } else {
         nodes.join(" + ")
     };
     format!(
-        "CPU, in cores: nodes {nodes}, generator {:.2}, the machine {:.2} of {:.0}",
+        "CPU, in cores: nodes {nodes}, generator {:.2}, machine {:.2} of {:.0}",
         sample.generator_cpu,
         sample.machine_cpu,
         cores()
@@ -178,7 +184,7 @@ fn cores() -> f64 {
     std::thread::available_parallelism().map_or(1, usize::from) as f64
 }
 
-/// What speaks against the cluster, and against the measurement.
+/// Collects the cluster failures and measurement problems that determine a mode's verdict.
 #[derive(Debug, Default)]
 pub(crate) struct Failures {
     faults: BTreeMap<&'static str, u64>,
@@ -187,22 +193,22 @@ pub(crate) struct Failures {
 }
 
 impl Failures {
-    /// Something that must not happen, so often.
+    /// Adds `count` correctness violations under `name`. A nonzero total fails the run.
     pub(crate) fn fault(&mut self, name: &'static str, count: u64) {
         *self.faults.entry(name).or_default() += count;
     }
 
-    /// Something else that is wrong.
+    /// Fails the run for a reason that has no count.
     pub(crate) fn fails(&mut self, why: impl Into<String>) {
         self.failures.push(why.into());
     }
 
-    /// Why the numbers may not be the cluster's.
+    /// Adds reasons why the measurement is invalid, such as an overloaded load generator.
     pub(crate) fn invalid(&mut self, why: impl IntoIterator<Item = String>) {
         self.invalid.extend(why);
     }
 
-    /// A machine that was full of others, or of the generator.
+    /// Marks the measurement as invalid if the machine was saturated by the generator or by unrelated processes.
     fn machine(&mut self, samples: &[&Sample]) {
         let nothing = Summary::default();
         self.invalid(verdict::limits(nothing, nothing, nothing, 0, samples, cores()));
@@ -210,7 +216,7 @@ impl Failures {
 }
 
 impl Output {
-    /// Says how it goes, unless only JSON is wanted.
+    /// Prints a progress message, unless `--json` is set.
     pub(crate) fn say(&self, text: &str) -> Result<()> {
         if !self.json {
             say(text)?;
@@ -218,12 +224,17 @@ impl Output {
         Ok(())
     }
 
-    /// Says where it runs.
+    /// Prints a description of the cluster under test, unless `--json` is set.
     pub(crate) fn introduce(&self, stage: &RunFixture) -> Result<()> {
         self.say(&stage.introduction())
     }
 
-    /// Tells what was found, and gives the exit code.
+    /// Prints the report, writes it to the `--out` directory if one is given, and returns the exit code for its
+    /// verdict.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the report cannot be printed or written.
     pub(crate) fn end(&self, finding: &Finding) -> Result<ExitCode> {
         if self.json {
             say(&format!("{}\n", serde_json::to_string_pretty(finding)?))?;
@@ -241,7 +252,7 @@ impl Output {
 }
 
 impl Finding {
-    /// With the verdict.
+    /// Creates a report and derives its verdict from the failures in `against`.
     fn new(mode: &'static str, setting: ModeEnvironment, against: Failures, figures: Value, text: String) -> Self {
         let Failures {
             faults,

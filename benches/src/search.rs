@@ -1,29 +1,30 @@
-//! The highest rate that keeps within a limit: up in steps, then halving, then once more for confirmation.
+//! Searches for the highest rate that meets a limit. The rate increases in steps until a run fails, is narrowed down by
+//! bisection, and is then confirmed by repeated runs.
 
-/// From one step up to the next.
+/// The factor by which the rate increases until a run fails.
 const STEP: f64 = 1.5;
-/// The search ends when the answer is known so closely.
+/// The ratio of the failing to the passing rate at which bisection stops.
 const CLOSE_ENOUGH: f64 = 1.1;
-/// Good runs in a row, beside the first, that make a rate confirmed.
+/// The number of additional consecutive passing runs needed to confirm a rate.
 const CONFIRMATIONS: u32 = 2;
-/// Below this there is no point in looking.
+/// The rate below which the search gives up.
 const RATE_MIN: f64 = 1.0;
 
-/// What the search knows so far.
+/// The state of a search for the highest rate that meets a limit.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Search {
-    /// The rate to try next.
+    /// The rate to use for the next run.
     pub next: f64,
-    /// Kept within the limit.
+    /// The highest rate that met the limit.
     good: Option<f64>,
-    /// Did not.
+    /// The lowest rate that violated the limit.
     bad: Option<f64>,
-    /// Further good runs at `good`.
+    /// The number of additional passing runs at `good`.
     confirmed: u32,
 }
 
 impl Search {
-    /// Begins at a rate.
+    /// Starts a search whose first run uses `rate`.
     pub(crate) fn from(rate: f64) -> Self {
         Self {
             next: rate,
@@ -33,7 +34,7 @@ impl Search {
         }
     }
 
-    /// Learns how a run at `next` went.
+    /// Records whether the run at `next` met the limit, and chooses the next rate.
     pub(crate) fn learn(&mut self, good: bool) {
         match (good, self.good == Some(self.next)) {
             (true, true) => self.confirmed += 1,
@@ -41,7 +42,7 @@ impl Search {
                 self.good = Some(self.next);
                 self.confirmed = 0;
             }
-            // It was luck: from here down.
+            // The earlier pass at this rate was chance. Continue below it.
             (false, true) => {
                 self.bad = Some(self.next);
                 self.good = None;
@@ -57,7 +58,8 @@ impl Search {
         };
     }
 
-    /// `Some`: the search has ended, with or without a rate.
+    /// Returns `None` while the search continues, `Some(Some(rate))` once a rate is confirmed, or `Some(None)` if no
+    /// rate met the limit.
     pub(crate) fn ended(&self) -> Option<Option<f64>> {
         if self.confirmed >= CONFIRMATIONS {
             return Some(self.good);
@@ -70,7 +72,8 @@ impl Search {
 mod tests {
     use super::*;
 
-    /// The rate found, and the number of runs, when the `n`th run at a rate goes as `good` says.
+    /// Runs a search in which `good(n, rate)` decides whether run `n` passes. Returns the rate found and the number of
+    /// runs.
     fn search(from: f64, good: impl Fn(u32, f64) -> bool) -> (Option<f64>, u32) {
         let mut search = Search::from(from);
         for n in 0..100 {
@@ -79,11 +82,11 @@ mod tests {
             }
             search.learn(good(n, search.next));
         }
-        panic!("the search does not end");
+        panic!("the search did not end within 100 runs");
     }
 
     #[test]
-    fn the_limit_is_found_from_below_and_from_above() {
+    fn search_converges_from_below_and_above() {
         for from in [10.0, 900.0, 1_100.0, 5_000.0] {
             let (found, runs) = search(from, |_, rate| rate <= 1_000.0);
             let found = found.unwrap();
@@ -96,14 +99,14 @@ mod tests {
     }
 
     #[test]
-    fn luck_is_not_confirmed() {
-        // 1,500 is good once, by luck.
+    fn single_lucky_run_is_not_confirmed() {
+        // A rate of 1,500 passes once by chance.
         let (found, _) = search(1_000.0, |n, rate| rate <= 1_000.0 || (n == 1 && rate == 1_500.0));
         assert!((800.0..=1_000.0).contains(&found.unwrap()), "{found:?}");
     }
 
     #[test]
-    fn nothing_is_found_where_nothing_is_good() {
+    fn no_rate_is_found_when_every_run_fails() {
         assert_eq!(search(100.0, |_, _| false).0, None);
     }
 }

@@ -1,4 +1,5 @@
-//! `kaiwa-bench sim`: the real state and queue manager, on virtual time, against exact results of queueing theory.
+//! `kaiwa-bench sim`: runs the real routing state and queue manager in virtual time, and compares the results with
+//! exact values from queueing theory.
 
 mod case;
 mod chain;
@@ -21,7 +22,7 @@ use clap::{Args, Subcommand};
 use case::{Case, Rates, Run};
 use measure::Size;
 
-/// What to simulate.
+/// The arguments of `kaiwa-bench sim`.
 #[derive(Debug, Args)]
 pub(crate) struct SimArgs {
     #[command(subcommand)]
@@ -30,100 +31,101 @@ pub(crate) struct SimArgs {
     how: SimOptions,
 }
 
-/// How long, and how to tell.
+/// The run length and output options shared by all simulation models.
 #[derive(Debug, Args)]
 struct SimOptions {
-    /// Arrivals that count in each case (`1e6` is a number too); a fiftieth more come before
+    /// Number of measured arrivals per case, such as `1e6`. A warm-up of 2% more arrivals precedes them
     #[arg(long, global = true, value_parser = whole_number, default_value = "1e6")]
     arrivals: u64,
-    /// Batches for the confidence intervals
+    /// Number of batches used to compute confidence intervals
     #[arg(long, global = true, value_parser = clap::value_parser!(u64).range(10..=10_000), default_value_t = 50)]
     batches: u64,
-    /// Of the random numbers: equal seeds, equal results
+    /// Random seed. The same seed gives the same results
     #[arg(long, global = true, default_value_t = 1)]
     seed: u64,
-    /// Cases at the same time
+    /// Number of cases to simulate in parallel
     #[arg(long, global = true, default_value_t = 1)]
     jobs: usize,
-    /// The results as JSON
+    /// Print the results as JSON
     #[arg(long, global = true)]
     json: bool,
 }
 
 #[derive(Debug, Subcommand)]
 enum SimCommand {
-    /// Erlang C: one class; with --theta Erlang A, whose customers lose patience
+    /// Simulate one customer class: Erlang C, or Erlang A (with abandonment) if --theta is set
     Erlang {
         #[command(flatten)]
         rates: RateArgs,
-        /// Arrivals per unit of time
+        /// Arrival rate, in customers per unit of time
         #[arg(long)]
         lambda: f64,
-        /// Answer target of the service level, in units of time
+        /// Wait time threshold for the service level, in units of time
         #[arg(long, default_value_t = 0.5)]
         target: f64,
     },
-    /// V model: several classes, strict priority, the first of --lambda first
+    /// Simulate the V model: several customer classes served in strict priority order
     Priorities {
         #[command(flatten)]
         rates: RateArgs,
-        /// Arrivals per unit of time of each class
+        /// Comma-separated arrival rates per unit of time, one per class, highest priority first
         #[arg(long, num_args = 1.., required = true, value_delimiter = ',')]
         lambda: Vec<f64>,
     },
-    /// N model: some agents for class 1 alone, who are tried first; the others serve both and prefer class 2
+    /// Simulate the N model: dedicated agents serve only class 1 and are tried first, and flexible agents serve both
+    /// classes but prefer class 2
     NModel {
         #[command(flatten)]
         rates: RateArgs,
-        /// Arrivals per unit of time of both classes
+        /// Comma-separated arrival rates of the two classes, per unit of time
         #[arg(long, num_args = 1.., required = true, value_delimiter = ',')]
         lambda: Vec<f64>,
-        /// Agents for class 1 alone, of --agents in all
+        /// Number of agents, out of --agents, who serve only class 1
         #[arg(long)]
         dedicated: u32,
     },
-    /// V model of two queues that keep given shares of all who wait (fixed queue ratio); the first goes first among equals
+    /// Simulate the V model with two queues and fixed-queue-ratio routing. Ties go to the first queue
     Ratio {
         #[command(flatten)]
         rates: RateArgs,
-        /// Arrivals per unit of time of both classes
+        /// Comma-separated arrival rates of the two classes, per unit of time
         #[arg(long, num_args = 1.., required = true, value_delimiter = ',')]
         lambda: Vec<f64>,
-        /// Their shares of the queue
+        /// Target fractions of all waiting customers for the two queues, such as `0.2,0.8`. They must add up to 1
         #[arg(long, num_args = 1.., required = true, value_delimiter = ',')]
         shares: Vec<f64>,
     },
-    /// M_t/M/∞: arrivals that follow a sine, as many agents as it takes
+    /// Simulate an M_t/M/∞ queue: a sinusoidal arrival rate with unlimited agents
     Load {
-        /// Mean arrivals per unit of time
+        /// Mean arrival rate, in customers per unit of time
         #[arg(long, default_value_t = 100.0)]
         mean: f64,
-        /// How far they go up and down
+        /// Amplitude of the arrival rate around its mean
         #[arg(long, default_value_t = 60.0)]
         amplitude: f64,
-        /// Length of a period
+        /// Period of the arrival rate, in units of time
         #[arg(long, default_value_t = 24.0)]
         period: f64,
-        /// Services per unit of time
+        /// Service rate, which is the reciprocal of the mean handle time
         #[arg(long, default_value_t = 1.0)]
         mu: f64,
     },
-    /// The whole table of exact results
+    /// Simulate all built-in cases
     Table,
 }
 
 #[derive(Clone, Copy, Debug, Args)]
 struct RateArgs {
-    /// Services per unit of time and slot
+    /// Service rate per agent slot, which is the reciprocal of the mean handle time
     #[arg(long, default_value_t = 1.0)]
     mu: f64,
-    /// Departures per unit of time of each who waits; 0: they stay
+    /// Abandonment rate per waiting customer, which is the reciprocal of the mean patience. 0 disables abandonment
     #[arg(long, default_value_t = 0.0)]
     theta: f64,
-    /// Agents
+    /// Number of agents
     #[arg(long)]
     agents: u32,
-    /// Conversations that an agent holds at once
+    /// Concurrent conversations per agent
     #[arg(long, default_value_t = 1)]
     slots: u16,
 }
@@ -141,20 +143,26 @@ impl RateArgs {
 
 fn two(what: &str, given: &[f64]) -> Result<[f64; 2]> {
     let two = <[f64; 2]>::try_from(given).ok();
-    two.with_context(|| format!("--{what}: two numbers are wanted, {} were given", given.len()))
+    two.with_context(|| format!("--{what} requires exactly two values, got {}", given.len()))
 }
 
-/// `10000`, `1e4`.
+/// Parses an arrival count from 1,000 to 10¹¹, written as `10000` or `1e4`.
 fn whole_number(text: &str) -> Result<u64, String> {
     let number: f64 = text.parse().map_err(|_| format!("`{text}` is not a number"))?;
     if number.fract() == 0.0 && (1e3..=1e11).contains(&number) {
         Ok(number as u64)
     } else {
-        Err("a whole number from 1000 to 1e11".to_owned())
+        Err("expected an integer from 1000 to 1e11".to_owned())
     }
 }
 
-/// Simulates and prints. `false`: a value disagrees with the exact one, or could not be told from others.
+/// Runs the simulation and prints the results. Returns `false` if a value differs from theory, a confidence interval is
+/// too wide, or the run had an unexpected outcome such as a rejected command.
+///
+/// # Errors
+///
+/// Fails if the model's parameters are invalid, its exact solution does not converge, or the simulation cannot be set
+/// up.
 pub(crate) fn run(args: &SimArgs) -> Result<bool> {
     let cases = match &args.model {
         SimCommand::Erlang { rates, lambda, target } => vec![case::erlang(*lambda, rates.rates(), *target)?],
@@ -194,12 +202,12 @@ pub(crate) fn run(args: &SimArgs) -> Result<bool> {
     Ok(report::good(&runs))
 }
 
-/// Between the seeds of two cases that follow each other; no seed that people give comes near.
+/// The offset between the seeds of consecutive cases. It is large enough not to collide with typical `--seed` values.
 const SEEDS_APART: u64 = 1 << 32;
 
-/// So many at the same time; the results in the order of the cases.
+/// Simulates the cases on up to `jobs` threads and returns the results in the order of `cases`.
 fn run_all(cases: &[Case], size: Size, jobs: usize) -> Result<Vec<Run>> {
-    ensure!(jobs > 0, "--jobs must be above 0");
+    ensure!(jobs > 0, "--jobs must be greater than 0");
     let (next, done) = (AtomicUsize::new(0), Mutex::new(Vec::new()));
     std::thread::scope(|scope| {
         for _ in 0..jobs.min(cases.len()) {
@@ -207,7 +215,7 @@ fn run_all(cases: &[Case], size: Size, jobs: usize) -> Result<Vec<Run>> {
                 loop {
                     let number = next.fetch_add(1, Ordering::Relaxed);
                     let Some(case) = cases.get(number) else { break };
-                    // Seeds of their own, so that cases do not all deviate alike.
+                    // Give each case its own seed so that their sampling errors are independent.
                     let seed = size.seed.wrapping_add(number as u64 * SEEDS_APART);
                     let run = case.run(Size { seed, ..size });
                     done.lock()

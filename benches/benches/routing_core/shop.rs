@@ -1,4 +1,5 @@
-//! A queue manager with busy agents and long queues, on views alone.
+//! A synthetic contact center with busy agents and long queues. It drives the queue manager with views and events,
+//! without a state machine.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -18,22 +19,23 @@ pub(crate) const PROFILES: usize = 1_000;
 pub(crate) const CLASSES: usize = 1_000;
 pub(crate) const QUEUES: usize = 50;
 pub(crate) const SKILLS: usize = 20;
-/// Conversations that an agent holds at most.
+/// The maximum number of concurrent conversations per agent.
 pub(crate) const SLOTS: u16 = 3;
 
-/// Which policies the queues have.
+/// The set of routing policies that the benchmark's queues use.
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) enum Policies {
-    /// Longest idle, linear ageing.
+    /// Longest-idle assignment with linear aging.
     Plain,
-    /// The first four choices and the first two orders.
+    /// Four assignment methods and two aging rates, distributed over the queues.
     Mixed,
-    /// Every feature: all orders and choices, a cross-queue policy that weighs costs and speeds, rings, selectors, wishes, agents
-    /// named and excluded, offers to several, learned speeds, rate caps, batches.
+    /// All routing features: every queue order and assignment method, a cross-queue policy that weighs costs and handle
+    /// times, rings, selectors, preferred skills, required and excluded agents, parallel offers, learned handle times,
+    /// assignment rate limits and batching.
     Everything,
 }
 
-/// How large it is.
+/// The dimensions of the synthetic contact center.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Size {
     pub agents: usize,
@@ -43,7 +45,7 @@ pub(crate) struct Size {
 }
 
 impl Size {
-    /// Of the design's target, with so many waiting.
+    /// Returns the design target (10,000 agents, 1,000 profiles and 1,000 classes) with `waiting` queued conversations.
     pub(crate) fn of(waiting: usize) -> Self {
         Self {
             agents: AGENTS,
@@ -59,7 +61,7 @@ pub(crate) fn chat() -> Channel {
 }
 
 fn spread(n: usize) -> u128 {
-    // Ids as they are in life: in no order.
+    // Scatter the IDs so that they are unordered, as in production.
     u128::from((n as u64 + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15)) << 32 | n as u128
 }
 
@@ -132,7 +134,7 @@ pub(crate) fn queue_settings(n: usize, policies: Policies) -> QueueSettings {
     settings
 }
 
-/// What is learned of agents, each another.
+/// Returns learned handle times for agent `n`. The times differ from agent to agent.
 fn speeds(n: usize) -> Arc<HandleTimes> {
     let mut speeds = HandleTimes::default();
     for (level, handle_ms) in speeds.handle_ms.iter_mut().enumerate() {
@@ -142,7 +144,8 @@ fn speeds(n: usize) -> Arc<HandleTimes> {
     Arc::new(speeds)
 }
 
-/// Five queues of fifty and six skills of twenty: a profile serves some twenty classes of the thousand.
+/// Returns the settings of an agent profile. Each profile has 5 of the 50 queues and 6 of the 20 skills, so it can
+/// serve about 20 of the 1,000 conversation classes.
 pub(crate) fn agent_settings(profile: usize, name: String, policies: Policies) -> AgentSettings {
     let skills = (0..6).map(|i| {
         (
@@ -188,7 +191,7 @@ fn membership(profile: usize, i: usize, policies: Policies) -> Membership {
     }
 }
 
-/// What a class asks for: its queue, and one skill.
+/// Returns the queue and the single skill requirement of conversation class `n`.
 pub(crate) fn class(n: usize) -> (QueueId, Vec<Requirement>) {
     let level = 1 + (n / 100 % 5) as u8;
     (
@@ -200,7 +203,7 @@ pub(crate) fn class(n: usize) -> (QueueId, Vec<Requirement>) {
     )
 }
 
-/// Deterministic, and cheap.
+/// A fast xorshift random number generator with a fixed seed.
 pub(crate) struct SeededRng(u64);
 
 impl SeededRng {
@@ -313,7 +316,7 @@ impl ContactCenter {
             ..Views::default()
         };
         shop.manager = QueueManager::new(views);
-        assert!(shop.decide(usize::MAX, false).is_empty(), "everybody is busy");
+        assert!(shop.decide(usize::MAX, false).is_empty(), "all agents should be busy");
         shop
     }
 
@@ -378,12 +381,12 @@ impl ContactCenter {
         }));
     }
 
-    /// So many conversations end.
+    /// Picks a random agent `slots` times and ends one of that agent's conversations, if there is one.
     pub(crate) fn free(&mut self, slots: usize) {
         for _ in 0..slots {
             let one = self.dice.below(self.supplies.len());
             let supply = &mut self.supplies[one];
-            let held = supply.load.get_mut(&chat()).expect("they chat");
+            let held = supply.load.get_mut(&chat()).expect("every agent has the chat channel");
             if *held > 0 {
                 *held -= 1;
                 supply.used -= 1;
@@ -401,7 +404,7 @@ impl ContactCenter {
         }
     }
 
-    /// Decides until nothing is left to decide.
+    /// Makes and applies routing decisions until no further assignment is possible.
     pub(crate) fn exhaust(&mut self) {
         loop {
             let decisions = self.decide(1_000, false);
@@ -412,7 +415,7 @@ impl ContactCenter {
         }
     }
 
-    /// The decisions are applied; a newcomer comes for each.
+    /// Feeds the events for `decisions` back to the queue manager, and enqueues a new conversation for each decision.
     pub(crate) fn land(&mut self, decisions: Vec<Decision>) {
         for Decision { id, command } in decisions {
             let (conversation, agents) = match command {
@@ -422,7 +425,7 @@ impl ContactCenter {
                 Command::OfferToMany {
                     conversation, agents, ..
                 } => (conversation, agents),
-                _ => unreachable!("no timers here"),
+                _ => unreachable!("this benchmark sets no timers"),
             };
             self.observe(&Event::DemandEnded { conversation });
             for agent in &agents {
@@ -440,14 +443,15 @@ impl ContactCenter {
                 );
             }
             self.manager.settle(id, DecisionOutcome::Applied);
-            // The first accepts: the others have their room back.
+            // The first agent accepts, which releases the capacity of the others.
             for agent in &agents[1..] {
                 self.hold(*agent, -1);
             }
             let newcomer = self.newcomer();
             self.observe(&Event::Demand(newcomer));
         }
-        // Lets go of what has landed, which is no part of the next choice.
+        // Let the queue manager drop the settled decisions now, so that the cleanup is not timed with the next
+        // decision.
         assert!(self.decide(0, false).is_empty());
     }
 }

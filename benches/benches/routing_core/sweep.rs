@@ -1,4 +1,4 @@
-//! The cost of a decision against the size of everything, one at a time, as a table and as a plot.
+//! Measures the cost of a routing decision while varying one dimension at a time, and outputs a table and a plot.
 
 use std::path::Path;
 
@@ -8,7 +8,8 @@ use super::shop::{ContactCenter, Policies, Size};
 use super::singly;
 
 const DECISIONS: usize = 10_000;
-/// Rounds, by turns over all sizes, so that what else the machine does hits all of them; medians are told.
+/// The number of rounds over which the median is taken. Each round covers all sizes, so that background load affects
+/// them equally.
 const ROUNDS: usize = 5;
 const OUT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/plots/decision_cost.svg");
 
@@ -17,7 +18,8 @@ struct Axis {
     sizes: Vec<(usize, Size)>,
 }
 
-/// Each quantity from a tenth to three times the target's, the others as in the target.
+/// Returns the dimensions to sweep. Each ranges up to three times the design target while the others stay at the
+/// target.
 fn axes() -> Vec<Axis> {
     let target = Size::of(100_000);
     let of = |name, values: [usize; 4], with: fn(Size, usize) -> Size| Axis {
@@ -44,7 +46,7 @@ fn axes() -> Vec<Axis> {
     ]
 }
 
-/// (size, p50, p99) in nanoseconds.
+/// The results for one dimension as `(size, p50, p99)`, with latencies in nanoseconds.
 type Costs = Vec<(usize, f64, f64)>;
 
 fn measure(axis: &Axis, policies: Policies) -> Costs {
@@ -70,13 +72,13 @@ fn measure(axis: &Axis, policies: Policies) -> Costs {
         .collect()
 }
 
-/// Measures, tells, draws.
+/// Runs the sweep, prints the results and writes the plot.
 pub(crate) fn run() {
     let mut drawn = Vec::new();
     println!(
-        "a decision with its explanation, one at a time, in nanoseconds; medians of {ROUNDS} rounds of {DECISIONS}"
+        "latency of a single decision with explanation, in nanoseconds (median of {ROUNDS} rounds of {DECISIONS})"
     );
-    println!("otherwise 10,000 agents, 1,000 profiles, 1,000 classes, 100,000 waiting\n");
+    println!("baseline: 10,000 agents, 1,000 profiles, 1,000 classes, 100,000 waiting\n");
     for axis in axes() {
         for (name, policies) in [("plain", Policies::Plain), ("every feature", Policies::Everything)] {
             let costs = measure(&axis, policies);
@@ -87,8 +89,8 @@ pub(crate) fn run() {
         }
     }
     match draw(&drawn) {
-        Ok(()) => println!("\ndrawn: {OUT}"),
-        Err(error) => println!("\nnot drawn: {error}"),
+        Ok(()) => println!("\nplot written to {OUT}"),
+        Err(error) => println!("\nfailed to write the plot: {error}"),
     }
 }
 
@@ -120,7 +122,7 @@ fn draw(all: &[(&str, &str, Costs)]) -> Result<(), Box<dyn std::error::Error>> {
             .y_label_area_size(56)
             .build_cartesian_2d(
                 (least..largest).log_scale().with_key_points(sizes().collect()),
-                // Room for the legend above the lines.
+                // Leave space for the legend above the lines.
                 0.0..most * 1.4,
             )?;
         chart

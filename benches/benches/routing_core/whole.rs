@@ -1,4 +1,4 @@
-//! The same with the real state behind it: a decision is applied, and its events come from there.
+//! The decision benchmark with the real state machine, which applies each decision and emits its events.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -31,7 +31,7 @@ pub(crate) struct FullStack {
 }
 
 impl FullStack {
-    /// Every slot taken, and so many waiting.
+    /// Creates a contact center in which every agent is at capacity and at least `waiting` conversations are queued.
     pub(crate) fn new(waiting: usize) -> Self {
         let mut whole = Self {
             state: State::new(),
@@ -72,7 +72,7 @@ impl FullStack {
                 presence: PresenceChange::Available,
             });
         }
-        // Until everybody is busy: then what still waits is what is wanted.
+        // Add conversations until the agents are saturated, then fill the queues to the requested length.
         loop {
             (0..1_000).for_each(|_| whole.arrive());
             let mut taken = 0;
@@ -97,7 +97,7 @@ impl FullStack {
 
     fn apply(&mut self, command: Command) {
         let done = self.try_apply(command);
-        assert!(done, "the bench's own command was refused");
+        assert!(done, "the state rejected a benchmark command");
     }
 
     fn try_apply(&mut self, command: Command) -> bool {
@@ -154,7 +154,8 @@ impl FullStack {
         made
     }
 
-    /// Processor time for so many decisions, each with its explanation, applied and observed; what frees the slots is not timed.
+    /// Returns the CPU time to make, explain, apply and observe `decisions` decisions. Closing conversations to free
+    /// slots is not timed.
     pub(crate) fn circle(&mut self, decisions: u64) -> Duration {
         let (mut spent, mut made) = (Duration::ZERO, 0);
         while made < decisions {

@@ -1,6 +1,8 @@
-//! One connection of the load, as bare as the protocol allows: a node and its client share the machine here, so whatever the
-//! client spends the cluster lacks. It reads what it needs of each frame, writes all that is due at once, and neither
-//! reconnects nor repeats: a connection that ends, and a command that is refused, are faults of the run.
+//! A minimal WebSocket client for generating load.
+//!
+//! The client shares the machine with the nodes, so it uses as little CPU as possible. It parses only the fields that
+//! it needs and batches its writes. It never reconnects or retries, so a closed connection or a rejected command fails
+//! the run.
 
 use std::borrow::Cow;
 use std::collections::{HashMap, VecDeque};
@@ -21,30 +23,31 @@ use tokio_tungstenite::{WebSocketStream, client_async_with_config};
 use super::fixture::SharedRecorders;
 use super::recorder::MessageId;
 
-/// The cluster remembers 64 answers of a connection: between its oldest number without an answer and its newest there may be
-/// at most so many (`docs/reference/websocket-protocol.md`).
+/// The maximum span of command numbers from the oldest unanswered command to the newest. It stays below the 64
+/// responses that the cluster remembers per connection (see `docs/reference/websocket-protocol.md`).
 const NUMBERS_OUT_MAX: u64 = 48;
-/// Orders taken, or frames read, before the other side has its turn.
+/// The batch size for receiving instructions or reading frames, so that neither starves the other.
 const AT_ONCE: usize = 256;
 
 type Socket = WebSocketStream<TcpStream>;
 
-/// A message to send.
+/// A benchmark message that is queued for sending.
 #[derive(Clone, Debug)]
 pub(super) struct OutgoingMessage {
-    /// Of which run.
+    /// The number of the run that the message belongs to.
     pub run: u64,
-    /// Which message of it.
+    /// The message's ID within the run.
     pub id: MessageId,
-    /// Where.
+    /// The ID of the conversation to send the message to.
     pub conversation: Arc<str>,
-    /// An agent's assignment.
+    /// The assignment epoch if an agent sends the message, or `None` for a customer.
     pub epoch: Option<u64>,
-    /// Length of its text.
+    /// The length of the message text, in bytes.
     pub bytes: usize,
 }
 
-/// What came of a command that is no message: the conversation it made.
+/// The response to a command other than a message: the ID of the conversation that it created, if any, or the error
+/// code.
 type CommandReply = std::result::Result<Option<String>, String>;
 
 enum Instruction {
@@ -52,12 +55,12 @@ enum Instruction {
     Message(OutgoingMessage),
 }
 
-/// A connection. A cheap clone; it ends with the last one.
+/// A handle to a WebSocket connection. It is cheap to clone, and the connection closes when the last clone is dropped.
 #[derive(Clone, Debug)]
 pub(super) struct LoadConnection(mpsc::UnboundedSender<Instruction>);
 
 impl LoadConnection {
-    /// Connects, and goes on in a task of its own.
+    /// Connects to a node and spawns a task that drives the connection.
     pub(super) async fn connect(
         url: &str,
         token: String,
@@ -81,25 +84,31 @@ impl LoadConnection {
         Ok(Self(orders))
     }
 
-    /// A command that is no message; gives the conversation that it made.
+    /// Sends a command other than a message and returns the ID of the conversation that it created, if any.
     pub(super) async fn command(&self, frame: ClientFrame) -> Result<Option<String>> {
         let (to, answer) = oneshot::channel();
         let _ = self.0.send(Instruction::Command(frame, to));
-        match answer.await.context("the connection has ended")? {
+        match answer
+            .await
+            .context("the connection closed before the command was answered")?
+        {
             Ok(conversation) => Ok(conversation),
-            Err(code) => bail!("refused: {code}"),
+            Err(code) => bail!("the command was rejected: {code}"),
         }
     }
 
-    /// Sends a message, as soon as the numbers before it allow; its fate is told to the board.
+    /// Queues a message, which is sent as soon as the limit on unanswered commands allows. The outcome is reported to
+    /// the shared recorder.
     pub(super) fn say(&self, message: OutgoingMessage) {
-        // Of a connection that has ended: the message stays unanswered, which fails the run.
+        // If the connection has closed, the message stays unanswered, which fails the run.
         let _ = self.0.send(Instruction::Message(message));
     }
 }
 
 async fn greeted(url: &str, token: String) -> Result<Socket> {
-    let authority = url.strip_prefix("http://").context("http:// was expected")?;
+    let authority = url
+        .strip_prefix("http://")
+        .context("the node URL must start with http://")?;
     let stream = TcpStream::connect(authority).await?;
     stream.set_nodelay(true)?;
     let config = WebSocketConfig::default().read_buffer_size(16 << 10);
@@ -123,10 +132,10 @@ async fn greeted(url: &str, token: String) -> Result<Socket> {
             }
         }
     }
-    bail!("the connection ended in the greeting")
+    bail!("the connection closed during the handshake")
 }
 
-/// What is of interest in a node's frame.
+/// The fields of a server frame that the benchmark needs.
 #[derive(Deserialize)]
 struct IncomingFrame<'a> {
     #[serde(rename = "type")]
@@ -154,13 +163,13 @@ struct Body<'a> {
     text: Cow<'a, str>,
 }
 
-/// Whose answer a number waits for.
+/// A command that has been sent and is awaiting its response.
 enum PendingCommand {
     Command(oneshot::Sender<CommandReply>),
     Message(u64, MessageId),
 }
 
-/// What the account is told, all of one wake together.
+/// An event for the recorder. Events read in one wakeup are recorded together.
 enum EventBatch {
     Acknowledged(u64, MessageId, u64),
     Refused(u64, MessageId, String),
@@ -172,12 +181,12 @@ struct ConnectionTask {
     board: SharedRecorders,
     side: Side,
     number: usize,
-    /// Number of the next command; the same as its id.
+    /// The number of the next command, which is also its frame ID.
     next: u64,
-    /// Of the numbers from `next - open.len()` on; `None`: answered.
+    /// The commands numbered from `next - open.len()` onward. `None` marks a command that has been answered.
     open: VecDeque<Option<PendingCommand>>,
     waiting: VecDeque<Instruction>,
-    /// Conversation → last entry.
+    /// The highest sequence number received for each conversation ID.
     heard: HashMap<String, u64>,
 }
 
@@ -206,7 +215,7 @@ impl ConnectionTask {
             .disconnected(&format!("{:?} {}", self.side, self.number), &ended);
     }
 
-    /// Writes all that may go, and flushes once.
+    /// Writes as many queued commands as the limit on unanswered commands allows, then flushes once.
     async fn write(&mut self) -> Result<()> {
         let mut wrote = false;
         while (self.open.len() as u64) < NUMBERS_OUT_MAX
@@ -239,14 +248,14 @@ impl ConnectionTask {
         Ok(())
     }
 
-    /// Takes what came, and whatever else is there already.
+    /// Processes `first` and any further frames that can be read without waiting.
     fn read(&mut self, first: Option<Result<Message, tokio_tungstenite::tungstenite::Error>>) -> Result<()> {
         let mut news = Vec::new();
         let mut next = Some(first);
         while let Some(message) = next {
-            match message.context("closed by the node")?? {
+            match message.context("the node closed the connection")?? {
                 Message::Text(text) => self.frame(&text, &mut news)?,
-                Message::Close(why) => bail!("closed by the node: {why:?}"),
+                Message::Close(why) => bail!("the node closed the connection: {why:?}"),
                 _ => {}
             }
             next = (news.len() < AT_ONCE)
@@ -260,7 +269,7 @@ impl ConnectionTask {
                     EventBatch::Acknowledged(of, id, seq) if *of == run => recorder.acknowledged(*id, *seq, now_us),
                     EventBatch::Refused(of, id, code) if *of == run => recorder.refused(*id, code.clone()),
                     EventBatch::Seen(of, id, seq) if *of == run => recorder.seen(*id, side, *seq, now_us),
-                    // Of an earlier run: it was counted as lost or unanswered there.
+                    // An event from an earlier run, which already counted the message as lost or unanswered.
                     _ => {}
                 }
             }
@@ -283,7 +292,7 @@ impl ConnectionTask {
                     };
                     let _ = to.send(answer);
                 }
-                None => bail!("an answer to nothing: {text}"),
+                None => bail!("received a response that matches no pending command: {text}"),
             },
             "entry" => {
                 let (conversation, seq) = (frame.conversation.unwrap_or_default(), frame.seq.unwrap_or(0));
@@ -327,7 +336,7 @@ impl ConnectionTask {
 }
 
 impl OutgoingMessage {
-    /// The frame, with its number. Nothing in it needs escaping.
+    /// Serializes the message as a JSON frame with the given command number. No field needs escaping.
     fn to_text(&self, number: u64) -> String {
         let mut out = String::with_capacity(self.bytes + 160);
         let conversation = &self.conversation;
@@ -345,7 +354,7 @@ impl OutgoingMessage {
     }
 }
 
-/// A message's text: which it is, padded to `bytes`.
+/// Appends a message text that encodes the run and the message ID, padded to `bytes` bytes.
 fn text_of(out: &mut String, run: u64, id: MessageId, bytes: usize) {
     let from = out.len();
     let _ = write!(out, "{run}:{}:{}:", id.sender, id.number);
@@ -374,7 +383,7 @@ mod tests {
     };
 
     #[test]
-    fn texts_carry_their_id_and_have_their_length() {
+    fn message_text_encodes_id_and_is_padded() {
         let mut text = String::new();
         text_of(&mut text, 3, ID, 200);
         assert_eq!((text.len(), id_of(&text)), (200, Some((3, ID))));
@@ -382,7 +391,7 @@ mod tests {
     }
 
     #[test]
-    fn frames_are_what_the_protocol_wants() {
+    fn handwritten_frames_match_the_protocol() {
         let conversation = routing::ids::ConversationId(7).to_string();
         for epoch in [None, Some(4)] {
             let message = OutgoingMessage {
@@ -400,7 +409,7 @@ mod tests {
                 ..
             } = read.frame
             else {
-                panic!("not a message");
+                panic!("expected a message frame");
             };
             assert_eq!((read.id, number, under.map(|epoch| epoch.0)), (9, 9, epoch));
             assert_eq!((body.text.len(), id_of(&body.text)), (50, Some((1, ID))));

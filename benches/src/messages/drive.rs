@@ -1,4 +1,5 @@
-//! One run: sends by the schedule, waits until everything is settled, and looks at the machine before and after.
+//! Executes one run: sends the scheduled messages, waits for them to settle, and samples CPU time and metrics before
+//! and after.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -16,78 +17,80 @@ use super::schedule::{Arrivals, Schedule};
 use crate::machine::{CpuTimes, Memory, load_average};
 use crate::modes::series::{Growth, HOUR_S};
 
-/// Messages that are not settled when a run gives up, in seconds of its rate.
+/// The backlog of unsettled messages at which a run is aborted, in seconds of traffic at the run's rate.
 const BEHIND_MAX_S: f64 = 3.0;
-/// A sender that is so late at the end gives up.
+/// The time past the end of the schedule after which a lagging sender aborts the run.
 const LATE_MAX: Duration = Duration::from_secs(2);
-/// After the last message, until all are settled.
+/// The maximum time to wait for outstanding messages after the last one is sent.
 const SETTLING: Duration = Duration::from_secs(30);
-/// Between two looks at the memory of the nodes.
+/// The interval between samples of the nodes' memory use.
 const MEMORY_EVERY: Duration = Duration::from_secs(5);
-/// Above so many messages a second the sender wakes once in a [`TICK`] at most: waking would cost more than sending. What a message waits
-/// for that counts as its latency.
+/// The rate, in messages per second, above which the sender wakes at most once per [`TICK`], because waking would cost
+/// more than sending. The added delay counts toward the measured latency.
 const TICKS_ABOVE: f64 = 10_000.0;
 const TICK: Duration = Duration::from_millis(1);
 
-/// A run to make.
+/// The parameters of one benchmark run.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Plan {
-    /// Number of the run, from 1.
+    /// The run number, starting at 1.
     pub run: u64,
-    /// Messages per second, both ways together.
+    /// Messages per second, summed over both directions.
     pub rate: f64,
-    /// Before anything is measured.
+    /// The warm-up time before the measurement starts.
     pub warm_up: Duration,
-    /// That is measured.
+    /// The duration of the measurement.
     pub length: Duration,
-    /// How arrivals are spread.
+    /// The distribution of message send times.
     pub arrivals: Arrivals,
-    /// Of the schedule.
+    /// The random seed for the message schedule.
     pub seed: u64,
-    /// Of a message's text.
+    /// The length of each message's text, in bytes.
     pub bytes: usize,
 }
 
-/// What came of it.
+/// The results of one benchmark run.
 pub(super) struct Run {
-    /// As planned.
+    /// The parameters that the run used.
     pub plan: Plan,
-    /// Latencies, counts, faults.
+    /// The latencies, message counts and delivery faults.
     pub outcome: Outcome,
-    /// Gaps and ended connections in this run.
+    /// The sequence gaps and disconnects during this run.
     pub noted: Observations,
-    /// The schedule was broken off: too much was not settled.
+    /// Whether the run was aborted because the cluster or the sender fell too far behind the schedule.
     pub broken_off: bool,
-    /// Of the measured time, in seconds.
+    /// The actual duration of the measurement, in seconds.
     pub measured_s: f64,
-    /// CPU in that time: this process first, then the nodes.
+    /// The CPU time used during the measurement. The first process is the load generator, followed by the nodes.
     pub cpu: CpuTimes,
-    /// The nodes' metrics around that time, by number of the node from 1.
+    /// Each node's metrics before and after the measurement, ordered by node ID.
     pub metrics: Vec<(Scrape, Scrape)>,
-    /// Load averages before and after.
+    /// The machine's load averages before and after the run.
     pub load: (String, String),
-    /// Memory of the nodes in the measured time, in order.
+    /// Each node's memory growth during the measurement, ordered by node ID.
     pub memory: Vec<Growth>,
-    /// The leader of the tenant's shard.
+    /// The ID of the node that led the tenant's shard at the end of the run.
     pub leader: u64,
 }
 
 impl Run {
-    /// Nothing was lost, doubled, misordered, left without an answer or refused.
+    /// Returns whether no message was lost, duplicated, misordered, unanswered or rejected, and no sequence gap
+    /// occurred.
     pub(super) fn correct(&self) -> bool {
         self.outcome.faults.count() == 0 && self.noted.gaps == 0 && self.outcome.refused.is_empty()
     }
 
-    /// Whether the generator, rather than the cluster, set the numbers; and why.
+    /// Returns the reason why the load generator, rather than the cluster, limited the results, or `None` if it did
+    /// not.
     pub(super) fn generator_limited(&self) -> Option<String> {
         let lag_ms = self.outcome.lag_us.value_at_quantile(0.99) as f64 / 1e3;
         let ack_ms = self.outcome.ack_us.value_at_quantile(0.99) as f64 / 1e3;
         if lag_ms > 5.0 && lag_ms > ack_ms / 5.0 {
-            return Some(format!("messages were sent late: p99 of the lag is {lag_ms:.1} ms"));
+            return Some(format!("messages were sent late (p99 schedule lag {lag_ms:.1} ms)"));
         }
         let all: f64 = self.cpu.processes.iter().sum();
         let own = self.cpu.processes.first().copied().unwrap_or(0.0);
-        (own > all / 2.0).then(|| format!("it used {:.0} % of the run's CPU", own / all * 100.0))
+        (own > all / 2.0).then(|| format!("it used {:.0} % of the run's CPU time", own / all * 100.0))
     }
 }
 
@@ -104,13 +107,13 @@ fn pids(stage: &MessageFixture) -> Vec<u32> {
     [std::process::id()].into_iter().chain(nodes).collect()
 }
 
-/// The machine and the nodes at a time.
+/// Sleeps until `at`, then returns the CPU times, the nodes' metrics and the time of the sample.
 async fn look(stage: &MessageFixture, at: Instant) -> Result<(CpuTimes, Vec<Scrape>, Instant)> {
     tokio::time::sleep_until(at.into()).await;
     Ok((CpuTimes::now(&pids(stage))?, scrape(stage).await?, Instant::now()))
 }
 
-/// Looks at the memory of processes until `length` after `from`.
+/// Samples the resident memory of each process for `length`, starting at `from`, and returns its growth.
 async fn watch_memory(pids: &[u32], from: Instant, length: Duration) -> Result<Vec<Growth>> {
     let mut seen = vec![Vec::new(); pids.len()];
     let every = MEMORY_EVERY.min(length / 2);
@@ -125,7 +128,7 @@ async fn watch_memory(pids: &[u32], from: Instant, length: Duration) -> Result<V
     Ok(seen.iter().map(|points| Growth::of(points)).collect())
 }
 
-/// Makes a run.
+/// Executes one run according to `plan` and returns its results.
 pub(super) async fn run(stage: &MessageFixture, plan: Plan) -> Result<Run> {
     let window = Window {
         from_us: plan.warm_up.as_micros() as u64,
@@ -133,7 +136,7 @@ pub(super) async fn run(stage: &MessageFixture, plan: Plan) -> Result<Run> {
     };
     let noted = stage.board.noted();
     let load_before = load_average();
-    // A little later, so that the first messages are not late.
+    // Start after a short delay so that the first messages are not late.
     let started = Instant::now() + Duration::from_millis(20);
     stage.board.begin(Current {
         run: plan.run,
@@ -155,7 +158,7 @@ pub(super) async fn run(stage: &MessageFixture, plan: Plan) -> Result<Run> {
     over.store(true, Ordering::Relaxed);
     let broken_off = sending.await?;
     settle(stage, plan.run).await;
-    let current = stage.board.end().context("the run has an account")?;
+    let current = stage.board.end().context("the run has no recorder")?;
     let noted_after = stage.board.noted();
     Ok(Run {
         plan,
@@ -174,18 +177,19 @@ pub(super) async fn run(stage: &MessageFixture, plan: Plan) -> Result<Run> {
     })
 }
 
-/// Has a thread of its own, so that nothing but the machine makes it late.
+/// Sends the scheduled messages from a dedicated thread, so that other tasks cannot delay it.
 struct Sender {
     pairs: Arc<Vec<Pair>>,
     board: SharedRecorders,
     plan: Plan,
     started: Instant,
-    /// The measured time is over.
+    /// Whether the measurement period has ended.
     over: Arc<AtomicBool>,
 }
 
 impl Sender {
-    /// Sends every message at its time, or as soon after it as this thread gets to it. `true`: broken off.
+    /// Sends each message at its scheduled time, or as soon afterward as possible. Returns `true` if the run was
+    /// aborted.
     fn send_all(self) -> bool {
         let Plan { run, rate, .. } = self.plan;
         let length = self.plan.warm_up + self.plan.length;
@@ -221,7 +225,7 @@ impl Sender {
     }
 }
 
-/// Has the message's sender say it.
+/// Queues message `id` on the connection of the customer or agent that sends it.
 pub(super) fn say(pairs: &[Pair], run: u64, id: MessageId, bytes: usize) {
     let pair = &pairs[id.sender / 2];
     let (talker, epoch) = match id.side() {
@@ -238,7 +242,7 @@ pub(super) fn say(pairs: &[Pair], run: u64, id: MessageId, bytes: usize) {
     });
 }
 
-/// Waits until no message of the run is on its way, or for too long.
+/// Waits until the run has no messages in flight, or until [`SETTLING`] has elapsed.
 pub(super) async fn settle(stage: &MessageFixture, run: u64) {
     let until = Instant::now() + SETTLING;
     while Instant::now() < until {

@@ -1,7 +1,8 @@
-//! The cluster of a measurement, and the people in it: each a client of its own.
+//! Sets up the cluster, customers and agents for the message benchmark. Each customer and agent has its own connection.
 //!
-//! Customer and agent of a conversation are on different nodes. One queue serves all, so this is done by the order of
-//! coming: agents of one node sign in with exactly as many places as the customers of another node then take.
+//! The customer and the agent of a conversation are on different nodes. All conversations share one queue, so the
+//! pairing relies on connection order. The agents on one node sign in first, and then the customers on another node
+//! fill exactly their capacity.
 
 use std::collections::{BTreeMap, HashMap};
 use std::path::Path;
@@ -21,36 +22,37 @@ use super::recorder::Recorder;
 const TENANT: TenantId = TenantId(0x0193_0000_0000_7000_8000_0000_0000_00be);
 const SECRET: &str = "a secret for measurements only, of more than 32 bytes";
 const KID: &str = "bench-1";
-/// And groups of people; with fewer nodes, groups share them.
+/// The number of nodes, and of client groups. In a smaller cluster, several groups share a node.
 pub(super) const NODES: usize = 3;
-/// Queue and customers of conversations that stand.
+/// The name of the queue for idle conversations, and the prefix of their customers' IDs.
 pub(super) const STANDING: &str = "standing";
-/// Time for everybody to come.
+/// The timeout for connecting all clients and opening their conversations.
 const COMING: Duration = Duration::from_secs(120);
 
-/// Limits that a measurement must not meet: one person here speaks as fast as many do.
+/// Extra node configuration that raises the rate limits, because one benchmark client sends as much as many real users.
 const MORE: &str = "
 [limits]
 rate_per_principal = 1000000
 burst_per_principal = 1000000
 ";
 
-/// What is measured at the moment; shared by all readers.
+/// The run in progress, shared by all connection tasks.
 pub(super) struct Current {
-    /// Number of the run, from 1: texts carry it.
+    /// The run number, starting at 1. It is embedded in each message's text.
     pub run: u64,
-    /// Its start.
+    /// The time at which the run started.
     pub started: Instant,
-    /// Its account.
+    /// The recorder for the run's latencies and delivery outcomes.
     pub recorder: Recorder,
 }
 
-/// What readers note beside messages.
+/// Counts of connection-level problems.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Observations {
-    /// Entries that did not follow on the one before: a fault of the node's, mended by the client.
+    /// The number of transcript entries that arrived before their predecessor. Each indicates a delivery fault in the
+    /// node.
     pub gaps: u64,
-    /// Connections that ended.
+    /// The number of connections that closed during a run.
     pub disconnects: u64,
 }
 
@@ -58,30 +60,31 @@ pub(super) struct Observations {
 struct ObservationLog {
     current: Option<Current>,
     noted: Observations,
-    /// Conversation → number of its agent, and the epoch.
+    /// The assigned agent's number and the assignment epoch, by conversation ID.
     owners: HashMap<String, (usize, u64)>,
 }
 
-/// Where readers write.
+/// A shared handle through which connection tasks record their events.
 #[derive(Clone, Default)]
 pub(super) struct SharedRecorders(Arc<Mutex<ObservationLog>>);
 
 impl SharedRecorders {
     fn with<T>(&self, act: impl FnOnce(&mut ObservationLog) -> T) -> T {
-        act(&mut self.0.lock().expect("nobody panics with the board"))
+        act(&mut self.0.lock().expect("the recorder lock is not poisoned"))
     }
 
-    /// Begins a run.
+    /// Starts recording a run.
     pub(super) fn begin(&self, current: Current) {
         self.with(|notes| notes.current = Some(current));
     }
 
-    /// Ends the run, and gives its account.
+    /// Stops recording and returns the run, or `None` if no run was in progress.
     pub(super) fn end(&self) -> Option<Current> {
         self.with(|notes| notes.current.take())
     }
 
-    /// Does something with the run's account.
+    /// Calls `act` with the recorder and the run's elapsed time in microseconds. Returns `None` if `run` is not the run
+    /// in progress.
     pub(super) fn recorder<T>(&self, run: u64, act: impl FnOnce(&mut Recorder, u64) -> T) -> Option<T> {
         self.with(|notes| {
             let current = notes.current.as_mut().filter(|current| current.run == run)?;
@@ -90,7 +93,7 @@ impl SharedRecorders {
         })
     }
 
-    /// Tells the account of whichever run there is; `act` is given its number.
+    /// Calls `act` with the current run's recorder, number and elapsed time in microseconds. Does nothing between runs.
     pub(super) fn tell(&self, act: impl FnOnce(&mut Recorder, u64, u64)) {
         self.with(|notes| {
             if let Some(current) = notes.current.as_mut() {
@@ -100,71 +103,72 @@ impl SharedRecorders {
         });
     }
 
-    /// An agent got a conversation.
+    /// Records that a conversation was assigned to an agent.
     pub(super) fn assigned(&self, conversation: String, agent: usize, epoch: u64) {
         self.with(|notes| notes.owners.insert(conversation, (agent, epoch)));
     }
 
-    /// An entry did not follow on the one before.
+    /// Records a gap in the sequence of a conversation's entries.
     pub(super) fn gap(&self) {
         self.with(|notes| notes.noted.gaps += 1);
     }
 
-    /// A connection ended, and why. When nothing is measured any more, it was the cluster that was stopped.
+    /// Counts and logs a closed connection. Disconnects outside a run are ignored, because they are caused by stopping
+    /// the cluster.
     pub(super) fn disconnected(&self, who: &str, why: &str) {
         self.with(|notes| {
             if notes.current.is_some() {
                 notes.noted.disconnects += 1;
-                eprintln!("{who}: the connection ended: {why}");
+                eprintln!("{who}: connection closed: {why}");
             }
         });
     }
 
-    /// Beside messages, since the start.
+    /// Returns the total numbers of sequence gaps and disconnects over all runs.
     pub(super) fn noted(&self) -> Observations {
         self.with(|notes| notes.noted)
     }
 }
 
-/// A conversation with both of its ends.
+/// A conversation and the connections of its two participants.
 pub(super) struct Pair {
-    /// Which.
+    /// The conversation ID.
     pub conversation: Arc<str>,
-    /// Of its assignment.
+    /// The epoch of the agent's assignment.
     pub epoch: u64,
-    /// Who started it.
+    /// The connection of the customer who started the conversation.
     pub customer: LoadConnection,
-    /// Who owns it.
+    /// The connection of the assigned agent.
     pub agent: LoadConnection,
 }
 
-/// How many there are of everything.
+/// The number of conversations and their distribution over clients.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Population {
-    /// Conversations in all.
+    /// The total number of active conversations.
     pub conversations: usize,
-    /// Of one customer.
+    /// The maximum number of conversations per customer.
     pub per_customer: usize,
-    /// Of one agent.
+    /// The maximum number of conversations per agent.
     pub per_agent: usize,
 }
 
-/// The cluster and everybody in it.
+/// A running cluster with connected clients and open conversations.
 pub(super) struct MessageFixture {
-    /// The processes.
+    /// The node processes.
     pub cluster: LocalCluster,
-    /// The conversations.
+    /// The active conversations.
     pub pairs: Arc<Vec<Pair>>,
-    /// Where readers write.
+    /// The handle through which connection tasks record their events.
     pub board: SharedRecorders,
-    /// How many agents there are.
+    /// The number of connected agents.
     pub agents: usize,
-    /// How many customers.
+    /// The number of connected customers.
     pub customers: usize,
 }
 
 impl MessageFixture {
-    /// Starts the nodes, and opens the conversations.
+    /// Starts the nodes, connects the clients and opens the conversations.
     pub(super) async fn set(options: LocalOptions, crowd: Population) -> Result<Self> {
         let dir = options.dir.clone();
         let cluster = LocalCluster::start(LocalOptions {
@@ -183,7 +187,7 @@ impl MessageFixture {
             customers: 0,
         };
         let pairs = tokio::time::timeout(COMING, stage.people_come(&places, crowd.per_customer)).await;
-        stage.pairs = Arc::new(pairs.context("the conversations were not open in time")??);
+        stage.pairs = Arc::new(pairs.context("timed out while opening the conversations")??);
         Ok(stage)
     }
 
@@ -223,7 +227,7 @@ impl MessageFixture {
                 let started = futures::future::join_all((0..now).map(|_| customer.command(start()))).await;
                 for conversation in started {
                     let conversation = conversation.context("a conversation could not be started")?;
-                    let conversation = conversation.context("an acknowledgement names no conversation")?;
+                    let conversation = conversation.context("the start acknowledgment has no conversation ID")?;
                     let (owner, epoch) = self.owner(&conversation).await;
                     pairs.push(Pair {
                         conversation: conversation.into(),
@@ -247,7 +251,7 @@ impl MessageFixture {
         }
     }
 
-    /// The node that leads the tenant's shard.
+    /// Returns the ID of the node that leads the tenant's shard.
     pub(super) async fn leader(&self) -> Result<u64> {
         let status = self.cluster.status(1).await?;
         status.leader(1).context("shard 1 has no leader")
@@ -265,7 +269,7 @@ fn start() -> ClientFrame {
     }
 }
 
-/// Places of each agent, by group of agents; exactly as many as there are conversations in the group.
+/// Returns the capacity of each agent, by client group. A group's capacities add up to its number of conversations.
 fn places(conversations: usize, per_agent: usize) -> Vec<Vec<usize>> {
     let group = |group: usize| {
         let mut left = conversations / NODES + usize::from(group < conversations % NODES);
@@ -283,7 +287,7 @@ fn agent_name(number: usize) -> String {
     format!("agent-{number:04}")
 }
 
-/// A token for somebody of the tenant.
+/// Issues a token for a customer or staff member of the benchmark tenant.
 pub(super) fn token(role: Role, subject: &str) -> Result<String> {
     let grant = Grant {
         tenant: TENANT,
@@ -350,7 +354,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn there_are_as_many_places_as_conversations() {
+    fn total_capacity_equals_conversation_count() {
         for conversations in [1, 3, 24, 100, 301] {
             let places = places(conversations, 8);
             assert_eq!(places.iter().flatten().sum::<usize>(), conversations);

@@ -1,7 +1,7 @@
-//! Conversations that are open and silent: a state of the size that is wanted, before anything is measured.
+//! Opens idle conversations to grow the state to a given size before the measurement.
 //!
-//! They are started over REST by customers who then do not listen, and wait in a queue that nobody serves: so each is what a
-//! conversation costs that is not talked in at the moment.
+//! The conversations are started over REST by customers without a WebSocket connection, and they wait in a queue
+//! without agents. Their memory use is therefore the cost of an inactive conversation.
 
 use std::io::{self, Write};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -15,27 +15,27 @@ use serde_json::json;
 use super::fixture::{MessageFixture, STANDING, token};
 use crate::machine::Memory;
 
-/// Calls under way at a time.
+/// The maximum number of concurrent requests.
 const CALLS_AT_ONCE: usize = 192;
-/// A call is repeated for so long while the cluster has no room for it.
+/// How long a request is retried while the cluster responds with 429, 503 or 504.
 const REPEATED_FOR: Duration = Duration::from_secs(60);
 const REPEATED_EVERY: Duration = Duration::from_millis(200);
-/// Between two words about how far it is.
+/// The interval between progress messages.
 const TOLD_EVERY: Duration = Duration::from_secs(10);
 
-/// What they cost.
+/// The time and memory needed to open the idle conversations.
 #[derive(Clone, Debug)]
 pub(super) struct Cost {
-    /// How many there are.
+    /// The number of conversations opened.
     pub count: u64,
-    /// It took so long.
+    /// The time taken to open all the conversations.
     pub took: Duration,
-    /// Resident memory of each node before and after, bytes.
+    /// Each node's resident memory before and after opening the conversations, in bytes.
     pub resident: Vec<(u64, u64)>,
 }
 
 impl Cost {
-    /// Bytes of one node for each of them.
+    /// Returns each node's memory growth per conversation, in bytes.
     pub(super) fn each(&self) -> Vec<u64> {
         let count = self.count.max(1);
         self.resident
@@ -45,7 +45,7 @@ impl Cost {
     }
 }
 
-/// Opens so many.
+/// Opens `count` idle conversations and returns the time and memory that they took.
 pub(super) async fn open(stage: &MessageFixture, count: u64) -> Result<Cost> {
     let http = crate::run::fixture::client()?;
     let urls: Vec<String> = stage
@@ -62,7 +62,10 @@ pub(super) async fn open(stage: &MessageFixture, count: u64) -> Result<Cost> {
             tokio::time::sleep(TOLD_EVERY).await;
             let done = done.load(Ordering::Relaxed);
             let per_second = done as f64 / started.elapsed().as_secs_f64();
-            let _ = writeln!(io::stderr(), "{done} of {count} conversations stand, {per_second:.0}/s");
+            let _ = writeln!(
+                io::stderr(),
+                "opened {done} of {count} idle conversations, {per_second:.0}/s"
+            );
         }
     };
     let opening = futures::stream::iter(0..count).map(|number| {
@@ -104,11 +107,11 @@ async fn start(http: &reqwest::Client, url: &str, number: u64) -> Result<()> {
     }
 }
 
-/// Resident memory of the nodes, bytes.
+/// Returns each node's resident memory, in bytes.
 fn resident(stage: &MessageFixture) -> Result<Vec<u64>> {
     let pids = stage.cluster.ids().into_iter().filter_map(|id| stage.cluster.pid(id));
     pids.map(|pid| {
-        let memory = Memory::of(pid).context("a node has ended")?;
+        let memory = Memory::of(pid).context("a node has exited")?;
         Ok((memory.rss_kib * 1024.0) as u64)
     })
     .collect()

@@ -1,9 +1,13 @@
-//! `kaiwa-bench instructions`: what a message costs a node, in instructions as callgrind counts them, from the sender's socket through
-//! engine, Raft, `apply` and hub to both readers' sockets. It is a real process, whose timers and batches differ from run to run:
-//! by a tenth on a busy machine, where times differ by half. Its [`PARTS`] hardly depend on those, and the `release` suite checks their bounds.
+//! `kaiwa-bench instructions`: counts the CPU instructions that a node executes per message, using Callgrind.
 //!
-//! One node: under callgrind it is too slow to stay the leader of others. Messages go in waves that fill its batches. The threads that
-//! write log and rows to the disk are left out: how much they do goes by the clock.
+//! The count covers the path from the sender's socket through the engine, Raft, `apply` and fan-out to both recipients'
+//! sockets. Timers and batching vary between runs, so the total varies by about 10% on a busy machine, compared with
+//! about 50% for timings. The counts for the [`PARTS`] are nearly constant, and the `release` suite checks them against
+//! limits.
+//!
+//! The cluster has one node, because a node under Callgrind is too slow to remain the leader of others. Messages are
+//! sent in waves that fill the node's batches. The threads that write the log and the key-value store are excluded,
+//! because their work depends on elapsed time.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -21,13 +25,13 @@ use super::drive::{say, settle};
 use super::fixture::{Current, MessageFixture, Population};
 use super::recorder::{Recorder, Window};
 
-/// Of one customer, and of one agent.
+/// The number of conversations per customer and per agent.
 const CONVERSATIONS_EACH: usize = 32;
 const BYTES: usize = 200;
-/// Until both sides have spoken, and callgrind has seen the code.
+/// The number of uncounted waves, which let both sides send and Callgrind instrument the code.
 const WARM_UP_WAVES: usize = 3;
 
-/// What is told apart: functions, with all that they call.
+/// The separately reported parts of the message path, as `(label, function)`. A function's count includes its callees.
 const PARTS: [(&str, &str); 7] = [
     ("read", "protocol::frames::from_client::ClientEnvelope::parse"),
     ("engine", "engine::service::commands::execute::{{closure}}"),
@@ -41,22 +45,24 @@ const PARTS: [(&str, &str); 7] = [
     ("write", "protocol::frames::from_server::ServerFrame::to_text"),
 ];
 
-/// What to count.
+/// The arguments of `kaiwa-bench instructions`.
 #[derive(Debug, Args)]
 pub(crate) struct InstructionsArgs {
-    /// Fails when a part takes more, or is not found: `apply=15000,all=50000`
+    /// Instruction limits per message, such as `apply=15000,all=50000`. Fails if a part exceeds its limit or is missing
+    /// from the profile
     #[arg(long, value_name = "PART=INSTRUCTIONS", value_delimiter = ',', value_parser = bound)]
     at_most: Vec<(String, u64)>,
-    /// Each has two messages in a wave. A wave that takes seconds, as in a build for tests, is proposed again and counts twice
+    /// Number of conversations, each with two messages per wave. Use few with a debug build, because a wave that takes
+    /// seconds is retried and counted twice
     #[arg(long, default_value = "96")]
     conversations: NonZeroUsize,
-    /// Waves that are counted
+    /// Number of message waves to measure
     #[arg(long, default_value = "30")]
     waves: NonZeroUsize,
-    /// The `kaiwa` binary; the one beside this program if not given
+    /// Path of the `kaiwa` binary. Defaults to the one in this program's directory
     #[arg(long)]
     binary: Option<PathBuf>,
-    /// Keeps the profile here, for `callgrind_annotate`
+    /// Save the Callgrind profile to this file, for use with `callgrind_annotate`
     #[arg(long, value_name = "FILE")]
     profile: Option<PathBuf>,
 }
@@ -65,28 +71,33 @@ fn bound(text: &str) -> Result<(String, u64), &'static str> {
     let read = text
         .split_once('=')
         .and_then(|(part, most)| Some((part.to_owned(), most.parse().ok()?)));
-    read.ok_or("it is written like apply=15000")
+    read.ok_or("expected PART=INSTRUCTIONS, such as apply=15000")
 }
 
-/// Counts and prints. `false`: it is more than allowed.
+/// Counts and prints the instructions per message. Returns `false` if a part exceeds its `--at-most` limit.
+///
+/// # Errors
+///
+/// Fails if Valgrind is not installed, the node cannot be profiled, a message is not delivered, or a part named in
+/// `--at-most` is missing from the profile.
 pub(crate) fn run(args: &InstructionsArgs) -> Result<bool> {
     Command::new("valgrind")
         .arg("--version")
         .output()
-        .context("this needs valgrind (Debian's package `valgrind`)")?;
+        .context("failed to run valgrind; install it (Debian package `valgrind`)")?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let each = runtime.block_on(count(args))?;
     let told: Vec<_> = each.iter().map(|(part, count)| format!("{part} {count}")).collect();
-    writeln!(io::stdout(), "instructions a message: {}", told.join(", "))?;
+    writeln!(io::stdout(), "instructions per message: {}", told.join(", "))?;
     let mut holds = true;
     for (part, most) in &args.at_most {
         let count = each
             .get(part.as_str())
-            .with_context(|| format!("no part `{part}` was seen"))?;
+            .with_context(|| format!("part `{part}` was not found in the profile"))?;
         if count > most {
             writeln!(
                 io::stdout(),
-                "{part} takes more than {most}: --profile FILE shows where they go"
+                "{part} exceeds the limit of {most} instructions; use --profile FILE for a breakdown"
             )?;
             holds = false;
         }
@@ -102,7 +113,7 @@ async fn count(args: &InstructionsArgs) -> Result<BTreeMap<&'static str, u64>> {
             "valgrind",
             "--tool=callgrind",
             "--instr-atstart=no",
-            // It runs one thread at a time. Without turns, one that spins can keep the others waiting.
+            // Valgrind runs one thread at a time. Without fair scheduling, a spinning thread can starve the others.
             "--fair-sched=yes",
             "--separate-threads=yes",
             "--compress-strings=no",
@@ -110,7 +121,7 @@ async fn count(args: &InstructionsArgs) -> Result<BTreeMap<&'static str, u64>> {
         ]
         .map(OsString::from)
         .into(),
-        // Its threads take turns anyway, and the figure should not depend on the number of cores.
+        // Valgrind serializes the threads anyway, and the count should not depend on the number of cores.
         environment: [("TOKIO_WORKER_THREADS".to_owned(), "1".into())].into(),
         ..NodeSetup::default()
     };
@@ -124,7 +135,7 @@ async fn count(args: &InstructionsArgs) -> Result<BTreeMap<&'static str, u64>> {
         per_agent: CONVERSATIONS_EACH,
     };
     let stage = MessageFixture::set(options, crowd).await?;
-    let pid = stage.cluster.pid(1).context("the node has ended")?;
+    let pid = stage.cluster.pid(1).context("the node has exited")?;
     tell(pid, "instrumentation on")?;
     waves(&stage, 1, WARM_UP_WAVES).await?;
     tell(pid, "zero")?;
@@ -132,7 +143,7 @@ async fn count(args: &InstructionsArgs) -> Result<BTreeMap<&'static str, u64>> {
     tell(pid, "dump")?;
     let profile = profiles_of_the_workers(dir.path())?;
     if let Some(kept) = &args.profile {
-        std::fs::write(kept, &profile).with_context(|| format!("{} was not written", kept.display()))?;
+        std::fs::write(kept, &profile).with_context(|| format!("failed to write {}", kept.display()))?;
     }
     Ok(parts(&profile)
         .into_iter()
@@ -140,7 +151,8 @@ async fn count(args: &InstructionsArgs) -> Result<BTreeMap<&'static str, u64>> {
         .collect())
 }
 
-/// In each wave everybody says one thing in each conversation. Gives the number of messages.
+/// Sends `waves` waves, each with one message from both sides of every conversation. Returns the number of acknowledged
+/// messages.
 async fn waves(stage: &MessageFixture, run: u64, waves: usize) -> Result<u64> {
     let window = Window {
         from_us: 0,
@@ -153,20 +165,20 @@ async fn waves(stage: &MessageFixture, run: u64, waves: usize) -> Result<u64> {
             let id = stage
                 .board
                 .recorder(run, |recorder, now_us| recorder.sent(sender, now_us, now_us));
-            say(&stage.pairs, run, id.context("the run has an account")?, BYTES);
+            say(&stage.pairs, run, id.context("the run has no recorder")?, BYTES);
         }
         settle(stage, run).await;
     }
-    let outcome = stage.board.end().context("the run has an account")?.recorder.close();
+    let outcome = stage.board.end().context("the run has no recorder")?.recorder.close();
     let (faults, refused) = (outcome.faults, outcome.refused);
     ensure!(
         faults.count() == 0 && refused.is_empty(),
-        "not every message arrived: {faults:?}, refused {refused:?}"
+        "some messages were not delivered correctly: {faults:?}, rejected {refused:?}"
     );
     Ok(outcome.acknowledged)
 }
 
-/// Gives callgrind a command, and waits until it is done.
+/// Sends a monitor command to Callgrind through `vgdb` and waits for it to finish.
 fn tell(pid: u32, command: &str) -> Result<()> {
     let told = Command::new("vgdb")
         .arg(format!("--pid={pid}"))
@@ -174,13 +186,13 @@ fn tell(pid: u32, command: &str) -> Result<()> {
         .output()?;
     ensure!(
         told.status.success(),
-        "callgrind did not take `{command}`: {}",
+        "callgrind command `{command}` failed: {}",
         String::from_utf8_lossy(&told.stderr)
     );
     Ok(())
 }
 
-/// Each thread has one: those of the thread that applies and of the one for clients, one after the other.
+/// Returns the concatenated Callgrind profiles of the thread that applies commands and the thread that serves clients.
 fn profiles_of_the_workers(dir: &Path) -> Result<String> {
     let files = std::fs::read_dir(dir)?.flatten();
     let profiles = files.filter(|file| file.file_name().to_string_lossy().starts_with("profile.1-"));
@@ -190,12 +202,13 @@ fn profiles_of_the_workers(dir: &Path) -> Result<String> {
         .collect();
     ensure!(
         all.contains("ShardStateMachine"),
-        "callgrind saw no thread apply anything: has the binary its symbols?"
+        "the callgrind profile contains no state machine calls; check that the binary has symbols"
     );
     Ok(all)
 }
 
-/// In callgrind's format a call is three lines: `cfn=NAME`, `calls=…`, and a position with all that the calls cost.
+/// Returns the instruction count of each part in a Callgrind profile, and the total as `all`. The format records a call
+/// in three lines: `cfn=NAME`, `calls=...`, and a source position followed by the inclusive cost.
 fn parts(profile: &str) -> BTreeMap<&'static str, u64> {
     let (mut lines, mut parts) = (profile.lines(), BTreeMap::new());
     while let Some(line) = lines.next() {

@@ -1,6 +1,6 @@
-//! What became of every message: latencies from the intended time of sending, and what went wrong.
+//! Records the outcome of every message, and its latency from the intended send time.
 //!
-//! A message is settled when it is refused, or acknowledged and seen by both sides of its conversation.
+//! A message is settled once it is rejected, or acknowledged and received by both sides of its conversation.
 
 use std::collections::BTreeMap;
 
@@ -9,17 +9,17 @@ use local_cluster::ledger::{DeliveryLedger, Faults, Side, Stream};
 
 use crate::run::record::{histogram, took};
 
-/// Which message: of a sender (conversation × 2, + 1 for the agent), from 0.
+/// Identifies a message within a run by its sender and a per-sender counter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct MessageId {
-    /// Who sent it.
+    /// The sender's index: twice the conversation's index for the customer, plus 1 for the agent.
     pub sender: usize,
-    /// How many that sender had sent before.
+    /// The number of messages that the sender sent before this one.
     pub number: u32,
 }
 
 impl MessageId {
-    /// The side that sent it.
+    /// Returns whether the customer or the agent sent the message.
     pub(super) fn side(self) -> Side {
         if self.sender.is_multiple_of(2) {
             Side::Customer
@@ -33,16 +33,16 @@ impl MessageId {
     }
 }
 
-/// Times of one run, microseconds from its start.
+/// The measurement window of a run, in microseconds from the start of the run.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Window {
-    /// Messages that were meant to be sent earlier are not measured.
+    /// The end of the warm-up. Messages scheduled earlier are not measured.
     pub from_us: u64,
-    /// The schedule's end.
+    /// The end of the message schedule.
     pub until_us: u64,
 }
 
-/// Measures the latencies of one run and passes every event on to the conversation's [`DeliveryLedger`].
+/// Measures the latencies of one run and forwards every event to the conversation's [`DeliveryLedger`].
 pub(super) struct Recorder {
     window: Window,
     conversations: Vec<DeliveryLedger>,
@@ -51,7 +51,7 @@ pub(super) struct Recorder {
     acknowledged: u64,
     acknowledged_in_window: u64,
     refused: BTreeMap<String, u64>,
-    /// Of the last acknowledgement in the window, and the longest time without one.
+    /// The time of the last acknowledgment in the measurement window.
     last_ack_us: u64,
     quiet_us: u64,
     ack_us: Histogram<u64>,
@@ -59,30 +59,30 @@ pub(super) struct Recorder {
     lag_us: Histogram<u64>,
 }
 
-/// Latency and counts of a run.
+/// The latencies and message counts of a finished run.
 pub(super) struct Outcome {
-    /// Messages that were sent, warm-up included.
+    /// The number of messages sent, including the warm-up.
     pub sent: u64,
-    /// Acknowledged, warm-up included.
+    /// The number of messages acknowledged, including the warm-up.
     pub acknowledged: u64,
-    /// Acknowledgements that came within the measured window, per second.
+    /// Acknowledgments per second during the measurement window.
     pub throughput: f64,
-    /// The longest time within the measured window in which nothing was acknowledged, µs.
+    /// The longest time without an acknowledgment during the measurement window, in microseconds.
     pub quiet_us: u64,
-    /// What must not happen.
+    /// The counts of delivery faults, such as lost or duplicated messages.
     pub faults: Faults,
-    /// Refused messages, by code.
+    /// The number of rejected messages, by error code.
     pub refused: BTreeMap<String, u64>,
-    /// Intended sending to acknowledgement, µs.
+    /// The latency from the intended send time to the acknowledgment, in microseconds.
     pub ack_us: Histogram<u64>,
-    /// Intended sending to the other side's client, µs.
+    /// The latency from the intended send time to receipt by the other participant, in microseconds.
     pub delivery_us: Histogram<u64>,
-    /// Intended to actual sending, µs.
+    /// The delay from the intended to the actual send time, in microseconds.
     pub lag_us: Histogram<u64>,
 }
 
 impl Recorder {
-    /// Empty.
+    /// Creates an empty recorder for the given number of conversations.
     pub(super) fn new(conversations: usize, window: Window) -> Self {
         Self {
             window,
@@ -100,7 +100,8 @@ impl Recorder {
         }
     }
 
-    /// Does something with the account of a sender's conversation. `None`: there is none.
+    /// Calls `act` with the ledger of the sender's conversation and updates the count of unsettled messages. Returns
+    /// `None` for an unknown sender.
     fn with<T>(&mut self, sender: usize, act: impl FnOnce(&mut DeliveryLedger) -> T) -> Option<T> {
         let account = self.conversations.get_mut(sender / 2)?;
         let before = account.open();
@@ -109,7 +110,7 @@ impl Recorder {
         Some(done)
     }
 
-    /// A message goes out; its number follows on the sender's last.
+    /// Records that `sender` sent its next message, and returns the message's ID.
     pub(super) fn sent(&mut self, sender: usize, intended_us: u64, now_us: u64) -> MessageId {
         let mut id = MessageId { sender, number: 0 };
         let number = self.with(sender, |account| account.sent(id.stream(), intended_us));
@@ -121,7 +122,7 @@ impl Recorder {
         id
     }
 
-    /// Its acknowledgement came.
+    /// Records that a message was acknowledged with the sequence number `seq`.
     pub(super) fn acknowledged(&mut self, id: MessageId, seq: u64, now_us: u64) {
         self.acknowledged += 1;
         if (self.window.from_us..self.window.until_us).contains(&now_us) {
@@ -135,13 +136,13 @@ impl Recorder {
         }
     }
 
-    /// It was refused.
+    /// Records that a message was rejected with the error `code`.
     pub(super) fn refused(&mut self, id: MessageId, code: String) {
         self.with(id.sender, |account| account.refused(id.stream(), id.number));
         *self.refused.entry(code).or_default() += 1;
     }
 
-    /// A client of one side was given it.
+    /// Records that the participant `by` received a message with the sequence number `seq`.
     pub(super) fn seen(&mut self, id: MessageId, by: Side, seq: u64, now_us: u64) {
         let agent = (by == Side::Agent).then_some(0);
         let intended_us = self.with(id.sender, |account| account.seen(id.stream(), id.number, agent, seq));
@@ -150,12 +151,12 @@ impl Recorder {
         }
     }
 
-    /// Messages that are not settled.
+    /// Returns the number of messages that are still awaiting an acknowledgment or delivery.
     pub(super) fn open(&self) -> usize {
         self.open as usize
     }
 
-    /// The account, closed.
+    /// Finishes the run and returns its results. Outstanding messages count as lost or unanswered.
     pub(super) fn close(self) -> Outcome {
         let mut faults = Faults::default();
         self.conversations
@@ -185,7 +186,8 @@ mod tests {
         until_us: 2_001_000,
     };
 
-    /// A recorder with one conversation and so many messages of the customer, 10 µs apart from 5,000 on.
+    /// Returns a recorder with one conversation, in which the customer has sent `messages` messages 10 µs apart,
+    /// starting at 5,000 µs.
     fn with(messages: u64) -> (Recorder, Vec<MessageId>) {
         let mut recorder = Recorder::new(1, WINDOW);
         let ids = (0..messages)
@@ -201,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn latencies_count_from_the_intended_time() {
+    fn latency_is_measured_from_intended_send_time() {
         let (mut recorder, ids) = with(2);
         let late = recorder.sent(1, 4_000, 9_000);
         assert_eq!(late.side(), Side::Agent);
@@ -216,15 +218,15 @@ mod tests {
             (outcome.ack_us.min(), outcome.ack_us.max(), outcome.ack_us.len()),
             (990, 2_000, 3)
         );
-        // Of the agent's message, the customer is the other side: 6,100 - 4,000.
+        // The agent's message is delivered when the customer receives it: 6,100 - 4,000.
         assert_eq!((outcome.delivery_us.min(), outcome.delivery_us.len()), (1_990, 3));
-        assert_eq!(outcome.delivery_us.max(), 2_101); // 2,100 within three digits
-        assert_eq!((outcome.lag_us.min(), outcome.lag_us.max()), (4, 5_003)); // 5,000 within three digits
+        assert_eq!(outcome.delivery_us.max(), 2_101); // 2,100 to three significant digits
+        assert_eq!((outcome.lag_us.min(), outcome.lag_us.max()), (4, 5_003)); // 5,000 to three significant digits
         assert_eq!(outcome.throughput, 1.5);
     }
 
     #[test]
-    fn the_warm_up_is_checked_but_not_measured() {
+    fn warm_up_is_checked_but_not_measured() {
         let mut recorder = Recorder::new(1, WINDOW);
         let id = recorder.sent(0, 500, 500);
         recorder.acknowledged(id, 1, 900);
@@ -238,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn refusals_are_counted_by_code_and_what_nobody_sent_hurts_nobody() {
+    fn rejections_are_counted_by_code_and_are_not_faults() {
         let (mut recorder, ids) = with(2);
         settle(&mut recorder, ids[0], 1);
         recorder.refused(ids[1], "overloaded".to_owned());
@@ -252,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn lost_and_unanswered_are_told_apart() {
+    fn lost_and_unanswered_messages_are_counted_separately() {
         let (mut recorder, ids) = with(3);
         recorder.acknowledged(ids[0], 1, 6_000);
         recorder.seen(ids[0], Side::Customer, 1, 6_000);
@@ -269,27 +271,31 @@ mod tests {
     }
 
     #[test]
-    fn duplicates_and_wrong_orders_are_found() {
+    fn duplicated_and_misordered_messages_are_detected() {
         let (mut recorder, ids) = with(3);
         settle(&mut recorder, ids[0], 1);
         recorder.seen(ids[0], Side::Agent, 1, 7_000);
         recorder.seen(ids[2], Side::Agent, 3, 7_000);
-        recorder.seen(ids[1], Side::Agent, 2, 7_000); // after a later one
+        recorder.seen(ids[1], Side::Agent, 2, 7_000); // after a later message
         recorder.seen(ids[1], Side::Customer, 9, 7_000);
-        recorder.seen(ids[2], Side::Customer, 3, 7_000); // before an earlier one
-        recorder.acknowledged(ids[1], 2, 7_000); // elsewhere than the customer saw it
-        recorder.acknowledged(ids[2], 4, 7_000); // elsewhere than both sides saw it
+        recorder.seen(ids[2], Side::Customer, 3, 7_000); // `seq` is below an earlier message's
+        recorder.acknowledged(ids[1], 2, 7_000); // the customer saw another `seq`
+        recorder.acknowledged(ids[2], 4, 7_000); // both sides saw another `seq`
         let faults = recorder.close().faults;
         assert_eq!((faults.lost, faults.duplicated, faults.misordered), (0, 1, 4));
     }
 
     #[test]
-    fn a_message_that_was_never_sent_is_none() {
+    fn unknown_messages_are_ignored() {
         let (mut recorder, _) = with(1);
         recorder.seen(MessageId { sender: 9, number: 0 }, Side::Agent, 1, 6_000);
         recorder.seen(MessageId { sender: 0, number: 1 }, Side::Agent, 1, 6_000);
         assert_eq!(recorder.open(), 1);
         let faults = recorder.close().faults;
-        assert_eq!((faults.unanswered, faults.count()), (1, 1), "the one that was sent");
+        assert_eq!(
+            (faults.unanswered, faults.count()),
+            (1, 1),
+            "only the sent message counts"
+        );
     }
 }

@@ -1,4 +1,4 @@
-//! What a run says, for people and as JSON.
+//! Formats the results of a message benchmark run as text or JSON.
 
 use std::fmt::Write;
 
@@ -8,11 +8,11 @@ use serde_json::{Value, json};
 
 use super::drive::Run;
 
-/// The same for every run; there is no way to turn it off.
-pub(super) const DURABILITY: &str = "acknowledged = fdatasync'ed in the logs of a majority of three nodes and applied on the leader; transcripts \
-     (sled) are synced before the log that holds them is purged; TLS between nodes; nothing is relaxed";
+/// The durability guarantee that is printed with the results. It cannot be relaxed, so it is the same for every run.
+pub(super) const DURABILITY: &str = "a message is acknowledged after fdatasync on a quorum of the three nodes and apply on the leader; \
+transcripts (sled) are synced before their log entries are purged; TLS between nodes; no guarantees are relaxed";
 
-/// Stages with a histogram in the nodes: (what, metric, labels).
+/// The processing stages for which the nodes export a histogram, as `(description, metric, labels)`.
 const STAGES: [(&str, &str, &str); 11] = [
     (
         "commands per batch (proposer)",
@@ -20,12 +20,12 @@ const STAGES: [(&str, &str, &str); 11] = [
         "stage=\"propose\",SHARD",
     ),
     (
-        "batch: proposed → applied, answered",
+        "batch: proposed → applied and answered",
         "kaiwa_raft_commit_duration_seconds",
         "SHARD",
     ),
     (
-        "log: append → on disk (waits for the flush before)",
+        "log: append → on disk (includes previous flush)",
         "kaiwa_storage_append_duration_seconds",
         "",
     ),
@@ -35,34 +35,34 @@ const STAGES: [(&str, &str, &str); 11] = [
         "kind=\"log\"",
     ),
     (
-        "rows: sled flush + sync",
+        "key-value store: sled flush + sync",
         "kaiwa_storage_fsync_duration_seconds",
         "kind=\"kv\"",
     ),
     (
-        "snapshot: built and on disk",
+        "snapshot: build and write",
         "kaiwa_raft_snapshot_duration_seconds",
         "op=\"build\",SHARD",
     ),
-    ("apply of a batch", "kaiwa_raft_apply_duration_seconds", "SHARD"),
+    ("batch: apply", "kaiwa_raft_apply_duration_seconds", "SHARD"),
     (
-        "supervisor of the leader: wait in its mailbox",
+        "leader's supervisor: mailbox wait",
         "kaiwa_actor_mailbox_wait_seconds",
         "actor_type=\"supervisor\"",
     ),
     (
-        "actors of conversations: wait in their mailboxes",
+        "conversation actors: mailbox wait",
         "kaiwa_actor_mailbox_wait_seconds",
         "actor_type=\"conversation\"",
     ),
-    ("round trip to another node", "kaiwa_raft_peer_rtt_seconds", ""),
+    ("peer round trip", "kaiwa_raft_peer_rtt_seconds", ""),
     (
-        "stamp → entry in the listener's outbox (1 ms steps)",
+        "timestamp → subscriber's outbox (1 ms resolution)",
         "kaiwa_message_delivery_seconds",
         "",
     ),
 ];
-/// The tenant's shard.
+/// The metric label of the benchmark tenant's shard.
 const SHARD: &str = "shard=\"1\"";
 
 fn ms(histogram: &Histogram<u64>, quantile: f64) -> f64 {
@@ -82,7 +82,7 @@ fn row(out: &mut String, name: &str, histogram: &Histogram<u64>) {
     );
 }
 
-/// A node's histogram over the run.
+/// Returns the distribution of the samples that a node's histogram metric recorded during the run.
 fn spread(run: &Run, node: usize, metric: &str, labels: &str) -> Spread {
     let (before, after) = &run.metrics[node];
     let labels: Vec<&str> = labels
@@ -92,7 +92,7 @@ fn spread(run: &Run, node: usize, metric: &str, labels: &str) -> Spread {
     after.spread(before, metric, &labels)
 }
 
-/// For people.
+/// Formats a run as a human-readable report.
 pub(super) fn text(run: &Run) -> String {
     let mut out = String::new();
     let (plan, outcome) = (&run.plan, &run.outcome);
@@ -108,17 +108,17 @@ pub(super) fn text(run: &Run) -> String {
     );
     let _ = writeln!(
         out,
-        "  throughput                   {:.1} acknowledged messages/s; longest time without one {:.1} ms",
+        "  throughput                   {:.1} acknowledged messages/s; longest stall {:.1} ms",
         outcome.throughput,
         outcome.quiet_us as f64 / 1e3,
     );
     row(&mut out, "intended → acknowledged", &outcome.ack_us);
-    row(&mut out, "intended → other side", &outcome.delivery_us);
-    row(&mut out, "schedule lag (the harness')", &outcome.lag_us);
+    row(&mut out, "intended → delivered", &outcome.delivery_us);
+    row(&mut out, "generator schedule lag", &outcome.lag_us);
     let faults = outcome.faults;
     let _ = writeln!(
         out,
-        "  sent {}, acknowledged {}, lost {}, duplicated {}, misordered {}, unanswered {}, gaps {}, refused {:?}, connections lost {}",
+        "  sent {}, acknowledged {}, lost {}, duplicated {}, misordered {}, unanswered {}, gaps {}, rejected {:?}, connections lost {}",
         outcome.sent,
         outcome.acknowledged,
         faults.lost,
@@ -135,7 +135,7 @@ pub(super) fn text(run: &Run) -> String {
     processor(&mut out, run);
     stages(&mut out, run);
     if run.broken_off {
-        out.push_str("  BROKEN OFF: the cluster fell behind the schedule; latencies are too good\n");
+        out.push_str("  ABORTED: the cluster fell behind the schedule, so latencies are understated\n");
     }
     if let Some(why) = run.generator_limited() {
         let _ = writeln!(out, "  INVALID: the generator was the bottleneck: {why}");
@@ -148,7 +148,7 @@ fn processor(out: &mut String, run: &Run) {
     let cores = |seconds: f64| seconds / run.measured_s;
     let _ = writeln!(
         out,
-        "  CPU, in cores: generator {:.2} ({:.0} % of the run's), nodes {}; others on this machine {:.2}; load average {} before, {} after",
+        "  CPU, in cores: generator {:.2} ({:.0} % of the run's total), nodes {}; other processes {:.2}; load average {} before, {} after",
         cores(run.cpu.processes[0]),
         run.cpu.processes[0] / ours.max(f64::MIN_POSITIVE) * 100.0,
         run.cpu.processes[1..]
@@ -163,7 +163,7 @@ fn processor(out: &mut String, run: &Run) {
     let per_message_us = |seconds: f64| seconds / run.measured_s / run.outcome.throughput.max(f64::MIN_POSITIVE) * 1e6;
     let _ = writeln!(
         out,
-        "  CPU per message: {:.0} µs on the nodes together, {:.0} µs in the generator",
+        "  CPU per message: {:.0} µs across all nodes, {:.0} µs in the generator",
         per_message_us(run.cpu.processes[1..].iter().sum()),
         per_message_us(run.cpu.processes[0]),
     );
@@ -177,16 +177,13 @@ fn processor(out: &mut String, run: &Run) {
             .iter()
             .map(|(name, seconds)| format!("{name} {:.2}", cores(**seconds)))
             .collect();
-        let leads = if node as u64 + 1 == run.leader { ", leads" } else { "" };
+        let leads = if node as u64 + 1 == run.leader { " (leader)" } else { "" };
         let _ = writeln!(out, "    node {}{leads}: {}", node + 1, shown.join(", "));
     }
 }
 
 fn stages(out: &mut String, run: &Run) {
-    let _ = writeln!(
-        out,
-        "  by the nodes' own metrics (durations in ms): node: count, mean, p50, p99"
-    );
+    let _ = writeln!(out, "  node metrics (count, mean, p50, p99; durations in ms):");
     for (what, metric, labels) in STAGES {
         let scale = if metric.ends_with("_seconds") { 1e3 } else { 1.0 };
         let nodes: Vec<String> = (0..run.metrics.len())
@@ -219,7 +216,7 @@ fn latency(histogram: &Histogram<u64>) -> Value {
     })
 }
 
-/// For programs.
+/// Formats a run as a JSON object.
 pub(super) fn json(run: &Run) -> Value {
     let outcome = &run.outcome;
     let stages: Vec<Value> = STAGES

@@ -1,4 +1,5 @@
-//! When each message is meant to be sent, and by whom: fixed before the run begins, whatever the cluster does.
+//! Generates the intended send time and the sender of each message. The schedule is independent of the cluster's
+//! responses.
 
 use std::time::Duration;
 
@@ -6,25 +7,25 @@ use clap::ValueEnum;
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 
-/// How arrivals are spread.
+/// The distribution of message send times.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(super) enum Arrivals {
-    /// Independent of each other: exponential gaps, a random sender each time.
+    /// Independent arrivals, with exponentially distributed intervals and random senders
     Poisson,
-    /// Equal gaps, senders in turn.
+    /// Evenly spaced arrivals, with senders taking turns
     Constant,
 }
 
-/// One message to come.
+/// A scheduled message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Planned {
-    /// From the start of the run.
+    /// The intended send time, relative to the start of the run.
     pub at: Duration,
-    /// Who sends, below the number of senders.
+    /// The index of the sender, in `0..senders`.
     pub sender: usize,
 }
 
-/// The messages of one run, in order of time. Equal arguments, equal schedule.
+/// An iterator over a run's scheduled messages in time order. The same arguments always produce the same schedule.
 pub(super) struct Schedule {
     arrivals: Arrivals,
     rate: f64,
@@ -36,7 +37,7 @@ pub(super) struct Schedule {
 }
 
 impl Schedule {
-    /// `rate` messages per second over all `senders`, for `length`.
+    /// Creates a schedule that lasts for `length`, with `rate` messages per second shared among all `senders`.
     pub(super) fn new(arrivals: Arrivals, rate: f64, senders: usize, length: Duration, seed: u64) -> Self {
         Self {
             arrivals,
@@ -56,12 +57,12 @@ impl Iterator for Schedule {
     fn next(&mut self) -> Option<Planned> {
         let sender = match self.arrivals {
             Arrivals::Poisson => {
-                // 1 - u is in (0, 1]: its logarithm is finite.
+                // 1 - u is in (0, 1], so its logarithm is finite.
                 self.at_s += -(1.0 - self.rng.random::<f64>()).ln() / self.rate;
                 self.rng.random_range(0..self.senders)
             }
             Arrivals::Constant => {
-                // From the count, so that no error adds up.
+                // Compute from the count so that rounding errors do not accumulate.
                 self.at_s = self.count as f64 / self.rate;
                 (self.count % self.senders as u64) as usize
             }
@@ -83,13 +84,13 @@ mod tests {
     }
 
     #[test]
-    fn a_seed_gives_its_schedule_again() {
+    fn same_seed_produces_same_schedule() {
         assert_eq!(schedule(Arrivals::Poisson, 7), schedule(Arrivals::Poisson, 7));
         assert_ne!(schedule(Arrivals::Poisson, 7), schedule(Arrivals::Poisson, 8));
     }
 
     #[test]
-    fn constant_arrivals_are_evenly_spread() {
+    fn constant_arrivals_are_evenly_spaced() {
         let planned = schedule(Arrivals::Constant, 1);
         assert_eq!(planned.len(), 10_000);
         for (n, planned) in planned.iter().enumerate() {
@@ -103,9 +104,9 @@ mod tests {
     }
 
     #[test]
-    fn poisson_arrivals_have_their_rate_and_spread() {
+    fn poisson_arrivals_have_expected_rate_and_variance() {
         let planned = schedule(Arrivals::Poisson, 3);
-        // Standard deviation of the count is 100: five of them.
+        // Allow five standard deviations (100 each).
         assert!(planned.len().abs_diff(10_000) < 500, "{}", planned.len());
         assert!(planned.windows(2).all(|pair| pair[0].at <= pair[1].at));
         let gaps: Vec<f64> = planned.windows(2).map(|p| (p[1].at - p[0].at).as_secs_f64()).collect();

@@ -1,4 +1,4 @@
-//! The highest rate of messages that keeps within a limit.
+//! Searches for the highest message rate that meets a latency limit.
 
 use anyhow::Result;
 
@@ -7,7 +7,10 @@ use super::drive::{self, Run};
 use super::fixture::MessageFixture;
 use crate::search::Search;
 
-/// Searches. Gives whether all runs were correct, and the rate.
+/// Runs trials to find the highest rate that meets `--p99-ms`, and calls `show` after each.
+///
+/// Returns `(success, rate)`. `success` is true if a rate was found and no trial lost, duplicated or misordered a
+/// message or saw a sequence gap.
 pub(super) async fn find_max(
     args: &MessagesArgs,
     stage: &MessageFixture,
@@ -23,7 +26,7 @@ pub(super) async fn find_max(
         number += 1;
         let run = drive::run(stage, args.plan(number, search.next)).await?;
         show(&run)?;
-        // Too much load may be refused, but nothing may be lost, doubled or misordered.
+        // An overloaded cluster may reject messages, but must not lose, duplicate or reorder them.
         let faults = run.outcome.faults;
         correct &= faults.lost + faults.duplicated + faults.misordered + run.noted.gaps == 0;
         let p99_ms = run.outcome.ack_us.value_at_quantile(0.99) as f64 / 1e3;

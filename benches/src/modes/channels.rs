@@ -1,5 +1,7 @@
-//! `kaiwa-bench channels`: a messaging service and a mail server bring what customers write, as such servers do: to any node, some of it twice, and again
-//! until it is taken. Meanwhile the node that leads is killed. Each message must be there once, in order.
+//! `kaiwa-bench channels`: tests inbound messages from a simulated messaging provider and mail server.
+//!
+//! Like real providers, they deliver to any node, send some messages twice, and retry until a message is accepted. The
+//! leader is killed halfway through. Every message must be stored exactly once and in order.
 
 use std::net::SocketAddr;
 use std::process::ExitCode;
@@ -23,29 +25,29 @@ use crate::run::fixture::{RunFixture, client};
 use crate::run::record::{Summary, histogram, took};
 use crate::run::{self, TargetArgs};
 
-/// Of so many messages one is told of twice, at another node.
+/// The duplication interval: one in this many messages is delivered again, to another node.
 const TWICE: usize = 10;
 const AGAIN_AFTER: Duration = Duration::from_millis(100);
 const TAKEN_WITHIN: Duration = Duration::from_secs(30);
 const READ_AT_ONCE: usize = 16;
 const SECRET: &str = "only the service knows it";
 
-/// How much is written.
+/// The arguments of `kaiwa-bench channels`.
 #[derive(Debug, Args)]
 pub(crate) struct ChannelsArgs {
-    /// Messages per second of all customers together
+    /// Messages per second, summed over all customers
     #[arg(long, default_value_t = 1_000.0)]
     rate: f64,
-    /// Customers; each writes one message after the other
+    /// Number of customers. Each customer's messages are delivered sequentially
     #[arg(long, default_value_t = 500, value_parser = clap::value_parser!(u64).range(1..=100_000))]
     customers: u64,
-    /// How long
+    /// Duration of the test
     #[arg(long = "for", value_name = "TIME", default_value = "20s", value_parser = run::time)]
     length: u64,
-    /// Of a hundred customers, so many write mails
+    /// Percentage of customers who write by email
     #[arg(long, value_name = "PERCENT", default_value_t = 20, value_parser = clap::value_parser!(u64).range(0..=100))]
     mail: u64,
-    /// Leaves all nodes alive
+    /// Do not kill the leader during the test
     #[arg(long)]
     calm: bool,
     #[command(flatten)]
@@ -54,14 +56,14 @@ pub(crate) struct ChannelsArgs {
     output: Output,
 }
 
-/// Sends and tells.
+/// Runs the inbound channel test and reports the results.
 pub(super) fn run(args: &ChannelsArgs) -> Result<ExitCode> {
-    ensure!(args.rate > 0.0, "nothing would be sent");
+    ensure!(args.rate > 0.0, "--rate must be greater than 0");
     let finding = run::runtime()?.block_on(make(args))?;
     args.output.end(&finding)
 }
 
-/// A service that kaiwa knows by a resource alone.
+/// Returns the channel resource for the simulated HTTP messaging provider.
 fn resource() -> Value {
     json!({
         "channel": "web_chat",
@@ -76,7 +78,7 @@ fn resource() -> Value {
 
 const MAILBOX: &str = "support@shop.example";
 
-/// A mailbox behind a mail server.
+/// Returns the channel resource for a mailbox that receives email over LMTP.
 fn mailbox() -> Value {
     json!({ "channel": "web_chat", "email": { "address": MAILBOX, "smtp": "smtp://127.0.0.1:9" } })
 }
@@ -89,7 +91,7 @@ struct Service {
     refused: AtomicU64,
 }
 
-/// Hands a mail over (RFC 2033), and gives what is answered to it.
+/// Delivers an email over LMTP (RFC 2033) and returns the server's final reply.
 async fn deliver(to: SocketAddr, customer: u64, number: usize) -> Result<String> {
     let from = address(customer);
     let mail = format!(
@@ -109,8 +111,11 @@ async fn deliver(to: SocketAddr, customer: u64, number: usize) -> Result<String>
         server.write_all(word.as_bytes()).await?;
         loop {
             line.clear();
-            ensure!(server.read_line(&mut line).await? > 0, "the node has gone");
-            // Of several lines the last has a space after its number.
+            ensure!(
+                server.read_line(&mut line).await? > 0,
+                "the node closed the LMTP connection"
+            );
+            // In a multiline reply, every line but the last has a hyphen after the status code.
             if line.as_bytes().get(3) != Some(&b'-') {
                 break;
             }
@@ -129,7 +134,8 @@ impl Service {
         !self.mail.is_empty() && customer % 100 < self.by_mail
     }
 
-    /// Once, at one node; why it was not taken.
+    /// Makes one attempt to deliver a message, to the node selected by `attempt`. Returns an error if the message is
+    /// not accepted.
     async fn bring(&self, customer: u64, number: usize, attempt: usize) -> Result<()> {
         if self.is_mail(customer) {
             return deliver(self.mail[attempt % self.mail.len()], customer, number)
@@ -146,7 +152,7 @@ impl Service {
         }
     }
 
-    /// Until it is taken; how long that took.
+    /// Delivers a message, retrying on successive nodes until it is accepted, and returns the time taken.
     async fn tell(&self, customer: u64, number: usize, from: usize) -> Result<Duration> {
         let began = Instant::now();
         for attempt in from.. {
@@ -156,14 +162,15 @@ impl Service {
             self.refused.fetch_add(1, Ordering::Relaxed);
             ensure!(
                 began.elapsed() < TAKEN_WITHIN,
-                "a message was not taken for {TAKEN_WITHIN:?}: {why}"
+                "a message was not accepted within {TAKEN_WITHIN:?}: {why}"
             );
             tokio::time::sleep(AGAIN_AFTER).await;
         }
-        unreachable!("it is told for ever")
+        unreachable!("the retry loop has no upper bound")
     }
 
-    /// Everything that one customer writes: how late each was taken.
+    /// Sends all of one customer's messages and returns each message's latency from its scheduled time to its
+    /// acceptance.
     async fn write(&self, customer: u64, args: &ChannelsArgs, began: Instant) -> Result<Vec<Duration>> {
         let pause = Duration::from_secs_f64(args.customers as f64 / args.rate);
         let first = began + pause.mul_f64(customer as f64 / args.customers as f64);
@@ -186,18 +193,23 @@ impl Service {
     }
 }
 
-/// What a customer has said, as the cluster has it.
+/// Returns the text of every message that the cluster has stored from a customer.
 async fn said(http: &reqwest::Client, stage: &RunFixture, customer: &str) -> Result<Vec<String>> {
     let token = stage.tenants[0].token(Role::Customer, &format!("web_chat:{customer}"))?;
-    let url = stage.urls.last().context("a node")?;
+    let url = stage.urls.last().context("the cluster has no nodes")?;
     let get = async |path: String| -> Result<Value> {
         let answer = http.get(format!("{url}{path}")).bearer_auth(&token).send().await?;
         Ok(answer.error_for_status()?.json().await?)
     };
     let me = get("/v1/me".to_owned()).await?;
     let mut said = Vec::new();
-    for conversation in me["conversations"].as_array().context("conversations")? {
-        let id = conversation["conversation"].as_str().context("an id")?;
+    for conversation in me["conversations"]
+        .as_array()
+        .context("the /v1/me response has no conversation list")?
+    {
+        let id = conversation["conversation"]
+            .as_str()
+            .context("a conversation in the /v1/me response has no ID")?;
         let mut after = 0;
         loop {
             let page = get(format!("/v1/conversations/{id}/entries?after={after}&limit=500")).await?;
@@ -224,7 +236,7 @@ async fn make(args: &ChannelsArgs) -> Result<Finding> {
     let load_before = load_average();
     let scenario = pairs::scenario(&pairs::Layout {
         name: "channels",
-        about: "A messaging service tells of what its customers write",
+        about: "Inbound messages from a messaging provider",
         nodes: 1,
         tenants: 1,
         conversations: 1,
@@ -241,7 +253,7 @@ async fn make(args: &ChannelsArgs) -> Result<Finding> {
         .put(0, &format!("{resources}/channel/pigeon"), &resource())
         .await?;
     stage.put(0, &format!("{resources}/channel/mail"), &mailbox()).await?;
-    // Whoever comes waits in the one queue.
+    // Route every conversation to the only queue.
     let queues: Vec<_> = stage.tenants[0].queues.values().collect();
     let rules = json!({ "rules": [], "fallback": { "queues": queues } });
     stage
@@ -274,7 +286,10 @@ async fn make(args: &ChannelsArgs) -> Result<Finding> {
     let (late, killed) = (late.into_iter().collect::<Result<Vec<_>>>()?, killed?);
     let sample = watch.end();
     if let Some(node) = killed {
-        let local = stage.local.as_mut().context("its own cluster")?;
+        let local = stage
+            .local
+            .as_mut()
+            .context("restarting a node requires a local cluster")?;
         local.start_node(node)?;
         local.wait_ready(TAKEN_WITHIN).await?;
     }
@@ -306,21 +321,21 @@ async fn make(args: &ChannelsArgs) -> Result<Finding> {
     let count: usize = late.iter().map(Vec::len).sum();
     let all = Summary::from(&took_us);
     let mut out = format!(
-        "\nchannels: {count} messages of {} customers, {:.0}/s, {}, one in {TWICE} told twice{}\n",
+        "\nchannels: {count} messages from {} customers, {:.0}/s, {}, one in {TWICE} delivered twice{}\n",
         args.customers,
         count as f64 / (args.length as f64 / 1_000.0),
         match service.mail.is_empty() {
-            true => "no mail".to_owned(),
-            false => format!("{} % by mail", service.by_mail),
+            true => "no email".to_owned(),
+            false => format!("{} % by email", service.by_mail),
         },
-        killed.map_or_else(String::new, |node| format!("; node {node}, which led, was killed"))
+        killed.map_or_else(String::new, |node| format!("; the leader (node {node}) was killed"))
     );
-    row(&mut out, "due → on disk at a majority", &all);
+    row(&mut out, "intended → committed", &all);
     if let Ok(sample) = &sample {
         out += &format!("  {}\n", cpu(sample));
     }
     let refused = service.refused.load(Ordering::Relaxed);
-    out += &format!("  {refused} calls were refused or lost, and made again\n");
+    out += &format!("  {refused} delivery attempts failed and were retried\n");
     let figures = json!({ "messages": count, "refused": refused, "took": all, "killed": killed });
     let setting = ModeEnvironment::of(&stage, &place, load_before);
     let finding = Finding::new("channels", setting, against, figures, out);

@@ -1,5 +1,5 @@
-//! `kaiwa-bench connect-storm`: many connect at once or at a rate, and then do nothing: how long until each is greeted, how many fail, and
-//! what a connection that does nothing costs in memory.
+//! `kaiwa-bench connect-storm`: opens many connections, all at once or at a fixed rate, and leaves them idle. Measures
+//! the handshake latency, the failures and the memory per idle connection.
 
 pub(super) mod share;
 
@@ -28,45 +28,46 @@ use crate::run::{self, TargetArgs, verdict};
 use crate::scenario::Scenario;
 use share::{ConnectResult, HoldResult, Share};
 
-/// Files of a process that are not connections.
+/// The number of file descriptors reserved in each generator process for uses other than connections.
 const OTHER_FILES: u64 = 500;
-/// A cluster that has just started comes to rest.
+/// The time allowed for the nodes to settle before their memory is sampled.
 const REST: Duration = Duration::from_secs(3);
-/// Generators are ready, and start together so long after.
+/// The delay between all generators being ready and their synchronized start.
 const TOGETHER_AFTER: Duration = Duration::from_millis(300);
 
-/// As whom they connect.
+/// The role with which the clients authenticate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum ClientRole {
-    /// Each a customer of their own, without a conversation
+    /// Connect as distinct customers without conversations
     Customer,
-    /// Each an agent of their own, not signed in
+    /// Connect as distinct agents without signing in
     Agent,
 }
 
-/// How many, how fast.
+/// The arguments of `kaiwa-bench connect-storm`.
 #[derive(Debug, Args)]
 pub(crate) struct ConnectStormArgs {
-    /// Connections in all, over all nodes
+    /// Total number of connections, spread over all nodes
     #[arg(long, default_value_t = 1_000, value_parser = clap::value_parser!(u64).range(1..=1_000_000))]
     connections: u64,
-    /// Connections per second, evenly spaced; all at once if not given
+    /// Connections per second, evenly spaced. By default, all connections are opened at once
     #[arg(long)]
     rate: Option<f64>,
-    /// How long they stay
+    /// How long to keep the connections open
     #[arg(long, value_name = "TIME", default_value = "10s", value_parser = run::time)]
     hold: u64,
-    /// Who connects
+    /// Role with which the clients authenticate
     #[arg(long, value_enum, default_value_t = ClientRole::Customer)]
     role: ClientRole,
-    /// They come from so many addresses, 127.0.0.2 and on: one address has some 28,000 ports for each node
+    /// Number of source IP addresses to use, starting at 127.0.0.2 (0 uses the default address). Each address provides
+    /// about 28,000 ports per node
     #[arg(long, value_name = "N", default_value_t = 0, value_parser = clap::value_parser!(u64).range(0..=60_000))]
     source_addresses: u64,
-    /// Processes that hold them: each may have only so many open files
+    /// Number of generator processes. Use more to stay within the per-process limit on open files
     #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u64).range(1..=256))]
     processes: u64,
-    /// Who is not greeted for so long has failed
+    /// Time limit for a connection to complete its handshake
     #[arg(long, value_name = "TIME", default_value = "30s", value_parser = run::time)]
     deadline: u64,
     #[command(flatten)]
@@ -75,7 +76,7 @@ pub(crate) struct ConnectStormArgs {
     output: Output,
 }
 
-/// Memory at a time.
+/// A sample of the nodes' and the kernel's memory use.
 #[derive(Clone, Debug, Serialize)]
 struct MemorySample {
     nodes: Vec<Memory>,
@@ -91,7 +92,7 @@ impl MemorySample {
     }
 }
 
-/// One generator.
+/// A generator child process, controlled through JSON lines on its standard input and output.
 struct Generator {
     child: Child,
     to: ChildStdin,
@@ -106,9 +107,12 @@ impl Generator {
             .stdout(Stdio::piped())
             .kill_on_drop(true)
             .spawn()
-            .context("a generator did not start")?;
-        let to = child.stdin.take().context("a generator has no input")?;
-        let from = child.stdout.take().context("a generator has no output")?;
+            .context("failed to start a generator process")?;
+        let to = child.stdin.take().context("the generator process has no stdin pipe")?;
+        let from = child
+            .stdout
+            .take()
+            .context("the generator process has no stdout pipe")?;
         let mut generator = Self {
             child,
             to,
@@ -123,16 +127,20 @@ impl Generator {
         self.to
             .write_all(line.as_bytes())
             .await
-            .context("a generator takes nothing")
+            .context("failed to write to a generator process")
     }
 
     async fn hear<T: DeserializeOwned>(&mut self) -> Result<T> {
-        let line = self.from.next_line().await?.context("a generator has ended")?;
-        serde_json::from_str(&line).context("a generator says something else")
+        let line = self
+            .from
+            .next_line()
+            .await?
+            .context("a generator process exited unexpectedly")?;
+        serde_json::from_str(&line).context("failed to parse a generator process's response")
     }
 }
 
-/// The most files that a process here may open; the limit is raised to it, and nodes that are started inherit it.
+/// Raises the soft limit on open files to the hard limit and returns the limit in effect. Child processes inherit it.
 fn files_max() -> u64 {
     let limit = getrlimit(Resource::Nofile);
     let most = limit.maximum.unwrap_or(u64::MAX);
@@ -146,23 +154,23 @@ fn files_max() -> u64 {
     }
 }
 
-/// Connects and tells.
+/// Runs the connection storm and reports the results.
 pub(super) fn run(args: &ConnectStormArgs) -> Result<ExitCode> {
     ensure!(
         args.rate.is_none_or(|rate| rate > 0.0 && rate.is_finite()),
-        "--rate must be above 0"
+        "--rate must be greater than 0"
     );
     let (most, own) = (files_max(), args.place.is_own());
     let by_node = Descriptors { limit: most }.for_clients();
     let each = |parts: u64| args.connections.div_ceil(parts) + OTHER_FILES;
     ensure!(
         each(args.processes) <= most,
-        "a process here may open {most} files: --processes {} at least",
+        "the limit on open files is {most} per process; use --processes {} or more",
         args.connections.div_ceil(most - OTHER_FILES.min(most - 1))
     );
     ensure!(
         !own || args.connections.div_ceil(args.place.own.nodes) <= by_node,
-        "a node here takes {by_node} connections: --nodes {} at least",
+        "each local node accepts at most {by_node} connections; use --nodes {} or more",
         args.connections.div_ceil(by_node)
     );
     let finding = run::runtime()?.block_on(make(args))?;
@@ -195,7 +203,7 @@ async fn make(args: &ConnectStormArgs) -> Result<Finding> {
     Ok(finding)
 }
 
-/// What came of it.
+/// The raw measurements of a connection storm.
 struct Storm {
     reached: ConnectResult,
     held: HoldResult,
@@ -208,7 +216,7 @@ struct Storm {
 }
 
 async fn storm(args: &ConnectStormArgs, stage: &RunFixture, nonce: u32) -> Result<Storm> {
-    let tenant = stage.tenants.first().context("there is no tenant")?;
+    let tenant = stage.tenants.first().context("the scenario has no tenant")?;
     let mut generators = Vec::new();
     for first in 0..args.processes {
         let share = Share {
@@ -244,7 +252,7 @@ async fn storm(args: &ConnectStormArgs, stage: &RunFixture, nonce: u32) -> Resul
     }
     let (took_s, sample) = (since.elapsed().as_secs_f64(), watch.end()?);
     args.output.say(&format!(
-        "{} of {} connected after {:.1} s; held for {:.0} s\n",
+        "{} of {} connected after {:.1} s; holding for {:.0} s\n",
         reached.connected,
         args.connections,
         took_s - TOGETHER_AFTER.as_secs_f64(),
@@ -259,7 +267,7 @@ async fn storm(args: &ConnectStormArgs, stage: &RunFixture, nonce: u32) -> Resul
         held.add(generator.hear().await?);
         let status = generator.child.wait().await?;
         if !status.success() {
-            bail!("a generator ended with {status}");
+            bail!("a generator process failed with {status}");
         }
     }
     tokio::time::sleep(REST).await;
@@ -275,12 +283,12 @@ async fn storm(args: &ConnectStormArgs, stage: &RunFixture, nonce: u32) -> Resul
     })
 }
 
-/// The machine's growth by connection, KiB.
+/// The memory growth per established connection, in KiB.
 #[derive(Debug, Default, Serialize)]
 struct MemoryPerConnection {
     nodes: Memory,
     generators: Memory,
-    /// Both ends of each connection, where the generator is on the nodes' machine.
+    /// Unreclaimable kernel memory. It includes both ends of a connection if the generator runs on the nodes' machine.
     kernel_unreclaimable_kib: f64,
     kernel_tcp_buffers_kib: f64,
 }
@@ -306,7 +314,7 @@ fn each(storm: &Storm) -> MemoryPerConnection {
 fn summary(counted: &[(u64, u64)]) -> Summary {
     let mut all = histogram();
     for (us, count) in counted {
-        all.record_n(*us, *count).expect("it grows with what it is given");
+        all.record_n(*us, *count).expect("the histogram resizes automatically");
     }
     (&all).into()
 }
@@ -319,7 +327,7 @@ fn tell(args: &ConnectStormArgs, storm: &Storm, setting: ModeEnvironment) -> Fin
     let count = |reasons: &Reasons| reasons.values().sum::<u64>();
     against.fault("failed to connect", count(&reached.failed));
     against.fault("ended while held", count(&held.lost));
-    // All at once is as fast as the generators can: they are late by definition.
+    // Without --rate, every connection is due at once, so schedule lag is expected.
     let late = args.rate.map_or_else(Summary::default, |_| lag);
     against.invalid(verdict::limits(
         late,
@@ -333,14 +341,14 @@ fn tell(args: &ConnectStormArgs, storm: &Storm, setting: ModeEnvironment) -> Fin
         .rate
         .map_or_else(|| "all at once".to_owned(), |rate| format!("{rate} per second"));
     let mut out = format!(
-        "\nconnect-storm: {} connections, {how}, from {} processes to {} nodes; all were tried after {:.1} s\n",
+        "\nconnect-storm: {} connections, {how}, from {} processes to {} nodes; all attempts finished after {:.1} s\n",
         args.connections,
         storm.generators,
         setting.environment.nodes.len(),
         storm.took_s
     );
     row(&mut out, "connect: intended → welcome", &greeted);
-    row(&mut out, "the generator: schedule lag", &lag);
+    row(&mut out, "generator: schedule lag", &lag);
     let _ = writeln!(out, "  failed {:?}; ended while held {:?}", reached.failed, held.lost);
     let mib = |kib: f64| kib / 1_024.0;
     let nodes =
@@ -348,14 +356,14 @@ fn tell(args: &ConnectStormArgs, storm: &Storm, setting: ModeEnvironment) -> Fin
     if !storm.before.nodes.is_empty() {
         let _ = writeln!(
             out,
-            "  nodes, resident MiB: before {}, with the connections {}, after they have gone {}",
+            "  node RSS in MiB: before {}, while connected {}, after disconnecting {}",
             nodes(&storm.before).join(" + "),
             nodes(&storm.during).join(" + "),
             nodes(&storm.after).join(" + ")
         );
         let _ = writeln!(
             out,
-            "  a connection costs: nodes {:.1} KiB resident ({:.1} PSS, {:.1} anonymous); the kernel, both ends, {:.1} KiB of objects and {:.1} KiB in buffers",
+            "  memory per connection: nodes {:.1} KiB RSS ({:.1} PSS, {:.1} anonymous); kernel (both ends) {:.1} KiB of objects and {:.1} KiB of buffers",
             each.nodes.rss_kib,
             each.nodes.pss_kib,
             each.nodes.anonymous_kib,
@@ -365,7 +373,7 @@ fn tell(args: &ConnectStormArgs, storm: &Storm, setting: ModeEnvironment) -> Fin
     }
     let _ = writeln!(
         out,
-        "  a connection costs the generator {:.1} KiB ({:.0} MiB in all); sockets in use {:.0} → {:.0}",
+        "  generator memory per connection: {:.1} KiB ({:.0} MiB in total); sockets in use {:.0} → {:.0}",
         each.generators.pss_kib,
         mib(held.memory.rss_kib),
         storm.before.kernel.tcp_sockets,
@@ -374,7 +382,7 @@ fn tell(args: &ConnectStormArgs, storm: &Storm, setting: ModeEnvironment) -> Fin
     let refused = storm.during.kernel.listen_overflows - storm.before.kernel.listen_overflows;
     let _ = writeln!(
         out,
-        "  connections that found an accept queue of this machine full, and asked again after a second or more: {refused:.0}"
+        "  accept queue overflows on this machine (each delays a connection by 1 s or more): {refused:.0}"
     );
     let _ = writeln!(out, "  while connecting: {}", cpu(&storm.sample));
     let figures = json!({

@@ -1,5 +1,5 @@
-//! `kaiwa-bench drain`: conversations wait with nobody there, then agents sign in: how long until all are assigned, how many per second,
-//! and whether the oldest came first.
+//! `kaiwa-bench drain`: builds a backlog of waiting conversations and then signs in agents. Measures the time to assign
+//! all conversations and the assignment rate, and checks that the oldest are assigned first.
 
 mod order;
 
@@ -29,32 +29,33 @@ use crate::run::{self, TargetArgs};
 use crate::scenario::Scenario;
 use crate::scenario::tenants::{KIND, agent_name};
 
-/// Conversations that are started at a time.
+/// The maximum number of concurrent requests to start a conversation.
 const AT_ONCE: usize = 48;
-/// A call is repeated for so long.
+/// How long a failed request is retried.
 const REPEATED_FOR: Duration = Duration::from_secs(30);
-/// After the last assignment, for what should not come.
+/// The time to keep listening for unexpected events after the backlog has drained.
 const AFTERWARDS: Duration = Duration::from_millis(500);
 
-/// Who waits for whom.
+/// The arguments of `kaiwa-bench drain`.
 #[derive(Debug, Args)]
 pub(crate) struct DrainArgs {
-    /// Conversations that wait
+    /// Number of conversations that wait before any agent signs in
     #[arg(long, default_value_t = 5_000, value_parser = clap::value_parser!(u64).range(1..=1_000_000))]
     backlog: u64,
-    /// Agents who sign in
+    /// Number of agents
     #[arg(long, default_value_t = 50, value_parser = clap::value_parser!(u64).range(1..=100_000))]
     agents: u64,
-    /// Conversations that each agent takes at a time
+    /// Concurrent conversations per agent
     #[arg(long, default_value_t = 4, value_parser = clap::value_parser!(u64).range(1..=1_000))]
     slots: u64,
-    /// From the assignment to the close, milliseconds
+    /// Time from assigning a conversation to closing it, in milliseconds
     #[arg(long, value_name = "MS", default_value_t = 0)]
     handle_ms: u64,
-    /// An older conversation may be assigned so much after a younger one: decisions of one moment are on their way side by side
+    /// Tolerance for assigning an older conversation after a newer one, in milliseconds. Simultaneous decisions can
+    /// commit in any order
     #[arg(long, value_name = "MS", default_value_t = 100)]
     overtaken_ms: u64,
-    /// Gives up after so long
+    /// Time limit for draining the backlog
     #[arg(long, value_name = "TIME", default_value = "10m", value_parser = run::time)]
     within: u64,
     #[command(flatten)]
@@ -63,7 +64,7 @@ pub(crate) struct DrainArgs {
     output: Output,
 }
 
-/// Drains and tells.
+/// Runs the backlog drain test and reports the results.
 pub(super) fn run(args: &DrainArgs) -> Result<ExitCode> {
     let finding = run::runtime()?.block_on(make(args))?;
     args.output.end(&finding)
@@ -91,7 +92,7 @@ async fn make(args: &DrainArgs) -> Result<Finding> {
     let started = fill(args, &stage, nonce).await?;
     let filling_s = since.elapsed().as_secs_f64();
     args.output.say(&format!(
-        "{} conversations wait after {filling_s:.1} s ({:.0} per second)\n",
+        "{} conversations queued in {filling_s:.1} s ({:.0} per second)\n",
         args.backlog,
         args.backlog as f64 / filling_s
     ))?;
@@ -128,7 +129,8 @@ struct Receipt {
     at_ms: u64,
 }
 
-/// Starts the backlog over REST, by customers who do not stay. Gives the stamp of each in the log.
+/// Starts the backlog's conversations over REST, without keeping the customers connected. Returns each conversation's
+/// log timestamp in milliseconds.
 async fn fill(args: &DrainArgs, stage: &RunFixture, nonce: u32) -> Result<Vec<u64>> {
     let http = client()?;
     let starting = futures::stream::iter(0..args.backlog as u32).map(|number| {
@@ -140,11 +142,14 @@ async fn fill(args: &DrainArgs, stage: &RunFixture, nonce: u32) -> Result<Vec<u6
             let mut at = number as usize;
             loop {
                 let url = format!("{}/v1/conversations", stage.urls[at % stage.urls.len()]);
-                // The same key for every try: it is done once.
+                // Every retry uses the same idempotency key, so only one conversation is started.
                 let request = http.post(&url).bearer_auth(&token).header("idempotency-key", "1-1");
                 match request.json(&body).send().await {
                     Ok(answer) if answer.status().is_success() => {
-                        let started: Started = answer.json().await.context("what was started")?;
+                        let started: Started = answer
+                            .json()
+                            .await
+                            .context("failed to parse the response to starting a conversation")?;
                         return anyhow::Ok(started.receipt.at_ms);
                     }
                     Ok(answer) if Instant::now() > until => {
@@ -161,16 +166,16 @@ async fn fill(args: &DrainArgs, stage: &RunFixture, nonce: u32) -> Result<Vec<u6
     starting.buffered(AT_ONCE).try_collect().await
 }
 
-/// What came of it.
+/// The raw measurements of a backlog drain.
 struct DrainResult {
-    /// By the number of the conversation: its start and its first assignment by the log, and when that was heard after the signing in.
+    /// The timing of each conversation's assignment, by conversation number.
     assigned: BTreeMap<u32, Assigned>,
     again: u64,
     over_capacity: u64,
     refused: BTreeMap<String, u64>,
-    /// The agents' wish to sign in → its acknowledgement.
+    /// The latency from an agent's sign-in request to its acknowledgment, in microseconds.
     signed_in_us: hdrhistogram::Histogram<u64>,
-    /// A close → its acknowledgement.
+    /// The latency from the time a close was due to its acknowledgment, in microseconds.
     closed_us: hdrhistogram::Histogram<u64>,
     unanswered: u64,
     starts: usize,
@@ -183,7 +188,7 @@ struct Assigned {
     heard_us: u64,
 }
 
-/// Agents at work.
+/// Simulated agents that sign in and close each assigned conversation after a fixed handle time.
 struct AgentPool {
     started: Vec<u64>,
     agents: Vec<Client>,
@@ -257,7 +262,7 @@ impl AgentPool {
 
     fn close_due(&mut self) {
         let now = Instant::now();
-        // All stay for the same time: those that came first are due first.
+        // The handle time is constant, so `closes` is already ordered by due time.
         let due = self.closes.iter().take_while(|(at, ..)| *at <= now).count();
         for (at, agent, conversation, number) in self.closes.drain(..due) {
             self.closing.insert(number, at);
@@ -331,7 +336,7 @@ fn tell(args: &DrainArgs, drained: &DrainResult, filling_s: f64, sample: &Sample
     against.fault("unanswered", drained.unanswered);
     let refused: u64 = drained.refused.values().sum();
     if refused > 0 {
-        against.fails(format!("{refused} commands refused: {:?}", drained.refused));
+        against.fails(format!("{refused} commands rejected: {:?}", drained.refused));
     }
     against.machine(&[sample]);
     let (mut heard_us, mut last_us) = (histogram(), 0);
@@ -343,20 +348,16 @@ fn tell(args: &DrainArgs, drained: &DrainResult, filling_s: f64, sample: &Sample
     let per_s = drained.assigned.len() as f64 / drain_s.max(1e-9);
     let places = args.agents * args.slots;
     let mut out = format!(
-        "\ndrain: {} conversations by {} agents with {} places each ({places}), {} ms in each; auto-accepted\n  \
+        "\ndrain: {} conversations, {} agents with {} slots each ({places} in total), handle time {} ms, auto-accept\n  \
          drained in {drain_s:.2} s: {per_s:.0} assignments per second\n",
         args.backlog, args.agents, args.slots, args.handle_ms
     );
-    row(&mut out, "signing in → acknowledged", &(&drained.signed_in_us).into());
-    row(
-        &mut out,
-        "signing in → assigned, each conversation",
-        &(&heard_us).into(),
-    );
+    row(&mut out, "sign-in → acknowledged", &(&drained.signed_in_us).into());
+    row(&mut out, "sign-in → assigned (per conversation)", &(&heard_us).into());
     row(&mut out, "close → acknowledged", &(&drained.closed_us).into());
     let _ = writeln!(
         out,
-        "  overtaken in the queue {}, by at most {} ms (up to {} are no fault)",
+        "  overtaken in the queue: {}, by at most {} ms (tolerance {} ms)",
         overtaken.all, overtaken.most_ms, args.overtaken_ms
     );
     let _ = writeln!(out, "  {}", cpu(sample));

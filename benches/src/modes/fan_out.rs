@@ -1,4 +1,4 @@
-//! `kaiwa-bench fan-out`: one conversation to which many listen, on all nodes: how long until each of them has each message.
+//! `kaiwa-bench fan-out`: measures delivery latency for one conversation that has many listeners on all nodes.
 
 use std::fmt::Write;
 use std::process::ExitCode;
@@ -18,22 +18,22 @@ use crate::run::record::Summary;
 use crate::run::sampler::Sample;
 use crate::run::{self, TargetArgs};
 
-/// How many listen to what.
+/// The arguments of `kaiwa-bench fan-out`.
 #[derive(Debug, Args)]
 pub(crate) struct FanOutArgs {
-    /// Supervisors who follow the conversation, on all nodes by turns
+    /// Number of supervisors who follow the conversation, spread evenly over the nodes
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u64).range(1..=10_000))]
     listeners: u64,
-    /// Messages per second of the one who speaks
+    /// Messages per second sent by the customer
     #[arg(long, default_value_t = 20.0)]
     rate: f64,
-    /// Measured time
+    /// Duration of the measurement
     #[arg(long = "for", value_name = "TIME", default_value = "20s", value_parser = run::time)]
     length: u64,
-    /// Bytes of a message's text
+    /// Length of each message's text, in bytes
     #[arg(long, default_value_t = 200)]
     bytes: usize,
-    /// Seed of the schedule
+    /// Random seed for the message schedule
     #[arg(long, default_value_t = 1)]
     seed: u64,
     #[command(flatten)]
@@ -42,7 +42,7 @@ pub(crate) struct FanOutArgs {
     output: Output,
 }
 
-/// Listens and tells.
+/// Runs the fan-out test and reports the results.
 pub(super) fn run(args: &FanOutArgs) -> Result<ExitCode> {
     let finding = run::runtime()?.block_on(make(args))?;
     args.output.end(&finding)
@@ -55,7 +55,7 @@ async fn make(args: &FanOutArgs) -> Result<Finding> {
     let (load_before, nonce) = (load_average(), rand::random());
     let scenario = pairs::scenario(&pairs::Layout {
         name: "fan-out",
-        about: "One conversation to which many listen",
+        about: "One conversation with many listeners",
         nodes: 1,
         tenants: 1,
         conversations: 1,
@@ -66,7 +66,8 @@ async fn make(args: &FanOutArgs) -> Result<Finding> {
     let mut crowd = Population::come(&stage, &scenario, nonce).await?;
     crowd.listen(&stage, &scenario).await?;
     let clients = Arc::clone(&crowd.clients);
-    args.output.say(&format!("{} listen\n", clients.listeners.len()))?;
+    args.output
+        .say(&format!("{} listeners connected\n", clients.listeners.len()))?;
     let watch = CpuMonitor::begin(&stage.pids(), &[std::process::id()])?;
     let talk = Traffic::begin(crowd, script);
     tokio::time::sleep(Duration::from_millis(args.length)).await;
@@ -94,7 +95,7 @@ fn tell(
     let (mut lost, mut heard) = (0, 0);
     for listener in &talked.listeners {
         heard += listener.heard;
-        // Listeners follow the first conversation.
+        // All listeners follow the first conversation.
         lost += listener.ledger.missed(&talked.accounts[0]);
         let faults = listener.ledger.close();
         against.fault("duplicated at a listener", faults.duplicated);
@@ -112,12 +113,12 @@ fn tell(
         args.rate, args.listeners
     );
     row(&mut out, "message: intended → acknowledged", &acked);
-    row(&mut out, "message: intended → the other side", &delivered);
-    row(&mut out, "message: intended → a listener", &listened);
-    row(&mut out, "the generator: schedule lag", &(&talked.lag).into());
+    row(&mut out, "message: intended → delivered", &delivered);
+    row(&mut out, "message: intended → listener", &listened);
+    row(&mut out, "generator: schedule lag", &(&talked.lag).into());
     let _ = writeln!(
         out,
-        "  messages {}, heard {heard} times, {:.0} per second; refused {:?}, connections lost {}",
+        "  messages {}, deliveries to listeners {heard} ({:.0} per second); rejected {:?}, connections lost {}",
         talked.said.len(),
         heard as f64 / length_s,
         talked.refused,

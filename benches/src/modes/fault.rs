@@ -1,5 +1,7 @@
-//! `kaiwa-bench fault`: the node that leads every shard is killed, paused or restarted under a steady load, again and again: how long
-//! until each shard acknowledges anew, how deep the dip is, when it is over, and whether anything was lost.
+//! `kaiwa-bench fault`: repeatedly kills, pauses or restarts the leader of all tenant shards under steady load.
+//!
+//! Measures the time until each shard acknowledges messages again, the size of the throughput dip and the time until
+//! latency recovers. Also checks that no message is lost.
 
 mod dip;
 
@@ -26,58 +28,59 @@ use crate::run::sampler::Sample;
 use crate::run::{self, LocalClusterArgs, record::Summary};
 use dip::Dip;
 
-/// To make one node the leader of all shards, or everybody go back to their nodes.
+/// The timeout for each preparation and recovery step, such as transferring leadership or reconnecting clients.
 const ARRANGED_WITHIN: Duration = Duration::from_secs(60);
-/// A node that was away is back when it lacks at most so many entries of each log.
+/// The maximum replication lag, in log entries per shard, at which a node counts as caught up.
 const LAG_MAX: u64 = 64;
 const LOOK_EVERY: Duration = Duration::from_millis(50);
-/// The load flows again when no more than this is without an answer, in seconds of the rate, for so many looks in a row.
+/// The maximum backlog of unanswered messages, in seconds of traffic, at which the load counts as steady. It must hold
+/// for [`FLOWING_LOOKS`] consecutive polls.
 const FLOWING_S: f64 = 0.1;
 const FLOWING_LOOKS: u32 = 20;
 
-/// What happens to the node.
+/// The kind of fault to inject into the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize)]
 #[serde(rename_all = "snake_case")]
 enum Kind {
-    /// SIGKILL; started again after --down
+    /// Kill the node with SIGKILL and restart it after --down
     Kill,
-    /// SIGSTOP; SIGCONT after --down
+    /// Pause the node with SIGSTOP and resume it with SIGCONT after --down
     Pause,
-    /// It is asked to stop, drains, and is started again at once
+    /// Shut the node down gracefully and restart it immediately
     Restart,
 }
 
-/// What to do to whom.
+/// The arguments of `kaiwa-bench fault`.
 #[derive(Debug, Args)]
 pub(crate) struct FaultArgs {
-    /// What happens to the leader
+    /// Kind of fault to inject into the leader
     #[arg(long, value_enum, default_value_t = Kind::Kill)]
     kind: Kind,
-    /// How often
+    /// Number of faults to inject
     #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u32).range(1..=1_000))]
     times: u32,
-    /// Messages per second, both ways together, over all shards
+    /// Messages per second, summed over both directions and all shards
     #[arg(long, default_value_t = 500.0)]
     rate: f64,
-    /// Conversations; eight share an agent
+    /// Number of conversations. Each agent handles up to eight
     #[arg(long, default_value_t = 240)]
     conversations: usize,
-    /// Bytes of a message's text
+    /// Length of each message's text, in bytes
     #[arg(long, default_value_t = 200)]
     bytes: usize,
-    /// Seed of the schedule
+    /// Random seed for the message schedule
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Undisturbed time before each fault: what normal is
+    /// Duration of the undisturbed period before each fault, which sets the latency baseline
     #[arg(long, value_name = "TIME", default_value = "4s", value_parser = run::time)]
     calm: u64,
-    /// How long a killed or paused node is away
+    /// How long a killed or paused node stays down
     #[arg(long, value_name = "TIME", default_value = "5s", value_parser = run::time)]
     down: u64,
-    /// Fails if the median time to the next acknowledgement on the slowest shard is longer
+    /// Fail if the median time from a fault to the next acknowledgment on the slowest shard exceeds this limit
     #[arg(long, value_name = "MS")]
     ack_within_ms: Option<f64>,
-    /// Fails if the median time until p99 is normal again is longer
+    /// Fail if the median time from a fault until p99 latency recovers exceeds this limit
     #[arg(long, value_name = "MS")]
     normal_within_ms: Option<f64>,
     #[command(flatten)]
@@ -86,33 +89,34 @@ pub(crate) struct FaultArgs {
     output: Output,
 }
 
-/// One fault, as it was done; times from the start of the talk.
+/// The timeline of one injected fault. Times are in microseconds from the start of the traffic.
 struct InjectedFault {
     node: u64,
     calm_from_us: u64,
-    /// Just before it.
+    /// The time just before the fault was injected.
     at_us: u64,
-    /// What was sent from here on, the node did not acknowledge as leader.
+    /// The time just after the signal was sent, or `at_us` for a restart. Only messages sent from then on are used to
+    /// measure failover.
     done_us: u64,
-    /// The node was back and had caught up.
+    /// The time at which the node was running again and had caught up.
     back_us: u64,
-    /// The next begins to be prepared.
+    /// The time at which the load was steady again and preparation for the next fault began.
     until_us: u64,
-    /// Shards that the node led.
+    /// The shards that the node led before the fault.
     led: Vec<u32>,
-    /// Customers and agents who were connected to it.
+    /// For each conversation, whether its customer was connected to the failed node.
     customers_hit: Vec<bool>,
     agents_hit: Vec<bool>,
-    /// The machine in the calm before.
+    /// The CPU use during the baseline period before the fault.
     sample: Sample,
 }
 
-/// Breaks things and tells.
+/// Runs the failover test and reports the results.
 pub(super) fn run(args: &FaultArgs) -> Result<ExitCode> {
-    ensure!(args.conversations > 0, "there must be a conversation");
+    ensure!(args.conversations > 0, "--conversations must be at least 1");
     ensure!(
         args.own.nodes >= 3,
-        "--nodes: fewer than three survive the loss of none"
+        "--nodes must be at least 3 to keep a quorum when one node fails"
     );
     let finding = run::runtime()?.block_on(make(args))?;
     args.output.end(&finding)
@@ -123,7 +127,7 @@ async fn make(args: &FaultArgs) -> Result<Finding> {
     let temporary = tempfile::tempdir()?;
     let place = args.own.place(temporary.path())?;
     let load_before = load_average();
-    let about = "Standing conversations over all shards; their leader fails";
+    let about = "Leader failures with long-lived conversations on all shards";
     let scenario = pairs::scenario(&pairs::Layout {
         name: "fault",
         about,
@@ -135,7 +139,10 @@ async fn make(args: &FaultArgs) -> Result<Finding> {
     let nonce: u32 = rand::random();
     let mut stage = RunFixture::set(&place, &scenario, nonce).await?;
     args.output.introduce(&stage)?;
-    let local = stage.local.as_mut().context("the cluster is not its own")?;
+    let local = stage
+        .local
+        .as_mut()
+        .context("fault injection requires a local cluster")?;
     let mut shards = Vec::new();
     for tenant in &stage.tenants {
         shards.push(shard_of(local, &tenant.id.to_string()).await?);
@@ -150,14 +157,17 @@ async fn make(args: &FaultArgs) -> Result<Finding> {
     ))?;
     let talk = Traffic::begin(crowd, script);
     let mut strikes = Vec::new();
-    let local = stage.local.as_mut().context("the cluster is not its own")?;
+    let local = stage
+        .local
+        .as_mut()
+        .context("fault injection requires a local cluster")?;
     for number in 0..args.times {
         let node = u64::from(number) % args.own.nodes + 1;
         let strike = strike(args, local, &clients, &talk, node)
             .await
-            .with_context(|| format!("fault {} of node {node}", number + 1))?;
+            .with_context(|| format!("fault {} on node {node}", number + 1))?;
         args.output.say(&format!(
-            "fault {} of {}: node {node}, back after {:.1} s\n",
+            "fault {} of {}: node {node}, recovered after {:.1} s\n",
             number + 1,
             args.times,
             (strike.back_us - strike.at_us) as f64 / 1e6
@@ -183,7 +193,9 @@ async fn make(args: &FaultArgs) -> Result<Finding> {
         if let (Some(limit), Some(Some(found))) = (limit, medians.get(name))
             && *found > limit
         {
-            against.fails(format!("the median of {name} is {found:.0}, above {limit:.0}"));
+            against.fails(format!(
+                "the median of {name} is {found:.0}, which exceeds the limit of {limit:.0}"
+            ));
         }
     }
     let calm: Vec<&Sample> = strikes.iter().map(|strike| &strike.sample).collect();
@@ -206,11 +218,11 @@ async fn make(args: &FaultArgs) -> Result<Finding> {
     let (rates, p99s): (Vec<_>, Vec<_>) = strikes.iter().map(|strike| dip::curves(strike, &talked.said)).unzip();
     finding.pictures = vec![
         lines(
-            "Acknowledgements per second, all faults from the moment of each",
+            "Acknowledgments per second, aligned at the time of each fault",
             "1/s",
             &rates,
         )?,
-        lines("p99 by the time that messages were due", "ms", &p99s)?,
+        lines("p99 latency by intended send time", "ms", &p99s)?,
     ];
     stage.end().await?;
     Ok(finding)
@@ -223,10 +235,10 @@ pub(super) async fn shard_of(local: &LocalCluster, tenant: &str) -> Result<u32> 
     place["shard"]
         .as_u64()
         .map(|shard| shard as u32)
-        .context("a tenant has no shard")
+        .context("the admin API returned no shard for the tenant")
 }
 
-/// The shards of tenants with their leaders, as a node sees them.
+/// Returns the leader of each tenant shard as seen by node `asked`, or `None` for a shard without a leader.
 pub(super) async fn leaders(local: &LocalCluster, asked: u64) -> Result<BTreeMap<u32, Option<u64>>> {
     let shards = local.status(asked).await?.shards.into_iter();
     Ok(shards
@@ -235,7 +247,7 @@ pub(super) async fn leaders(local: &LocalCluster, asked: u64) -> Result<BTreeMap
         .collect())
 }
 
-/// One fault: prepared, done, watched, mended.
+/// Makes `node` the leader of all tenant shards, injects one fault, and waits for the cluster to recover.
 async fn strike(
     args: &FaultArgs,
     local: &mut LocalCluster,
@@ -269,9 +281,9 @@ async fn strike(
         agents_hit: clients.agents.iter().map(|agent| hit(&agent.client)).collect(),
         sample,
     };
-    ensure!(!strike.led.is_empty(), "node {node} leads no shard any more");
+    ensure!(!strike.led.is_empty(), "node {node} no longer leads any shard");
     let pid = local.pid(node).and_then(|pid| Pid::from_raw(pid as i32));
-    let pid = pid.context("the node does not run")?;
+    let pid = pid.context("the node is not running")?;
     strike.at_us = talk.now_us();
     let down = Duration::from_millis(args.down);
     match args.kind {
@@ -302,7 +314,7 @@ async fn strike(
     Ok(strike)
 }
 
-/// Hands every shard of tenants to one node.
+/// Transfers the leadership of every tenant shard to `node`.
 async fn lead_all(local: &LocalCluster, node: u64) -> Result<()> {
     let until = Instant::now() + ARRANGED_WITHIN;
     loop {
@@ -315,10 +327,13 @@ async fn lead_all(local: &LocalCluster, node: u64) -> Result<()> {
         if others.is_empty() {
             return Ok(());
         }
-        ensure!(Instant::now() < until, "node {node} does not lead shards {others:?}");
+        ensure!(
+            Instant::now() < until,
+            "timed out waiting for node {node} to lead shards {others:?}"
+        );
         for shard in others {
             let path = format!("/v1/admin/cluster/shards/{shard}/leader");
-            // Refused while it has not caught up, or an election goes on: asked again.
+            // The transfer is rejected while the node lags or an election is in progress. The loop retries it.
             let _ = local
                 .admin(node, Method::POST, &path, Some(&json!({ "node": node })))
                 .await;
@@ -327,7 +342,7 @@ async fn lead_all(local: &LocalCluster, node: u64) -> Result<()> {
     }
 }
 
-/// Waits until the leaders say that the node has what they have.
+/// Waits until every shard's leader reports that `node` has caught up.
 async fn caught_up(local: &LocalCluster, node: u64) -> Result<()> {
     let until = Instant::now() + ARRANGED_WITHIN;
     let name = node.to_string();
@@ -349,12 +364,15 @@ async fn caught_up(local: &LocalCluster, node: u64) -> Result<()> {
         if known.len() as u32 == SHARDS + 1 && known.values().all(near) {
             return Ok(());
         }
-        ensure!(Instant::now() < until, "node {node} does not catch up: {known:?}");
+        ensure!(
+            Instant::now() < until,
+            "timed out waiting for node {node} to catch up; lag by shard: {known:?}"
+        );
         tokio::time::sleep(LOOK_EVERY).await;
     }
 }
 
-/// Waits until messages are answered as fast as they are sent.
+/// Waits until messages are acknowledged as fast as they are sent.
 async fn flows(talk: &Traffic, rate: f64) -> Result<()> {
     let until = Instant::now() + ARRANGED_WITHIN;
     let most = (rate * FLOWING_S).max(16.0) as u64;
@@ -362,7 +380,7 @@ async fn flows(talk: &Traffic, rate: f64) -> Result<()> {
     while looks < FLOWING_LOOKS {
         ensure!(
             Instant::now() < until,
-            "the load does not flow: {} messages are without an answer",
+            "timed out waiting for the load to stabilize: {} messages are unanswered",
             talk.open()
         );
         looks = if talk.open() <= most { looks + 1 } else { 0 };
@@ -384,8 +402,8 @@ fn text(
         Kind::Restart => "restart of",
     };
     let mut out = format!(
-        "\n{what} the node that leads all shards, {} times, at {} messages/s\n  \
-         milliseconds from the fault; next acknowledgement: on the slowest shard, of a message sent after the fault\n  \
+        "\n{what} the leader of all shards, {} times, at {} messages/s\n  \
+         times in ms from the fault; next ack: first acknowledgment of a message sent after the fault, on the slowest shard\n  \
          {:>3} {:>4} | {:>8}  {:<24} | {:>9} {:>9} | {:>8} | {:>9} {:>8} {:>8} | {:>10} | {:>7}\n",
         args.times,
         args.rate,
@@ -393,12 +411,12 @@ fn text(
         "node",
         "next ack",
         "by shard",
-        "others'",
-        "its own",
+        "others",
+        "own node",
         "gap",
         "p99",
         "normal",
-        "others'",
+        "others",
         "dip, msg·s",
         "back s",
     );
@@ -438,18 +456,18 @@ fn text(
     );
     row(
         &mut out,
-        "message: intended → acknowledged, all of it",
+        "message: intended → acknowledged (whole run)",
         &talked.acknowledged(|_| true),
     );
     row(
         &mut out,
-        "message: intended → the other side, all of it",
+        "message: intended → delivered (whole run)",
         &talked.delivered(|_| true),
     );
-    row(&mut out, "the generator: schedule lag", &(&talked.lag).into());
+    row(&mut out, "generator: schedule lag", &(&talked.lag).into());
     let _ = writeln!(
         out,
-        "  messages {}, refused {:?}, connections lost {}, owners lost {}",
+        "  messages {}, rejected {:?}, connections lost {}, assignments lost {}",
         talked.said.len(),
         talked.refused,
         talked.connections_lost,

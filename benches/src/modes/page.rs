@@ -1,4 +1,4 @@
-//! What a mode found as one page that needs nothing beside itself: what the terminal was told, and pictures.
+//! Renders a mode's report as a self-contained HTML page with the text report and charts.
 
 use std::fmt::Write;
 
@@ -12,7 +12,7 @@ const SIZE: (u32, u32) = (760, 300);
 const LINE: RGBColor = RGBColor(31, 119, 180);
 const MARK: RGBColor = RGBColor(180, 40, 60);
 
-/// A picture with its title.
+/// A rendered SVG chart and its title.
 #[derive(Debug)]
 pub(super) struct Chart {
     title: &'static str,
@@ -20,10 +20,10 @@ pub(super) struct Chart {
 }
 
 fn failed(error: impl std::fmt::Display) -> anyhow::Error {
-    anyhow!("a picture could not be drawn: {error}")
+    anyhow!("failed to draw a chart: {error}")
 }
 
-/// Lines of one kind above each other; what happened at 0 is marked.
+/// Draws several series in one line chart, with a vertical marker at time 0.
 pub(super) fn lines(title: &'static str, y_name: &str, lines: &[Vec<(f64, f64)>]) -> Result<Chart> {
     let points = || lines.iter().flatten();
     let (from, until) = points().fold((0.0, 1.0), |(from, until), (x, _)| (x.min(from), x.max(until)));
@@ -51,7 +51,7 @@ pub(super) fn lines(title: &'static str, y_name: &str, lines: &[Vec<(f64, f64)>]
         chart
             .draw_series(LineSeries::new([(0.0, 0.0), (0.0, most)], MARK.stroke_width(1)))
             .map_err(failed)?;
-        // Pale, so that what all have in common is dark.
+        // Translucent lines appear darker where they overlap.
         for line in lines {
             let series = LineSeries::new(line.iter().copied(), LINE.mix(0.45).stroke_width(1));
             chart.draw_series(series).map_err(failed)?;
@@ -61,7 +61,7 @@ pub(super) fn lines(title: &'static str, y_name: &str, lines: &[Vec<(f64, f64)>]
     Ok(Chart { title, svg })
 }
 
-/// The page.
+/// Renders the report as an HTML document.
 pub(super) fn page(finding: &Finding) -> String {
     let mut page = begin(finding.mode, "", finding.verdict, &finding.reasons);
     let _ = writeln!(
@@ -79,7 +79,7 @@ pub(super) fn page(finding: &Finding) -> String {
     let environment = &finding.environment;
     let _ = writeln!(
         page,
-        "</div>\n<h2>Where and how</h2>\n<p>{}; {}, {} cores, {:.1} GiB, Linux {}, {}; harness {}, {}; nodes {}; load average {} before, {} after</p>\n\
+        "</div>\n<h2>Environment</h2>\n<p>{}; {}, {} cores, {:.1} GiB, Linux {}, {}; harness {}, {}; nodes {}; load average {} before, {} after</p>\n\
          </main></body></html>",
         escaped(&environment.at),
         escaped(&environment.machine),

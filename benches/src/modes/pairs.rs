@@ -1,7 +1,8 @@
-//! A population in pairs: standing conversations between a customer and an agent who are on different nodes, and messages both ways over
-//! all of them by one schedule that does not wait for answers.
+//! Sets up long-lived conversations, each between a customer and an agent on different nodes. One open-loop schedule
+//! sends messages in both directions across all of them.
 //!
-//! Each node has a queue of its own in each tenant. Its customers are on that node, its agents on the next.
+//! Each tenant has one queue per node. The queue's customers connect to that node, and its agents connect to the next
+//! one.
 
 mod traffic;
 
@@ -30,37 +31,38 @@ use crate::scenario::tenants::{KIND, agent_name};
 
 pub(super) use traffic::{MessageTiming, Script, Traffic, TrafficResult};
 
-/// Chats of one agent.
+/// The number of concurrent conversations per agent.
 const PLACES: usize = 8;
 const AT_ONCE: usize = 32;
 const COMING: Duration = Duration::from_secs(120);
-/// Transcripts that are read at a time.
+/// The maximum number of transcripts that are read concurrently.
 const READ_AT_ONCE: usize = 4;
-/// Refused of all messages, at most.
+/// The largest fraction of messages that may be rejected without failing the run.
 const REFUSED_SHARE_MAX: f64 = 0.001;
 
-/// Somebody with the node that they are meant to be on.
+/// A client and the node to which it should be connected.
 pub(super) struct Member {
     pub client: Client,
-    /// Position in [`Clients::urls`].
+    /// The index of the client's home node in [`Clients::urls`].
     pub home: usize,
 }
 
-/// One conversation.
+/// A conversation and its customer's client.
 pub(super) struct Pair {
-    /// Position in [`RunFixture::tenants`].
+    /// The index of the conversation's tenant in [`RunFixture::tenants`].
     pub tenant: usize,
     pub conversation: ConversationId,
     pub customer: Member,
 }
 
-/// Everybody.
+/// All connected customers, agents and listeners of a test.
 pub(super) struct Clients {
     pub nonce: u32,
     pub urls: Vec<String>,
     pub pairs: Vec<Pair>,
     pub agents: Vec<Member>,
-    /// They follow the first conversation, and are heard as agents after the last.
+    /// The supervisors who follow the first conversation. Their events carry agent numbers that continue after the last
+    /// agent's.
     pub listeners: Vec<Member>,
 }
 
@@ -79,7 +81,7 @@ pub(super) async fn compare(stage: &RunFixture, clients: &Clients, accounts: &[D
                 .into_iter()
                 .flat_map(|(message, seqs)| seqs.into_iter().map(move |seq| (message, seq)));
             let mut violations = ledger.audit(stored);
-            // Only acknowledgements were recorded, so every stored message counts as never sent.
+            // Only acknowledgments were recorded, so every stored message counts as never sent.
             violations.retain(|violation| violation.kind != ViolationKind::Phantom);
             anyhow::Ok(violations.len() as u64)
         }
@@ -89,7 +91,7 @@ pub(super) async fn compare(stage: &RunFixture, clients: &Clients, accounts: &[D
         .await
 }
 
-/// Everybody, and what they hear.
+/// The connected clients, their conversations' current assignees and the channel that receives their events.
 pub(super) struct Population {
     pub clients: Arc<Clients>,
     pub wire: EventSender,
@@ -97,20 +99,20 @@ pub(super) struct Population {
     news: Receiver<WorldEvent>,
 }
 
-/// How many of what.
+/// The numbers of nodes, tenants, conversations and supervisors from which a scenario is generated.
 pub(super) struct Layout {
     pub name: &'static str,
     pub about: &'static str,
     pub nodes: usize,
-    /// Alike.
+    /// The number of identically configured tenants.
     pub tenants: usize,
-    /// In all, at least.
+    /// The minimum total number of conversations. It is rounded up to divide evenly among tenants and nodes.
     pub conversations: usize,
-    /// Accounts of supervisors, in each tenant.
+    /// The number of supervisor accounts in each tenant.
     pub supervisors: usize,
 }
 
-/// The scenario of a population.
+/// Builds a scenario for `layout`, with one queue, one agent group and one customer group per node.
 pub(super) fn scenario(layout: &Layout) -> Result<Scenario> {
     let Layout {
         name,
@@ -147,7 +149,7 @@ fn authority(url: &str) -> &str {
 }
 
 impl Clients {
-    /// The node that a client is connected to.
+    /// Returns the index of the node to which `client` is connected, or `None` if it is disconnected.
     pub(super) fn node_of(&self, client: &Client) -> Option<usize> {
         let connected = client.connected();
         let url = connected.borrow();
@@ -160,7 +162,8 @@ impl Clients {
         customers.chain(&self.agents).chain(&self.listeners)
     }
 
-    /// Everybody who was moved to another node goes back to theirs: their connections break until they are there.
+    /// Returns every client to its home node by breaking its connection until it reconnects there. Fails if this takes
+    /// longer than `within`.
     pub(super) async fn go_home(&self, within: Duration) -> Result<()> {
         let until = Instant::now() + within;
         let going = futures::stream::iter(self.members())
@@ -169,7 +172,7 @@ impl Clients {
             .for_each(|()| async {});
         tokio::time::timeout_at(until.into(), going)
             .await
-            .context("not everybody was back on their node in time")
+            .context("timed out while reconnecting clients to their home nodes")
     }
 
     async fn goes_home(&self, member: &Member) {
@@ -182,19 +185,19 @@ impl Clients {
             if there {
                 member.client.break_connection();
             }
-            // Told again should the wish have been lost with a connection that broke by itself.
+            // Retry after a timeout, in case the request was lost with a connection that closed on its own.
             let _ = tokio::time::timeout(Duration::from_secs(5), connected.changed()).await;
         }
     }
 
-    /// Closes all connections.
+    /// Closes the connections of all clients.
     pub(super) fn leave(&self) {
         self.members().for_each(|member| member.client.close());
     }
 }
 
 impl Population {
-    /// Everybody comes: agents sign in, conversations are started and assigned.
+    /// Signs in the agents, starts the conversations and waits until all of them are assigned.
     pub(super) async fn come(stage: &RunFixture, scenario: &Scenario, nonce: u32) -> Result<Self> {
         let (wire, news) = EventSender::new(nonce, false);
         let agents = sign_in(stage, scenario, &wire).await?;
@@ -216,9 +219,9 @@ impl Population {
         Ok(crowd)
     }
 
-    /// All supervisors follow the first conversation, on all nodes by turns.
+    /// Connects all supervisors, spread evenly over the nodes, and subscribes them to the first conversation.
     pub(super) async fn listen(&mut self, stage: &RunFixture, scenario: &Scenario) -> Result<()> {
-        let clients = Arc::get_mut(&mut self.clients).context("the talk has begun")?;
+        let clients = Arc::get_mut(&mut self.clients).context("listeners must be added before the traffic starts")?;
         let conversation = clients.pairs[0].conversation;
         for (number, token) in supervisors(stage, scenario)?.into_iter().enumerate() {
             let client = self
@@ -237,7 +240,10 @@ impl Population {
     async fn wait_for_owners(&mut self) -> Result<()> {
         let until = Instant::now() + COMING;
         while self.owners.iter().any(Option::is_none) {
-            ensure!(Instant::now() < until, "not all conversations were assigned in time");
+            ensure!(
+                Instant::now() < until,
+                "timed out waiting for the conversations to be assigned"
+            );
             while let Ok(piece) = self.news.try_recv() {
                 if let (ClientId::Agent(agent), ClientEventKind::Assigned { customer, epoch, .. }) =
                     (piece.who, piece.what)
@@ -270,11 +276,11 @@ async fn sign_in(stage: &RunFixture, scenario: &Scenario, wire: &EventSender) ->
         .try_for_each(|_| async { Ok(()) });
     tokio::time::timeout(COMING, signing_in)
         .await
-        .context("the agents were not signed in in time")??;
+        .context("timed out while signing in the agents")??;
     Ok(agents)
 }
 
-/// The tokens of the first tenant's supervisors.
+/// Issues a token for each supervisor of the first tenant.
 pub(super) fn supervisors(stage: &RunFixture, scenario: &Scenario) -> Result<Vec<String>> {
     let plans = scenario.agents.iter().filter(|plan| plan.supervisor);
     plans
@@ -304,17 +310,20 @@ async fn start(stage: &RunFixture, scenario: &Scenario, wire: &EventSender) -> R
             let ack = ack.context("a conversation could not be started")?;
             Ok(Pair {
                 tenant,
-                conversation: ack.conversation.context("an acknowledgement names no conversation")?,
+                conversation: ack
+                    .conversation
+                    .context("the start acknowledgment has no conversation ID")?,
                 customer: Member { client, home },
             })
         });
     tokio::time::timeout(COMING, starting.buffered(AT_ONCE).try_collect())
         .await
-        .context("the conversations were not started in time")?
+        .context("timed out while starting the conversations")?
 }
 
 impl TrafficResult {
-    /// Everything that speaks against this talk: the faults, what was refused, and a generator that was late.
+    /// Adds this traffic's problems to `against`: delivery faults, too many rejections, terminated clients and
+    /// generator lag.
     pub(super) fn weigh(&self, against: &mut Failures) {
         for (name, count) in self.faults.all() {
             against.fault(name, count);
@@ -322,13 +331,13 @@ impl TrafficResult {
         let refused: u64 = self.refused.values().sum();
         if refused as f64 > REFUSED_SHARE_MAX * self.said.len() as f64 {
             against.fails(format!(
-                "{refused} of {} messages refused: {:?}",
+                "{refused} of {} messages rejected: {:?}",
                 self.said.len(),
                 self.refused
             ));
         }
         for (why, count) in &self.ended {
-            against.fails(format!("{count} clients ended: {why}"));
+            against.fails(format!("{count} clients terminated: {why}"));
         }
         let (lag, late) = (Summary::from(&self.lag), Summary::from(&self.late));
         against.invalid(verdict::limits(lag, late, self.acknowledged(|_| true), 0, &[], 0.0));
@@ -340,7 +349,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn there_is_room_for_every_conversation_on_every_node() {
+    fn agents_have_capacity_for_every_conversation() {
         let layout = Layout {
             name: "pairs",
             about: "",

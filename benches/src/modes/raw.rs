@@ -1,4 +1,5 @@
-//! Connections without a client behind them: as light as a generator can hold ten thousand of, or as idle as a bad network's.
+//! Bare WebSocket connections without the client library. They are light enough for one generator to hold ten thousand,
+//! and they can stop reading to simulate a slow network.
 
 use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -11,30 +12,30 @@ use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
 use tokio_tungstenite::tungstenite::{Error, Message};
 use tokio_tungstenite::{WebSocketStream, client_async_with_config};
 
-/// A connection that has been greeted.
+/// A WebSocket connection that has completed the `hello` handshake.
 pub(super) type Socket = WebSocketStream<TcpStream>;
 
-/// Counted by what they are.
+/// Counts of connection failures or closures, by reason.
 pub(super) type Reasons = BTreeMap<String, u64>;
 
-/// Where and as whom.
+/// The target node, credentials and socket options for a connection.
 pub(super) struct ConnectOptions<'a> {
-    /// `http://host:port`
+    /// The node's base URL, as `http://host:port`.
     pub url: &'a str,
     pub token: String,
     pub instance: u64,
-    /// To come from another address of this machine.
+    /// The local address to connect from, or `None` for the default.
     pub source: Option<Ipv4Addr>,
-    /// Bytes that the kernel takes in while nobody reads.
+    /// The size of the socket's receive buffer in bytes, or `None` for the system default.
     pub receive_buffer: Option<u32>,
 }
 
-/// One of the addresses beside 127.0.0.1, by number.
+/// Returns the loopback source address with the given index. Index 0 is 127.0.0.2.
 pub(super) fn source(number: usize) -> Ipv4Addr {
     Ipv4Addr::from_bits(Ipv4Addr::new(127, 0, 0, 2).to_bits() + number as u32)
 }
 
-/// What a connection came to, short enough to be counted.
+/// Returns a short description of a WebSocket error, suitable for grouping failures.
 pub(super) fn reason(error: &Error) -> String {
     match error {
         Error::Io(error) => error.kind().to_string(),
@@ -43,7 +44,7 @@ pub(super) fn reason(error: &Error) -> String {
     }
 }
 
-/// Connects, says hello, and waits for the welcome. The error is a reason.
+/// Connects, sends `hello` and waits for `welcome`. On failure, returns a short reason.
 pub(super) async fn greet(greeting: &ConnectOptions<'_>) -> Result<Socket, String> {
     let stream = connect(greeting).await.map_err(|error| format!("connect: {error:#}"))?;
     let config = WebSocketConfig::default()
@@ -94,18 +95,18 @@ async fn connect(greeting: &ConnectOptions<'_>) -> Result<TcpStream> {
     Ok(stream)
 }
 
-/// Says something.
+/// Sends a frame with the given ID. On failure, returns a short reason.
 pub(super) async fn send(socket: &mut Socket, id: u64, frame: ClientFrame) -> Result<(), String> {
     let text = ClientEnvelope { id, frame }.to_text();
     socket.send(Message::text(text)).await.map_err(|error| reason(&error))
 }
 
-/// The next frame. The error says how the connection ended.
+/// Returns the next server frame. The error describes how the connection closed or why the frame could not be parsed.
 pub(super) async fn next(socket: &mut Socket) -> Result<ServerFrame, String> {
     loop {
         match socket.next().await {
             Some(Ok(Message::Text(text))) => {
-                return ServerFrame::parse(&text).map_err(|error| format!("unreadable frame: {error}"));
+                return ServerFrame::parse(&text).map_err(|error| format!("invalid frame: {error}"));
             }
             Some(Ok(Message::Close(frame))) => {
                 let frame = frame.map(|frame| format!("{} {}", u16::from(frame.code), frame.reason));
@@ -118,7 +119,7 @@ pub(super) async fn next(socket: &mut Socket) -> Result<ServerFrame, String> {
     }
 }
 
-/// Listens for nothing, answering pings, until the connection ends. Says how.
+/// Discards incoming frames and answers pings until the connection closes, then returns the reason.
 pub(super) async fn idle(mut socket: Socket) -> String {
     loop {
         match socket.next().await {
@@ -138,7 +139,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn addresses_are_counted_on() {
+    fn source_addresses_are_consecutive() {
         assert_eq!(source(0), Ipv4Addr::new(127, 0, 0, 2));
         assert_eq!(source(300), Ipv4Addr::new(127, 0, 1, 46));
     }

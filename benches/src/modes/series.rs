@@ -1,9 +1,10 @@
-//! What is read out of series of times: the dip that a fault leaves, when it is over, and whether something grows. Pure.
+//! Pure functions for analyzing time series: the size of a throughput dip, the recovery time and growth trends.
 
-/// Intervals in a row that must be normal again: a single good one may be luck.
+/// The number of consecutive normal intervals that count as recovery. A single one could be chance.
 const CALM_INTERVALS: u64 = 3;
 
-/// One message: when it was due and when it was acknowledged (`u64::MAX`: never), microseconds.
+/// A message's intended send time and acknowledgment time, in microseconds. `done_us` is `u64::MAX` if it was never
+/// acknowledged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Span {
     pub due_us: u64,
@@ -11,13 +12,13 @@ pub(crate) struct Span {
 }
 
 impl Span {
-    /// From due to done.
+    /// Returns the latency from the intended send time to the acknowledgment, in microseconds.
     pub(crate) fn took_us(&self) -> u64 {
         self.done_us.saturating_sub(self.due_us)
     }
 }
 
-/// The middle one; the mean of the two in the middle of an even number.
+/// Returns the median, or `None` if `values` is empty. For an even count, it is the mean of the two middle values.
 pub(crate) fn median(values: &[f64]) -> Option<f64> {
     let mut sorted = values.to_vec();
     sorted.sort_by(f64::total_cmp);
@@ -29,13 +30,13 @@ pub(crate) fn median(values: &[f64]) -> Option<f64> {
     }
 }
 
-/// The value below or at which a share `q` of them lies.
+/// Returns the `q`-quantile (0 to 1) by the nearest-rank method, or `None` if `values` is empty. Reorders `values`.
 pub(crate) fn quantile(values: &mut [u64], q: f64) -> Option<u64> {
     let at = ((values.len() as f64 * q).ceil() as usize).clamp(1, values.len().max(1)) - 1;
     (!values.is_empty()).then(|| *values.select_nth_unstable(at).1)
 }
 
-/// Messages due and not acknowledged, integrated over `from_us..until_us`: message-seconds.
+/// Returns the number of due but unacknowledged messages integrated over `from_us..until_us`, in message-seconds.
 pub(crate) fn owed(spans: &[Span], from_us: u64, until_us: u64) -> f64 {
     let within = |span: &Span| {
         span.done_us
@@ -45,8 +46,11 @@ pub(crate) fn owed(spans: &[Span], from_us: u64, until_us: u64) -> f64 {
     spans.iter().map(|span| within(span) as f64 / 1e6).sum()
 }
 
-/// How long after `from_us` the p99 of intervals of `interval_us`, by the time that messages were due, is within `limit_us` for good:
-/// the begin of the first few such intervals in a row. `None`: not before `until_us`.
+/// Returns the time from `from_us` until latency recovered, in microseconds, or `None` if it did not recover before
+/// `until_us`.
+///
+/// Messages are grouped by intended send time into intervals of `interval_us`. Recovery is the start of the first
+/// [`CALM_INTERVALS`] consecutive intervals whose p99 latency is at most `limit_us`.
 pub(crate) fn normal_after_us(
     spans: &[Span],
     from_us: u64,
@@ -63,7 +67,7 @@ pub(crate) fn normal_after_us(
     }
     let mut calm = 0;
     for (n, interval) in taken.iter_mut().enumerate() {
-        // An interval in which nothing was due says nothing against it.
+        // An interval without messages counts as normal.
         let good = quantile(interval, 0.99).is_none_or(|p99_us| p99_us <= limit_us);
         calm = if good { calm + 1 } else { 0 };
         if calm == CALM_INTERVALS {
@@ -73,7 +77,7 @@ pub(crate) fn normal_after_us(
     None
 }
 
-/// The longest time without any of `times_us` between `from_us` and `until_us`.
+/// Returns the length of the longest period in `from_us..until_us` that contains none of `times_us`.
 pub(crate) fn longest_gap_us(times_us: impl Iterator<Item = u64>, from_us: u64, until_us: u64) -> u64 {
     let mut times: Vec<u64> = times_us.filter(|at| (from_us..until_us).contains(at)).collect();
     times.extend([from_us, until_us]);
@@ -81,24 +85,26 @@ pub(crate) fn longest_gap_us(times_us: impl Iterator<Item = u64>, from_us: u64, 
     times.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap_or(0)
 }
 
-/// A straight line through points.
+/// The slope of a least-squares line, with its uncertainty.
 #[derive(Clone, Copy, Debug, Default, PartialEq, serde::Serialize)]
 pub(crate) struct Slope {
-    /// Growth by one of x.
+    /// The change in y per unit of x.
     pub by: f64,
-    /// Its standard error.
+    /// The standard error of the slope.
     pub error: f64,
 }
 
 impl Slope {
-    /// It is above `limit` by more than chance (two standard errors).
+    /// Returns whether the slope exceeds `limit` by more than two standard errors.
     pub(crate) fn surely_above(&self, limit: f64) -> bool {
         self.by - 2.0 * self.error > limit
     }
 }
 
-/// Least squares through the means of `blocks` parts of the points: neighbours of one series hang together, and would make
-/// the line look surer than it is. `None`: too few points.
+/// Fits a least-squares line through the means of `blocks` consecutive groups of points. Returns `None` if there are
+/// too few points.
+///
+/// Averaging reduces the correlation between neighboring samples, which would otherwise understate the error.
 pub(crate) fn slope(points: &[(f64, f64)], blocks: usize) -> Option<Slope> {
     let size = points.len() / blocks;
     if size == 0 || blocks < 3 {
@@ -128,24 +134,25 @@ pub(crate) fn slope(points: &[(f64, f64)], blocks: usize) -> Option<Slope> {
     Some(Slope { by, error })
 }
 
-/// Lines are laid through so many means: neighbours hang together.
+/// The number of block means through which a trend line is fitted.
 pub(crate) const BLOCKS: usize = 20;
-/// Series of memory are by the hour.
+/// Seconds per hour. Memory and disk growth are reported per hour.
 pub(crate) const HOUR_S: f64 = 3_600.0;
 
-/// Memory of one process over the measured part.
+/// The growth of one process's resident memory during the measurement.
 #[derive(Clone, Copy, Debug, serde::Serialize)]
 pub(crate) struct Growth {
-    /// At the begin.
+    /// The resident memory at the start of the measurement, in MiB.
     pub first_mib: f64,
-    /// At the end.
+    /// The resident memory at the end of the measurement, in MiB.
     pub last_mib: f64,
-    /// By the hour, in the second half: in the first, caches fill. `None`: too few samples.
+    /// The growth rate in MiB per hour, or `None` if there are too few samples. It covers only the second half of the
+    /// measurement, because caches fill during the first.
     pub mib_per_hour: Option<Slope>,
 }
 
 impl Growth {
-    /// Of points (hour, MiB), in order.
+    /// Computes the memory growth from `(hours, MiB)` samples in time order.
     pub(crate) fn of(points: &[(f64, f64)]) -> Self {
         Self {
             first_mib: points.first().map_or(0.0, |(_, mib)| *mib),
@@ -160,17 +167,18 @@ impl std::fmt::Display for Growth {
         let slope = an_hour(self.mib_per_hour);
         write!(
             f,
-            "{:.0} → {:.0} MiB, in the second half {slope}",
+            "{:.0} → {:.0} MiB, trend in the second half: {slope}",
             self.first_mib, self.last_mib
         )
     }
 }
 
-/// A slope of MiB by the hour in words, with twice its standard error: within that it lies 19 times of 20.
+/// Formats a growth rate in MiB per hour with a margin of two standard errors, which is about a 95% confidence
+/// interval.
 pub(crate) fn an_hour(slope: Option<Slope>) -> String {
     slope.map_or_else(
         || "-".to_owned(),
-        |slope| format!("{:+.1} ± {:.1} MiB an hour", slope.by, 2.0 * slope.error),
+        |slope| format!("{:+.1} ± {:.1} MiB per hour", slope.by, 2.0 * slope.error),
     )
 }
 
@@ -178,7 +186,8 @@ pub(crate) fn an_hour(slope: Option<Slope>) -> String {
 mod tests {
     use super::*;
 
-    /// A message every 10 ms for 4 s, each done after 2 ms, but those due from 1 s on not before 1.5 s.
+    /// Returns one message every 10 ms for 4 s, each acknowledged after 2 ms, except that the cluster stalls from 1 s
+    /// to 1.5 s.
     fn with_a_dip() -> Vec<Span> {
         let done = |due_us: u64| {
             if due_us >= 1_000_000 {
@@ -196,9 +205,9 @@ mod tests {
     }
 
     #[test]
-    fn the_area_of_the_dip_is_what_messages_waited_too_long() {
+    fn dip_area_equals_total_waiting_time() {
         let spans = with_a_dip();
-        // Fifty messages, due evenly over half a second, wait for its end: 50 × 0.25 s, and half a step.
+        // Fifty messages are due during the 0.5 s stall. Each waits 0.25 s on average, plus half a step.
         let area = owed(&spans, 1_000_000, 2_000_000);
         let normal = owed(&spans, 0, 1_000_000);
         assert!((normal - 100.0 * 0.002).abs() < 1e-9, "{normal}");
@@ -212,12 +221,12 @@ mod tests {
     }
 
     #[test]
-    fn it_is_normal_again_when_intervals_in_a_row_are() {
+    fn recovery_requires_consecutive_normal_intervals() {
         let mut spans = with_a_dip();
         let after = |spans: &[Span], until_us| normal_after_us(spans, 1_000_000, until_us, 100_000, 4_000);
         assert_eq!(after(&spans, 4_000_000), Some(500_000));
-        assert_eq!(after(&spans, 1_700_000), None, "too short a look");
-        // A relapse within the next intervals counts, one long after does not.
+        assert_eq!(after(&spans, 1_700_000), None, "the window is too short");
+        // A latency spike within the next few intervals postpones the recovery.
         spans[160].done_us += 50_000;
         assert_eq!(after(&spans, 4_000_000), Some(700_000));
         let calm: Vec<Span> = with_a_dip()
@@ -228,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn gaps_reach_from_end_to_end() {
+    fn longest_gap_includes_window_boundaries() {
         let spans = with_a_dip();
         let done = || spans.iter().map(|span| span.done_us);
         assert_eq!(longest_gap_us(done(), 1_000_000, 3_000_000), 500_000);
@@ -247,8 +256,8 @@ mod tests {
     }
 
     #[test]
-    fn growth_is_told_from_noise() {
-        // Noise without a trend, and the same with one.
+    fn trend_is_distinguished_from_noise() {
+        // The same noise, without and with a trend.
         let noise = |n: usize| ((n * 7_919) % 101) as f64 / 10.0;
         let flat: Vec<(f64, f64)> = (0..400).map(|n| (n as f64, 100.0 + noise(n))).collect();
         let growing: Vec<(f64, f64)> = flat.iter().map(|(x, y)| (*x, y + 0.05 * x)).collect();

@@ -1,8 +1,8 @@
-//! `kaiwa-bench slow-consumers`: some connections stop reading while their conversations go on: they must be cut off, and nobody else may
-//! notice.
+//! `kaiwa-bench slow-consumers`: checks that the nodes disconnect clients that stop reading, and that other clients are
+//! unaffected.
 //!
-//! The slow ones are supervisors who follow so many conversations that what comes soon fills all buffers. In the first phase they read
-//! as well, so that both phases carry the same load.
+//! The slow clients are supervisors who follow enough conversations to fill all buffers quickly. They read normally in
+//! the first phase and stop in the second, so both phases carry the same load.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -28,47 +28,47 @@ use crate::run::record::Summary;
 use crate::run::sampler::Sample;
 use crate::run::{self, TargetArgs};
 
-/// What the kernel takes in for somebody who does not read: little, so that the node notices soon. On the node's side it is up to 4 MiB,
-/// by default.
+/// The socket receive buffer of a slow client, in bytes. It is small so that the node notices the stall quickly. The
+/// node's send buffer holds up to 4 MiB by default.
 const RECEIVE_BUFFER: u32 = 4 << 10;
-/// What each slow connection is to be sent per second, so that it is seen within half a minute.
+/// The target traffic to each slow client, in bytes per second. It fills the buffers within 30 seconds.
 const BYTES_PER_S: f64 = 300e3;
-/// Conversations that one connection may follow.
+/// The maximum number of conversations that one connection may follow.
 const FOLLOWED_MAX: usize = 256;
-/// The nodes may keep so much for each slow connection, twice what may wait for one socket by default …
+/// The memory growth allowed per slow client, in MiB. It is twice the default limit on a socket's queued output.
 const KEPT_MIB: f64 = 2.0;
-/// … and may grow by so much more than in the phase before.
+/// The fixed memory growth allowed for all nodes beyond their growth in the first phase, in MiB.
 const GROWS_MIB: f64 = 48.0;
-/// Before the first phase.
+/// The warm-up time before the first phase.
 const WARM_UP: Duration = Duration::from_secs(3);
 const LOOK_EVERY: Duration = Duration::from_millis(500);
-/// For what a slow one finds in its socket when it reads again.
+/// How long a slow client that resumes reading waits for its connection to close.
 const LEFT_WITHIN: Duration = Duration::from_secs(15);
-/// p99 may be worse by so many milliseconds, whatever it was.
+/// The increase in p99 latency, in milliseconds, that is tolerated regardless of `--worse`.
 const WORSE_MS: f64 = 10.0;
 
-/// How many are slow among how many.
+/// The arguments of `kaiwa-bench slow-consumers`.
 #[derive(Debug, Args)]
 pub(crate) struct SlowConsumersArgs {
-    /// Connections that stop reading
+    /// Number of connections that stop reading
     #[arg(long, default_value_t = 12, value_parser = clap::value_parser!(u64).range(1..=10_000))]
     slow: u64,
-    /// Conversations; each slow one follows some of them
+    /// Number of conversations. Each slow client follows some of them
     #[arg(long, default_value_t = 48)]
     conversations: usize,
-    /// Messages per second, both ways together
+    /// Messages per second, summed over both directions
     #[arg(long, default_value_t = 200.0)]
     rate: f64,
-    /// Bytes of a message's text
+    /// Length of each message's text, in bytes
     #[arg(long, default_value_t = 4_096)]
     bytes: usize,
-    /// Length of each of the two phases
+    /// Duration of each of the two phases (baseline, then with slow clients)
     #[arg(long = "for", value_name = "TIME", default_value = "30s", value_parser = run::time)]
     length: u64,
-    /// Fails if the p99 of the healthy is more than so many times that of the phase before
+    /// Fail if the healthy clients' p99 latency exceeds the baseline by more than this factor and by more than 10 ms
     #[arg(long, value_name = "TIMES", default_value_t = 2.0)]
     worse: f64,
-    /// Seed of the schedule
+    /// Random seed for the message schedule
     #[arg(long, default_value_t = 1)]
     seed: u64,
     #[command(flatten)]
@@ -78,21 +78,21 @@ pub(crate) struct SlowConsumersArgs {
 }
 
 impl SlowConsumersArgs {
-    /// Conversations that a slow one follows.
+    /// Returns the number of conversations that each slow client must follow to receive about [`BYTES_PER_S`].
     fn follows(&self, conversations: usize) -> usize {
         let each = self.rate / conversations as f64 * self.bytes as f64;
         ((BYTES_PER_S / each).ceil() as usize).clamp(1, conversations.min(FOLLOWED_MAX))
     }
 }
 
-/// Slows down and tells.
+/// Runs the slow consumer test and reports the results.
 pub(super) fn run(args: &SlowConsumersArgs) -> Result<ExitCode> {
-    ensure!(args.conversations > 0, "there must be a conversation");
+    ensure!(args.conversations > 0, "--conversations must be at least 1");
     let finding = run::runtime()?.block_on(make(args))?;
     args.output.end(&finding)
 }
 
-/// What the slow ones do.
+/// The current behavior of the slow clients.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum SlowBehavior {
     Reads,
@@ -100,29 +100,29 @@ enum SlowBehavior {
     ReadsWhatIsLeft,
 }
 
-/// One slow connection. Gives how it ended.
+/// Drives one slow client's connection and returns the reason why it ended.
 async fn device(mut socket: Socket, mut mood: watch::Receiver<SlowBehavior>) -> String {
     loop {
         let wanted = *mood.borrow_and_update();
         match wanted {
             SlowBehavior::Reads => tokio::select! {
-                changed = mood.changed() => if changed.is_err() { return "over".to_owned() },
-                frame = next(&mut socket) => if let Err(why) = frame { return format!("while it read: {why}") },
+                changed = mood.changed() => if changed.is_err() { return "test ended".to_owned() },
+                frame = next(&mut socket) => if let Err(why) = frame { return format!("while reading: {why}") },
             },
             SlowBehavior::Sleeps => {
                 if mood.changed().await.is_err() {
-                    return "over".to_owned();
+                    return "test ended".to_owned();
                 }
             }
             SlowBehavior::ReadsWhatIsLeft => {
                 let end = tokio::time::timeout(LEFT_WITHIN, idle(socket)).await;
-                return end.unwrap_or_else(|_| "not cut off".to_owned());
+                return end.unwrap_or_else(|_| "not disconnected".to_owned());
             }
         }
     }
 }
 
-/// The slow ones.
+/// Connects the slow clients. Returns their tasks and the channel that controls their behavior.
 async fn devices(
     args: &SlowConsumersArgs,
     stage: &RunFixture,
@@ -140,7 +140,7 @@ async fn devices(
             source: None,
             receive_buffer: Some(RECEIVE_BUFFER),
         };
-        let failed = |why: String| anyhow!("a slow one could not connect: {why}");
+        let failed = |why: String| anyhow!("a slow client could not connect: {why}");
         let mut socket = greet(&greeting).await.map_err(failed)?;
         for pair in clients.pairs.iter().cycle().skip(number * follows).take(follows) {
             let frame = ClientFrame::Follow {
@@ -154,7 +154,7 @@ async fn devices(
     Ok((devices, mood))
 }
 
-/// How many clients the nodes have cut off for being slow.
+/// Returns the total number of clients that the nodes have disconnected as slow consumers.
 async fn cut(stage: &RunFixture) -> Result<f64> {
     let http = client()?;
     let mut sum = 0.0;
@@ -165,7 +165,7 @@ async fn cut(stage: &RunFixture) -> Result<f64> {
     Ok(sum)
 }
 
-/// What came of it.
+/// The raw measurements of the slow consumer test.
 struct SlowConsumersResult {
     before: Summary,
     during: Summary,
@@ -173,7 +173,7 @@ struct SlowConsumersResult {
     cut: f64,
     healthy_lost: u64,
     ends: Reasons,
-    /// Of all nodes together: at the begin of the first phase, of the second, and the most in it.
+    /// The nodes' total memory use at the start of the first phase.
     memory_first: Memory,
     memory_before: Memory,
     memory_most: Memory,
@@ -205,7 +205,7 @@ async fn make(args: &SlowConsumersArgs) -> Result<Finding> {
     tokio::time::sleep(WARM_UP).await;
     let (length, pids) = (Duration::from_millis(args.length), stage.pids());
     let memory = || Memory::sum(pids.iter().filter_map(|pid| Memory::of(*pid).ok()));
-    args.output.say("everybody reads\n")?;
+    args.output.say("baseline: all clients are reading\n")?;
     let memory_first = memory();
     let (from_us, look) = (talk.now_us(), CpuMonitor::begin(&pids, &[std::process::id()])?);
     tokio::time::sleep(length).await;
@@ -269,12 +269,12 @@ fn tell(
     against.fault("slow ones not cut off", (args.slow as f64 - slowed.cut).max(0.0) as u64);
     against.fault("healthy connections lost", slowed.healthy_lost);
     for (what, before, during) in [
-        ("acknowledgement", &slowed.before, &slowed.during),
+        ("acknowledgment", &slowed.before, &slowed.during),
         ("delivery", &slowed.delivered[0], &slowed.delivered[1]),
     ] {
         if during.p99_ms > (args.worse * before.p99_ms).max(before.p99_ms + WORSE_MS) {
             against.fails(format!(
-                "the p99 of {what} to the healthy went from {:.1} to {:.1} ms",
+                "the healthy clients' p99 {what} latency rose from {:.1} to {:.1} ms",
                 before.p99_ms, during.p99_ms
             ));
         }
@@ -285,7 +285,7 @@ fn tell(
     let allowed_mib = usual_mib + GROWS_MIB + KEPT_MIB * args.slow as f64;
     if grown_mib > allowed_mib {
         against.fails(format!(
-            "the nodes grew by {grown_mib:.0} MiB, and by {usual_mib:.0} in the phase before"
+            "node memory grew by {grown_mib:.0} MiB, compared with {usual_mib:.0} MiB in the baseline phase"
         ));
     }
     let mut out = format!(
@@ -295,19 +295,19 @@ fn tell(
         args.rate,
         args.bytes
     );
-    row(&mut out, "acknowledged, everybody reads", &slowed.before);
-    row(&mut out, "acknowledged, some do not", &slowed.during);
-    row(&mut out, "the other side, everybody reads", &slowed.delivered[0]);
-    row(&mut out, "the other side, some do not", &slowed.delivered[1]);
+    row(&mut out, "acknowledged, baseline", &slowed.before);
+    row(&mut out, "acknowledged, with slow clients", &slowed.during);
+    row(&mut out, "delivered, baseline", &slowed.delivered[0]);
+    row(&mut out, "delivered, with slow clients", &slowed.delivered[1]);
     let _ = writeln!(
         out,
-        "  cut off as slow by the nodes {:.0}; what the slow ones found when they read again: {:?}",
+        "  disconnected as slow consumers: {:.0}; close reasons seen by the slow clients: {:?}",
         slowed.cut, slowed.ends
     );
     if slowed.memory_first.rss_kib > 0.0 {
         let _ = writeln!(
             out,
-            "  nodes, resident MiB in all: {:.0} when the first phase began, {:.0} when they stopped reading, {:.0} at most meanwhile",
+            "  total node RSS in MiB: {:.0} at the start, {:.0} when the clients stopped reading, {:.0} at the peak afterward",
             slowed.memory_first.rss_kib / 1_024.0,
             slowed.memory_before.rss_kib / 1_024.0,
             slowed.memory_most.rss_kib / 1_024.0

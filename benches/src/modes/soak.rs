@@ -1,4 +1,5 @@
-//! `kaiwa-bench soak`: a scenario for a long time, and whether anything grows: memory of the nodes, the tail of latencies, the disk.
+//! `kaiwa-bench soak`: runs a scenario for a long time and checks for growth in the nodes' memory, tail latency and
+//! disk use.
 
 use std::fmt::Write;
 use std::path::{Path, PathBuf};
@@ -18,32 +19,33 @@ use crate::report::{self, Report, Verdict};
 use crate::run::record::Interval;
 use crate::run::{self, Job, TargetArgs};
 
-/// Shorter runs see a process warm up, not a leak.
+/// The minimum duration of a valid run, in seconds. Shorter runs cannot distinguish a leak from warm-up.
 const SHORTEST_S: f64 = 600.0;
 const DISK_EVERY: Duration = Duration::from_secs(5);
 
-/// What, how long, and what is still no leak.
+/// The arguments of `kaiwa-bench soak`.
 #[derive(Debug, Args)]
 pub(crate) struct SoakArgs {
-    /// The scenario's file, or the name of a shipped one
+    /// Path of a scenario file, or the name of a built-in scenario
     #[arg(value_name = "SCENARIO", default_value = "steady-chat")]
     scenario: PathBuf,
-    /// Measured time
+    /// Duration of the measurement
     #[arg(long = "for", value_name = "TIME", default_value = "1h", value_parser = run::time)]
     length_ms: u64,
-    /// Time before anything is measured; a tenth of the measured time if not given
+    /// Warm-up time before the measurement starts. Defaults to a tenth of the measurement's duration
     #[arg(long, value_name = "TIME", value_parser = run::time)]
     warm_up: Option<u64>,
-    /// Multiplies all rates of arrivals and messages
+    /// Factor by which all arrival and message rates are multiplied
     #[arg(long, default_value_t = 1.0)]
     scale: f64,
-    /// Seed, instead of the scenario's
+    /// Random seed, overriding the scenario's
     #[arg(long)]
     seed: Option<u64>,
-    /// Fails if the memory of a node surely grows faster
+    /// Fail if a node's memory grows faster than this many MiB per hour, by a margin of two standard errors
     #[arg(long, value_name = "MIB", default_value_t = 50.0)]
     growth_mib_per_hour: f64,
-    /// Fails if the p99 of acknowledgements in the last third is more than so many times that of the first
+    /// Fail if the p99 acknowledgment latency in the last third of the run exceeds that in the first third by more than
+    /// this factor
     #[arg(long, value_name = "TIMES", default_value_t = 1.5)]
     drift: f64,
     #[command(flatten)]
@@ -52,22 +54,25 @@ pub(crate) struct SoakArgs {
     output: Output,
 }
 
-/// What changed.
+/// The trends in memory use, latency and disk use over a soak test.
 #[derive(Debug, Serialize)]
 struct Changes {
     nodes: Vec<Growth>,
     generator: Growth,
-    /// Median of the intervals' p99 in the first and in the last third.
+    /// The median of the per-interval p99 acknowledgment latencies in the first third of the measurement.
     p99_first_ms: Option<f64>,
     p99_last_ms: Option<f64>,
-    /// Of all nodes together, of an own cluster.
+    /// The growth of the nodes' total disk use. It is measured only for a local cluster.
     disk_mib_per_hour: Option<Slope>,
     disk_last_mib: Option<f64>,
 }
 
-/// Runs and tells.
+/// Runs the soak test and reports the results.
 pub(super) fn run(args: &SoakArgs) -> Result<ExitCode> {
-    ensure!(args.scale > 0.0 && args.scale.is_finite(), "--scale must be above 0");
+    ensure!(
+        args.scale > 0.0 && args.scale.is_finite(),
+        "--scale must be greater than 0"
+    );
     let mut scenario = run::scenario(&args.scenario)?;
     scenario.length_ms = args.length_ms;
     scenario.warm_up_ms = args.warm_up.unwrap_or((args.length_ms / 10).max(1_000));
@@ -104,14 +109,14 @@ pub(super) fn run(args: &SoakArgs) -> Result<ExitCode> {
     args.output.end(&judge(args, &report, &disk))
 }
 
-/// Bytes on disk of all nodes.
+/// Returns the disk space allocated to all files under `dir`, in bytes.
 fn disk_bytes(dir: &Path) -> u64 {
     use std::os::unix::fs::MetadataExt;
     let entries = std::fs::read_dir(dir).into_iter().flatten().flatten();
     entries
         .map(|entry| match entry.metadata() {
             Ok(about) if about.is_dir() => disk_bytes(&entry.path()),
-            // As the file system counts: 512 bytes each. A file may be deleted meanwhile.
+            // `blocks` counts 512-byte units. A file may have been deleted since the directory was listed.
             Ok(about) => about.blocks() * 512,
             Err(_) => 0,
         })
@@ -151,7 +156,7 @@ fn changes(report: &Report, disk: &[(Instant, f64)]) -> Changes {
     };
     let intervals: Vec<&Interval> = report.measured().collect();
     let third = intervals.len() / 3;
-    // The measured part is the last of the time; what is before it is the start of nodes and the warm-up.
+    // Keep only the last `length_s` seconds. Earlier samples cover node startup and the warm-up.
     let last = disk.last().map(|(at, _)| *at);
     let measured: Vec<(f64, f64)> = disk
         .iter()
@@ -195,7 +200,7 @@ fn judge(args: &SoakArgs, report: &Report, disk: &[(Instant, f64)]) -> Finding {
             && slope.surely_above(args.growth_mib_per_hour)
         {
             against.fails(format!(
-                "the memory of node {} grows by {:.0} MiB an hour",
+                "the memory of node {} grows by {:.0} MiB per hour",
                 node + 1,
                 slope.by
             ));
@@ -205,11 +210,13 @@ fn judge(args: &SoakArgs, report: &Report, disk: &[(Instant, f64)]) -> Finding {
         && long_enough
         && last > args.drift * first
     {
-        against.fails(format!("p99 went from {first:.1} to {last:.1} ms"));
+        against.fails(format!(
+            "p99 acknowledgment latency rose from {first:.1} to {last:.1} ms"
+        ));
     }
     if !long_enough {
         against.invalid([format!(
-            "{:.0} s are too short to tell growth from warming up",
+            "a run of {:.0} s is too short to distinguish growth from warm-up",
             report.length_s
         )]);
     }
@@ -230,7 +237,7 @@ fn judge(args: &SoakArgs, report: &Report, disk: &[(Instant, f64)]) -> Finding {
 }
 
 fn text(changes: &Changes) -> String {
-    let mut out = String::from("soak: from the end of the warm-up to the end\n");
+    let mut out = String::from("soak: trends after the warm-up\n");
     let named = (1..).map(|node| format!("node {node}")).zip(&changes.nodes);
     for (name, growth) in named.chain([("generator".to_owned(), &changes.generator)]) {
         let _ = writeln!(out, "  memory of {name}: {growth}");
@@ -238,14 +245,14 @@ fn text(changes: &Changes) -> String {
     let ms = |value: Option<f64>| value.map_or_else(|| "-".to_owned(), |ms| format!("{ms:.1}"));
     let _ = writeln!(
         out,
-        "  p99 of acknowledgements, median of the intervals: first third {} ms, last third {} ms",
+        "  p99 acknowledgment latency (median over intervals): first third {} ms, last third {} ms",
         ms(changes.p99_first_ms),
         ms(changes.p99_last_ms)
     );
     if let Some(mib) = changes.disk_last_mib {
         let _ = writeln!(
             out,
-            "  disk of all nodes: {mib:.0} MiB at the end, {}",
+            "  disk use of all nodes: {mib:.0} MiB at the end, {}",
             an_hour(changes.disk_mib_per_hour)
         );
     }

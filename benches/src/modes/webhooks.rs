@@ -1,5 +1,5 @@
-//! `kaiwa-bench webhooks`: what happens is sent to many receivers. Then one of them becomes slow, and another hangs up: nobody else may
-//! notice.
+//! `kaiwa-bench webhooks`: measures webhook delivery to many receivers. In the second phase, one receiver becomes slow
+//! and another drops its connections. The other receivers must be unaffected.
 
 use std::collections::HashSet;
 use std::process::ExitCode;
@@ -21,31 +21,31 @@ use crate::run::fixture::{RunFixture, client};
 use crate::run::record::{Summary, histogram, took};
 use crate::run::{self, TargetArgs};
 
-/// The receiver that becomes slow …
+/// The index of the receiver that becomes slow.
 const SLOW: usize = 0;
-/// … within the fifteen seconds that it has.
+/// The slow receiver's response time, which is within the 15-second webhook timeout.
 const SLOW_ANSWER: Duration = Duration::from_secs(10);
-/// The one that hangs up.
+/// The index of the receiver that closes connections without responding.
 const DEAD: usize = 1;
-/// For all the others to have everything.
+/// The maximum time to wait for every healthy receiver to receive a message.
 const LATE_MAX: Duration = Duration::from_secs(60);
-/// p99 may be worse by so many milliseconds, whatever it was.
+/// The increase in p99 latency, in milliseconds, that is tolerated regardless of `--worse`.
 const WORSE_MS: f64 = 50.0;
 const CALLS_AT_ONCE: usize = 16;
 
-/// How many are sent how much.
+/// The arguments of `kaiwa-bench webhooks`.
 #[derive(Debug, Args)]
 pub(crate) struct WebhooksArgs {
-    /// Webhooks, each with a receiver of its own; two of them go bad
+    /// Number of webhooks, each with its own receiver. Two receivers misbehave in the second phase
     #[arg(long, default_value_t = 1_000, value_parser = clap::value_parser!(u64).range(3..=5_000))]
     receivers: u64,
-    /// Messages per second; each goes to every receiver
+    /// Messages per second. Each message is delivered to every receiver
     #[arg(long, default_value_t = 1.0)]
     rate: f64,
-    /// Length of each of the two phases
+    /// Duration of each of the two phases (baseline, then with faulty receivers)
     #[arg(long = "for", value_name = "TIME", default_value = "20s", value_parser = run::time)]
     length: u64,
-    /// Fails if the p99 of the healthy is more than so many times that of the phase before
+    /// Fail if the healthy receivers' p99 latency exceeds the baseline by more than this factor and by more than 50 ms
     #[arg(long, value_name = "TIMES", default_value_t = 2.0)]
     worse: f64,
     #[command(flatten)]
@@ -54,18 +54,18 @@ pub(crate) struct WebhooksArgs {
     output: Output,
 }
 
-/// Sends and tells.
+/// Runs the webhook delivery test and reports the results.
 pub(super) fn run(args: &WebhooksArgs) -> Result<ExitCode> {
-    ensure!(args.rate > 0.0, "nothing would be sent");
+    ensure!(args.rate > 0.0, "--rate must be greater than 0");
     let finding = run::runtime()?.block_on(make(args))?;
     args.output.end(&finding)
 }
 
-/// All receivers: one address, and a path for each.
+/// The simulated webhook receivers. They share one HTTP listener, and each has its own path.
 #[derive(Default)]
 struct Receivers {
     are_two_bad: AtomicBool,
-    /// Who got which message, and when.
+    /// The deliveries so far, as `(receiver, message number, arrival time)`.
     came: Mutex<Vec<(usize, usize, Instant)>>,
 }
 
@@ -73,7 +73,7 @@ impl Receivers {
     async fn listen(self: Arc<Self>, listener: TcpListener) {
         while let Ok((stream, _)) = listener.accept().await {
             let receivers = Arc::clone(&self);
-            // Whoever sends is told by what does not come, and tries again.
+            // Ignore errors. The node gets no response and retries the delivery.
             tokio::spawn(async move { receivers.answer(stream).await.ok() });
         }
     }
@@ -87,19 +87,21 @@ impl Receivers {
                 SLOW if self.are_two_bad.load(Ordering::Relaxed) => tokio::time::sleep(SLOW_ANSWER).await,
                 _ => {}
             }
-            let number = event["data"]["content"]["body"]["text"].as_str().context("a message")?;
+            let number = event["data"]["content"]["body"]["text"]
+                .as_str()
+                .context("the webhook event has no message text")?;
             self.came
                 .lock()
-                .expect("no panic")
+                .expect("the lock is not poisoned")
                 .push((receiver, number.parse()?, at));
             stream.get_mut().write_all(b"HTTP/1.1 204 No Content\r\n\r\n").await?;
         }
         Ok(())
     }
 
-    /// How many of the healthy have a message.
+    /// Returns how many healthy receivers have received message `number`.
     fn have(&self, number: usize) -> usize {
-        let came = self.came.lock().expect("no panic");
+        let came = self.came.lock().expect("the lock is not poisoned");
         let healthy = came
             .iter()
             .filter(|(who, what, _)| *what == number && ![SLOW, DEAD].contains(who));
@@ -107,7 +109,7 @@ impl Receivers {
     }
 }
 
-/// Whose it is, and what it says; `None`: there are no more.
+/// Reads one HTTP request and returns the receiver's index and the JSON body, or `None` if the connection has closed.
 async fn request(stream: &mut BufReader<TcpStream>) -> Result<Option<(usize, Value)>> {
     let (mut receiver, mut length) = (None, 0);
     loop {
@@ -128,16 +130,19 @@ async fn request(stream: &mut BufReader<TcpStream>) -> Result<Option<(usize, Val
     }
     let mut body = vec![0; length];
     stream.read_exact(&mut body).await?;
-    Ok(Some((receiver.context("a POST")?, serde_json::from_slice(&body)?)))
+    Ok(Some((
+        receiver.context("the webhook request is not a POST")?,
+        serde_json::from_slice(&body)?,
+    )))
 }
 
-/// A customer who writes numbers.
+/// A customer who sends consecutively numbered messages over REST.
 struct Writer {
     http: reqwest::Client,
     conversations: String,
     token: String,
     path: String,
-    /// When each was due.
+    /// The intended send time of each message, indexed by message number.
     due: Vec<Instant>,
 }
 
@@ -151,7 +156,9 @@ impl Writer {
             due: Vec::new(),
         };
         let begun = writer.post(json!({})).await?;
-        let id = begun["receipt"]["conversation"].as_str().context("a conversation")?;
+        let id = begun["receipt"]["conversation"]
+            .as_str()
+            .context("the start response has no conversation ID")?;
         writer.path = format!("/{id}/messages");
         Ok(writer)
     }
@@ -162,14 +169,14 @@ impl Writer {
         Ok(answer.error_for_status()?.json().await?)
     }
 
-    /// One now.
+    /// Sends the next message immediately and records `due` as its intended send time.
     async fn write(&mut self, due: Instant) -> Result<()> {
         let text = self.due.len().to_string();
         self.due.push(due);
         self.post(json!({ "body": { "text": text } })).await.map(drop)
     }
 
-    /// At a rate, for so long.
+    /// Sends messages at `--rate` for the duration of one phase.
     async fn go_on(&mut self, args: &WebhooksArgs) -> Result<()> {
         let (began, length) = (Instant::now(), Duration::from_millis(args.length));
         for number in 0.. {
@@ -184,7 +191,7 @@ impl Writer {
     }
 }
 
-/// One webhook for each receiver.
+/// Creates one webhook for each receiver.
 async fn set(args: &WebhooksArgs, stage: &RunFixture, address: &str) -> Result<()> {
     let resources = format!("/v1/admin/tenants/{}/resources", stage.tenants[0].id);
     let secret = json!({ "value": "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw" });
@@ -211,7 +218,7 @@ async fn make(args: &WebhooksArgs) -> Result<Finding> {
     let load_before = load_average();
     let scenario = pairs::scenario(&pairs::Layout {
         name: "webhooks",
-        about: "Many receivers, of which two go bad",
+        about: "Webhook delivery to many receivers, two of them faulty",
         nodes: 1,
         tenants: 1,
         conversations: 1,
@@ -229,7 +236,10 @@ async fn make(args: &WebhooksArgs) -> Result<Finding> {
     until_all_have(args, &receivers, 0).await;
 
     let mut phases = Vec::new();
-    for (are_two_bad, what) in [(false, "all answer\n"), (true, "one becomes slow, one hangs up\n")] {
+    for (are_two_bad, what) in [
+        (false, "baseline: all receivers respond\n"),
+        (true, "one receiver becomes slow and one drops connections\n"),
+    ] {
         args.output.say(what)?;
         receivers.are_two_bad.store(are_two_bad, Ordering::Relaxed);
         let (first, watch) = (
@@ -244,7 +254,7 @@ async fn make(args: &WebhooksArgs) -> Result<Finding> {
 
     let mut against = Failures::default();
     against.machine(&[&phases[0].1, &phases[1].1]);
-    let came = std::mem::take(&mut *receivers.came.lock().expect("no panic"));
+    let came = std::mem::take(&mut *receivers.came.lock().expect("the lock is not poisoned"));
     let mut seen = HashSet::new();
     let mut took_us = [histogram(), histogram()];
     let healthy = came.iter().filter(|(who, ..)| ![SLOW, DEAD].contains(who));
@@ -258,14 +268,16 @@ async fn make(args: &WebhooksArgs) -> Result<Finding> {
     let [before, during] = took_us.each_ref().map(Summary::from);
     if during.p99_ms > (args.worse * before.p99_ms).max(before.p99_ms + WORSE_MS) {
         let (was, is) = (before.p99_ms, during.p99_ms);
-        against.fails(format!("the p99 of the healthy went from {was:.1} to {is:.1} ms"));
+        against.fails(format!(
+            "the healthy receivers' p99 latency rose from {was:.1} to {is:.1} ms"
+        ));
     }
     let mut out = format!(
         "\nwebhooks: {} messages/s to each of {} receivers\n",
         args.rate, args.receivers
     );
-    row(&mut out, "due → at a receiver, all answer", &before);
-    row(&mut out, "due → at a healthy one, two do not", &during);
+    row(&mut out, "intended → received, baseline", &before);
+    row(&mut out, "intended → received, with two faulty receivers", &during);
     out += &format!("  {}\n", cpu(&phases[1].1));
     let figures = json!({ "receivers": args.receivers, "rate": args.rate, "before": before, "during": during });
     let finding = Finding::new(

@@ -1,4 +1,4 @@
-//! A model with what theory says of it, and running it.
+//! Defines simulation cases, each a queueing model with its exact results, and runs them.
 
 use std::time::{Duration, Instant};
 
@@ -15,22 +15,22 @@ use super::measure::{Measure, Quantity, Size};
 use super::model::{Class, Group, Model, Rate, START, TICKS};
 use super::statistics::{Batches, Estimate};
 
-/// A model, and what must come out.
+/// A queueing model and the exact results that its simulation must reproduce.
 pub(super) struct Case {
     pub title: String,
     pub model: Model,
     pub wanted: Expectation,
 }
 
-/// What must come out.
+/// The exact results that a simulation must reproduce.
 pub(super) enum Expectation {
-    /// Long-run means.
+    /// The steady-state mean of each listed quantity.
     Means(Vec<(Quantity, f64)>),
-    /// In service at these parts of a period.
+    /// The mean number of customers in service at points in a period, as `(fraction of the period, exact mean)`.
     Load { period: f64, at: Vec<(f64, f64)> },
 }
 
-/// One value, simulated and exact.
+/// A quantity's simulated estimate and its exact value.
 #[derive(Clone, Debug)]
 pub(super) struct Row {
     pub name: String,
@@ -38,17 +38,18 @@ pub(super) struct Row {
     pub exact: f64,
 }
 
-/// A case that was run.
+/// The results of simulating one case.
 pub(super) struct Run {
     pub title: String,
     pub arrivals: u64,
     pub rows: Vec<Row>,
-    /// Nothing was refused, and everybody was served or left.
+    /// Whether no command was rejected and every conversation ended as the model allows.
     pub orderly: bool,
     pub took: Duration,
 }
 
-/// Rates of classes that share µ and θ, and who serves them.
+/// The parameters shared by all customer classes: the service rate µ, the abandonment rate θ, the number of agents and
+/// the slots per agent.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Rates {
     pub mu: f64,
@@ -67,11 +68,11 @@ impl Rates {
         };
         ensure!(
             lambda > 0.0 && self.mu > 0.0 && self.theta >= 0.0 && station.servers > 0,
-            "rates and agents must be above 0"
+            "--lambda, --mu, --agents and --slots must be greater than 0, and --theta must not be negative"
         );
         ensure!(
             station.stable(),
-            "more work than service: without --theta the queue grows for ever"
+            "the queue is unstable: lower the arrival rate below the service capacity, or set --theta"
         );
         Ok(station)
     }
@@ -111,7 +112,7 @@ impl Rates {
     }
 }
 
-/// The laws that hold for any policy.
+/// Adds the checks that hold under any routing policy: Little's law and, if `theta` is positive, the abandonment law.
 fn laws(wanted: &mut Vec<(Quantity, f64)>, classes: usize, theta: f64) {
     for class in 0..classes {
         wanted.push((Quantity::LittlesLaw(class), 0.0));
@@ -121,7 +122,8 @@ fn laws(wanted: &mut Vec<(Quantity, f64)>, classes: usize, theta: f64) {
     }
 }
 
-/// Erlang C, or with `theta` Erlang A.
+/// Builds an Erlang C case, or an Erlang A case if the abandonment rate is positive. `target` is the service level's
+/// wait threshold.
 pub(super) fn erlang(lambda: f64, rates: Rates, target: f64) -> Result<Case> {
     let station = rates.station(lambda)?;
     let long_run = station.long_run();
@@ -150,11 +152,11 @@ pub(super) fn erlang(lambda: f64, rates: Rates, target: f64) -> Result<Case> {
     })
 }
 
-/// V model: classes of falling priority in one queue.
+/// Builds a V model case with one queue and one customer class per arrival rate, in descending priority.
 pub(super) fn priorities(lambdas: &[f64], rates: Rates) -> Result<Case> {
     ensure!(
         (1..=10).contains(&lambdas.len()),
-        "there are ten priorities: give 1 to 10 rates"
+        "--lambda requires 1 to 10 rates, one per priority level"
     );
     let station = rates.station(lambdas.iter().sum())?;
     let (long_run, waits) = (station.long_run(), exact::priority_waits(&station, lambdas));
@@ -183,14 +185,17 @@ pub(super) fn priorities(lambdas: &[f64], rates: Rates) -> Result<Case> {
     })
 }
 
-/// N model: dedicated agents for class 1, and flexible ones for both, who prefer class 2.
+/// Builds an N model case. `dedicated` agents serve only class 1, and the rest serve both classes but prefer class 2.
 pub(super) fn n_model(lambdas: [f64; 2], rates: Rates, dedicated: u32) -> Result<Case> {
     rates.station(lambdas[0] + lambdas[1])?;
     ensure!(
         rates.theta > 0.0,
-        "the N model needs --theta: its chain is solved for a finite queue"
+        "the N model requires --theta, because its Markov chain is solved for a finite queue"
     );
-    ensure!(0 < dedicated && dedicated < rates.agents, "both groups need an agent");
+    ensure!(
+        0 < dedicated && dedicated < rates.agents,
+        "--dedicated must be at least 1 and less than --agents"
+    );
     let slots = u32::from(rates.slots);
     let flexible = rates.agents - dedicated;
     let exact = chain::n_model(lambdas, rates.mu, rates.theta, dedicated * slots, flexible * slots)?;
@@ -203,7 +208,7 @@ pub(super) fn n_model(lambdas: [f64; 2], rates: Rates, dedicated: u32) -> Result
     laws(&mut wanted, 2, rates.theta);
     Ok(Case {
         title: format!(
-            "N model, {dedicated} of them for class 1 alone: {}",
+            "N model, {dedicated} agents dedicated to class 1: {}",
             rates.about(&lambdas)
         ),
         model: Model {
@@ -220,18 +225,18 @@ pub(super) fn n_model(lambdas: [f64; 2], rates: Rates, dedicated: u32) -> Result
     })
 }
 
-/// V model of two classes with a queue each, which keep these shares of all who wait; where both are equally far above theirs, the first
-/// is served, by its priority.
+/// Builds a V model case with two queues under fixed-queue-ratio routing. `shares` are the queues' target fractions of
+/// all waiting customers. Ties go to the first queue, which has the higher priority.
 pub(super) fn fixed_ratio(lambdas: [f64; 2], shares: [f64; 2], rates: Rates) -> Result<Case> {
     let station = rates.station(lambdas[0] + lambdas[1])?;
     ensure!(
         rates.theta > 0.0,
-        "fixed ratios need --theta: the chain is solved for a finite queue"
+        "the ratio model requires --theta, because its Markov chain is solved for a finite queue"
     );
     let ratios = shares.map(|share| (share * 1e6).round() as u32);
     ensure!(
         ratios[0] > 0 && ratios[1] > 0 && ratios[0] + ratios[1] == 1_000_000,
-        "--shares: two parts of 1, each above 0"
+        "--shares must be two positive values that add up to 1"
     );
     let exact = chain::fixed_ratio(lambdas, rates.mu, rates.theta, station.servers, shares[0])?;
     let all = exact.queue[0] + exact.queue[1];
@@ -275,16 +280,17 @@ fn ranked(rank: u8) -> CrossQueueTerms {
     }
 }
 
-/// M_t/M/∞: checks the generator of customers, and that the state holds as many as came and have not gone.
+/// Builds an M_t/M/∞ case with a sinusoidal arrival rate. It checks the arrival generator and the state's count of
+/// conversations in service.
 pub(super) fn load(mean: f64, amplitude: f64, period: f64, mu: f64) -> Result<Case> {
     ensure!(
         mean > 0.0 && amplitude.abs() <= mean && period > 0.0 && mu > 0.0,
-        "the rate must not be negative"
+        "--mean, --period and --mu must be greater than 0, and the magnitude of --amplitude must not exceed --mean"
     );
     let omega = std::f64::consts::TAU / period;
     let quarters = (0..4).map(|quarter| f64::from(quarter) / 4.0);
     let at = quarters.map(|part| (part, exact::offered_load(mean, amplitude, omega, mu, part * period)));
-    // So many that nobody ever waits.
+    // Provide enough slots that no customer ever waits.
     let highest = (mean + amplitude.abs()) / mu;
     let slots = (highest + 20.0 * highest.sqrt() + 50.0).min(f64::from(u16::MAX)) as u16;
     let class = Class {
@@ -315,7 +321,7 @@ pub(super) fn load(mean: f64, amplitude: f64, period: f64, mu: f64) -> Result<Ca
 }
 
 impl Case {
-    /// Simulates it.
+    /// Simulates the case and returns each estimate together with its exact value.
     pub(super) fn run(&self, size: Size) -> Result<Run> {
         let began = Instant::now();
         let mut world = self.model.world()?;
@@ -371,14 +377,14 @@ impl Case {
     }
 }
 
-/// Takes the number in service at the same moments of each period; the first period is not taken.
+/// Samples the number of customers in service at fixed points in every period except the first.
 struct Samples {
     period_ms: u64,
     moments_ms: Vec<u64>,
     taken: Vec<Batches>,
     begin_ms: u64,
     busy: u32,
-    /// Who is still to come: afterwards it empties.
+    /// The number of arrivals that remain. Sampling stops at 0, because the system then drains.
     to_come: u64,
     waited: u64,
 }
@@ -413,7 +419,7 @@ impl Sink for Samples {
         if self.to_come == 0 {
             return;
         }
-        // Which number of the moment (one each period) is within: of (from, until], if any.
+        // Take one sample for each occurrence of the sampling point in (from_ms, until_ms].
         for (moment_ms, taken) in self.moments_ms.iter().zip(&mut self.taken) {
             let first_ms = self.begin_ms + self.period_ms + moment_ms;
             let passed = |at_ms: Millis| at_ms.checked_sub(first_ms).map_or(0, |ms| ms / self.period_ms + 1);

@@ -1,15 +1,16 @@
-//! Markov chains in continuous time, solved numerically: for models without a formula.
+//! Numerically solves continuous-time Markov chains, for models without a closed-form solution.
 
 use std::collections::BTreeMap;
 
 use anyhow::{Result, bail};
 
-/// Sweeps after which it is given up.
+/// The maximum number of Gauss-Seidel iterations.
 const SWEEPS_MAX: u32 = 200_000;
-/// A sweep that moves no more than this part of the whole is the last.
+/// The convergence threshold: the total change in probability in one iteration.
 const PRECISION: f64 = 1e-12;
 
-/// The long-run distribution of the states that are reached from `first` by `moves` (state, rate), by Gauss-Seidel.
+/// Computes the stationary distribution of the states reachable from `first`, by Gauss-Seidel iteration. `moves`
+/// returns a state's transitions as `(next state, rate)`.
 pub(super) fn long_run<S: Ord + Copy>(first: S, moves: impl Fn(S) -> Vec<(S, f64)>) -> Result<Vec<(S, f64)>> {
     let (mut states, mut number) = (vec![first], BTreeMap::from([(first, 0)]));
     let mut into: Vec<Vec<(usize, f64)>> = vec![Vec::new()];
@@ -42,30 +43,35 @@ pub(super) fn long_run<S: Ord + Copy>(first: S, moves: impl Fn(S) -> Vec<(S, f64
             return Ok(states.into_iter().zip(weights).collect());
         }
     }
-    bail!("the chain of {} states has not settled", states.len())
+    bail!(
+        "the solution of the Markov chain with {} states did not converge",
+        states.len()
+    )
 }
 
-/// Two classes and their long run.
+/// The steady-state results of a model with two customer classes.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct TwoClasses {
     pub wait: [f64; 2],
     pub wait_probability: [f64; 2],
     pub queue: [f64; 2],
-    /// Of the groups of agents.
+    /// The fraction of busy slots in each agent group.
     pub occupancy: [f64; 2],
 }
 
-/// So many wait at most in a chain: far beyond what matters where people leave.
+/// Returns the queue length at which a chain is truncated. With abandonment, longer queues have negligible probability.
 fn longest(lambdas: [f64; 2], theta: f64, least: u32) -> u32 {
-    // Without any service the queue would be Poisson with this mean.
+    // Without any service, the queue length would be Poisson distributed with this mean.
     let mean = (lambdas[0] + lambdas[1]) / theta;
     least.max((mean + 9.0 * mean.sqrt() + 20.0).min(120.0) as u32)
 }
 
-/// N model: `dedicated` agents serve class 1 alone, `flexible` ones both. Class 1 goes to a dedicated agent while one is free; a flexible one who
-/// becomes free takes class 2 first. Equal µ and θ.
+/// Solves the N model, in which `dedicated` servers handle only class 1 and `flexible` servers handle both classes.
+///
+/// Class 1 goes to a dedicated server if one is free. A flexible server that becomes free takes class 2 first. Both
+/// classes have the same µ and θ.
 pub(super) fn n_model(lambdas: [f64; 2], mu: f64, theta: f64, dedicated: u32, flexible: u32) -> Result<TwoClasses> {
-    type State = (u32, u32, u32, u32); // busy dedicated, busy flexible, waiting of class 1, of class 2
+    type State = (u32, u32, u32, u32); // busy dedicated, busy flexible, class 1 queue, class 2 queue
     let longest = longest(lambdas, theta, 60);
     let states = long_run((0, 0, 0, 0), |(d, f, q1, q2): State| {
         let mut moves = Vec::with_capacity(6);
@@ -118,10 +124,12 @@ pub(super) fn n_model(lambdas: [f64; 2], mu: f64, theta: f64, dedicated: u32, fl
     })
 }
 
-/// V model with fixed shares of the queue: a server who becomes free takes the class that is furthest above its share of all who wait
-/// (Gurvich and Whitt 2009); among equals, the first class. Equal µ and θ.
+/// Solves the V model under fixed-queue-ratio routing (Gurvich and Whitt 2009).
+///
+/// A server that becomes free takes the class that is furthest above its target share of the waiting customers. `share`
+/// is the target for class 1, which also wins ties. Both classes have the same µ and θ.
 pub(super) fn fixed_ratio(lambdas: [f64; 2], mu: f64, theta: f64, servers: u32, share: f64) -> Result<TwoClasses> {
-    type State = (u32, u32, u32); // busy, waiting of class 1, of class 2
+    type State = (u32, u32, u32); // busy servers, class 1 queue, class 2 queue
     let longest = longest(lambdas, theta, 60);
     let states = long_run((0, 0, 0), |(n, q1, q2): State| {
         let mut moves = Vec::with_capacity(5);
@@ -172,8 +180,8 @@ mod tests {
     }
 
     #[test]
-    fn n_model_as_printed() {
-        let n = n_model([4.0, 3.0], 1.0, 0.5, 3, 4).expect("it settles");
+    fn n_model_matches_reference_values() {
+        let n = n_model([4.0, 3.0], 1.0, 0.5, 3, 4).expect("the chain converges");
         close(n.wait[0], 0.253968, 6);
         close(n.wait[1], 0.298929, 6);
         close(n.wait_probability[0], 0.558235, 6);
@@ -183,8 +191,8 @@ mod tests {
     }
 
     #[test]
-    fn fixed_ratio_as_printed() {
-        let v = fixed_ratio([4.0, 6.0], 1.0, 0.5, 10, 0.2).expect("it settles");
+    fn fixed_ratio_matches_reference_values() {
+        let v = fixed_ratio([4.0, 6.0], 1.0, 0.5, 10, 0.2).expect("the chain converges");
         close(v.queue[0] + v.queue[1], 2.07826, 5);
         close(v.queue[0] / (v.queue[0] + v.queue[1]), 0.215, 3);
     }

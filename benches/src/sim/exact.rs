@@ -1,10 +1,12 @@
-//! Exact results of queueing theory that a simulation must reproduce. Rates are per unit of time, times in units of time.
+//! Exact results from queueing theory that the simulation must reproduce. Rates and times share one arbitrary time
+//! unit.
 //!
-//! Erlang (1917) for waiting without abandonment; Palm (1957) and Garnett, Mandelbaum and Reiman (2002) with it; Cobham (1954) for
-//! priorities; Eick, Massey and Whitt (1993) for infinite servers under a sinusoidal load. Where no formula is known, the
-//! Markov chain of the model is solved numerically (`chain.rs`).
+//! The sources are Erlang (1917) for queues without abandonment, Palm (1957) and Garnett, Mandelbaum and Reiman (2002)
+//! for queues with abandonment, Cobham (1954) for priorities, and Eick, Massey and Whitt (1993) for infinite servers
+//! under sinusoidal load. Models without a closed form are solved numerically in `chain.rs`.
 
-/// A single class of customers: λ arrivals, µ services per server, `theta` departures of each who waits (0: nobody leaves), `servers`.
+/// An M/M/n+M queue with one customer class. `lambda` is the arrival rate, `mu` the service rate per server, and
+/// `theta` the abandonment rate per waiting customer (0 for no abandonment).
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Station {
     pub lambda: f64,
@@ -13,22 +15,23 @@ pub(crate) struct Station {
     pub servers: u32,
 }
 
-/// What holds in the long run.
+/// The steady-state performance measures of a queue.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LongRun {
-    /// P(W > 0).
+    /// The probability that an arriving customer has to wait, P(W > 0).
     pub wait_probability: f64,
-    /// E\[W\] over all who come.
+    /// The mean wait of all customers, including those who abandon, `E[W]`.
     pub wait: f64,
-    /// Share of those who leave without service.
+    /// The fraction of customers who abandon before they are served.
     pub abandonment: f64,
-    /// E\[Q\].
+    /// The mean number of waiting customers, `E[Q]`.
     pub queue: f64,
-    /// Share of the servers that is busy.
+    /// The mean fraction of servers that are busy.
     pub occupancy: f64,
 }
 
-/// Erlang B: the share that finds all servers busy when nobody waits; `a` = λ/µ.
+/// Returns the Erlang B blocking probability: the fraction of arrivals that find all servers busy in a system without a
+/// queue. `a` is the offered load λ/µ.
 pub(crate) fn erlang_b(a: f64, servers: u32) -> f64 {
     (1..=servers).fold(1.0, |b, k| a * b / (f64::from(k) + a * b))
 }
@@ -38,19 +41,21 @@ impl Station {
         f64::from(self.servers) * self.mu
     }
 
-    /// Whether there is a long run: somebody leaves, or there is more service than work.
+    /// Returns whether the queue has a steady state, which requires abandonment or an arrival rate below the service
+    /// capacity.
     pub(crate) fn stable(&self) -> bool {
         self.theta > 0.0 || self.lambda < self.capacity()
     }
 
-    /// π of all servers busy and k waiting, relative to that of k = 0, as long as it matters.
+    /// Returns the stationary probabilities that all servers are busy and k customers wait, relative to k = 0. The
+    /// negligible tail is omitted.
     fn queue_weights(&self) -> Vec<f64> {
         let mut weights = vec![1.0];
         let mut last = 1.0;
         for waiting in 1.. {
             last *= self.lambda / (self.capacity() + f64::from(waiting) * self.theta);
             weights.push(last);
-            // Past the largest, and nothing to the sum any more.
+            // Stop once the weights are decreasing and too small to affect the sum.
             let falling = self.lambda < self.capacity() + f64::from(waiting) * self.theta;
             if falling && last < 1e-17 || weights.len() > 10_000_000 {
                 break;
@@ -59,15 +64,16 @@ impl Station {
         weights
     }
 
-    /// P(W > 0): all servers busy. By Erlang B, the part where not all are busy is known.
+    /// Returns P(W > 0), the probability that all servers are busy. Erlang B gives the weight of the states with a free
+    /// server.
     fn wait_probability(&self, weights: &[f64]) -> f64 {
         let b = erlang_b(self.lambda / self.mu, self.servers);
         let busy: f64 = weights.iter().sum();
-        // In units of π_n: all states up to n weigh 1/b.
+        // Relative to π_n, the states 0 to n have a total weight of 1/b.
         busy / (1.0 / b - 1.0 + busy)
     }
 
-    /// Erlang C or Erlang A.
+    /// Returns the steady-state measures from the Erlang C model, or from Erlang A if customers abandon.
     pub(crate) fn long_run(&self) -> LongRun {
         let weights = self.queue_weights();
         let wait_probability = self.wait_probability(&weights);
@@ -84,8 +90,10 @@ impl Station {
         }
     }
 
-    /// Share of all who come that is served within `target`. The wait that is offered to who has endless patience has the
-    /// density λπ₍n−1₎·exp(λ∫₀ˣe^{−θu}du − nµx) (Baccelli and Hebuterne 1981); a share e^{−θx} is still there after x.
+    /// Returns the fraction of all arriving customers whose service starts within `target`.
+    ///
+    /// The offered wait, which is the wait of an infinitely patient customer, has the density λπ₍n−1₎·exp(λ∫₀ˣe^{−θu}du
+    /// − nµx) (Baccelli and Hebuterne 1981). A fraction e^{−θx} of customers has not abandoned after waiting x.
     pub(crate) fn service_level(&self, target: f64) -> f64 {
         let weights = self.queue_weights();
         let busy: f64 = weights.iter().sum();
@@ -104,8 +112,11 @@ impl Station {
         1.0 - wait_probability + simpson(served_after, target, 2_000)
     }
 
-    /// Class 1 under non-preemptive priority over others who have the same µ and θ: watched while all servers are busy, its queue
-    /// is a birth-death chain of its own. `self` is all classes together; gives E\[Q₁\].
+    /// Returns the mean queue length `E[Q₁]` of a class with arrival rate `lambda` and non-preemptive priority over all
+    /// others.
+    ///
+    /// `self` describes all classes combined, which share µ and θ. While all servers are busy, the top class's queue is
+    /// a separate birth-death chain.
     pub(crate) fn queue_of_the_first(&self, lambda: f64) -> f64 {
         let all = self.long_run();
         let first = Self { lambda, ..*self };
@@ -123,13 +134,14 @@ fn simpson(f: impl Fn(f64) -> f64, until: f64, steps: u32) -> f64 {
     (f(0.0) + inner + f(until)) * width / 3.0
 }
 
-/// E\[W\] of each class under strict non-preemptive priority, the first class first, with equal µ and θ.
+/// Returns the mean wait of each class under strict non-preemptive priority. `lambdas` holds the arrival rates, highest
+/// priority first. All classes share µ and θ.
 pub(crate) fn priority_waits(station: &Station, lambdas: &[f64]) -> Vec<f64> {
     let mut before = (0.0, 0.0);
     lambdas
         .iter()
         .map(|lambda| {
-            // The classes up to this one together are a first class towards all others.
+            // Together, the classes up to this one act as a single top-priority class.
             let together = before.0 + lambda;
             let queue = station.queue_of_the_first(together);
             let own = queue - before.1;
@@ -139,7 +151,8 @@ pub(crate) fn priority_waits(station: &Station, lambdas: &[f64]) -> Vec<f64> {
         .collect()
 }
 
-/// Mean number in service of M_t/M/∞ with λ(t) = `mean` + `amplitude`·sin(ωt).
+/// Returns the mean number of customers in service at time `t` in an M_t/M/∞ queue with arrival rate λ(t) = `mean` +
+/// `amplitude`·sin(ωt).
 pub(crate) fn offered_load(mean: f64, amplitude: f64, omega: f64, mu: f64, t: f64) -> f64 {
     let (scale, phase) = (omega / mu, omega * t);
     (mean + amplitude * (phase.sin() - scale * phase.cos()) / (1.0 + scale * scale)) / mu
@@ -163,14 +176,14 @@ mod tests {
         }
     }
 
-    /// Erlang C: P(W > 0) when everybody waits.
+    /// Returns the Erlang C probability of waiting, P(W > 0), which assumes no abandonment.
     fn erlang_c(a: f64, servers: u32) -> f64 {
         let (b, rho) = (erlang_b(a, servers), a / f64::from(servers));
         b / (1.0 - rho * (1.0 - b))
     }
 
     #[test]
-    fn erlang_c_as_printed() {
+    fn erlang_c_matches_reference_values() {
         for (lambda, servers, target, p, wait, level) in [
             (4.0, 5, 0.5, 0.55411, 0.55411, 0.66391),
             (8.0, 10, 0.5, 0.40918, 0.20459, 0.84947),
@@ -188,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn erlang_a_as_printed() {
+    fn erlang_a_matches_reference_values() {
         for (lambda, mu, theta, servers, target, p, abandonment, wait, level, occupancy) in [
             (4.0, 1.0, 0.5, 5, 0.5, 0.41505, 0.07797, 0.15594, 0.82521, 0.73763),
             (
@@ -230,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn priorities_as_printed() {
+    fn priority_waits_match_reference_values() {
         let waits = priority_waits(&station(8.0, 1.0, 0.0, 10), &[3.0, 5.0]);
         close(waits[0], 0.058454, 6);
         close(waits[1], 0.292272, 6);
@@ -244,7 +257,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sinusoidal_load_as_printed() {
+    fn sinusoidal_load_matches_reference_values() {
         let omega = std::f64::consts::TAU / 24.0;
         for (t, load) in [(0.0, 85.30), (6.0, 156.15), (12.0, 114.70), (18.0, 43.85)] {
             close(offered_load(100.0, 60.0, omega, 1.0, t), load, 2);

@@ -1,4 +1,4 @@
-//! What is measured of a model while it runs, in batches of arrivals that follow each other.
+//! Collects statistics from a running simulation, in batches of consecutive arrivals.
 
 use routing::event::{CloseOutcome, Event};
 use routing::ids::{ConversationId, Millis};
@@ -8,23 +8,24 @@ use routing::state::Tenant;
 use super::model::{Model, TICKS, arrival_of, group_of};
 use super::statistics::Batches;
 
-/// How long a run is.
+/// The length, batch count and seed of a simulation run.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Size {
-    /// Arrivals that count.
+    /// The number of measured arrivals, excluding the warm-up.
     pub arrivals: u64,
-    /// Batches that they make.
+    /// The number of batches into which the measured arrivals are divided.
     pub batches: u64,
     pub seed: u64,
 }
 
 impl Size {
-    /// Arrivals before, that do not count: the system begins empty.
+    /// Returns the number of unmeasured warm-up arrivals, which are needed because the system starts empty.
     pub(super) fn warm_up(&self) -> u64 {
         self.arrivals / 50
     }
 
-    /// With some afterwards, so that the last that count meet the same company as the others.
+    /// Returns the total number of arrivals to simulate. It includes the warm-up and a short tail, so that the last
+    /// measured customers see the same load as the others.
     pub(super) fn all(&self) -> u64 {
         self.warm_up() + self.arrivals + self.arrivals / 200 + 1
     }
@@ -35,7 +36,7 @@ impl Size {
     }
 }
 
-/// Of one class, in one batch.
+/// The totals for one customer class in one batch.
 #[derive(Clone, Copy, Debug, Default)]
 struct ClassSums {
     arrivals: f64,
@@ -45,44 +46,45 @@ struct ClassSums {
     in_target: f64,
     served: f64,
     service: f64,
-    /// Waiting, over time, by the events.
+    /// The time integral of the queue length, derived from events.
     queue: f64,
 }
 
 #[derive(Clone, Debug)]
 struct Batch {
     time: f64,
-    /// Waiting, over time, by the state's own count.
+    /// The time integral of the total queue length, as counted by the routing state.
     queue: f64,
     classes: Vec<ClassSums>,
-    /// Busy slots of each group, over time.
+    /// The time integral of each agent group's busy slots.
     busy: Vec<f64>,
 }
 
-/// What can be asked.
+/// A performance measure that the simulation can estimate. An optional index selects one customer class, and `None`
+/// means all classes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Quantity {
-    /// P(W > 0); of all classes, or of one. So are the others.
+    /// The probability that an arriving customer has to wait, P(W > 0).
     WaitProbability(Option<usize>),
-    /// E\[W\] over all who come.
+    /// The mean wait of all customers, including those who abandon, `E[W]`.
     Wait(Option<usize>),
-    /// Share that leaves.
+    /// The fraction of customers who abandon.
     Abandonment(Option<usize>),
-    /// Share of all who come that is served within the target.
+    /// The fraction of all arriving customers who are answered within the target time.
     ServiceLevel(Option<usize>),
-    /// E\[Q\]; of all, by the state's own count.
+    /// The mean queue length `E[Q]`. The value for all classes comes from the routing state's own count.
     Queue(Option<usize>),
-    /// E\[Qᵢ\] / E\[Q\].
+    /// One class's share of the mean queue length, `E[Qᵢ] / E[Q]`.
     QueueShare(usize),
-    /// Busy share of a group's slots.
+    /// The fraction of an agent group's slots that are busy.
     Occupancy(usize),
-    /// E\[Qᵢ\] − λᵢE\[Wᵢ\]: 0 for any policy (Little 1961).
+    /// The residual of Little's law, `E[Qᵢ] − λᵢE[Wᵢ]`, which is 0 under any policy (Little 1961).
     LittlesLaw(usize),
-    /// P_ab,ᵢ − θᵢE\[Wᵢ\]: 0 for any policy where patience is exponential.
+    /// The residual `P(abandon)ᵢ − θᵢE[Wᵢ]`, which is 0 under any policy if patience is exponentially distributed.
     AbandonmentLaw(usize),
 }
 
-/// Takes the measures.
+/// A simulation sink that accumulates per-batch statistics.
 pub(super) struct Measure {
     size: Size,
     target: u64,
@@ -92,11 +94,11 @@ pub(super) struct Measure {
     slots: Vec<f64>,
     queues: Vec<routing::ids::QueueId>,
     batches: Vec<Batch>,
-    /// Of the last that came.
+    /// The batch of the most recent arrival, or `None` if that arrival is not measured.
     batch: Option<usize>,
     waiting: Vec<u32>,
     busy: Vec<u32>,
-    /// Conversations that ended otherwise than models know.
+    /// The number of conversations that ended neither answered nor abandoned.
     strange: u64,
 }
 
@@ -124,12 +126,12 @@ impl Measure {
         }
     }
 
-    /// Whether everything went as in a model: nobody was refused, nothing of the queue manager's was refused.
+    /// Returns whether every conversation was answered or abandoned, and no decision or action was rejected.
     pub(super) fn orderly(&self, counts: &Counts) -> bool {
         self.strange == 0 && counts.refused_decisions.is_empty() && counts.rejected_actions.is_empty()
     }
 
-    /// Batches of a quantity.
+    /// Returns the per-batch sums and control variates for estimating `quantity`.
     pub(super) fn of(&self, quantity: Quantity) -> Batches {
         let sums = self
             .batches
@@ -143,8 +145,8 @@ impl Measure {
         Batches { sums, controls }
     }
 
-    /// What was drawn for a batch, against what is drawn in the long run: who came, class by class, and how much work those who
-    /// were served brought. Neither depends on how they were served.
+    /// Returns a batch's control variates: the deviations from their expected values of each class's arrivals and of
+    /// the total service time. Their expectation is 0 under any routing policy.
     fn controls(&self, batch: &Batch) -> Vec<f64> {
         let came = batch
             .classes

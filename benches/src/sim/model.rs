@@ -1,4 +1,4 @@
-//! A model of queueing theory as a tenant with queues and agents, and its customers, drawn from a seed.
+//! Translates a queueing model into a tenant with queues and agents, and generates its customers from a seed.
 
 use std::collections::BTreeMap;
 
@@ -14,54 +14,54 @@ use routing::settings::{
 };
 use routing::simulation::{Arrival, Input, InputKind, Patience, Service, World};
 
-/// One unit of a model's time, in the state's milliseconds: far finer than any mean, and not so fine that the state's quarter hours
-/// (9 units) would cost much.
+/// The number of simulated milliseconds per unit of model time. It makes rounding negligible, while the state's
+/// 15-minute reporting intervals (9 units) stay cheap to process.
 pub(super) const TICKS: f64 = 100_000.0;
-/// When a model begins: nothing in the state is before it.
+/// The time at which a simulation starts, in units of model time.
 pub(super) const START: f64 = 10.0;
 
-/// Customers who come alike.
+/// A class of customers with the same arrival process, service rate, patience and routing.
 #[derive(Clone, Debug)]
 pub(super) struct Class {
     pub rate: Rate,
-    /// Services per unit of time and slot.
+    /// The service rate per slot, which is the reciprocal of the mean handle time.
     pub mu: f64,
-    /// Departures of each who waits; 0: they stay.
+    /// The abandonment rate per waiting customer, or 0 for no abandonment.
     pub theta: f64,
-    /// Which of the model's queues.
+    /// The index of the class's queue in [`Model::queues`].
     pub queue: usize,
-    /// 0–9, 9 first.
+    /// The priority, from 0 (lowest) to 9 (highest).
     pub priority: u8,
 }
 
-/// Arrivals per unit of time.
+/// An arrival process, with rates in customers per unit of time.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Rate {
-    /// A Poisson process.
+    /// A Poisson process with a constant rate.
     Constant(f64),
-    /// A Poisson process with rate mean + amplitude·sin(ωt).
+    /// A Poisson process with the time-varying rate `mean + amplitude·sin(omega·t)`.
     Sinusoid { mean: f64, amplitude: f64, omega: f64 },
 }
 
-/// Agents who are alike.
+/// A group of identically configured agents.
 #[derive(Clone, Debug)]
 pub(super) struct Group {
     pub agents: u32,
-    /// Conversations at once, each.
+    /// The number of concurrent conversations per agent.
     pub slots: u16,
-    /// Which of the model's queues they serve, and in which place: the lower is tried first.
+    /// The queues that the group serves, as `(queue index, position)`. Agents with a lower position are tried first.
     pub serves: Vec<(usize, u16)>,
 }
 
-/// A model.
+/// A queueing model, consisting of customer classes, agent groups, queues and a routing policy.
 #[derive(Clone, Debug)]
 pub(super) struct Model {
     pub classes: Vec<Class>,
     pub groups: Vec<Group>,
     pub queues: Vec<CrossQueueTerms>,
-    /// Who is served by an agent who is free for several queues.
+    /// The policy that selects a queue when a free agent can serve several.
     pub cross_queue: CrossQueue,
-    /// Answer target, in units of time.
+    /// The wait threshold for the service level, in units of model time.
     pub target: f64,
 }
 
@@ -77,7 +77,7 @@ fn agent_id(group: usize, number: u32) -> AgentId {
     AgentId(((group as u128) << 32) | (u128::from(number) + 1))
 }
 
-/// Which group an agent is of.
+/// Returns the index of the agent's group, which is encoded in the agent ID.
 pub(super) fn group_of(agent: AgentId) -> usize {
     (agent.0 >> 32) as usize
 }
@@ -86,7 +86,7 @@ fn conversation_id(number: u64, class: usize) -> ConversationId {
     ConversationId((u128::from(number) << 8) | class as u128)
 }
 
-/// The number of an arrival, from 0, and its class.
+/// Returns the zero-based arrival number and the class index that are encoded in a conversation ID.
 pub(super) fn arrival_of(conversation: ConversationId) -> (u64, usize) {
     ((conversation.0 >> 8) as u64, (conversation.0 & 0xff) as usize)
 }
@@ -96,18 +96,18 @@ fn ticks(time: f64) -> u64 {
 }
 
 impl Model {
-    /// Slots of a group.
+    /// Returns the total number of slots in an agent group.
     pub(super) fn slots(&self, group: usize) -> f64 {
         let group = &self.groups[group];
         f64::from(group.agents) * f64::from(group.slots)
     }
 
-    /// The queues' ids.
+    /// Returns the IDs of the model's queues, in order.
     pub(super) fn queue_ids(&self) -> impl Iterator<Item = QueueId> {
         (0..self.queues.len()).map(queue_id)
     }
 
-    /// A tenant whose agents are all here and idle.
+    /// Creates a simulated tenant with the model's queues and with all agents signed in and idle.
     pub(super) fn world(&self) -> Result<World> {
         let mut world = World::new(ticks(START))?;
         let cross_queue = self.cross_queue;
@@ -142,7 +142,7 @@ impl Model {
         Ok(world)
     }
 
-    /// So many customers, in order of their coming.
+    /// Returns an iterator over `arrivals` randomly generated customers, in arrival order.
     pub(super) fn customers(&self, arrivals: u64, seed: u64) -> Customers<'_> {
         let streams = self.classes.iter().enumerate().map(|(number, class)| {
             let stream = |purpose| Stream::new(seed, 3 * number as u64 + purpose);
@@ -194,14 +194,15 @@ impl Group {
 }
 
 impl Rate {
-    /// In the long run.
+    /// Returns the long-run mean arrival rate.
     pub(super) fn mean(self) -> f64 {
         match self {
             Self::Constant(mean) | Self::Sinusoid { mean, .. } => mean,
         }
     }
 
-    /// The next arrival after `now`; by thinning where the rate is not constant (Lewis and Shedler 1979).
+    /// Draws the time of the next arrival after `now`. A time-varying rate is sampled by thinning (Lewis and Shedler
+    /// 1979).
     fn after(self, now: f64, stream: &mut Stream) -> f64 {
         match self {
             Self::Constant(rate) => now + stream.exponential(rate),
@@ -220,7 +221,7 @@ impl Rate {
     }
 }
 
-/// Random numbers that a seed names for ever: the generator's values are part of its promise, whatever its version.
+/// A seeded stream of random numbers. It uses ChaCha8, whose output is stable across library versions.
 struct Stream(ChaCha8Rng);
 
 impl Stream {
@@ -240,7 +241,8 @@ impl Stream {
     }
 }
 
-/// Apart for each purpose, so that the same customers come whatever the agents are.
+/// The random streams of one customer class. Each purpose has its own stream, so that the same customers arrive
+/// regardless of the agent configuration.
 struct Streams {
     next: f64,
     coming: Stream,
@@ -248,7 +250,7 @@ struct Streams {
     patience: Stream,
 }
 
-/// The customers of a model.
+/// An iterator over a model's customer arrivals, in time order.
 pub(super) struct Customers<'a> {
     model: &'a Model,
     streams: Vec<Streams>,

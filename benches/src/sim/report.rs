@@ -1,4 +1,4 @@
-//! The rows of all cases with their verdicts, for people and for programs.
+//! Compares simulated and exact values, and formats the verdicts as Markdown or JSON.
 
 use std::fmt::Write as _;
 
@@ -6,23 +6,23 @@ use serde_json::{Value, json};
 
 use super::case::{Row, Run};
 
-/// A correct engine is called wrong by one such report in a hundred: over all of its rows together (Bonferroni).
+/// The probability that a report wrongly fails a correct engine. It covers all rows together, by Bonferroni correction.
 pub(super) const FALSE_ALARM: f64 = 0.01;
-/// An interval wider than this part of the exact value shows nothing.
+/// The largest conclusive half-width of a 95% confidence interval, as a fraction of the exact value.
 const TOO_WIDE: f64 = 0.1;
 
-/// What a row shows.
+/// The result of comparing a simulated value with its exact value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Verdict {
-    /// The exact value lies within the interval.
+    /// The exact value lies within the confidence interval.
     Agrees,
-    /// It does not: the engine, or the formula, is wrong.
+    /// The exact value lies outside the confidence interval, so either the engine or the formula is wrong.
     Differs,
-    /// The interval is too wide to say so.
+    /// The confidence interval is too wide to confirm agreement. More arrivals are needed.
     TooFew,
 }
 
-/// What rows show that are `rows` in all.
+/// Returns the verdict for one row. `rows` is the report's total number of rows, for the Bonferroni correction.
 pub(super) fn verdict(row: &Row, rows: usize) -> Verdict {
     let difference = (row.simulated.mean - row.exact).abs();
     let allowed = row.simulated.half_width(FALSE_ALARM / rows.max(1) as f64);
@@ -45,21 +45,25 @@ fn rows_in(runs: &[Run]) -> usize {
     runs.iter().map(|run| run.rows.len()).sum()
 }
 
-/// Whether every value agrees and nothing unexpected happened.
+/// Returns whether every value agrees with theory and no run had a rejected command or an unexpected outcome.
 pub(super) fn good(runs: &[Run]) -> bool {
     let rows = rows_in(runs);
     let agrees = |run: &Run| run.rows.iter().all(|row| verdict(row, rows) == Verdict::Agrees);
     runs.iter().all(|run| run.orderly && agrees(run))
 }
 
-/// As a table.
+/// Formats the results as a Markdown table.
 pub(super) fn text(runs: &[Run]) -> String {
     let rows = rows_in(runs);
     let mut out =
         String::from("| | simulated | ± (95 %) | exact | difference | verdict |\n|---|---|---|---|---|---|\n");
     for run in runs {
         let rate = run.arrivals as f64 / run.took.as_secs_f64();
-        let disorder = if run.orderly { "" } else { "; SOMETHING WAS REFUSED" };
+        let disorder = if run.orderly {
+            ""
+        } else {
+            "; REJECTED COMMAND OR UNEXPECTED OUTCOME"
+        };
         let _ = writeln!(
             out,
             "| **{}** | {} arrivals, {:.0}/s{disorder} | | | | |",
@@ -71,7 +75,7 @@ pub(super) fn text(runs: &[Run]) -> String {
     }
     let _ = writeln!(
         out,
-        "\n{rows} values; verdict by {:.3} % intervals, so that all of them together call a correct engine wrong once in {:.0} times.",
+        "\n{rows} values, each judged by a {:.3} % confidence interval, so that a correct engine fails at most 1 run in {:.0}.",
         100.0 * (1.0 - FALSE_ALARM / rows.max(1) as f64),
         1.0 / FALSE_ALARM
     );
@@ -94,7 +98,7 @@ fn cells(row: &Row, rows: usize) -> [String; 6] {
     ]
 }
 
-/// As JSON.
+/// Formats the results as a JSON object.
 pub(super) fn json(runs: &[Run]) -> Value {
     let rows = rows_in(runs);
     let row = |row: &Row| {

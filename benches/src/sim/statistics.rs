@@ -1,27 +1,27 @@
-//! Estimates from batches, and how sure they are.
+//! Computes estimates and confidence intervals by the method of batch means.
 
-/// A long-run mean, batch by batch.
+/// The per-batch observations from which a long-run mean is estimated.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Batches {
-    /// Sums of numerator and denominator.
+    /// Each batch's `(numerator, denominator)` totals. The estimated mean is their overall ratio.
     pub sums: Vec<(f64, f64)>,
-    /// Of each batch, what is known to be 0 in the long run and tells how the batch deviates: control variates. None, or
-    /// the same number in every batch.
+    /// Each batch's control variates, which have an expected value of 0 and correlate with the batch's deviation. The
+    /// list is either empty or has the same number of values for every batch.
     pub controls: Vec<Vec<f64>>,
 }
 
-/// A mean, and its standard error by the method of batch means.
+/// An estimated mean and its standard error, from the method of batch means.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Estimate {
     pub mean: f64,
     pub error: f64,
-    /// Degrees of freedom.
+    /// The degrees of freedom of the standard error.
     pub freedom: u32,
 }
 
 impl Batches {
-    /// The ratio of the sums, corrected by regression on the controls (Lavenberg and Welch 1981); its error from how the batches
-    /// scatter around that.
+    /// Estimates the mean as the ratio of the totals, corrected by regression on the control variates (Lavenberg and
+    /// Welch 1981). The standard error comes from the regression's residuals.
     pub(crate) fn estimate(&self) -> Estimate {
         let count = self.sums.len() as f64;
         let (above, below) = self.sums.iter().fold((0.0, 0.0), |(a, b), (x, y)| (a + x, b + y));
@@ -55,7 +55,8 @@ impl Batches {
     }
 }
 
-/// The solution of a small positive definite system; what is singular in it counts as 0.
+/// Solves a small positive semidefinite linear system by Gauss-Jordan elimination. Unknowns with a vanishing pivot are
+/// set to 0.
 fn solve(matrix: &[Vec<f64>], right: Vec<f64>) -> Vec<f64> {
     let mut rows: Vec<Vec<f64>> = matrix
         .iter()
@@ -81,13 +82,14 @@ fn solve(matrix: &[Vec<f64>], right: Vec<f64>) -> Vec<f64> {
 }
 
 impl Estimate {
-    /// Half the width of the interval that holds the true value with probability 1 − `alpha`.
+    /// Returns the half-width of the confidence interval at confidence level 1 − `alpha`.
     pub(crate) fn half_width(&self, alpha: f64) -> f64 {
         self.error * student(1.0 - alpha / 2.0, self.freedom)
     }
 }
 
-/// Quantile of the standard normal distribution, to nine digits (Acklam's rational approximation).
+/// Returns the `p`-quantile of the standard normal distribution, accurate to about nine digits (Acklam's rational
+/// approximation).
 pub(crate) fn normal(p: f64) -> f64 {
     const A: [f64; 6] = [
         -3.969683028665376e1,
@@ -131,7 +133,8 @@ pub(crate) fn normal(p: f64) -> f64 {
     polynomial(&A, r) * q / (polynomial(&B, r) * r + 1.0)
 }
 
-/// Quantile of Student's t (Abramowitz and Stegun 26.7.5): to three digits from ten degrees of freedom.
+/// Returns the `p`-quantile of Student's t-distribution (Abramowitz and Stegun 26.7.5). It is accurate to three digits
+/// for ten or more degrees of freedom.
 pub(crate) fn student(p: f64, freedom: u32) -> f64 {
     let (z, v) = (normal(p), f64::from(freedom));
     let g1 = (z.powi(3) + z) / 4.0;
@@ -146,7 +149,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn quantiles_as_in_tables() {
+    fn quantiles_match_statistical_tables() {
         for (p, z) in [(0.5, 0.0), (0.975, 1.959964), (0.995, 2.575829), (0.00003, -4.012811)] {
             assert!((normal(p) - z).abs() < 1e-5, "{p}: {}", normal(p));
         }
@@ -172,12 +175,12 @@ mod tests {
     }
 
     #[test]
-    fn a_ratio_of_sums_with_its_error() {
+    fn estimate_is_ratio_of_sums_with_standard_error() {
         let estimate = plain(vec![(1.0, 1.0), (2.0, 1.0), (3.0, 1.0), (2.0, 1.0)]).estimate();
         assert!((estimate.mean - 2.0).abs() < 1e-12);
         assert!(
             (estimate.error - (2.0f64 / 12.0).sqrt()).abs() < 1e-12,
-            "as of a plain mean"
+            "the error should equal that of a plain mean"
         );
         assert_eq!(estimate.freedom, 3);
         let proportional = plain(vec![(2.0, 1.0), (8.0, 4.0), (4.0, 2.0)]).estimate();
@@ -185,8 +188,8 @@ mod tests {
     }
 
     #[test]
-    fn controls_take_out_what_they_explain() {
-        // 5 + 3a − 2b, and the true mean is that of a = b = 0.
+    fn control_variates_remove_explained_variance() {
+        // The values are 5 + 3a − 2b, and the true mean is at a = b = 0.
         let controls = vec![
             vec![1.0, 0.5],
             vec![-0.5, 1.0],
@@ -198,7 +201,7 @@ mod tests {
         let estimate = Batches { sums, controls }.estimate();
         assert!((estimate.mean - 5.0).abs() < 1e-9, "{estimate:?}");
         assert!(estimate.error < 1e-9 && estimate.freedom == 2);
-        // A control that says nothing new changes nothing but the degrees of freedom.
+        // A constant control variate changes only the degrees of freedom.
         let sums = vec![(1.0, 1.0), (2.0, 1.0), (3.0, 1.0), (2.0, 1.0), (2.0, 1.0)];
         let controls = vec![vec![0.0, 0.0]; 5];
         let estimate = Batches { sums, controls }.estimate();

@@ -1,4 +1,4 @@
-//! The cases that the routing engine must reproduce.
+//! The built-in simulation cases, whose exact results the routing engine must reproduce.
 
 use anyhow::Result;
 
@@ -13,7 +13,7 @@ fn rates(mu: f64, theta: f64, agents: u32) -> Rates {
     }
 }
 
-/// All of them.
+/// Returns all cases that `kaiwa-bench sim table` simulates.
 pub(super) fn cases() -> Result<Vec<Case>> {
     let chats = Rates {
         slots: 3,

@@ -1,7 +1,8 @@
-//! Compares the routing core with exact results of queueing theory. A core that serves in the wrong order, leaves work beside a free
-//! agent or miscounts the queue fails.
+//! Compares the routing core with exact results from queueing theory. The tests fail if the core serves customers in
+//! the wrong order, leaves a customer waiting while an agent is free, or miscounts a queue.
 //!
-//! The seed is fixed even in the long suite, because a correct core misses a confidence interval on one seed in a hundred.
+//! The seed is fixed even in the long suite, because a correct core misses a confidence interval on one seed in a
+//! hundred.
 
 use routing::settings::CrossQueue;
 
@@ -27,7 +28,7 @@ fn rates(agents: u32) -> Rates {
 
 fn run(cases: &[Case], arrivals: u64) -> Vec<Run> {
     let size = Size { arrivals, ..SIZE };
-    run_all(cases, size, 2).expect("the cases are sound")
+    run_all(cases, size, 2).expect("the cases are valid")
 }
 
 /// Asserts that every value matches the exact one, with an interval narrow enough to show it.
@@ -36,7 +37,7 @@ fn agree(cases: &[Case], arrivals: u64) {
     assert!(report::good(&runs), "{}", report::text(&runs));
 }
 
-/// Names of the values that are found to be wrong.
+/// Simulates the case and returns the names of the quantities that differ from their exact values.
 fn differ(case: &Case) -> Vec<String> {
     let runs = run(std::slice::from_ref(case), 30_000);
     let rows = runs[0].rows.iter();
@@ -46,7 +47,7 @@ fn differ(case: &Case) -> Vec<String> {
 
 #[test]
 #[ignore = "slow unless optimized: cargo xtask suite simulation"]
-fn one_class() {
+fn single_class_models_match_theory() {
     let chats = Rates {
         mu: 0.125,
         slots: 3,
@@ -57,76 +58,79 @@ fn one_class() {
         ..rates(10)
     };
     let impatient = [
-        case::erlang(10.0, rates(10), 1.0 / 3.0).expect("rates"),
-        case::erlang(3.6, chats, 0.5).expect("rates"),
+        case::erlang(10.0, rates(10), 1.0 / 3.0).expect("valid rates"),
+        case::erlang(3.6, chats, 0.5).expect("valid rates"),
     ];
     agree(&impatient, SIZE.arrivals);
     // Without abandonment, successive waits are more correlated, so the same precision takes more arrivals.
-    agree(&[case::erlang(8.0, patient, 0.5).expect("rates")], 200_000);
+    agree(&[case::erlang(8.0, patient, 0.5).expect("valid rates")], 200_000);
 }
 
 #[test]
 #[ignore = "slow unless optimized: cargo xtask suite simulation"]
-fn several_classes() {
+fn multi_class_models_match_theory() {
     let cases = [
-        case::priorities(&[4.0, 6.0], rates(10)).expect("rates"),
-        case::priorities(&[3.0, 4.0, 5.0], rates(11)).expect("rates"),
-        case::n_model([4.0, 3.0], rates(7), 3).expect("rates"),
-        case::fixed_ratio([4.0, 6.0], [0.2, 0.8], rates(10)).expect("rates"),
+        case::priorities(&[4.0, 6.0], rates(10)).expect("valid rates"),
+        case::priorities(&[3.0, 4.0, 5.0], rates(11)).expect("valid rates"),
+        case::n_model([4.0, 3.0], rates(7), 3).expect("valid rates"),
+        case::fixed_ratio([4.0, 6.0], [0.2, 0.8], rates(10)).expect("valid rates"),
     ];
     agree(&cases, SIZE.arrivals);
 }
 
 #[test]
 #[ignore = "slow unless optimized: cargo xtask suite simulation"]
-fn customers_that_follow_a_sine() {
-    agree(&[case::load(100.0, 60.0, 24.0, 1.0).expect("rates")], SIZE.arrivals);
+fn sinusoidal_arrivals_match_theory() {
+    agree(
+        &[case::load(100.0, 60.0, 24.0, 1.0).expect("valid rates")],
+        SIZE.arrivals,
+    );
 }
 
-/// What a model does that is not the one that was solved must not pass for it.
+/// Checks that the comparison fails when the simulated model differs from the one that was solved.
 #[test]
 #[ignore = "slow unless optimized: cargo xtask suite simulation"]
-fn a_wrong_core_is_found_out() {
-    let mut upside_down = case::priorities(&[4.0, 6.0], rates(10)).expect("rates");
+fn wrong_routing_is_detected() {
+    let mut upside_down = case::priorities(&[4.0, 6.0], rates(10)).expect("valid rates");
     upside_down.model.classes[0].priority = 0;
     let wrong = differ(&upside_down);
     assert!(wrong.contains(&"E[W] of class 1".to_owned()), "{wrong:?}");
     assert!(
         !wrong.contains(&"E[Q]".to_owned()),
-        "any order has the same queue in all: {wrong:?}"
+        "the total queue length should not depend on the order: {wrong:?}"
     );
 
-    let mut anybody_first = case::n_model([4.0, 3.0], rates(7), 3).expect("rates");
+    let mut anybody_first = case::n_model([4.0, 3.0], rates(7), 3).expect("valid rates");
     anybody_first.model.groups[0].serves = vec![(0, 2)];
     let wrong = differ(&anybody_first);
     assert!(wrong.contains(&"occupancy of group 1".to_owned()), "{wrong:?}");
 
-    let mut by_priority = case::fixed_ratio([4.0, 6.0], [0.2, 0.8], rates(10)).expect("rates");
+    let mut by_priority = case::fixed_ratio([4.0, 6.0], [0.2, 0.8], rates(10)).expect("valid rates");
     by_priority.model.cross_queue = CrossQueue::PriorityThenAge;
     let wrong = differ(&by_priority);
     assert!(wrong.contains(&"share of E[Q] of class 1".to_owned()), "{wrong:?}");
     assert!(!wrong.contains(&"E[Q]".to_owned()), "{wrong:?}");
 
-    let mut one_too_few = case::erlang(10.0, rates(10), 1.0 / 3.0).expect("rates");
+    let mut one_too_few = case::erlang(10.0, rates(10), 1.0 / 3.0).expect("valid rates");
     one_too_few.model.groups[0].agents = 9;
     let wrong = differ(&one_too_few);
     assert!(wrong.contains(&"E[W]".to_owned()), "{wrong:?}");
     assert!(
         !wrong.contains(&"E[Q] − λE[W]".to_owned()),
-        "the laws hold for any number: {wrong:?}"
+        "Little's law should hold for any number of agents: {wrong:?}"
     );
 }
 
 #[test]
 fn equal_seeds_give_equal_results() {
-    let case = case::erlang(10.0, rates(10), 0.5).expect("rates");
+    let case = case::erlang(10.0, rates(10), 0.5).expect("valid rates");
     let means = |seed| {
         let size = Size {
             arrivals: 2_000,
             seed,
             ..SIZE
         };
-        let run = case.run(size).expect("it runs");
+        let run = case.run(size).expect("the simulation succeeds");
         run.rows.iter().map(|row| row.simulated.mean).collect::<Vec<_>>()
     };
     assert_eq!(means(1), means(1));

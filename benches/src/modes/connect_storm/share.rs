@@ -1,5 +1,7 @@
-//! One generator's part of a storm, in a process of its own: it is told what to do on its standard input and answers on its standard
-//! output, a line of JSON each. It ends when its input does.
+//! The generator subprocess that opens one share of a connection storm.
+//!
+//! It reads instructions from standard input and responds on standard output, one JSON value per line. It exits when
+//! its input is closed.
 
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -21,10 +23,11 @@ use crate::run::events::customer_name;
 use crate::run::fixture::Tenant;
 use crate::run::{runtime, say};
 
-/// The hidden sub-command.
+/// The name of the hidden subcommand that starts a generator subprocess.
 pub(crate) const COMMAND: &str = "connect-storm-share";
 
-/// What a generator does: the connections `first`, `first + step`, … below `until`.
+/// The work assigned to one generator: the connections numbered `first`, `first + step` and so on, up to but excluding
+/// `until`.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Share {
     pub tenant: Tenant,
@@ -34,33 +37,34 @@ pub(crate) struct Share {
     pub first: u64,
     pub step: u64,
     pub until: u64,
-    /// Of the whole storm.
+    /// Connections per second across all generators, or `None` to connect all at once.
     pub rate: Option<f64>,
     pub source_addresses: u64,
     pub deadline_ms: u64,
 }
 
-/// It can begin; it is told when, in microseconds since 1970.
+/// A generator's signal that it is ready. The parent replies with the start time, in microseconds since the Unix epoch.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Ready {
     pub connections: usize,
 }
 
-/// All were tried. Histograms are lists of values and how often each was seen.
+/// A generator's results after all its connection attempts have finished. Histograms are lists of `(value, count)`
+/// pairs.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct ConnectResult {
     pub connected: u64,
     pub failed: Reasons,
-    /// Intended → welcome.
+    /// The latency from the intended connect time to the `welcome` frame, in microseconds.
     pub greeted_us: Vec<(u64, u64)>,
-    /// Intended → begun: what was before it is the generator's.
+    /// The generator's delay from the intended connect time to the start of the attempt, in microseconds.
     pub lag_us: Vec<(u64, u64)>,
-    /// Before anything was connected.
+    /// The generator's memory use before it opened any connection.
     pub memory_before: Memory,
 }
 
 impl ConnectResult {
-    /// Adds another generator's.
+    /// Merges another generator's results into these.
     pub(crate) fn add(&mut self, other: Self) {
         self.connected += other.connected;
         add(&mut self.failed, other.failed);
@@ -70,16 +74,16 @@ impl ConnectResult {
     }
 }
 
-/// It was told to end.
+/// A generator's results at the end of the period in which the connections are held open.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct HoldResult {
-    /// Connections that had ended by then.
+    /// The number of connections that closed prematurely, by reason.
     pub lost: Reasons,
     pub memory: Memory,
 }
 
 impl HoldResult {
-    /// Adds another generator's.
+    /// Merges another generator's results into these.
     pub(crate) fn add(&mut self, other: Self) {
         add(&mut self.lost, other.lost);
         self.memory = Memory::sum([self.memory, other.memory]);
@@ -99,7 +103,11 @@ fn counted(histogram: &Histogram<u64>) -> Vec<(u64, u64)> {
         .collect()
 }
 
-/// Runs as a generator.
+/// Runs this process as a connection storm generator.
+///
+/// # Errors
+///
+/// Fails if standard input closes early or contains an invalid instruction.
 pub(crate) fn run() -> Result<ExitCode> {
     let _ = super::files_max();
     runtime()?.block_on(play())?;
@@ -111,10 +119,13 @@ fn answer(what: &impl Serialize) -> Result<()> {
 }
 
 async fn line(input: &mut Lines<BufReader<Stdin>>) -> Result<String> {
-    input.next_line().await?.context("nobody wants anything any more")
+    input
+        .next_line()
+        .await?
+        .context("the parent process closed the generator's stdin")
 }
 
-/// One connection to make.
+/// The number and access token of a connection to open.
 struct PlannedConnection {
     number: u64,
     token: String,
@@ -154,7 +165,8 @@ async fn play() -> Result<()> {
     answer(&held)
 }
 
-/// Connects all by the schedule. Gives what became of them, and where those tell it that end later.
+/// Opens all connections on schedule. Returns the results, and a channel that receives the reason whenever an
+/// established connection closes.
 async fn storm(
     share: Share,
     coming: Vec<PlannedConnection>,
@@ -211,6 +223,6 @@ async fn connect(
             (lag, Ok(after))
         }
         Ok(Err(reason)) => (lag, Err(reason)),
-        Err(_) => (lag, Err("not greeted in time".to_owned())),
+        Err(_) => (lag, Err("handshake timed out".to_owned())),
     }
 }

@@ -1,23 +1,26 @@
-//! First in, first out, by the stamps of the log.
+//! Checks first-in, first-out assignment order using log timestamps.
 
-/// Who was overtaken.
+/// Statistics on conversations that were assigned out of arrival order.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize)]
 pub(super) struct Overtaken {
-    /// Conversations that were assigned later than one that had come later.
+    /// The number of conversations that were assigned after a newer one.
     pub all: u64,
-    /// Of those, by more than what is tolerated.
+    /// The number of conversations that were overtaken by more than the tolerance.
     pub too_long: u64,
-    /// The longest time between the two assignments.
+    /// The longest time by which a conversation was overtaken, in milliseconds.
     pub most_ms: u64,
 }
 
-/// Who was overtaken, by (started, assigned) in milliseconds; up to `tolerated_ms` between the two assignments is no fault. Who came or was
-/// assigned in the same millisecond may be in any order: the stamps do not tell.
+/// Counts the conversations that were assigned after a newer one, given `(started, assigned)` timestamps in
+/// milliseconds.
+///
+/// A delay of up to `tolerated_ms` is not a fault. Conversations that were started or assigned in the same millisecond
+/// may be in any order.
 pub(super) fn overtaken(times: &[(u64, u64)], tolerated_ms: u64) -> Overtaken {
     let mut newest_first = times.to_vec();
     newest_first.sort_unstable_by(|a, b| b.cmp(a));
     let mut found = Overtaken::default();
-    // The earliest assignment of those who came later than what is looked at.
+    // The earliest assignment among the conversations that started after the current ones.
     let mut earliest = u64::MAX;
     for same in newest_first.chunk_by(|a, b| a.0 == b.0) {
         for (_, assigned) in same {
@@ -40,14 +43,18 @@ mod tests {
     }
 
     #[test]
-    fn who_came_first_is_served_first() {
+    fn out_of_order_assignments_are_counted() {
         assert_eq!(overtaken(&[], 0), found(0, 0, 0));
         assert_eq!(overtaken(&[(1, 10), (2, 10), (3, 11), (3, 12)], 0), found(0, 0, 0));
-        assert_eq!(overtaken(&[(2, 10), (1, 10)], 0), found(0, 0, 0), "at the same time");
+        assert_eq!(
+            overtaken(&[(2, 10), (1, 10)], 0),
+            found(0, 0, 0),
+            "equal assignment times"
+        );
         assert_eq!(
             overtaken(&[(1, 15), (2, 10), (3, 11)], 4),
             found(1, 1, 5),
-            "the first was last"
+            "the oldest conversation was assigned last"
         );
         assert_eq!(overtaken(&[(1, 12), (2, 13), (3, 11)], 1), found(2, 1, 2));
     }

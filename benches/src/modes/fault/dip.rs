@@ -1,4 +1,4 @@
-//! What one fault did to the load, read out of the messages around it.
+//! Computes the impact of one fault from the timing of the messages around it.
 
 use std::collections::BTreeMap;
 
@@ -9,30 +9,31 @@ use super::InjectedFault;
 use crate::modes::pairs::MessageTiming;
 use crate::modes::series::{Span, longest_gap_us, median, normal_after_us, owed, quantile};
 
-/// p99 is looked at in intervals of so long.
+/// The length of the intervals over which p99 latency is computed.
 const INTERVAL_US: u64 = 100_000;
-/// The area of a dip is taken over so long at least: a short one may not show in p99 at all.
+/// The minimum period over which a throughput dip is integrated, because a short dip may not affect p99 at all.
 const DIP_LEAST_US: u64 = 1_000_000;
-/// What of the time around a fault is drawn.
+/// The time before a fault at which the charts start.
 const BEFORE_US: u64 = 2_000_000;
 const AFTER_US: u64 = 10_000_000;
-/// Normal is up to so many times the p99 of the calm before.
+/// The multiple of the baseline p99 up to which latency counts as normal.
 const NORMAL: u64 = 2;
 
-/// On one shard, milliseconds from the fault.
+/// The impact of a fault on one shard, in milliseconds.
 #[derive(Clone, Debug, Serialize)]
 pub(super) struct ShardDip {
-    /// The next acknowledgement of a message that was sent after the fault; `None`: there was none.
+    /// The time from the fault to the first acknowledgment of a message sent after it, or `None` if there was none.
     pub next_ack_ms: Option<f64>,
-    /// The same, of clients who were on other nodes …
+    /// Like `next_ack_ms`, but only for clients that were connected to the surviving nodes.
     pub others_next_ack_ms: Option<f64>,
-    /// … and of those who were on the node that failed.
+    /// Like `next_ack_ms`, but only for clients that were connected to the failed node.
     pub own_next_ack_ms: Option<f64>,
-    /// The longest time without any acknowledgement.
+    /// The longest time without an acknowledgment after the fault.
     pub gap_ms: f64,
 }
 
-/// On all shards that the node led; where there is one value, that of the slowest.
+/// The impact of a fault on all shards that the failed node led. The acknowledgment times and the gap are those of the
+/// slowest shard.
 #[derive(Clone, Debug, Serialize)]
 pub(super) struct Dip {
     pub node: u64,
@@ -43,13 +44,15 @@ pub(super) struct Dip {
     pub own_next_ack_ms: Option<f64>,
     pub gap_ms: f64,
     pub p99_before_ms: f64,
-    /// Until p99 is normal for good; `None`: not before the next fault was prepared.
+    /// The time from the fault until p99 latency stayed normal, or `None` if it had not recovered before the next fault
+    /// was prepared.
     pub normal_ms: Option<f64>,
-    /// The same, of clients who were on other nodes.
+    /// Like `normal_ms`, but only for clients that were connected to the surviving nodes.
     pub others_normal_ms: Option<f64>,
-    /// Messages due and not acknowledged, integrated until then, beyond what is normal.
+    /// The backlog of unacknowledged messages above the baseline, integrated from the fault until latency recovered, in
+    /// message-seconds.
     pub dip_message_s: f64,
-    /// Until the node was there again and had caught up.
+    /// The time from the fault until the node was running again and had caught up, in seconds.
     pub back_s: f64,
 }
 
@@ -57,12 +60,13 @@ fn ms(us: u64) -> f64 {
     us as f64 / 1e3
 }
 
-/// The longest; `None` if there is one without end.
+/// Returns the largest value, or `None` if any value is `None` (unbounded) or there are no values.
 fn worst(values: impl Iterator<Item = Option<f64>>) -> Option<f64> {
     values.reduce(|a, b| Some(a?.max(b?))).flatten()
 }
 
-/// What `strike` did. `shards`: of each conversation.
+/// Computes the impact of the fault `strike` from the message timings. `shards` maps each conversation's index to its
+/// shard.
 pub(super) fn of(strike: &InjectedFault, said: &[MessageTiming], shards: &[u32]) -> Dip {
     let led: Vec<&MessageTiming> = said
         .iter()
@@ -110,7 +114,7 @@ pub(super) fn of(strike: &InjectedFault, said: &[MessageTiming], shards: &[u32])
     }
 }
 
-/// Its sender was connected to the node that failed.
+/// Returns whether the message's sender was connected to the failed node.
 fn hit(strike: &InjectedFault, said: &MessageTiming) -> bool {
     match (said.side, said.agent) {
         (Side::Agent, Some(agent)) => strike.agents_hit[agent as usize],
@@ -118,10 +122,11 @@ fn hit(strike: &InjectedFault, said: &MessageTiming) -> bool {
     }
 }
 
-/// A line of a picture: seconds from the fault, and a value.
+/// A chart series of `(seconds since the fault, value)` points.
 pub(super) type Curve = Vec<(f64, f64)>;
 
-/// Around a fault, by intervals of 100 ms: acknowledgements per second, and the p99 of messages that were due.
+/// Returns two series in 100 ms intervals around a fault: acknowledgments per second, and p99 latency in milliseconds
+/// by intended send time.
 pub(super) fn curves(strike: &InjectedFault, said: &[MessageTiming]) -> (Curve, Curve) {
     let from_us = strike.at_us.saturating_sub(BEFORE_US);
     let until_us = strike.until_us.min(strike.at_us + AFTER_US);
@@ -162,7 +167,8 @@ fn on_shard<'a>(strike: &InjectedFault, said: impl Iterator<Item = &'a MessageTi
     }
 }
 
-/// Of each figure over the repetitions. A repetition without an end counts as infinitely long, and `None` is said of a median that is.
+/// Returns the median of each measurement over all faults. A missing value counts as infinite, and an infinite median
+/// is returned as `None`.
 pub(super) fn medians(dips: &[Dip]) -> BTreeMap<&'static str, Option<f64>> {
     let figure = |of: fn(&Dip) -> Option<f64>| {
         let values: Vec<f64> = dips.iter().map(|dip| of(dip).unwrap_or(f64::INFINITY)).collect();
@@ -187,8 +193,9 @@ mod tests {
     use crate::run::sampler::Sample;
 
     #[test]
-    fn a_fault_is_read_out_of_the_messages_around_it() {
-        // Two conversations on shards 1 and 2, a message every 10 ms on each; the fault at 2 s; shard 1 goes on at 2.2 s, shard 2 at 2.3 s.
+    fn fault_impact_is_computed_from_message_timings() {
+        // Two conversations, on shards 1 and 2, each send a message every 10 ms. The fault occurs at 2 s. Shard 1
+        // recovers at 2.2 s and shard 2 at 2.3 s.
         let strike = InjectedFault {
             node: 3,
             calm_from_us: 1_000_000,
@@ -229,10 +236,10 @@ mod tests {
             (dip.next_ack_ms, dip.shards[&2].own_next_ack_ms),
             (Some(300.0), Some(300.0))
         );
-        // Nobody of shard 1 was on the node, and everybody of shard 2.
+        // No client of shard 1 was on the failed node, and every client of shard 2 was.
         assert_eq!((dip.others_next_ack_ms, dip.own_next_ack_ms), (None, None));
         assert_eq!((dip.p99_before_ms, dip.normal_ms, dip.back_s), (2.0, Some(300.0), 2.0));
-        // 20 messages for 0.1 s in the mean, 30 for 0.15 s.
+        // 20 messages wait 0.1 s on average, and 30 wait 0.15 s.
         assert!((dip.dip_message_s - 6.5).abs() < 0.3, "{}", dip.dip_message_s);
         let (rates, p99s) = curves(&strike, &said);
         let at = |curve: &Curve, second: f64| curve.iter().find(|(x, _)| (x - second).abs() < 1e-6).unwrap().1;

@@ -1,4 +1,5 @@
-//! Messages in all conversations, by one thread: each is sent at its time, whatever the cluster does, and every one is followed up.
+//! Sends messages in all conversations from one thread, and tracks each message's outcome. Messages are sent on
+//! schedule regardless of the cluster's responses.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,10 +23,10 @@ use crate::modes::series::Span;
 use crate::run::events::{ClientEventKind, ClientId, Purpose, WorldEvent, text_of};
 use crate::run::record::{Summary, histogram, took};
 
-/// After the last message, until all are settled.
+/// The maximum time to wait for outstanding messages after the last one is sent.
 const SETTLING: Duration = Duration::from_secs(30);
 
-/// What is said.
+/// The parameters of the generated traffic: its rate, seed, message size and sending sides.
 #[derive(Clone, Debug)]
 pub(crate) struct Script {
     rate: f64,
@@ -35,13 +36,18 @@ pub(crate) struct Script {
 }
 
 impl Script {
-    /// `rate` messages per second over all conversations, Poisson, each with a text of `bytes`; these `sides` speak.
+    /// Describes Poisson traffic of `rate` messages per second across all conversations. Each message has `bytes` bytes
+    /// of text and is sent by one of `sides`.
     ///
     /// # Errors
-    /// A rate that is none, or a text that no message may have.
+    ///
+    /// Fails if `rate` is not a positive, finite number or `bytes` exceeds the message size limit.
     pub(crate) fn new(rate: f64, seed: u64, bytes: usize, sides: &'static [Side]) -> Result<Self> {
-        ensure!(rate > 0.0 && rate.is_finite(), "--rate must be above 0");
-        ensure!(bytes <= routing::limits::BODY_MAX_BYTES, "a message has at most 32 KiB");
+        ensure!(rate > 0.0 && rate.is_finite(), "--rate must be greater than 0");
+        ensure!(
+            bytes <= routing::limits::BODY_MAX_BYTES,
+            "--bytes exceeds the message size limit of 32 KiB"
+        );
         Ok(Self {
             rate,
             seed,
@@ -51,24 +57,25 @@ impl Script {
     }
 }
 
-/// One message, with its times in microseconds from the start; `u64::MAX`: never.
+/// The timeline of one message, in microseconds from the start of the traffic. `u64::MAX` means that the event never
+/// happened.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct MessageTiming {
     pub pair: u32,
     pub side: Side,
-    /// Who spoke, unless the customer.
+    /// The index of the agent who sent the message, or `None` if the customer sent it.
     pub agent: Option<u32>,
     pub due_us: u64,
-    /// When it was given to the client.
+    /// The time at which the message was handed to the sending client.
     pub sent_us: u64,
-    /// When it was acknowledged.
+    /// The time at which the message was acknowledged.
     pub done_us: u64,
-    /// When the other side had it.
+    /// The time at which the other participant received the message.
     pub seen_us: u64,
 }
 
 impl MessageTiming {
-    /// From due to acknowledged.
+    /// Returns the interval from the message's intended send time to its acknowledgment.
     pub(crate) fn span(&self) -> Span {
         Span {
             due_us: self.due_us,
@@ -77,42 +84,43 @@ impl MessageTiming {
     }
 }
 
-/// Somebody who only listens.
+/// The delivery record of a supervisor who follows a conversation without sending messages.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Listener {
     pub ledger: DeliveryLedger,
     pub heard: u64,
 }
 
-/// What came of it.
+/// The message timings, delivery faults and error counts of a finished traffic run.
 pub(crate) struct TrafficResult {
     pub said: Vec<MessageTiming>,
     pub accounts: Vec<DeliveryLedger>,
     pub faults: Faults,
-    /// By code.
+    /// The number of rejected messages, by error code.
     pub refused: BTreeMap<String, u64>,
-    /// Connections that ended, and tries that made none.
+    /// The number of dropped connections and failed connection attempts.
     pub connections_lost: u64,
-    /// Owners that lost a conversation against their will.
+    /// The number of times that an agent lost an assignment involuntarily.
     pub owners_lost: u64,
-    /// What clients said that ended.
+    /// The number of clients that terminated, by reason.
     pub ended: BTreeMap<String, u64>,
-    /// Due → sent.
+    /// The delay from the intended to the actual send time, in microseconds.
     pub lag: Histogram<u64>,
-    /// By how much timers of the runtime were late.
+    /// The lateness of the async runtime's timers, in microseconds.
     pub late: Histogram<u64>,
     pub listeners: Vec<Listener>,
-    /// Due → heard by a listener, all of them together.
+    /// The latency from the intended send time to receipt by each listener, in microseconds.
     pub listened: Histogram<u64>,
 }
 
 impl TrafficResult {
-    /// Due → acknowledged, of those that are meant.
+    /// Summarizes the latency from the intended send time to the acknowledgment, for the messages that match `which`.
     pub(crate) fn acknowledged(&self, which: impl Fn(&MessageTiming) -> bool) -> Summary {
         self.summary(which, |said| said.done_us)
     }
 
-    /// Due → seen by the other side, of those that are meant.
+    /// Summarizes the latency from the intended send time to receipt by the other participant, for the messages that
+    /// match `which`.
     pub(crate) fn delivered(&self, which: impl Fn(&MessageTiming) -> bool) -> Summary {
         self.summary(which, |said| said.seen_us)
     }
@@ -125,7 +133,7 @@ impl TrafficResult {
     }
 }
 
-/// A talk that goes on.
+/// A handle to a running traffic generator. Dropping it stops the traffic.
 pub(crate) struct Traffic {
     pub started: Instant,
     over: Arc<AtomicBool>,
@@ -134,9 +142,9 @@ pub(crate) struct Traffic {
 }
 
 impl Traffic {
-    /// Begins.
+    /// Starts generating traffic on a blocking thread.
     pub(crate) fn begin(crowd: Population, script: Script) -> Self {
-        // A little later, so that the first are not late.
+        // Start after a short delay so that the first messages are not late.
         let started = Instant::now() + Duration::from_millis(20);
         let (over, open) = (Arc::<AtomicBool>::default(), Arc::<AtomicU64>::default());
         let talker = TrafficGenerator::new(crowd, script, started, Arc::clone(&over), Arc::clone(&open));
@@ -148,17 +156,21 @@ impl Traffic {
         }
     }
 
-    /// Microseconds since the start.
+    /// Returns the time since the traffic started, in microseconds.
     pub(crate) fn now_us(&self) -> u64 {
         self.started.elapsed().as_micros() as u64
     }
 
-    /// Messages that are not settled.
+    /// Returns the number of messages that have been neither acknowledged nor rejected.
     pub(crate) fn open(&self) -> u64 {
         self.open.load(Ordering::Relaxed)
     }
 
-    /// No further message; waits until all are settled.
+    /// Stops sending, waits for outstanding messages to settle and returns the results.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the generator thread panicked or its event channel closed.
     pub(crate) async fn end(mut self) -> Result<TrafficResult> {
         self.over.store(true, Ordering::Relaxed);
         (&mut self.playing).await?
@@ -166,7 +178,8 @@ impl Traffic {
 }
 
 impl Drop for Traffic {
-    /// A run that fails ends here. The runtime waits for the talker's thread before the failure can be told.
+    /// Stops the generator thread when a run fails. Otherwise the runtime would wait for the thread forever, and the
+    /// error would never be reported.
     fn drop(&mut self) {
         self.over.store(true, Ordering::Relaxed);
     }
@@ -181,7 +194,7 @@ struct TrafficGenerator {
     crowd: Population,
     rng: ChaCha8Rng,
     next_us: u64,
-    /// Positions in `said`, by conversation and side.
+    /// The indexes into `said` of the sent messages, by conversation and side.
     numbers: Vec<[Vec<u32>; 2]>,
     talked: TrafficResult,
     unanswered: u64,
@@ -238,7 +251,7 @@ impl TrafficGenerator {
                 self.next_us += (gaps.sample(&mut self.rng) * 1e6) as u64;
                 self.hear_some();
             } else {
-                // Not for so long that the end is overheard.
+                // Wait at most 50 ms, so that a stop request is noticed promptly.
                 self.hear_for(Duration::from_micros((self.next_us - now_us).min(50_000)))?;
             }
         }
@@ -246,7 +259,7 @@ impl TrafficGenerator {
         while (self.unsettled > 0 || self.unanswered > 0 || self.unheard()) && Instant::now() < until {
             self.hear_for(Duration::from_millis(20))?;
         }
-        // What listeners and readers are still given would be one too many.
+        // Listen a little longer to catch late duplicates.
         self.hear_for(Duration::from_millis(200))?;
         for account in &self.talked.accounts {
             self.talked.faults.add(&account.close());
@@ -254,7 +267,7 @@ impl TrafficGenerator {
         Ok(self.talked)
     }
 
-    /// Somebody who listens lacks something.
+    /// Returns whether any listener has yet to receive a message.
     fn unheard(&self) -> bool {
         let first = self.numbers.first().map_or(0, |sides| sides.iter().map(Vec::len).sum());
         self.talked
@@ -274,7 +287,7 @@ impl TrafficGenerator {
                 (Side::Agent, None) => None,
             }
         };
-        // Of a conversation that nobody has at the moment, the customer speaks: the rate stays what it is.
+        // If the conversation is unassigned, the customer sends the message instead, which keeps the rate constant.
         let (side, (client, epoch)) = match speaker(owner) {
             Some(found) => (side, found),
             None => (Side::Customer, (&self.clients.pairs[pair].customer.client, None)),
@@ -319,12 +332,12 @@ impl TrafficGenerator {
                 Ok(())
             }
             Err(RecvTimeoutError::Timeout) => Ok(()),
-            Err(RecvTimeoutError::Disconnected) => bail!("the clients have ended"),
+            Err(RecvTimeoutError::Disconnected) => bail!("the client event channel closed unexpectedly"),
         }
     }
 
     fn hear_some(&mut self) {
-        // Who speaks must listen as well, even when there is always something to say.
+        // Process a bounded batch, so that events are handled even when messages are due continuously.
         const AT_ONCE: usize = 64;
         for _ in 0..AT_ONCE {
             match self.crowd.news.try_recv() {
@@ -353,7 +366,7 @@ impl TrafficGenerator {
                 },
             ) => self.seen(who, (of as usize, stream.side(), number, seq), at_us),
             (_, ClientEventKind::Gap) => self.talked.faults.gaps += 1,
-            // Before it began, everybody went to their nodes.
+            // Ignore the deliberate disconnects that moved clients to their home nodes before the start.
             (_, ClientEventKind::Disconnected) => self.talked.connections_lost += u64::from(news.at >= self.started),
             (_, ClientEventKind::Ended(why)) => *self.talked.ended.entry(why).or_default() += 1,
             (ClientId::Agent(agent), what) => self.agent_hears(agent, what),

@@ -112,8 +112,8 @@ pub(super) fn text(run: &Run) -> String {
         outcome.throughput,
         outcome.quiet_us as f64 / 1e3,
     );
-    row(&mut out, "intended → acknowledged", &outcome.ack_us);
-    row(&mut out, "intended → delivered", &outcome.delivery_us);
+    row(&mut out, "message acknowledgment", &outcome.ack_us);
+    row(&mut out, "message delivery", &outcome.delivery_us);
     row(&mut out, "generator schedule lag", &outcome.lag_us);
     let faults = outcome.faults;
     let _ = writeln!(

@@ -348,7 +348,7 @@ fn tell(args: &ConnectStormArgs, storm: &Storm, setting: ModeEnvironment) -> Fin
         storm.took_s
     );
     row(&mut out, "connect: intended → welcome", &greeted);
-    row(&mut out, "generator: schedule lag", &lag);
+    row(&mut out, "generator schedule lag", &lag);
     let _ = writeln!(out, "  failed {:?}; ended while held {:?}", reached.failed, held.lost);
     let mib = |kib: f64| kib / 1_024.0;
     let nodes =

@@ -112,10 +112,10 @@ fn tell(
         "\nfan-out: {} messages/s to {} listeners for {length_s:.0} s\n",
         args.rate, args.listeners
     );
-    row(&mut out, "message: intended → acknowledged", &acked);
-    row(&mut out, "message: intended → delivered", &delivered);
-    row(&mut out, "message: intended → listener", &listened);
-    row(&mut out, "generator: schedule lag", &(&talked.lag).into());
+    row(&mut out, "message acknowledgment", &acked);
+    row(&mut out, "message delivery", &delivered);
+    row(&mut out, "message delivery to listeners", &listened);
+    row(&mut out, "generator schedule lag", &(&talked.lag).into());
     let _ = writeln!(
         out,
         "  messages {}, deliveries to listeners {heard} ({:.0} per second); rejected {:?}, connections lost {}",

@@ -456,15 +456,11 @@ fn text(
     );
     row(
         &mut out,
-        "message: intended → acknowledged (whole run)",
+        "message acknowledgment (whole run)",
         &talked.acknowledged(|_| true),
     );
-    row(
-        &mut out,
-        "message: intended → delivered (whole run)",
-        &talked.delivered(|_| true),
-    );
-    row(&mut out, "generator: schedule lag", &(&talked.lag).into());
+    row(&mut out, "message delivery (whole run)", &talked.delivered(|_| true));
+    row(&mut out, "generator schedule lag", &(&talked.lag).into());
     let _ = writeln!(
         out,
         "  messages {}, rejected {:?}, connections lost {}, assignments lost {}",

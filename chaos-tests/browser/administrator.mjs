@@ -1,5 +1,5 @@
-// From `kaiwa start` to the first chat, and what an administrator does after it, with the clicks and seconds that each task takes. What a page has
-// saved is read back by the API, and tried.
+// Tests the admin console, from `kaiwa start` to the first chat and through common administration tasks. Saved settings
+// are verified through the API. Prints the clicks and seconds that each task takes.
 
 import assert from "node:assert/strict";
 import { execSync } from "node:child_process";
@@ -13,16 +13,16 @@ await play("administrator", async (scene) => {
   const { cluster } = scene;
   const began = Date.now();
   const link = await cluster.startAlone(options.kaiwa, scene.folder);
-  assert.equal((await fetch(`${cluster.api}/admin`)).status, 404, "nobody is asked for an API key on the public port");
+  assert.equal((await fetch(`${cluster.api}/admin`)).status, 404, "the admin console must not be served on the public port");
   const ada = await scene.open(link);
   const does = (what, work) => scene.task("administrator", ada, what, work);
-  const settled = () => ada.has("the page", `!${ada.$("main")}.inert`);
+  const settled = () => ada.has("the page is ready", `!${ada.$("main")}.inert`);
   const goes = (page) => ada.hits("nav a", page).then(() => ada.sees(page, "main h1")).then(settled);
   const presses = (text) => ada.hits("main .buttons > button", text).then(settled);
   const opens = (name) => ada.hits("tbody button", name).then(settled);
   const saves = () => presses("Save").then(() => ada.sees("Saved", "#done"));
   const reviews = () => ada.hits("#unsaved .primary");
-  const confirms = () => ada.hits("dialog .primary").then(() => ada.has("the window is gone", `!${ada.$("dialog")}`)).then(() => ada.sees("Saved", "#done"));
+  const confirms = () => ada.hits("dialog .primary").then(() => ada.has("the dialog is closed", `!${ada.$("dialog")}`)).then(() => ada.sees("Saved", "#done"));
   const linkTo = (page) => ada.run(`${ada.$(`main a[href*='/${page}']`)}.href`);
 
   await ada.sees("company");
@@ -48,7 +48,7 @@ await play("administrator", async (scene) => {
   await mia.writes("We have.");
   await ann.sees("We have.");
   await ada.front().then(() => ada.sees("All is set up", "#progress"));
-  console.log(`from \`kaiwa start\` to the first answer: ${Math.round((Date.now() - began) / 1000)} s`);
+  console.log(`from \`kaiwa start\` to the first reply: ${Math.round((Date.now() - began) / 1000)} s`);
   await ada.look(shot("first-chat"));
 
   const [{ id: tenant }] = (await rest(`${cluster.admin.url}/v1/admin/tenants`, cluster.admin.key)).tenants;
@@ -62,7 +62,7 @@ await play("administrator", async (scene) => {
     await ada.type("refunds");
     await reviews().then(confirms);
   });
-  await does("add a queue, warned that nobody serves it", async () => {
+  await does("add a queue, with a warning that it has no agents", async () => {
     await goes("Queues").then(() => presses("New"));
     await ada.fills(field("/name"), "billing");
     await ada.replaces(field("/sla_threshold_ms"), "1m30s");
@@ -92,7 +92,7 @@ await play("administrator", async (scene) => {
   await reviews().then(() => ada.sees("broken", ".findings .error"));
   await ada.look(shot("review"));
   await ada.press("Escape").then(() => ada.hits("#unsaved button", "Discard")).then(settled);
-  await does("write a rule, and test it before it is saved", async () => {
+  await does("write a rule and test it before saving", async () => {
     await goes("Rules").then(() => presses("New"));
     await ada.fills(field("/name"), "large carts");
     await ada.replaces(field("/when"), "attributes.cart >= 100");
@@ -104,10 +104,10 @@ await play("administrator", async (scene) => {
   });
   assert.deepEqual((await policy()).rules, []);
   await ada.look(shot("rule"));
-  await does("see the difference, and save it", () => reviews().then(() => ada.sees("attributes.cart >= 100", "#changes")).then(confirms));
+  await does("review the changes and save", () => reviews().then(() => ada.sees("attributes.cart >= 100", "#changes")).then(confirms));
 
   let token;
-  await does("make a key for the shop's server", async () => {
+  await does("create a signing key for the shop's server", async () => {
     await goes("Keys");
     await ada.fills(field("kid"), "shop");
     await presses("Save");
@@ -119,7 +119,7 @@ await play("administrator", async (scene) => {
   assert.equal((await api("/conversations?customer=bob")).conversations[0].queue, billing);
 
   let holiday;
-  await does("set office hours, with a holiday", async () => {
+  await does("set business hours with a holiday", async () => {
     await goes("Hours").then(() => presses("New"));
     await ada.fills(field("/name"), "weekdays");
     await presses("›").then(() => ada.hits(".month .open"));
@@ -130,30 +130,30 @@ await play("administrator", async (scene) => {
   assert.deepEqual([office.weekly.length, office.exceptions.map(({ date }) => date)], [5, [holiday]]);
   await presses("›").then(() => ada.look(shot("hours")));
   const before = await api("/policy");
-  await does("give them to a queue", async () => {
+  await does("apply the business hours to a queue", async () => {
     await goes("Queues").then(() => opens("billing"));
     await ada.chooses(field("/calendar"), "weekdays");
-    await reviews().then(() => ada.has("one change", `${ada.$("#changes tbody")}.children.length === 1`)).then(confirms);
+    await reviews().then(() => ada.has("exactly one change is listed", `${ada.$("#changes tbody")}.children.length === 1`)).then(confirms);
   });
   assert.ok((await queue("billing"))[1].calendar);
-  await does("go back to the version before", async () => {
+  await does("roll back to the previous policy version", async () => {
     await goes("Policy").then(() => opens(`Version ${before.version}`));
     await ada.hits("dialog button", "Go back").then(confirms);
   });
   assert.deepEqual(await policy(), before.policy);
 
-  // Nobody overwrites what they have not seen.
+  // Saving is rejected if the policy has changed since the page loaded it.
   await goes("Queues").then(() => opens("support")).then(() => ada.hits(field("/auto_accept")));
   await api("/skills/german", {}, "PUT");
   await reviews().then(() => ada.sees("Somebody has changed the policy", "#unsaved"));
   await ada.hits("#unsaved button", "Discard").then(settled);
 
-  await does("change the widget, seeing it", async () => {
+  await does("edit the widget with a live preview", async () => {
     await goes("Widgets").then(() => opens("site"));
     await ada.fills(field("/color"), "#663399");
     await ada.replaces(field("/title/0/value"), "Ask the potters");
     const preview = `${ada.$("#preview")}.shadowRoot`;
-    await ada.has("the preview", `${preview}.textContent.includes("Ask the potters") && getComputedStyle(${preview}.lastChild).backgroundColor === "rgb(102, 51, 153)"`);
+    await ada.has("the preview is updated", `${preview}.textContent.includes("Ask the potters") && getComputedStyle(${preview}.lastChild).backgroundColor === "rgb(102, 51, 153)"`);
     await saves();
   });
   assert.equal((await api("/resources/widget/site")).resource.color, "#663399");
@@ -169,23 +169,23 @@ await play("administrator", async (scene) => {
     await saves();
   });
   await ann.writes("Then I take two.");
-  await soon("it is noted as delivered", async () => (await api("/webhooks/crm/deliveries")).deliveries.some(({ type, state }) => type.endsWith("message") && state === "delivered"));
-  await does("see what it has delivered", () => presses("Refresh").then(() => ada.sees(`${events.find((type) => type.endsWith("message"))}\tDelivered`, "#deliveries")));
+  await soon("the event is recorded as delivered", async () => (await api("/webhooks/crm/deliveries")).deliveries.some(({ type, state }) => type.endsWith("message") && state === "delivered"));
+  await does("view the webhook's deliveries", () => presses("Refresh").then(() => ada.sees(`${events.find((type) => type.endsWith("message"))}\tDelivered`, "#deliveries")));
   await ada.look(shot("webhook"));
 
-  await does("ask customers for an NPS", () => goes("Surveys").then(() => presses("New")).then(() => ada.fills(field("name"), "after")).then(saves));
+  await does("add an NPS survey", () => goes("Surveys").then(() => presses("New")).then(() => ada.fills(field("name"), "after")).then(saves));
   await ann.hits("#end");
   await ann.hits("#survey [value='10']");
   await ann.look(shot("survey-in-chat"));
   await ann.hits("#survey button").then(() => ann.sees("Thank you", "#survey"));
   await ann.run(`kaiwa.push(["order", { id: "A7", total: 18, currency: "EUR" }])`);
-  await soon("her answer and her order count", async () => {
+  await soon("the report includes the survey response and the order", async () => {
     const { nps, revenue } = (await api(`/reports/feedback?from_ms=${began}&until_ms=${Date.now()}`)).all;
     return nps === 100 && revenue.EUR === 18;
   });
 
   let kens;
-  await does("make an agent a supervisor, and send him a link", async () => {
+  await does("promote an agent to supervisor and create a sign-in link", async () => {
     await goes("Agents").then(() => opens("ken")).then(() => ada.hits(field("/supervisor"))).then(saves);
     await opens("ken").then(() => presses("A link to the desk"));
     [, kens] = (await ada.reads("dialog pre")).split("#token=");
@@ -193,9 +193,9 @@ await play("administrator", async (scene) => {
   });
   await rest(`${cluster.api}/v1/reports/wallboard`, kens);
   await ada.look(shot("agent"));
-  await does("lock him out", () => presses("Lock out").then(confirms));
+  await does("disable an agent", () => presses("Lock out").then(confirms));
   await assert.rejects(rest(`${cluster.api}/v1/reports/wallboard`, kens), /forbidden/);
-  await does("find who did that", async () => {
+  await does("find the change in the audit log", async () => {
     await goes("Audit log");
     assert.match(await ada.reads("tbody tr"), /admin owner\s+disable_agent.*ken/);
   });
@@ -206,7 +206,7 @@ await play("administrator", async (scene) => {
   assert.match(execSync(commands[1], { env, encoding: "utf8", stdio: "pipe" }), /disable_agent/);
   console.table(scene.tasks);
 
-  // Every page opens, in Japanese; and every form does, with one of all that can be added to it.
+  // Open every page and form in Japanese, and add one item to every list in each form.
   await scene.chrome.stop();
   scene.chrome = await Chrome.start(options.browser, ["--accept-lang=ja"]);
   const aki = await scene.open(link);

@@ -1,5 +1,6 @@
-// From a question to an article, to a flow, to a person, to a summary; the node that leads is killed while the flow waits. The model is a stand-in, so
-// that what it says is known: `counterparts/model.py` has a real one.
+// Follows a question through a knowledge base article, a flow, a handoff to an agent and a summary. The leader is
+// killed while the flow waits for input. The LLM is a stub with fixed responses; `counterparts/model.py` tests a real
+// model.
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
@@ -19,7 +20,7 @@ function model([{ content: task }, { content: text }]) {
   return text.includes("5営業日") ? "5営業日以内に返金いたします。" : "?";
 }
 
-/** They see what did not help, write and translate an article, and try a flow that they have changed. */
+/** Acts as an author who reviews unanswered questions, writes and translates an article, and tests an edited flow. */
 async function authors(scene, tenant) {
   const { url, key } = scene.cluster.admin;
   const tab = await scene.open(`${url}/admin#token=${key}`);
@@ -34,9 +35,9 @@ async function authors(scene, tenant) {
   await tab.fills("[name='/title/0/value']", "Parking");
   await tab.fills("[name='/text/0/value']", "Parking is free.");
   await tab.hits("main button", "Translate");
-  await tab.has("the translation", `${tab.$("[name='/text/1/value']")}.value === "駐車場は無料です。"`);
+  await tab.has("the translation is filled in", `${tab.$("[name='/text/1/value']")}.value === "駐車場は無料です。"`);
   await tab.hits("main button", "Save");
-  await tab.has("it is saved", tab.$("[name=name][readonly]"));
+  await tab.has("the article is saved", tab.$("[name=name][readonly]"));
   await tab.writes("駐車できますか", "#question");
   await tab.sees("駐車場", "#found");
   await tab.look(shot("bots-author"));
@@ -58,7 +59,7 @@ await play("bots", async (scene) => {
   let page;
   const site = createServer(async (request, answer) => {
     if (request.method === "GET") return answer.setHeader("content-type", "text/html; charset=utf-8").end(page);
-    const asked = await json(request).catch(() => null); // its node may have been killed
+    const asked = await json(request).catch(() => null); // the calling node may have been killed
     return answer.end(JSON.stringify({ choices: [{ message: { content: asked && model(asked.messages) } }] }));
   }).listen(0, "127.0.0.1");
   await once(site, "listening");
@@ -95,7 +96,7 @@ await play("bots", async (scene) => {
   const tenants = await fetch(`${cluster.admin.url}/v1/admin/tenants`, { headers: { authorization: `Bearer ${cluster.admin.key}` } });
   const { shard } = (await tenants.json()).tenants.find(({ id }) => id === tenant);
   const nodes = async () => (await cluster.state()).seen.nodes;
-  const leader = () => soon("somebody leads", async () => (await nodes()).find(({ shards }) => shards.some((one) => one.shard === shard && one.role === "leader")))
+  const leader = () => soon("the shard has a leader", async () => (await nodes()).find(({ shards }) => shards.some((one) => one.shard === shard && one.role === "leader")))
     .then(({ found }) => found);
   const sue = scene.token("supervisor", "sue");
   const conversation = async () => (await cluster.ask("/v1/conversations", sue))?.conversations[0];
@@ -118,7 +119,7 @@ await play("bots", async (scene) => {
   await cluster.kill(dead.id);
   await ann.writes("ひどい");
   await ann.sees("メールアドレスの形式");
-  await soon("her anger counts", async () => (await conversation())?.priority === 8);
+  await soon("negative sentiment raises the priority", async () => (await conversation())?.priority === 8);
   await ann.writes("ａｎｎ＠ｅｘａｍｐｌｅ．ｊｐです");
   await ann.sees("担当者に引き継ぎます");
 
@@ -142,9 +143,9 @@ await play("bots", async (scene) => {
   await mia.sees("On Friday.", "#entries");
   await ann.front();
   await ann.sees("金曜日です。");
-  assert.equal(await ann.run(`${ann.$("#entries")}.querySelectorAll(".entry:not(.mine, .event)").length`), 5, "three of the bot and two of Mia, each once");
+  assert.equal(await ann.run(`${ann.$("#entries")}.querySelectorAll(".entry:not(.mine, .event)").length`), 5, "expected three messages from the bot and two from Mia, without duplicates");
   await mia.hits("#actions button", "Close");
-  await soon("the last summary", async () => (await conversation())?.attributes["staff.model_summary"] === "The refund was promised for Friday.");
-  await soon("the model's tag", async () => String((await conversation())?.tags) === "may leave");
-  console.log("a question led to an article, a flow, a person and a summary, and the leader died meanwhile");
+  await soon("the final summary is stored", async () => (await conversation())?.attributes["staff.model_summary"] === "The refund was promised for Friday.");
+  await soon("the model's tag is applied", async () => String((await conversation())?.tags) === "may leave");
+  console.log("a question went through an article, a flow, a handoff and a summary, with a failover during the flow");
 });

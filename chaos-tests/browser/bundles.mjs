@@ -1,5 +1,5 @@
-// What chats for web pages weigh, and how long it takes until a customer can type: the widget of `kaiwa demo`, and what others publish on npm.
-// README.md beside this file says how to run it.
+// Compares the widget of `kaiwa demo` with chat widgets published on npm, by download size and by the time until a
+// customer can type.
 
 import { execFileSync } from "node:child_process";
 import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
@@ -23,15 +23,15 @@ const OTHERS = {
   "deep-chat@2.4.2": `<script type="module" src="/node_modules/deep-chat/dist/deepChat.bundle.js"></script><deep-chat></deep-chat>`,
   "botframework-webchat@4.18.1": `<div id="chat" style="height: 500px"></div><script src="/node_modules/botframework-webchat/dist/webchat.js"></script>
     <script>WebChat.renderWebChat({ directLine: WebChat.createDirectLine({ token: "none" }) }, document.getElementById("chat"));</script>`,
-  // Without its server there is nothing to type in.
+  // This widget shows no input field without its server, so only its size is measured.
   "@rocket.chat/livechat@1.13.3": null,
 };
 const ROCKET = "/node_modules/@rocket.chat/livechat/build/";
 const TYPES = { ".mjs": "text/javascript", ".js": "text/javascript", ".css": "text/css" };
 
-/** Until there is something to type in, in whatever shadow it is. */
+/** A page expression that resolves to the milliseconds until a text input is usable, in any shadow root. */
 const READY = `new Promise((done, failed) => {
-  setTimeout(() => failed(new Error("there is nothing to type in")), 30000);
+  setTimeout(() => failed(new Error("no text input appeared within 30 s")), 30000);
   const field = (root) => {
     for (const one of root.querySelectorAll("*")) {
       if (one.matches("textarea, input:not([type]), input[type=text], [contenteditable=true]") && one.checkVisibility() && !one.disabled) return one;
@@ -56,7 +56,7 @@ const server = createServer(({ url }, answer) => {
 });
 await new Promise((done) => server.listen(0, "127.0.0.1", done));
 
-/** Bytes of a file as they come over the wire. */
+/** Returns the transfer size of `url` in bytes, with gzip enabled. */
 const weigh = (url) => new Promise((done, failed) => {
   request(url, { headers: { "accept-encoding": "gzip" } }, (answer) => {
     let bytes = 0;
@@ -75,10 +75,10 @@ try {
   const told = Object.fromEntries(Object.keys(pages).map((name) => [name, { took: [], files: [] }]));
   for (let turn = 0; turn < Number(options.turns); turn += 1) {
     for (const [name, url] of Object.entries(pages)) {
-      chrome = await Chrome.start(options.browser); // with nothing in its cache
+      chrome = await Chrome.start(options.browser); // starts with an empty cache
       const tab = await chrome.open("about:blank");
       await tab.attached((ask) => ask("Page.navigate", { url }));
-      await until("the page", 10000, () => tab.run(`location.href !== "about:blank" && document.readyState !== "loading"`).catch(() => false));
+      await until("the page is loaded", 10000, () => tab.run(`location.href !== "about:blank" && document.readyState !== "loading"`).catch(() => false));
       if (name === "kaiwa") await tab.run(`(window.kaiwa ??= []).push(["open"]) && true`);
       told[name].took.push(OTHERS[name] === null ? "–" : await tab.run(READY));
       if (OTHERS[name] === null) await pause(1000);
@@ -86,7 +86,7 @@ try {
       await chrome.stop();
     }
   }
-  console.log("| | files | kB over the wire | until one can type, ms: median |\n|---|---|---|---|");
+  console.log("| Widget | Files | Transfer size (kB) | Median time to input (ms) |\n|---|---|---|---|");
   for (const [name, { took, files }] of Object.entries(told)) {
     const own = files.filter((file) => /\.m?js$|\.css$|widget\.js$/.test(new URL(file).pathname) && !new URL(file).pathname.startsWith("/shop/"));
     const bytes = (await Promise.all(own.map(weigh))).reduce((sum, one) => sum + one, 0);

@@ -1,5 +1,6 @@
-// Calls in two browsers with made-up devices, by way of coturn alone: the desk as a phone; a call, video and a shared screen in a chat.
-// `../counterparts/voice.py` runs it, and does for it what happens outside the browsers.
+// Tests the agent workspace's softphone, and voice calls, video calls and screen sharing in a chat. Uses two browsers
+// with fake media devices and relays all media through coturn. `../counterparts/voice.py` runs this script and performs
+// the steps that happen outside the browsers.
 
 import assert from "node:assert/strict";
 import { createServer } from "node:http";
@@ -17,11 +18,11 @@ const answers = lines[Symbol.asyncIterator]();
 async function outside(...step) {
   console.log(JSON.stringify(step));
   const { value, done } = await answers.next();
-  assert(!done, `it did not happen: ${step}`);
+  assert(!done, `voice.py did not complete the step: ${step}`);
   return JSON.parse(value);
 }
 
-/** In a page: the loudest frequency of what an element plays. */
+/** Returns the dominant frequency, in hertz, that a media element plays, or 0 if it is paused. Runs in the page. */
 async function pitch({ srcObject, paused }) {
   if (paused) return 0;
   const context = new AudioContext();
@@ -34,12 +35,12 @@ async function pitch({ srcObject, paused }) {
   return (levels.indexOf(Math.max(...levels)) * context.sampleRate) / analyser.fftSize;
 }
 
-const hears = (tab, hertz) => soon(`${hertz} Hz arrive`, async () => Math.abs((await tab.run(`(${pitch})(${tab.$(".theirs")})`).catch(() => 0)) - hertz) < 20);
+const hears = (tab, hertz) => soon(`${hertz} Hz is audible`, async () => Math.abs((await tab.run(`(${pitch})(${tab.$(".theirs")})`).catch(() => 0)) - hertz) < 20);
 
 async function moves(tab, video) {
-  await tab.has(`a picture in ${video}`, `${tab.$(video)}.videoWidth && ${tab.$(video)}.checkVisibility()`);
+  await tab.has(`video is visible in ${video}`, `${tab.$(video)}.videoWidth && ${tab.$(video)}.checkVisibility()`);
   const frames = `${tab.$(video)}.getVideoPlaybackQuality().totalVideoFrames`;
-  await tab.has(`${video} moves`, `${frames} > ${(await tab.run(frames)) + 2}`);
+  await tab.has(`${video} receives new frames`, `${frames} > ${(await tab.run(frames)) + 2}`);
 }
 
 await play("calls", async (scene) => {
@@ -58,7 +59,7 @@ await play("calls", async (scene) => {
   await desk.hits("#actions button", "Hold");
   await outside("hears", "music");
   await desk.run("window.isOld = true; location.reload()");
-  await desk.has("the desk is loaded again", "!window.isOld");
+  await desk.has("the agent workspace has reloaded", "!window.isOld");
   await desk.hits("#list li");
   await desk.hits("#actions button", "Take off hold");
   await hears(desk, HERTZ.caller);
@@ -67,7 +68,7 @@ await play("calls", async (scene) => {
   await desk.hits("#actions button", "Close");
   await outside("is", "idle");
   await desk.hits("#actions .primary");
-  console.log("the desk shows an earlier chat while it rings, and is the phone: both hear each other, also after hold and a reload");
+  console.log("the softphone shows an earlier chat while ringing, and audio works both ways, including after hold and a reload");
 
   const page = `<!doctype html><html lang="ja"><meta name="viewport" content="width=device-width"><title>Mugs</title><h1>Mugs</h1>
     <script async src="${given.nodes[1]}/widget.js" data-widget="${given.tenant}/shop"></script>`;
@@ -82,8 +83,8 @@ await play("calls", async (scene) => {
       navigator.mediaDevices[name] = (wanted) => real(wanted).then((stream) => tracks.push(...stream.getTracks()) && stream);
     }`);
   const over = async () => {
-    for (const tab of [desk, customer]) await tab.has("the call is over", `!${tab.$(".call")}`);
-    assert(await customer.run(`tracks.every(({ readyState }) => readyState === "ended")`), "something is still captured");
+    for (const tab of [desk, customer]) await tab.has("the call has ended", `!${tab.$(".call")}`);
+    assert(await customer.run(`tracks.every(({ readyState }) => readyState === "ended")`), "a media track is still capturing after the call");
   };
   await customer.hits("#bubble");
   await customer.hits("#start-form button");
@@ -92,7 +93,7 @@ await play("calls", async (scene) => {
   await desk.hits("#actions button", "Video call");
   await customer.hits(".call button", "断る");
   await desk.sees("did not accept");
-  assert.equal(await customer.run("tracks.length"), 0, "something was captured without consent");
+  assert.equal(await customer.run("tracks.length"), 0, "media was captured without consent");
 
   await desk.hits("#actions button", "Video call");
   await customer.hits(".call .primary");
@@ -105,7 +106,7 @@ await play("calls", async (scene) => {
   await customer.hits(".call .stop");
   await over();
   for (const line of ["☎ ビデオ通話", "Video call 00:"]) await desk.sees(line, "#entries");
-  console.log("a video call is declined, then accepted: pictures move both ways, also after the leader is killed");
+  console.log("a video call is declined and then accepted, and video flows both ways before and after a failover");
 
   await desk.hits("#actions button", "Ask for screen");
   await customer.hits(".call .primary");
@@ -115,7 +116,7 @@ await play("calls", async (scene) => {
   if (options.shots) await customer.look(shot("screen-customer"));
   await customer.hits(".call .stop");
   await over();
-  console.log("a screen is shared: the customer sees it with the widget closed, too, and ends it");
+  console.log("the customer shares their screen, sees the preview with the widget closed, and stops sharing");
 
   await desk.hits("#actions button", "Call");
   await customer.hits(".call .primary");
@@ -123,5 +124,5 @@ await play("calls", async (scene) => {
   await desk.hits("#actions button", "Close");
   await over();
   await desk.hits("#actions .primary");
-  console.log("a call in the chat is heard both ways, and ends with the conversation");
+  console.log("a call in the chat has audio both ways and ends with the conversation");
 }, { flags, demo: false });

@@ -1,5 +1,6 @@
-// Chromium with its own settings, spoken to over a pipe: nothing to install beside it. Drivers such as Playwright switch off what
-// `away.mjs` is about: they keep every tab "visible", its timers at full speed, and no page for the Back button.
+// A minimal Chromium driver that uses the DevTools protocol over a pipe and keeps the browser's default settings.
+// Drivers such as Playwright disable the behavior that `away.mjs` tests: tab visibility, timer throttling and the
+// back/forward cache.
 
 import { spawn } from "node:child_process";
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -11,18 +12,21 @@ const AXE = readFileSync(createRequire(import.meta.url).resolve("axe-core/axe.mi
 
 export const pause = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
 
-/** Asks until the answer is true; gives it, and how long it took. */
+/**
+ * Polls `check` until it returns a truthy value. Returns the value as `found` and the elapsed time as `ms`. Throws
+ * after `within_ms`, with `what` in the error message.
+ */
 export async function until(what, within_ms, check) {
   const began = Date.now();
   for (;;) {
     const found = await check();
     if (found) return { found, ms: Date.now() - began };
-    if (Date.now() - began > within_ms) throw new Error(`not within ${within_ms} ms: ${what}`);
+    if (Date.now() - began > within_ms) throw new Error(`timed out after ${within_ms} ms waiting for: ${what}`);
     await pause(100);
   }
 }
 
-/** Ends a process that was started here, and waits for its end. */
+/** Sends SIGTERM to a child process and waits for it to exit. Sends SIGKILL after `within_ms`. */
 export async function end(child, within_ms = 15000) {
   if (child.exitCode !== null || child.signalCode !== null) return;
   const ended = new Promise((resolve) => child.once("exit", resolve));
@@ -32,7 +36,7 @@ export async function end(child, within_ms = 15000) {
   clearTimeout(late);
 }
 
-/** In a page: texts that are cut off, and controls that something lies over. What can be scrolled to counts as seen. */
+/** Lists clipped text and covered controls. Content reachable by scrolling counts as visible. Runs in the page. */
 function faults() {
   const all = (root) => [...root.querySelectorAll("*")].flatMap((one) => [one, ...(one.shadowRoot ? all(one.shadowRoot) : [])]);
   const modal = all(document).findLast((one) => one.matches("dialog:modal"));
@@ -57,13 +61,13 @@ function faults() {
       const box = around.getBoundingClientRect();
       [from, to] = [Math.max(from, box.left), Math.min(to, box.right)];
     }
-    if (left < from - 1 || right > to + 1) found.push(`cut off: ${name(one)}`);
+    if (left < from - 1 || right > to + 1) found.push(`clipped text: ${name(one)}`);
   }
   const pen = document.createElement("canvas").getContext("2d");
   for (const one of seen.filter((one) => one.matches("input[placeholder]"))) {
     const { font, paddingLeft, paddingRight } = getComputedStyle(one);
     pen.font = font;
-    if (pen.measureText(one.placeholder).width > one.clientWidth - parseFloat(paddingLeft) - parseFloat(paddingRight) + 1) found.push(`cut off: "${one.placeholder}"`);
+    if (pen.measureText(one.placeholder).width > one.clientWidth - parseFloat(paddingLeft) - parseFloat(paddingRight) + 1) found.push(`clipped placeholder: "${one.placeholder}"`);
   }
   for (const one of seen.filter((one) => one.matches("button, a, input, select, textarea"))) {
     const { x, y, width, height } = one.getBoundingClientRect();
@@ -71,19 +75,19 @@ function faults() {
     const root = one.getRootNode();
     const top = root.elementFromPoint(...at);
     const inside = at[0] > 0 && at[1] > 0 && at[0] < innerWidth && at[1] < innerHeight;
-    // A panel of the widget lies over the page of the shop by intention; and whatever is scrolled away is under something.
+    // Ignore controls that are scrolled out of view or under the widget, which covers the host page by design.
     let shown = inside && width > 0;
     for (let around = parent(one); around && shown; around = parent(around)) {
       const box = around.getBoundingClientRect();
       if (getComputedStyle(around).overflowY !== "visible") shown = at[1] > box.top && at[1] < box.bottom && at[0] > box.left && at[0] < box.right;
     }
-    if (shown && top && top.tagName !== "KAIWA-WIDGET" && !one.contains(top) && !top.contains(one)) found.push(`${name(top)} lies over ${name(one)}`);
+    if (shown && top && top.tagName !== "KAIWA-WIDGET" && !one.contains(top) && !top.contains(one)) found.push(`${name(top)} covers ${name(one)}`);
   }
   return found;
 }
 
 export class Chrome {
-  /** `flags`: more of them, `--lang=ja` say. */
+  /** Launches the browser with a temporary profile. `flags` are extra arguments, such as `--lang=ja`. */
   static async start(binary, flags = []) {
     const chrome = new Chrome();
     chrome.profile = mkdtempSync(join(tmpdir(), "kaiwa-browser-"));
@@ -91,7 +95,7 @@ export class Chrome {
       "--disable-background-networking", "--disable-component-update", "--disable-sync", "--window-size=1200,900", ...flags, ...(process.getuid?.() === 0 ? ["--no-sandbox"] : [])];
     chrome.process = spawn(binary, [...all, "about:blank"], {
       stdio: ["ignore", "ignore", "ignore", "pipe", "pipe"],
-      detached: true, // a process group of its own, which can be stopped as one
+      detached: true, // a separate process group, so that all of the browser's processes can be signaled together
     });
     const [, , , to, from] = chrome.process.stdio;
     chrome.to = to;
@@ -102,7 +106,7 @@ export class Chrome {
       chrome.asked.clear();
     };
     chrome.process.on("error", fail);
-    chrome.process.on("exit", () => fail(new Error("the browser has ended")));
+    chrome.process.on("exit", () => fail(new Error("the browser has exited")));
     to.on("error", fail);
     let rest = Buffer.alloc(0);
     from.on("data", (bytes) => {
@@ -131,16 +135,16 @@ export class Chrome {
     });
   }
 
-  /** A new tab, in front of the others. */
+  /** Opens `url` in a new foreground tab. */
   async open(url, more = {}) {
     const { targetId } = await this.ask("Target.createTarget", { url, ...more });
     const tab = new Tab(this, targetId);
-    // Until then it is an empty page, where nothing can be asked.
-    await until("the tab is there", 10000, async () => (await tab.run("location.href").catch(() => "about:blank")) !== "about:blank" || url === "about:blank");
+    // The tab shows a blank page until navigation commits.
+    await until("the tab has navigated", 10000, async () => (await tab.run("location.href").catch(() => "about:blank")) !== "about:blank" || url === "about:blank");
     return tab;
   }
 
-  /** The whole browser stands still for so long, as when a laptop is shut. */
+  /** Suspends all of the browser's processes for `ms` milliseconds, to simulate closing a laptop. */
   async sleep(ms) {
     process.kill(-this.process.pid, "SIGSTOP");
     try {
@@ -153,9 +157,9 @@ export class Chrome {
   async stop() {
     await end(this.process);
     try {
-      process.kill(-this.process.pid, "SIGKILL"); // its helpers may still write
+      process.kill(-this.process.pid, "SIGKILL"); // helper processes may still be writing to the profile
     } catch {
-      // There are none.
+      // No helper processes remain.
     }
     rmSync(this.profile, { recursive: true, force: true, maxRetries: 10, retryDelay: 200 });
   }
@@ -167,7 +171,7 @@ async function evaluate(ask, expression) {
   return result.value;
 }
 
-/** In a page: what its Content-Security-Policy has forbidden so far. */
+/** Resolves to the URLs that the Content Security Policy has blocked so far. Runs in the page. */
 function forbidden() {
   return new Promise((done) => {
     new ReportingObserver((found) => done(found.map(({ body }) => body.blockedURL)), { types: ["csp-violation"], buffered: true }).observe();
@@ -181,7 +185,7 @@ class Tab {
     this.target = target;
   }
 
-  /** Nobody stays attached: a tab that is being debugged is not what people have. */
+  /** Attaches the debugger only while `work` runs, because a tab behaves differently while it is being debugged. */
   async attached(work) {
     const { sessionId } = await this.chrome.ask("Target.attachToTarget", { targetId: this.target, flatten: true });
     try {
@@ -191,20 +195,20 @@ class Tab {
     }
   }
 
-  /** The value of an expression in the page, with everything that a click may do. */
+  /** Evaluates an expression in the page as a user gesture, and returns its value. */
   run(expression) {
     return this.attached((ask) => evaluate(ask, expression));
   }
 
-  /** A click with the mouse on what `find`, an expression, gives; it must be there soon, and nothing may lie over it. */
+  /** Waits until the element that the expression `find` returns is visible and uncovered, and clicks it. */
   async click(find) {
-    // What still moves is not hit: nobody clicks within a twentieth of a second either.
+    // Wait until the element has stayed in place for 50 ms.
     const place = `(async () => {
       const before = where();
       await new Promise((done) => setTimeout(done, 50));
       const now = where();
       if (!now || String(now) !== String(before)) return null;
-      // It may yet move before the click arrives, which then must do nothing else.
+      // If the element moves before the click arrives, cancel the click so that it cannot hit another element.
       let missed = false;
       const guard = (event) => {
         const found = ${find};
@@ -226,8 +230,8 @@ class Tab {
         return top && (found.contains(top) || top.contains(found)) ? at : null;
       }
     })()`;
-    const { found: [x, y] } = await until(`a click on ${find}`, 20000, () => this.run(place).catch((error) => {
-      if (!error.message.includes("context was destroyed")) throw error; // another page has come meanwhile
+    const { found: [x, y] } = await until(`a clickable element at ${find}`, 20000, () => this.run(place).catch((error) => {
+      if (!error.message.includes("context was destroyed")) throw error; // the tab has navigated, so retry
     }));
     await this.attached(async (ask) => {
       for (const type of ["mousePressed", "mouseReleased"]) {
@@ -238,13 +242,13 @@ class Tab {
     else this.clicks = (this.clicks ?? 0) + 1;
   }
 
-  /** Text where the cursor is; it counts as one thing done. */
+  /** Inserts text at the cursor. Counts as one keyboard input. */
   type(text) {
     this.keys = (this.keys ?? 0) + 1;
     return this.attached((ask) => ask("Input.insertText", { text }));
   }
 
-  /** A key, `Enter` or `Alt+a`. */
+  /** Presses a key or a key combination, such as `Enter` or `Alt+a`. */
   press(keys) {
     this.keys = (this.keys ?? 0) + 1;
     const parts = keys.split("+");
@@ -263,12 +267,14 @@ class Tab {
     return this.chrome.ask("Target.activateTarget", { targetId: this.target });
   }
 
-  /** Looks at the page as it is now: light, dark, and on a phone. Nothing may stick out at its sides, be cut off or lie over something else, and
-   *  axe-core must find nothing serious. With `path` there are three pictures. */
+  /**
+   * Checks the page in light mode, in dark mode and at phone size. Throws on CSP violations, horizontal overflow,
+   * clipped text, covered controls and serious axe-core violations. If `path` is set, saves a screenshot of each view.
+   */
   async look(path, looks = { light: [1200, 900], dark: [1200, 900], phone: [360, 780] }) {
-    await this.front(); // of others there are no pictures
+    await this.front(); // background tabs cannot be captured
     const violations = await this.run(`(${forbidden})()`);
-    if (violations.length) throw new Error(`the page's policy forbids ${violations}`);
+    if (violations.length) throw new Error(`the Content Security Policy blocked ${violations}`);
     if (path) mkdirSync(dirname(path), { recursive: true });
     return this.attached(async (ask) => {
       const run = (expression) => evaluate(ask, expression);

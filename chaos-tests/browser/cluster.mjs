@@ -1,4 +1,4 @@
-// A cluster of three nodes on free ports, as `kaiwa demo` starts it, with nobody in it but who comes by a browser.
+// Runs a three-node `kaiwa demo` cluster on free ports, without simulated customers.
 
 import { spawn } from "node:child_process";
 import { createSocket } from "node:dgram";
@@ -45,9 +45,9 @@ export class Cluster {
     let failed;
     this.process.on("error", (error) => (failed = error));
     const token = (who) => new RegExp(`${who} token +(\\S+)`).exec(text)?.[1];
-    await until("the demo is up", 90000, () => {
+    await until("the demo is running", 90000, () => {
       if (failed) throw failed;
-      if (this.process.exitCode !== null) throw new Error(`the demo has ended:\n${text}`);
+      if (this.process.exitCode !== null) throw new Error(`the demo has exited:\n${text}`);
       return token("supervisor");
     });
     [this.customer, this.agent, this.supervisor] = ["customer", "agent", "supervisor"].map(token);
@@ -57,7 +57,10 @@ export class Cluster {
     await until("all nodes are up", 30000, async () => (await this.state()).seen.nodes.filter((node) => node.answers).length === 3);
   }
 
-  /** One node instead, as `kaiwa start` runs it; again on the same ports and data, once it has ended. Gives the link that it prints. */
+  /**
+   * Starts a single node with `kaiwa start` instead of the demo, and returns the admin console link that it prints.
+   * Later calls reuse the same ports and data.
+   */
   async startAlone(kaiwa, folder, environment = {}) {
     const port = (this.port ??= await freePorts());
     const listens = ["CLUSTER", "API", "ADMIN"].map((what, at) => [`KAIWA_NODE__${what}_LISTEN`, `127.0.0.1:${port + at}`]);
@@ -67,7 +70,7 @@ export class Cluster {
     this.process.stdout.on("data", (data) => (text += data));
     this.process.stderr.pipe(createWriteStream(join(folder, "node.log"), { flags: "a" }));
     const { found: [link, url, key] } = await until("the node is up", 90000, () => {
-      if (this.process.exitCode !== null) throw new Error(`the node has ended:\n${text}`);
+      if (this.process.exitCode !== null) throw new Error(`the node has exited:\n${text}`);
       return /(http\S+)\/admin#token=(\S+)(?=\n)/.exec(text);
     });
     [this.api, this.admin] = [`http://127.0.0.1:${port + 1}`, { url, key }];
@@ -78,7 +81,7 @@ export class Cluster {
     return (await fetch(`${this.page}/state`)).json();
   }
 
-  /** What a node that is up says. */
+  /** Sends a GET request to each running node in turn. Returns the first successful JSON response, or `null`. */
   async ask(path, token) {
     const { seen } = await this.state();
     for (const { api, answers } of seen.nodes) {
@@ -104,6 +107,6 @@ export class Cluster {
   async kill(node) {
     const headers = { "x-kaiwa-demo": "1" };
     const answer = await fetch(`${this.page}/nodes/${node}/kill`, { method: "POST", headers });
-    if (!answer.ok) throw new Error(`node ${node} was not killed: ${await answer.text()}`);
+    if (!answer.ok) throw new Error(`failed to kill node ${node}: ${await answer.text()}`);
   }
 }

@@ -1,5 +1,5 @@
-// A customer who talks to a bot and wants a person, and all who may take part beside the two: a colleague who advises, joins and takes over, and a
-// supervisor who listens, whispers and speaks. README.md beside this file says how to run it.
+// Tests a handoff from a bot to an agent, and conversations with several participants. A colleague consults, joins and
+// takes over. A supervisor monitors, whispers and barges in.
 
 import { execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
@@ -48,12 +48,12 @@ const cluster = new Cluster();
 let chrome;
 let bot = { stop() {} };
 
-/** A program at the API, as small as can be: takes what is offered, and answers what it can. */
+/** Runs a minimal bot on the REST API that accepts every offer and sends a fixed reply. */
 function works(nodes, token) {
   const headers = { authorization: `Bearer ${token}`, "content-type": "application/json" };
   const ask = async (path, body) => {
     const answer = await fetch(`${nodes[0]}${path}`, { headers, ...(body ? { method: "POST", body: JSON.stringify(body) } : {}) }).catch(() => null);
-    if (!answer) nodes.push(nodes.shift()); // the next time another one
+    if (!answer) nodes.push(nodes.shift()); // use the next node for the next request
     return answer?.ok ? answer.json() : {};
   };
   let goesOn = true;
@@ -90,7 +90,7 @@ try {
     const option = (text) => `[...document.querySelectorAll("#choices li")].find((one) => one.firstChild.textContent.startsWith(${JSON.stringify(text)}))`;
     return Object.assign(tab, {
       sees: (text) => until(`${name} sees "${text}"`, 20000, () => tab.run(`document.querySelector("#page").innerText.includes(${JSON.stringify(text)})`)),
-      // Others may have come to the front.
+      // Another tab may be in the foreground.
       does: (text, among = "main") => tab.front().then(() => tab.click(button(text, among))),
       chooses: (text) => tab.click(option(text)),
       writes: async (text, how) => {
@@ -111,12 +111,12 @@ try {
   await ann.sees("I am Robo");
   await ann.does("Talk to a person");
   await mia.does("Accept", "#offers");
-  await mia.sees("I am Robo"); // nobody has to say anything twice
+  await mia.sees("I am Robo"); // the agent sees the bot's messages
   await mia.writes("I am sorry, Ann. I am Mia.");
   await ann.sees("I am Mia");
-  if (await ann.run(`document.querySelector("#person").checkVisibility()`)) throw new Error("Mia is taken for a bot");
+  if (await ann.run(`document.querySelector("#person").checkVisibility()`)) throw new Error("the chat still offers a handoff after a human agent has accepted");
 
-  // A colleague advises unseen, then joins, then has it.
+  // A colleague consults privately and then joins the conversation.
   await mia.does("Consult");
   await mia.chooses("ken");
   await ken.does("Join", "#offers");
@@ -129,7 +129,7 @@ try {
   await ken.writes("Ken here, I send you a new one.");
   await ann.sees("I send you a new one");
 
-  // A supervisor listens, whispers and speaks; the node that leads dies meanwhile.
+  // A supervisor monitors, whispers and barges in. The leader is killed before the barge-in.
   await sue.front();
   await sue.click(`document.querySelector("#all-list li")`);
   await sue.sees("you monitor");
@@ -148,22 +148,22 @@ try {
     banner.hidden = true;
     return moved;
   })()`);
-  if (moved) throw new Error(`the word of a lost connection moves the buttons by ${moved} px`);
+  if (moved) throw new Error(`the connection banner shifts the buttons by ${moved} px`);
   await cluster.kill(leader.id);
   await sue.does("Barge in");
   await sue.sees("you take part from above");
   await sue.writes("Sue here: the parcel is on us.");
   await ann.sees("the parcel is on us");
-  if (await ann.run(`/Offer her|Well done/.test(document.body.innerText)`)) throw new Error("the customer reads what is whispered");
+  if (await ann.run(`/Offer her|Well done/.test(document.body.innerText)`)) throw new Error("whispers are visible to the customer");
 
   await mia.does("Hand over", "#participants");
   await ken.sees("assigned");
   await ken.writes("Bye, Ann!");
   await ann.sees("Bye, Ann!");
   await sue.look(options.shots && join(options.shots, "company"));
-  console.log("a customer left a bot for a person; a colleague and a supervisor took part, and the leader died meanwhile");
+  console.log("a bot handed off to an agent, and a colleague and a supervisor took part across a failover");
 } catch (error) {
-  console.error(`FAULT  ${error.stack}\n${folder} has the logs`);
+  console.error(`FAILED  ${error.stack}\nlogs are in ${folder}`);
   process.exitCode = 1;
 } finally {
   bot.stop();

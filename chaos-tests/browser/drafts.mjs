@@ -1,5 +1,5 @@
-// Typed text survives every refusal, on /chat and in the widget: a closed queue, a reload, a chat that ends, a server that is down.
-// README.md beside this file says how to run it.
+// Tests that typed text is never lost, on /chat and in the widget. Covers a closed queue, a reload, the end of the chat
+// and a server outage.
 
 import { end } from "./chrome.mjs";
 import { IN_WIDGET, options, play, rest, shot } from "./scene.mjs";
@@ -32,14 +32,14 @@ await play("drafts", async (scene) => {
     tab.has(`"${text}" visible in ${field}`, `${tab.$(field)}.checkVisibility() && ${tab.$(field)}.value === ${JSON.stringify(text)}`);
   const reload = async (tab) => {
     await tab.run("window.isStale = true; location.reload()");
-    await tab.has("the reloaded page", "!window.isStale");
+    await tab.has("the page has reloaded", "!window.isStale");
   };
   setOpen(false);
 
-  // The first message and the pre-chat form are refused by a closed queue.
+  // A closed queue rejects the first message and the pre-chat form.
   const widget = await scene.open(`${cluster.api}/try#${scene.tenant}/site`, IN_WIDGET);
   const showWidget = async () => {
-    await widget.has("the widget", widget.$("#bubble"));
+    await widget.has("the widget is loaded", widget.$("#bubble"));
     await widget.run(`window.kaiwa.push(["open"])`);
   };
   await showWidget();
@@ -57,7 +57,7 @@ await play("drafts", async (scene) => {
   }
   await holds(widget, "[name=order]", "A-17");
 
-  // Once accepted, the text leaves the box.
+  // The input is cleared once the message is accepted.
   setOpen(true);
   for (const tab of [widget, chat]) {
     await tab.hits("#start-form .primary");
@@ -65,7 +65,7 @@ await play("drafts", async (scene) => {
     await holds(tab, "#text", "");
   }
 
-  // The chat ends in mid-sentence, and the queue closes: the text stays, also after the server refuses it.
+  // The chat ends while the customer is typing, and the queue closes. The text stays, even after a rejected send.
   await chat.fills("#text", "One more thing.");
   const [{ conversation }] = (await rest(`${cluster.api}/v1/me`, scene.token("customer", "ann"))).conversations;
   await rest(`${cluster.api}/v1/conversations/${conversation}/close`, scene.token("supervisor", "mia"), {});
@@ -79,7 +79,7 @@ await play("drafts", async (scene) => {
   await chat.hits("#again");
   await holds(chat, "#start-text", "One more thing.");
 
-  // The server is down: a sent message is retried, and an unsent one stays in the box.
+  // While the server is down, a sent message is retried and unsent text stays in the input.
   await end(cluster.process, 60000);
   await widget.writes("Are you there?");
   await widget.fills("#text", "Hello?");

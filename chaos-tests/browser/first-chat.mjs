@@ -1,5 +1,5 @@
-// `docs/getting-started/first-chat.md`, as it is printed, in a shell; then a customer writes on the page that it makes, and Mia answers at her desk.
-// README.md beside this file says how to run it.
+// Runs the shell commands in `docs/getting-started/first-chat.md` verbatim, except for the ports. A customer then
+// writes on the page that they create, and an agent replies.
 
 import { spawn } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
@@ -26,20 +26,20 @@ const shell = spawn("bash", ["-c", script.replaceAll(":7000", `:${cluster}`).rep
     KAIWA_ADMIN_URL: `http://127.0.0.1:${admin}`,
   },
   stdio: ["pipe", "pipe", "inherit"],
-  detached: true, // a group of its own: what the page starts in the background ends with it
+  detached: true, // a separate process group, so that the guide's background jobs stop with the shell
 });
 let said = "";
 shell.stdout.on("data", (text) => (said += text));
 let chrome;
 
 try {
-  await until("the page's commands are done", 60000, () => said.includes("\ndone\n") || shell.exitCode !== null);
+  await until("the guide's commands have finished", 60000, () => said.includes("\ndone\n") || shell.exitCode !== null);
   if (shell.exitCode !== null) throw new Error(`a command failed:\n${said}`);
   const [page, desk] = [/^your page: +(.*)$/m, /^Mia's desk: (.*)$/m].map((line) => line.exec(said)[1]);
   chrome = await Chrome.start(options.browser);
   const mia = await chrome.open(desk);
   const shown = (tab, text) => until(`"${text}" is shown`, 20000, () => tab.run(`document.body.innerText.includes(${JSON.stringify(text)})`));
-  /** A click on a button, or on what of `what` has this text and the button in it. */
+  /** Clicks the button labeled `button` inside the first element that matches `what` and contains `text`. */
   const click = (button, what = "body", text = "") => until(`${button} can be clicked`, 10000, () => mia.run(`(() => {
     const of = [...document.querySelectorAll(${JSON.stringify(what)})].find((one) => one.textContent.includes(${JSON.stringify(text)}));
     const found = [...(of?.querySelectorAll("button") ?? [])].find((one) => one.textContent === ${JSON.stringify(button)} && one.checkVisibility());
@@ -49,7 +49,7 @@ try {
   await click("Sign in");
   const ann = await chrome.open(page);
   const say = (text) => ann.run(`document.querySelector("input").value = ${JSON.stringify(text)}; document.querySelector("button").click()`);
-  await until("the page is there", 10000, () => ann.run(`document.querySelector("button")?.disabled === false`));
+  await until("the customer's page is ready", 10000, () => ann.run(`document.querySelector("button")?.disabled === false`));
   await say("Do you deliver on Sundays?");
   await shown(ann, "you: Do you deliver on Sundays?");
   await click("Accept", "#offers li", "ann");
@@ -64,9 +64,9 @@ try {
   await shown(ann, "we: We do, until noon.");
   await ann.look(options.shots && join(options.shots, "first-chat"));
   await mia.look(options.shots && join(options.shots, "first-desk"));
-  console.log("the page of docs/getting-started/first-chat.md works, and so does its chat");
+  console.log("the commands in docs/getting-started/first-chat.md produce a working chat");
 } catch (error) {
-  console.error(`FAULT  ${error.stack}\n${said}`);
+  console.error(`FAILED  ${error.stack}\n${said}`);
   process.exitCode = 1;
 } finally {
   await chrome?.stop();

@@ -1,5 +1,5 @@
-// A desk with many chats, one of them very long, to which more is said all the time: how long it takes from a key to its picture, by the browser's own
-// measure (Event Timing: steps of 8 ms). README.md beside this file says how to run it.
+// Measures the latency from keypress to paint in an agent workspace with many active chats, one of them very long. Uses
+// the browser's Event Timing API, which has a resolution of 8 ms.
 
 import { execFileSync } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -45,9 +45,9 @@ try {
     const visitor = await (await fetch(`${api}/v1/widgets/${cluster.admin.tenant}/shop`, { method: "POST", headers, body: "{}" })).json();
     const begun = await post("/v1/conversations", visitor.token, { message: { text: `question ${number}` } });
     all.push({ token: visitor.token, id: begun.conversation.conversation });
-    await until("an offer", 10000, () => desk.run(`document.querySelector("#offers").children.length > 0`));
+    await until("an offer is shown", 10000, () => desk.run(`document.querySelector("#offers").children.length > 0`));
     await desk.press("Alt+a");
-    await until("a chat more", 10000, () => desk.run(`document.querySelector("#list").children.length === ${number + 1}`));
+    await until("the chat is in the agent's list", 10000, () => desk.run(`document.querySelector("#list").children.length === ${number + 1}`));
   }
   const { token, id } = all.at(-1);
   const say = (text) => post(`/v1/conversations/${id}/messages`, token, { body: { text } });
@@ -55,10 +55,10 @@ try {
   await Promise.all(Array.from({ length: 8 }, async () => {
     while (said < length) await say(`message ${(said += 1)}, about as long as people write when they chat`);
   }));
-  await until("all of it at the desk", 120000, () => desk.run(`document.querySelector("#entries").lastElementChild?.innerText.includes("message")`));
+  await until("the messages reach the agent workspace", 120000, () => desk.run(`document.querySelector("#entries").lastElementChild?.innerText.includes("message")`));
   await pause(2000);
 
-  // Now somebody writes, while everybody else does, too.
+  // The agent types while all customers keep sending messages.
   await desk.run(`(() => {
     window.took = [];
     new PerformanceObserver((list) => window.took.push(...list.getEntries().filter(({ name }) => name === "keydown").map(({ duration }) => duration)))
@@ -70,7 +70,7 @@ try {
     while (writes) {
       for (const one of all) {
         await post(`/v1/conversations/${one.id}/messages`, one.token, { body: { text: "and another thing" } });
-        await pause(100); // each customer every two seconds
+        await pause(100); // with 20 chats, each customer writes every two seconds
       }
     }
   })();
@@ -85,9 +85,9 @@ try {
   const nodes = await desk.run(`document.querySelectorAll("#entries li").length`);
   const sorted = [...took, ...Array(Math.max(0, keys - took.length)).fill(16)].sort((a, b) => a - b);
   const at = (part) => sorted[Math.min(sorted.length - 1, Math.floor(part * sorted.length))];
-  console.log(`${chats} chats, one of ${length} entries (${nodes} of them on the page): from a key to its picture p50 ${at(0.5)} ms or less, p95 ${at(0.95)}, most ${sorted.at(-1)}`);
+  console.log(`${chats} chats, one with ${length} entries (${nodes} rendered); keypress to paint: p50 at most ${at(0.5)} ms, p95 ${at(0.95)} ms, max ${sorted.at(-1)} ms`);
 } catch (error) {
-  console.error(`FAULT  ${error.stack}`);
+  console.error(`FAILED  ${error.stack}`);
   process.exitCode = 1;
 } finally {
   await chrome?.stop();

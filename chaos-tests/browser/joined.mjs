@@ -1,5 +1,5 @@
-// A page stays open while every node that there was when it was loaded goes away: it must reach the one that joined since, and nobody may
-// notice. README.md beside this file says how to run it.
+// Tests that an open page connects to a node that joined after the page loaded, once all of the original nodes have
+// drained. The page must keep the text that the customer was typing.
 
 import { execFileSync, spawn } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -13,7 +13,7 @@ const folder = mkdtempSync(join(tmpdir(), "kaiwa-joined-"));
 const cluster = new Cluster();
 let chrome, joined;
 
-/** Node 4, made like node 1, beside it. */
+/** Adds node 4 with a configuration derived from node 1. Returns a function that calls a node's admin API. */
 async function join4() {
   const demo = join(folder, "demo");
   const base = Number(new URL(cluster.page).port);
@@ -29,7 +29,7 @@ async function join4() {
   const admin = (node) => `http://127.0.0.1:${base + 200 + node}`;
   const ask = (node, path, method = "GET") =>
     fetch(`${admin(node)}${path}`, { method, headers: { authorization: `Bearer ${key}` } }).catch(() => null);
-  await until("node 4 answers", 20000, async () => (await ask(NEW, "/livez"))?.ok);
+  await until("node 4 is live", 20000, async () => (await ask(NEW, "/livez"))?.ok);
   run("cluster", "add-node", String(NEW), `127.0.0.1:${base + NEW}`, "--admin", admin(1));
   await until("node 4 is ready", 30000, async () => (await ask(NEW, "/readyz"))?.ok);
   return ask;
@@ -45,7 +45,7 @@ try {
   await chat.run(`document.querySelector("#start-text").value = "Half a sen"`);
   const ask = await join4();
   const api = `ws://127.0.0.1:${Number(new URL(cluster.page).port) + 100 + NEW}`;
-  await until("the directory has node 4", 20000, async () => {
+  await until("the page's Content Security Policy allows node 4", 20000, async () => {
     const policy = (await fetch(links.chat)).headers.get("content-security-policy");
     return policy.split(/[ ;]/).includes(api);
   });
@@ -55,17 +55,17 @@ try {
   };
   for (const node of [1, 2, 3]) {
     await ask(node, "/v1/admin/node/drain", "POST");
-    await until(`the page has left node ${node}`, 30000, async () => (await customers(node)) === 0);
+    await until(`the page has disconnected from node ${node}`, 30000, async () => (await customers(node)) === 0);
     await until("the page is connected", 10000, () => chat.run(connected));
   }
-  if ((await customers(NEW)) !== 1) throw new Error("the page is not at the node that joined");
+  if ((await customers(NEW)) !== 1) throw new Error("the page is not connected to the new node");
   const typed = await chat.run(`document.querySelector("#start-text").value`);
-  if (typed !== "Half a sen") throw new Error(`what was typed is ${JSON.stringify(typed)}`);
+  if (typed !== "Half a sen") throw new Error(`the typed text changed to ${JSON.stringify(typed)}`);
   await chat.run(`document.querySelector("#start-form button").click()`);
-  await until("the chat begins", 10000, () => chat.run(`document.querySelector("#entries").textContent.includes("Half a sen")`));
-  console.log("the page went to the node that joined, with what was typed in it");
+  await until("the chat has started", 10000, () => chat.run(`document.querySelector("#entries").textContent.includes("Half a sen")`));
+  console.log("the page connected to the new node and kept the typed text");
 } catch (error) {
-  console.error(`FAULT  ${error.stack}\nthe nodes' data and logs are in ${folder}`);
+  console.error(`FAILED  ${error.stack}\nthe nodes' data and logs are in ${folder}`);
   process.exitCode = 1;
 } finally {
   await chrome?.stop();

@@ -1,5 +1,5 @@
-// The pages in Japanese, with names that are much too long, from right to left, and on a phone: nothing is cut off or lies over something else.
-// README.md beside this file says how to run it.
+// Checks the pages for clipped text and covered controls in Japanese, with very long names, in a right-to-left layout
+// and at phone size.
 
 import { mkdtempSync, rmSync } from "node:fs";
 import { createServer } from "node:http";
@@ -9,7 +9,7 @@ import { Chrome, end, until } from "./chrome.mjs";
 import { Cluster } from "./cluster.mjs";
 import { options } from "./scene.mjs";
 
-// A name of a famous story, and one without a place to break it.
+// A long name from the Japanese folk tale Jugemu, and a long word with no line break opportunities.
 const NAME = "寿限無寿限無五劫の擦り切れ海砂利水魚の水行末雲来末風来末";
 const WORD = "Donaudampfschifffahrtselektrizitätenhauptbetriebswerk";
 
@@ -28,16 +28,16 @@ try {
   const button = (text, among = "main") =>
     `[...document.querySelectorAll(${JSON.stringify(`${among} button`)})].find((one) => one.textContent === ${JSON.stringify(text)} && one.checkVisibility())`;
   await desk.click(button("サインイン"));
-  await until("somebody is there", 20000, async () => (await cluster.presence()) === "available");
+  await until("the agent is available", 20000, async () => (await cluster.presence()) === "available");
 
-  // The widget speaks the language of its page, and is read in the direction that the path names.
+  // The widget uses the host page's language and direction. The URL path selects the direction.
   site = createServer(({ url }, answer) => answer.end(`<!doctype html><html lang="ja" dir="${url.slice(1)}"><meta charset="utf-8">
     <meta name="viewport" content="width=device-width, initial-scale=1"><title>茶屋</title><h1>茶屋</h1>
     <script async src="${node}/widget.js" data-widget="${cluster.admin.tenant}/shop"></script>`));
   await new Promise((done) => site.listen(0, "127.0.0.1", done));
   const shop = await chrome.open(`http://127.0.0.1:${site.address().port}/ltr`);
   const reads = (text) => until(text, 20000, () => shop.run(`${inWidget("#page")}?.innerText.includes(${JSON.stringify(text)}) ?? false`));
-  await until("the button", 20000, () => shop.run(`Boolean(${inWidget("#bubble")})`));
+  await until("the launcher is shown", 20000, () => shop.run(`Boolean(${inWidget("#bubble")})`));
   await shop.run(`window.kaiwa.push(["attributes", { name: ${JSON.stringify(NAME)}, company: ${JSON.stringify(WORD)} }]) ?? true`);
   await shop.click(inWidget("#bubble"));
   await reads("ハナに質問");
@@ -46,10 +46,10 @@ try {
   await shop.type(`${NAME}と申します。${WORD}`);
   await shop.click(inWidget("#start-form .primary"));
   await desk.front();
-  await until("an offer", 20000, () => desk.run(`document.querySelector("#offers").children.length > 0`));
+  await until("an offer is shown", 20000, () => desk.run(`document.querySelector("#offers").children.length > 0`));
   await desk.look(shot("ja-offer"));
   await desk.press("Alt+a");
-  await until("the chat", 20000, () => desk.run(`document.querySelector("#talk").innerText.includes("申します")`));
+  await until("the chat is open", 20000, () => desk.run(`document.querySelector("#talk").innerText.includes("申します")`));
   await desk.click(`document.querySelector("#text")`);
   await desk.type(`${WORD}ですね。`);
   await desk.press("Enter");
@@ -65,13 +65,13 @@ try {
   await chat.type("青いものはありますか？");
   await chat.look(shot("ja-chat-begin"));
   await chat.click(`document.querySelector("#start-form .primary")`);
-  await until("it waits", 20000, () => chat.run(`document.querySelector("#entries").innerText.includes("青いもの")`));
+  await until("the first message is shown", 20000, () => chat.run(`document.querySelector("#entries").innerText.includes("青いもの")`));
   await chat.look(shot("ja-chat-waits"));
 
-  // A page of others that is read from right to left has such a widget; and a desk that somebody turns round.
+  // Check the widget on a right-to-left host page, and the agent workspace with its direction reversed.
   await shop.front();
   await shop.run(`location.href = "/rtl"`);
-  await until("the page from right to left", 20000, () => shop.run(`document.querySelector("kaiwa-widget")?.dir === "rtl"`).catch(() => false));
+  await until("the widget is right-to-left", 20000, () => shop.run(`document.querySelector("kaiwa-widget")?.dir === "rtl"`).catch(() => false));
   await shop.click(inWidget("#bubble"));
   await reads("申します");
   await shop.look(shot("rtl-chat"));
@@ -81,11 +81,11 @@ try {
 
   await shop.front();
   await shop.click(inWidget("#end"));
-  await until("the end", 20000, () => shop.run(`${inWidget("#rating")}.checkVisibility()`));
+  await until("the rating form is shown", 20000, () => shop.run(`${inWidget("#rating")}.checkVisibility()`));
   await shop.look(shot("rtl-end"));
-  console.log("the pages stand Japanese, long names and the other direction");
+  console.log("the pages render correctly in Japanese, with long names and right-to-left");
 } catch (error) {
-  console.error(`FAULT  ${error.stack}\n${folder} has the logs`);
+  console.error(`FAILED  ${error.stack}\nlogs are in ${folder}`);
   process.exitCode = 1;
 } finally {
   await chrome?.stop();

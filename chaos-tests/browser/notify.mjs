@@ -1,6 +1,6 @@
-// A customer asks on a site, wants to be told, and leaves: the answer comes as a notification. The site has the widget and a service worker of its own;
-// npm's web-push-testing stands for the maker of the browser, checks the signature and opens what only the browser can. README.md beside this file says
-// how to run it.
+// Tests web push. A customer starts a chat, enables notifications and leaves the site, and the agent's reply arrives as
+// a notification. The site embeds the widget and has its own service worker. `web-push-testing` from npm acts as the
+// browser vendor's push service: it verifies the signature and decrypts the payload.
 
 import { createServer } from "node:http";
 import { createRequire } from "node:module";
@@ -34,7 +34,7 @@ try {
     const answer = await fetch(url, { method: "POST", headers: { "content-type": "application/json" }, body: JSON.stringify(said), ...more }).catch(() => null);
     return answer?.ok ? answer.text().then((text) => (text.startsWith("{") ? JSON.parse(text) : text || true)) : null;
   };
-  await soon("the maker's service is up", () => post(`${push}/status`, {}));
+  await soon("the push service is up", () => post(`${push}/status`, {}));
 
   const api = (await cluster.state()).seen.nodes[0].api;
   site = createServer(({ url }, answer) => {
@@ -69,7 +69,7 @@ try {
   const button = (text, what = "body") =>
     `[...document.querySelectorAll(${JSON.stringify(`${what} button`)})].find((one) => one.textContent === ${JSON.stringify(text)} && one.checkVisibility())`;
   await desk.click(button("Sign in"));
-  await soon("somebody is there", async () => (await cluster.presence()) === "available");
+  await soon("the agent is available", async () => (await cluster.presence()) === "available");
 
   const page = await chrome.open(`${origin}/mugs/7`);
   const inside = (selector) => `document.querySelector("kaiwa-widget")?.shadowRoot.querySelector(${JSON.stringify(selector)})`;
@@ -79,21 +79,21 @@ try {
   await page.click(inside("#start-form .primary"));
   await desk.front();
   await desk.click(button("Accept", "#offers li"));
-  // There is no maker to be reached here: the browser is given what one would give it.
+  // The vendor's push service is unreachable in tests, so stub `subscribe` to return a test subscription.
   await page.front();
   await page.run(`PushManager.prototype.subscribe = ({ applicationServerKey }) => new Promise((done) => {
     window.asked = { done, key: btoa(String.fromCharCode(...applicationServerKey)).replaceAll("+", "-").replaceAll("/", "_").replaceAll("=", "") };
   })`);
   await page.look(options.shots && join(options.shots, "notify"));
   await page.click(inside("#notify"));
-  const { found: key } = await soon("the browser is asked", () => page.run("window.asked?.key"));
+  const { found: key } = await soon("the widget requests a push subscription", () => page.run("window.asked?.key"));
   const { data: given } = await post(`${push}/subscribe`, { userVisibleOnly: "true", applicationServerKey: key });
   await page.run(`asked.done({ toJSON: () => (${JSON.stringify(given)}) })`);
-  await soon("it is told so", () => page.run(`${inside("#banner")}.innerText.includes("told of answers")`));
+  await soon("the widget confirms the subscription", () => page.run(`${inside("#banner")}.innerText.includes("told of answers")`));
 
   await page.run(`location.href = "about:blank"`);
   const { conversation } = await cluster.conversation();
-  await soon("they have left", async () => (await cluster.ask(`/v1/conversations/${conversation}`, cluster.agent))?.customer_present === false);
+  await soon("the customer is marked as absent", async () => (await cluster.ask(`/v1/conversations/${conversation}`, cluster.agent))?.customer_present === false);
   await desk.front();
   const answer = async (text) => {
     await desk.click(`document.querySelector("#text")`);
@@ -102,33 +102,33 @@ try {
   };
   await answer("There is, with a red ribbon.");
   const told = () => post(`${push}/get-notifications`, { clientHash: given.clientHash });
-  const { found: said } = await soon("the browser's maker has it", async () => (await told())?.data.messages[0]);
+  const { found: said } = await soon("the push service receives the notification", async () => (await told())?.data.messages[0]);
   const shown = JSON.parse(said);
   if (shown.body !== "There is, with a red ribbon." || shown.url !== `${origin}/mugs/7` || shown.title !== "Mugs") throw new Error(said);
 
-  // The site's own worker shows it.
+  // The site's service worker displays the notification.
   const back = await chrome.open(`${origin}/`);
   const notifications = `navigator.serviceWorker.ready.then((worker) => worker.getNotifications()).then((all) => all.map(({ title, body }) => title + ": " + body))`;
   await back.attached(async (ask) => {
     await ask("ServiceWorker.enable");
-    const { found } = await soon("the worker is known", () => registrations.find(({ scopeURL }) => scopeURL.startsWith(origin)));
-    await soon("it is shown", async () => {
-      // Chromium drops what comes while a worker starts. The same again is still one notification.
+    const { found } = await soon("the service worker is registered", () => registrations.find(({ scopeURL }) => scopeURL.startsWith(origin)));
+    await soon("the notification is shown", async () => {
+      // Chromium drops pushes while a worker is starting. Repeating the push still shows only one notification.
       await ask("ServiceWorker.deliverPushMessage", { origin, registrationId: found.registrationId, data: said });
       return (await back.run(notifications)).includes("Mugs: There is, with a red ribbon.");
     });
   });
   await back.run(`location.href = "about:blank"`);
 
-  // They want no more of it: the agent is told, and the next answer finds another way or waits in the chat.
-  await soon("they have left again", async () => (await cluster.ask(`/v1/conversations/${conversation}`, cluster.agent))?.customer_present === false);
+  // The subscription expires. The agent is notified that the next reply could not be pushed.
+  await soon("the customer is marked as absent again", async () => (await cluster.ask(`/v1/conversations/${conversation}`, cluster.agent))?.customer_present === false);
   await post(`${push}/expire-subscription/${given.clientHash}`, {});
   await desk.front();
   await answer("Shall we send it?");
-  await soon("the agent is told", () => desk.run(`document.querySelector("#entries").innerText.includes("want no notifications any more")`));
-  console.log("a customer who had left the page was told of the answer, and the agent when they wanted no more of it");
+  await soon("the agent sees that the subscription has expired", () => desk.run(`document.querySelector("#entries").innerText.includes("want no notifications any more")`));
+  console.log("an absent customer received a push notification, and the agent was notified when the subscription expired");
 } catch (error) {
-  console.error(`FAULT  ${error.stack}\n${folder} has the logs`);
+  console.error(`FAILED  ${error.stack}\nlogs are in ${folder}`);
   process.exitCode = 1;
 } finally {
   await chrome?.stop();

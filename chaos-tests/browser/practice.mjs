@@ -1,5 +1,5 @@
-// A new agent practises: `kaiwa practice` makes a tenant and its customers, the desk is the real one, and in the end it shows how it went.
-// README.md beside this file says how to run it.
+// Tests practice mode. `kaiwa practice` creates a tenant with simulated customers. A new agent serves them in the real
+// agent workspace and then views the results.
 
 import { spawn } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
@@ -35,7 +35,7 @@ try {
   const words = ["practice", "Mia", "--api", api, "--admin", cluster.admin.url, "--customers", customers, "--concurrency", "1"];
   practice = spawn(options.kaiwa, words, { env, stdio: ["ignore", "pipe", "inherit"] });
   practice.stdout.on("data", (data) => (said += data));
-  const { found: [link] } = await until("the link to the desk", 30000, () => /http\S+\/workspace\S+/.exec(said));
+  const { found: [link] } = await until("the link to the agent workspace is printed", 30000, () => /http\S+\/workspace\S+/.exec(said));
 
   chrome = await Chrome.start(options.browser);
   const desk = await chrome.open(link);
@@ -62,25 +62,25 @@ try {
   await desk.click(button("Accept", "#offers"));
   await says("charged twice");
   await answer("I ask my colleagues.");
-  await says("So, can you help me?"); // first words are no mistake
+  await says("So, can you help me?"); // the first reply does not count as a mistake
   await desk.click(button("Transfer"));
   await desk.click(option("billing"));
-  await until("it is handed over", 20000, () => desk.run(`document.querySelector("#list").children.length === 0`));
+  await until("the conversation is transferred", 20000, () => desk.run(`document.querySelector("#list").children.length === 0`));
 
-  await until("the practice is over", 60000, () => practice.exitCode !== null);
+  await until("the practice session has ended", 60000, () => practice.exitCode !== null);
   if (practice.exitCode !== 0 || !said.includes("2 of 2 customers were helped")) throw new Error(said);
   await desk.press("Control+k");
   await desk.type("how it went");
   await desk.press("Enter");
-  await until("how it went", 10000, () => desk.run(`document.querySelector("#earlier")?.innerText.includes("★")`));
+  await until("the results are shown", 10000, () => desk.run(`document.querySelector("#earlier")?.innerText.includes("★")`));
   const told = await desk.run(`document.querySelector("#earlier").innerText`);
   for (const word of ["handled\n2", "transferred\n1", "Ines", "Quick and friendly."]) {
-    if (!told.includes(word)) throw new Error(`"${word}" is not in:\n${told}`);
+    if (!told.includes(word)) throw new Error(`"${word}" is missing from the results:\n${told}`);
   }
   await desk.look(options.shots && join(options.shots, "practice"));
-  console.log("a new agent has practised with two customers, and read how it went");
+  console.log("a new agent practiced with two customers and viewed the results");
 } catch (error) {
-  console.error(`FAULT  ${error.stack}\n${said}\n${folder} has the logs`);
+  console.error(`FAILED  ${error.stack}\n${said}\nlogs are in ${folder}`);
   process.exitCode = 1;
 } finally {
   await chrome?.stop();

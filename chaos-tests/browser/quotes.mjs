@@ -1,4 +1,5 @@
-// What the desk folds of a mail, and what it must never fold: the customer's question.
+// Tests which parts of an email the agent workspace collapses as quoted text. It must never hide the customer's
+// question.
 
 import assert from "node:assert/strict";
 import { readFile } from "node:fs/promises";
@@ -19,7 +20,7 @@ for (const [text, said] of folded) {
   assert.ok(old.length > 5, text);
 }
 
-// Freight terms look like the head of a mail; answers stand between quoted lines; a mail that only quotes is shown.
+// These are shown in full: text that resembles email headers, inline replies, and emails that contain only a quote.
 const whole = [
   "Hello\nFrom: Tokyo\nTo: Osaka\nWhat does freight cost?",
   "> When?\nTomorrow.\n> Where?\nAt home.",
@@ -28,4 +29,4 @@ const whole = [
   "a > b",
 ];
 for (const text of whole) assert.deepEqual(parted(text), [text, ""]);
-console.log("quotes are folded, and questions are not");
+console.log("quoted text is collapsed, and questions stay visible");

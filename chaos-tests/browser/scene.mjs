@@ -1,5 +1,5 @@
-// What every script here begins and ends with: its options, a folder, a cluster and a browser that are stopped whatever happens; and tabs with
-// what people do in them.
+// The shared fixture for browser tests. Provides command-line options, a temporary directory, a cluster, a browser and
+// helpers for user actions. The cluster and the browser are stopped even if the test fails.
 
 import { execFileSync } from "node:child_process";
 import { createHmac } from "node:crypto";
@@ -22,18 +22,21 @@ export const { values: options } = parseArgs({
 });
 
 export const soon = (what, check) => until(what, 30000, check);
-/** For `Tab.look`. */
+/** Returns the screenshot path for `Tab.look`, or `undefined` without `--shots`. */
 export const shot = (name) => options.shots && join(options.shots, name);
-/** For `Scene.open`: where the elements of a widget are. */
+/** The `root` argument of `Scene.open` that selects elements inside the widget. */
 export const IN_WIDGET = `document.querySelector("kaiwa-widget")?.shadowRoot`;
 
-/** By the choice of a zone, here and in browsers that are started afterwards: no day ends while a script runs. */
+/**
+ * Selects a time zone in which it is about noon, so that the date cannot change during a test. Applies to this process
+ * and to browsers started later.
+ */
 export function makeItNoon() {
   const behind = new Date().getUTCHours() - 12;
   process.env.TZ = `Etc/GMT${behind < 0 ? "" : "+"}${behind}`;
 }
 
-/** For a tenant's file: the account `sms`, which posts { to, text } to a site. */
+/** Returns tenant file TOML for a channel account named `sms` that posts `{ to, text }` to the URL `site`. */
 export const textMessagesTo = (site) => `
   [[secret]]
   name = "sms"
@@ -48,7 +51,9 @@ export const textMessagesTo = (site) => `
   send = { url = "'${site}'", body = "{'to': to, 'text': text}" }
 `;
 
-/** What an API answers; with a body it is a POST. */
+/**
+ * Sends an API request and returns the parsed response. Defaults to POST if `body` is set. Throws on an error status.
+ */
 export async function rest(url, bearer, body, method = body ? "POST" : "GET") {
   const answer = await fetch(url, { method, headers: { authorization: `Bearer ${bearer}`, "content-type": "application/json" }, body: JSON.stringify(body) });
   const said = await answer.text();
@@ -68,19 +73,19 @@ class Scene {
     this.tasks = [];
   }
 
-  /** To be done at the end, before what was named earlier. */
+  /** Registers a cleanup function. Cleanup functions run in reverse order of registration. */
   after(work) {
     this.ends.unshift(work);
   }
 
-  /** What a command prints. */
+  /** Runs a `kaiwa` command with admin credentials and returns its standard output. */
   kaiwa(...words) {
     const { key, url } = this.cluster.admin;
     const env = { ...process.env, KAIWA_ADMIN_KEY: key, KAIWA_ADMIN_URL: url, SECRET };
     return execFileSync(options.kaiwa, words, { env, encoding: "utf8", maxBuffer: 1 << 26 }).trim();
   }
 
-  /** Loads a tenant's file, with a key for `token`; gives the tenant's id. */
+  /** Loads a tenant file, adding the signing key that `token` uses. Returns the tenant ID. */
   load(text) {
     const file = join(this.folder, "tenant.toml");
     writeFileSync(file, `${text}\n[[key]]\nkid = "${this.name}"\nalgorithm = "HS256"\nsecret = "${SECRET}"\n`);
@@ -88,14 +93,14 @@ class Scene {
     return this.tenant;
   }
 
-  /** It holds whatever the nodes' clocks say. */
+  /** Returns a signed token with no `nbf` claim, so that nodes whose clocks are set back accept it. */
   token(role, sub) {
     const claims = { tenant: this.tenant, role, sub, aud: "kaiwa", exp: Math.floor(Date.now() / 1000) + 86400 };
     const said = [{ alg: "HS256", kid: this.name }, claims].map((part) => Buffer.from(JSON.stringify(part)).toString("base64url")).join(".");
     return `${said}.${createHmac("sha256", SECRET).update(said).digest("base64url")}`;
   }
 
-  /** The node that leads the tenant's shard. */
+  /** Returns the ID and API URL of the leader of the tenant's shard, and the API URLs of the other nodes. */
   async leader() {
     const admin = (path) => rest(`${this.cluster.admin.url}/v1/admin${path}`, this.cluster.admin.key);
     const [{ shard }, status] = [await admin(`/tenants/${this.tenant}`), await admin("/cluster/status")];
@@ -103,7 +108,10 @@ class Scene {
     return { id, api: status.public_urls[id], others: Object.values(status.public_urls).filter((api) => api !== status.public_urls[id]) };
   }
 
-  /** A site of others on a free port; gives its origin. `answers(request, body)` gives the status, or nothing. */
+  /**
+   * Starts an HTTP server on a free port and returns its origin. `answers(request, body)` returns the response status,
+   * or `undefined` for 200.
+   */
   async site(answers) {
     const server = createServer(async (request, answer) => answer.writeHead(answers(request, await bodyOf(request)) ?? 200).end("{}"));
     this.after(() => server.close().closeAllConnections());
@@ -111,7 +119,7 @@ class Scene {
     return `http://127.0.0.1:${server.address().port}`;
   }
 
-  /** A tab, with what people do there; `root` has its elements. */
+  /** Opens a tab and adds helpers for user actions. `root` is an expression for the node that selectors search. */
   async open(url, root = "document") {
     const tab = await this.chrome.open(url);
     this.tabs.push(tab);
@@ -125,10 +133,10 @@ class Scene {
       sees: (text, where = "#page") => has(`"${text}" in ${where}`, `${$(where)}.innerText.includes(${JSON.stringify(text)})`),
       reads: (selector) => has(selector, $(selector)).then(() => tab.run(`${$(selector)}.innerText`)),
       replaces: (selector, text) => hits(selector).then(() => tab.run(`${$(selector)}.select()`)).then(() => tab.type(text)),
-      // The list of a `select` is the browser's own, and takes no clicks from here; people need two.
+      // A `select` opens a native list that synthetic clicks cannot reach. Count the two clicks that a user needs.
       async chooses(selector, text) {
         const option = `[...${$(selector)}.options].find((one) => one.text.startsWith(${JSON.stringify(text)}))`;
-        await has(`"${text}" among ${selector}`, option);
+        await has(`"${text}" in the options of ${selector}`, option);
         await tab.run(`${option}.selected = true; ${$(selector)}.dispatchEvent(new Event("change"))`);
         tab.clicks += 2;
       },
@@ -136,17 +144,20 @@ class Scene {
     });
   }
 
-  /** Does something in a tab, and notes in `tasks` what it took. */
+  /** Runs `does` in a tab, and records its clicks, keyboard inputs and duration in `tasks`. */
   async task(who, tab, what, does) {
     await tab.front();
     [tab.clicks, tab.keys] = [0, 0];
     const began = Date.now();
     await does();
-    this.tasks.push({ who, what, clicks: tab.clicks, typed: tab.keys, seconds: ((Date.now() - began) / 1000).toFixed(1) });
+    this.tasks.push({ role: who, task: what, clicks: tab.clicks, typed: tab.keys, seconds: ((Date.now() - began) / 1000).toFixed(1) });
   }
 }
 
-/** Plays `story(scene)`. `flags`: the browser's. `demo: false`: the story starts its own nodes. */
+/**
+ * Runs `story(scene)` and cleans up. `flags` are extra browser arguments. With `demo: false`, no cluster is started,
+ * and the test starts its own nodes.
+ */
 export async function play(name, story, { flags = [], demo = true } = {}) {
   const scene = new Scene(name);
   try {
@@ -156,7 +167,7 @@ export async function play(name, story, { flags = [], demo = true } = {}) {
     scene.after(() => scene.chrome.stop());
     await story(scene);
   } catch (error) {
-    console.error(`FAULT  ${error.stack}\n${scene.folder} has the logs`);
+    console.error(`FAILED  ${error.stack}\nlogs are in ${scene.folder}`);
     process.exitCode = 1;
     for (const [at, tab] of scene.tabs.entries()) {
       writeFileSync(join(scene.folder, `tab-${at}.txt`), String(await Promise.race([tab.run("document.body.innerText").catch(String), pause(2000)])));

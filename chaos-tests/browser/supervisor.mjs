@@ -1,12 +1,13 @@
-// What a supervisor asks, with the clicks and seconds that each answer takes. Every figure on the pages is compared with what `kaiwa report` prints,
-// and with this day, which a node has lived through with its clock put back to yesterday:
+// Answers a supervisor's typical questions in the dashboard, and prints the clicks and seconds that each one takes.
+// Metrics on the pages are compared with the output of `kaiwa report` and with the day below, which the test plays
+// with the node's clock set back to yesterday. Durations are in minutes.
 //
-//            queue    channel   came   met          ended  waited  handled  rating  NPS  order
-//   ann      support  web_chat  09:00  09:00 mia    09:10   0       10       5      10   € 40
-//   bob      support  web_chat  09:00  09:10 mia    09:16  10        6       2       3
-//   cleo     support  web_chat  09:00  left         09:04   4
-//   dora     sales    sms       09:00  09:00 ken    09:04   0        4       4       9, today, by a link
-//   eve      sales    web_chat  14:00  14:00 ken    14:02   0        2
+//            queue    channel   arrived  answered   ended  waited  handled  rating  NPS  order
+//   ann      support  web_chat  09:00    09:00 mia  09:10   0       10       5      10   € 40
+//   bob      support  web_chat  09:00    09:10 mia  09:16  10        6       2       3
+//   cleo     support  web_chat  09:00    abandoned  09:04   4
+//   dora     sales    sms       09:00    09:00 ken  09:04   0        4       4       9 (today, through a survey link)
+//   eve      sales    web_chat  14:00    14:00 ken  14:02   0        2
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
@@ -15,7 +16,7 @@ import { join } from "node:path";
 import { makeItNoon, options, play, rest, shot, soon, textMessagesTo } from "./scene.mjs";
 
 const FAKETIME = readdirSync("/usr/lib").map((folder) => `/usr/lib/${folder}/faketime/libfaketimeMT.so.1`).find(existsSync);
-if (!FAKETIME) throw new Error("libfaketime is not installed");
+if (!FAKETIME) throw new Error("libfaketime is required but not installed");
 
 makeItNoon();
 const yesterday = (hour, minute = 0) => new Date().setHours(hour - 24, minute, 0, 0);
@@ -62,7 +63,7 @@ const mugs = (site) => `
   delayed = { after = "1d", campaign = "how was it" }
 `;
 
-/** What customers and agents do, by REST; and a clock. */
+/** Returns helpers that act as customers and agents through the REST API, and that set the node's clock. */
 function people(scene) {
   const { cluster, folder } = scene;
   const ids = {};
@@ -71,7 +72,9 @@ function people(scene) {
   const agent = (name, who, what, body = {}) => as("agent", name, `/conversations/${ids[who]}/${what}`, body);
   return {
     as, about, agent,
-    /** The node is killed, and comes back at that time. */
+    /**
+     * Restarts the node with its clock at Unix time `ms`, or the real time if `null`, and signs in the named agents.
+     */
     async at(ms, ...there) {
       if (cluster.process?.kill("SIGKILL")) await once(cluster.process, "exit");
       const back = ms && { LD_PRELOAD: FAKETIME, FAKETIME: String(Math.ceil((ms - Date.now()) / 1000)), FAKETIME_DONT_FAKE_MONOTONIC: "1" };
@@ -82,7 +85,7 @@ function people(scene) {
       ids[who] = (await as("customer", who, "/conversations", { channel, attributes: { topic }, message: { text: `About the ${topic}.` } })).receipt.conversation;
     },
     async answers(name, who) {
-      await soon(`${name} has ${who}`, async () => (await about(who, "")).phase === "assigned");
+      await soon(`${who} is assigned to ${name}`, async () => (await about(who, "")).phase === "assigned");
       await agent(name, who, "messages", { body: { text: "Gladly." } });
     },
     async ends(name, who, rating, recommend) {
@@ -115,17 +118,20 @@ async function liveTheDay(scene, { as, about, agent, at, comes, answers, ends },
   await at(yesterday(14, 2), ...both);
   await agent("ken", "eve", "close");
   await admin("/contacts/ann/orders", { id: "A7", total: 40, currency: "EUR" });
-  // For eve it will not be a day yet.
+  // Eve's survey is not due yet, because her conversation ended less than a day ago.
   await admin("/contacts", { customers: ["dora", "eve"].map((customer, at) => ({ customer, update: { add_addresses: [{ channel: "sms", address: `+8190000${at}` }] } })) });
   for (const name of both) await as("agent", name, "/me/sign-out", {});
 }
 
 const seconds = (text) => text.split(":").reduce((sum, part) => sum * 60 + Number(part), 0);
 
-/** What a page shows is what the command prints, to its last place; and what was reckoned by hand, in minutes or percent. */
+/**
+ * Asserts that each metric on the page matches the CLI output to the displayed precision, and matches the
+ * hand-calculated value. Hand-calculated durations are in minutes, and ratios are in percent.
+ */
 function agree(shown, printed, byHand) {
   for (const [name, reckoned] of Object.entries(byHand)) {
-    const [text, told] = [shown[name], `${name}: ${shown[name]} on the page, ${printed[name]} printed, ${reckoned} by hand`];
+    const [text, told] = [shown[name], `${name}: ${shown[name]} on the page, ${printed[name]} from the CLI, ${reckoned} expected`];
     if (name.endsWith("_ms")) assert.ok(seconds(text) === Math.round(printed[name] / 1000) && Math.round(seconds(text) / 60) === reckoned, told);
     else assert.ok(parseFloat(text) === reckoned && Number((printed[name] * (text.endsWith("%") ? 100 : 1)).toFixed(1)) === reckoned, told);
   }
@@ -137,10 +143,10 @@ await play("supervisor", async (scene) => {
   await liveTheDay(scene, they, await scene.site((_, body) => void texts.push(JSON.parse(body))));
   assert.deepEqual(texts, []);
 
-  // Today. Agents have their desks open, or they would be taken for gone.
+  // Return to the real time. The agents need open workspaces, or they would be marked as disconnected.
   await they.at(null);
   for (const name of ["mia", "ken"]) await scene.open(`${cluster.api}/workspace#token=${scene.token("agent", name)}`).then((desk) => desk.hits("#sign-in"));
-  await soon("dora is asked", () => texts.length);
+  await soon("dora receives the survey", () => texts.length);
   await they.at(null, "mia", "ken");
   const dora = await scene.open(/http\S+/.exec(texts[0].text)[0]);
   await dora.hits("[value='9']");
@@ -153,7 +159,7 @@ await play("supervisor", async (scene) => {
 
   const sue = await scene.open(`${cluster.api}/console#token=${scene.token("supervisor", "sue")}`);
   const asks = (what, does) => scene.task("supervisor", sue, what, does);
-  const settled = () => sue.has("the page", `!${sue.$("main")}.inert`);
+  const settled = () => sue.has("the page is ready", `!${sue.$("main")}.inert`);
   const goes = (page) => sue.hits("nav a", page).then(() => sue.sees(page, "main h1"));
   const turns = (to) => sue.hits(".tabs button", to).then(settled);
   const figuresOf = (root) => `Object.fromEntries([...${root}.querySelectorAll("[data-figure]")].map((one) => [one.dataset.figure, one.textContent]))`;
@@ -163,17 +169,17 @@ await play("supervisor", async (scene) => {
   const report = (by, format = "json") => scene.kaiwa("report", "--tenant", "Mugs", "--from", from, "--to", to, "--by", by, "--format", format);
   const printed = Object.fromEntries(["tenant", "queue", "agent", "channel"].flatMap((by) => JSON.parse(report(by)).rows).map((row) => [row.name ?? row.channel ?? "all", row]));
 
-  await asks("how many wait now, and where?", async () => {
+  await asks("how many customers are waiting, and in which queues?", async () => {
     await sue.sees("hal", "#longest");
     const live = JSON.parse(scene.kaiwa("report", "--tenant", "Mugs", "--live", "--format", "json")).queues.find(({ row }) => row.name === "support");
     agree(await line("support", "#queues"), live.waiting[0], { waiting: 2 });
   });
-  await asks("who is free?", () => sue.sees("ken", ".agents .free").then(() => sue.sees("mia", ".agents .busy")));
+  await asks("which agents are available?", () => sue.sees("ken", ".agents .free").then(() => sue.sees("mia", ".agents .busy")));
   await sue.look(shot("wallboard"));
-  await asks("why does this customer wait?", () => sue.hits("#longest tbody button", "gus").then(() => sue.sees("No agent can take the conversation now", "#why")));
-  await asks("why not that agent?", () => sue.hits("dialog button", "ken").then(() => sue.has("the reason", `/ken .*support/.test(${sue.$("#why-not")}.innerText)`)));
+  await asks("why is this customer waiting?", () => sue.hits("#longest tbody button", "gus").then(() => sue.sees("No agent can take the conversation now", "#why")));
+  await asks("why is that agent not eligible?", () => sue.hits("dialog button", "ken").then(() => sue.has("the reason is shown", `/ken .*support/.test(${sue.$("#why-not")}.innerText)`)));
   await sue.look(shot("why"));
-  await asks("can he have it all the same?", () => sue.hits("dialog button", "Give it to ken").then(() => sue.sees("Busy 2", "#presences")));
+  await asks("can I assign the conversation to that agent anyway?", () => sue.hits("dialog button", "Give it to ken").then(() => sue.sees("Busy 2", "#presences")));
   await sue.hits(".agents button", "mia").then(() => sue.hits("dialog tbody button", "finn")).then(() => sue.sees("Monitor", "dialog a"));
   const desk = await scene.open(`${await sue.run(`${sue.$("dialog a")}.href`)}#token=${scene.token("supervisor", "sue")}`);
   await desk.sees("About the delivery.", "#entries");
@@ -183,36 +189,36 @@ await play("supervisor", async (scene) => {
     await goes("Reports").then(() => turns("Yesterday"));
     agree(await totals(), printed.all, { offered: 5, answered: 4, abandoned: 1, service_level: 60, wait_max_ms: 10, satisfaction: 66.7 });
   });
-  await asks("which queue lost customers?", async () => {
+  await asks("which queue had abandoned conversations?", async () => {
     agree(await line("support"), printed.support, { offered: 3, abandoned: 1, service_level: 33.3, average_speed_of_answer_ms: 5, first_reply_ms: 5, full_resolution_ms: 13 });
     agree(await line("sales"), printed.sales, { offered: 2, abandoned: 0, service_level: 100 });
   });
   await sue.run(`${sue.$(".panel:has(.plot)")}.point(9)`);
   assert.match(await sue.reads(".legend"), /Answered 3\s+Abandoned 1\s+09:00/);
   await sue.look(shot("reports"));
-  await asks("how many came by which channel?", async () => {
+  await asks("how many conversations arrived on each channel?", async () => {
     await turns("Channel");
     agree(await line("sms"), printed.sms, { offered: 1 });
     agree(await line("web_chat"), printed.web_chat, { offered: 4 });
   });
-  await asks("how long does each agent take?", async () => {
+  await asks("what is each agent's handling time?", async () => {
     await turns("Agent");
     agree(await line("mia"), printed.mia, { handled: 2, average_handling_time_ms: 8, handling_ms: 16, satisfaction: 50 });
     agree(await line("ken"), printed.ken, { handled: 2, average_handling_time_ms: 3, satisfaction: 100 });
   });
   await scene.chrome.ask("Browser.setDownloadBehavior", { behavior: "allow", downloadPath: folder });
-  await asks("may I have that for a spreadsheet?", async () => {
+  await asks("can I export the report as CSV?", async () => {
     await sue.hits("button", "CSV");
     const csv = report("agent", "csv");
-    await soon("the file that the command prints", () => readdirSync(folder).some((name) => name.endsWith(".csv") && readFileSync(join(folder, name), "utf8").trim() === csv));
+    await soon("the downloaded CSV matches the CLI output", () => readdirSync(folder).some((name) => name.endsWith(".csv") && readFileSync(join(folder, name), "utf8").trim() === csv));
   });
-  await asks("how is that reckoned?", () => sue.hits("button", "What it means").then(() => sue.sees("A_T / (A + B − B_T)", "dialog")));
+  await asks("how is the service level calculated?", () => sue.hits("button", "What it means").then(() => sue.sees("answered_within / (answered + abandoned - abandoned_within)", "dialog")));
   await sue.press("Escape");
   await sue.hits("button", "By command");
   assert.equal(scene.kaiwa(...(await sue.reads("dialog pre")).split(" ").slice(1)), report("agent", "table"));
   await sue.press("Escape");
 
-  await asks("when was it worst?", async () => {
+  await asks("when were the most customers waiting?", async () => {
     await goes("A day again").then(() => turns("Yesterday"));
     assert.equal(await sue.reads("#clock"), "09:00");
     assert.equal((await line("support")).waiting, "2");
@@ -220,21 +226,21 @@ await play("supervisor", async (scene) => {
   await sue.look(shot("day"));
   await sue.hits("button", "Play");
   await soon("the queue is empty", async () => (await totals()).waiting === "0");
-  await asks("why did the longest wait?", async () => {
+  await asks("what caused the longest wait?", async () => {
     await sue.hits("#longest tbody button");
     assert.equal(await sue.reads("dialog h2"), "bob");
     assert.match(await sue.reads("#why"), /up to 2 waited in this queue and 1 were served.*\nmia was chosen from 1 member/);
   });
   await sue.press("Escape");
 
-  await asks("what do customers think, and do they buy?", async () => {
+  await asks("how satisfied are customers, and do they buy?", async () => {
     await goes("Voice of the customer");
-    // Two promoters and a detractor; one of five who were answered, finn among them.
+    // NPS: two promoters and one detractor. Conversion: one of five answered customers, including finn.
     assert.deepEqual(await totals(), { satisfaction: "66.7%", ratings: "3", nps: "33", nps_answers: "3", conversion: "20%", orders: "1", revenue: "€40.00" });
     await sue.sees("A fair price.", ".quotes");
   });
   await sue.look(shot("feedback"));
-  await asks("which topic makes them unhappy, and why?", async () => {
+  await asks("which topic has the worst feedback, and why?", async () => {
     await turns("Topic");
     assert.deepEqual([(await line("refund")).nps, (await line("price")).nps], ["-100", "100"]);
     await sue.hits("tbody button", "refund").then(settled);
@@ -242,7 +248,7 @@ await play("supervisor", async (scene) => {
   });
 
   const rule = "attributes.topic in ['price', 'refund']";
-  await asks("what if sales had the refunds?", async () => {
+  await asks("what if the sales queue handled refunds?", async () => {
     await goes("Compare policies").then(() => turns("Yesterday"));
     await sue.chooses("[name=part]", "Rules");
     await sue.replaces("[name='/0/when']", rule);
@@ -258,6 +264,6 @@ await play("supervisor", async (scene) => {
   agree({ a_ms: longest.a, b_ms: longest.b }, { a_ms: a.longest_ms, b_ms: b.longest_ms }, { a_ms: 10, b_ms: 4 });
   await sue.look(shot("compare"));
 
-  assert.deepEqual(texts.map((text) => text.to), ["+81900000"], "dora was asked once, though the node was killed");
+  assert.deepEqual(texts.map((text) => text.to), ["+81900000"], "dora must receive exactly one survey despite the restart");
   console.table(scene.tasks);
 }, { demo: false });

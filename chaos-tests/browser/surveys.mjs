@@ -1,11 +1,12 @@
-// Surveys that are sent later, while the node that leads is killed: each customer is written to once, with a link that works.
+// Kills the leader while delayed surveys are being sent. Each customer must receive exactly one invitation, with a
+// working link.
 
 import assert from "node:assert/strict";
 import { makeItNoon, play, rest, soon, textMessagesTo } from "./scene.mjs";
 
 const CUSTOMERS = ["ann", "bob", "cleo", "dora", "eve", "finn", "gus", "hal"];
 
-// The text has no place for the link, and the mask would take it for a key.
+// The campaign text has no placeholder for the link, and the redaction rule matches the link's token.
 const mugs = (site, later) => `
   [tenant]
   name = "Mugs"
@@ -47,18 +48,18 @@ await play("surveys", async (scene) => {
     const they = (path, body) => rest(`${node}/v1/conversations${path}`, scene.token("customer", name), body);
     const { receipt: { conversation } } = await they("", { channel: "web_chat", attributes: { name } });
     await rest(`${node}/v1/contacts/${name}`, mia, { add_addresses: [{ channel: "sms", address: `+8190000${at}` }] }, "PATCH");
-    await soon("mia has it", async () => (await they(`/${conversation}`)).phase === "assigned");
+    await soon("the conversation is assigned to mia", async () => (await they(`/${conversation}`)).phase === "assigned");
     return () => they(`/${conversation}/close`, {});
   };
 
-  // Who went while it was asked in the chat is not written to.
+  // A customer whose chat ended before the survey became a delayed one must not receive an invitation.
   await comes("zoe", 9).then((goes) => goes());
   scene.load(mugs(site, `delayed = { after = "1s", campaign = "how was it", base_url = "${node}" }`));
   for (const goes of await Promise.all(CUSTOMERS.map(comes))) await goes();
-  await soon("the first is asked", () => texts.length);
+  await soon("the first invitation is sent", () => texts.length);
   await scene.cluster.kill(leader);
   const asked = async () => (await rest(`${node}/v1/conversations`, mia)).conversations.filter(({ channel }) => channel === "sms").map(({ customer }) => customer);
-  await soon("the last is asked", async () => (await asked().catch(() => [])).includes(CUSTOMERS.at(-1)));
+  await soon("the last invitation is sent", async () => (await asked().catch(() => [])).includes(CUSTOMERS.at(-1)));
   assert.deepEqual((await asked()).sort(), CUSTOMERS);
 
   const [, link] = /^How was it, [a-z]+\?\n(\S+)$/.exec(texts[0]);
@@ -67,5 +68,5 @@ await play("surveys", async (scene) => {
   await customer.hits("button").then(() => customer.sees("Thank you", "main"));
   const { comments } = await rest(`${node}/v1/reports/feedback?from_ms=${Date.now() - 3600000}&until_ms=${Date.now()}`, mia);
   assert.deepEqual(comments.map((one) => one.comments), [{ why: "My key is ***" }]);
-  console.log("each customer was asked once, though the leader was killed");
+  console.log("each customer received exactly one survey invitation across a failover");
 });

@@ -1,5 +1,5 @@
-// What customers and agents do all day, with mouse and keyboard: how many clicks, how many things typed, and how long until it is done.
-// README.md beside this file says how to run it.
+// Performs common customer and agent tasks with mouse and keyboard. Prints the clicks, keyboard inputs and seconds that
+// each task takes.
 
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -13,7 +13,7 @@ const cluster = new Cluster();
 let chrome;
 
 const told = [];
-/** Does a task, and notes what it took. */
+/** Runs `does`, waits for `isDone`, and records the clicks, keyboard inputs and duration. */
 async function task(who, tab, what, does, isDone) {
   await tab.front();
   [tab.clicks, tab.keys] = [0, 0];
@@ -35,48 +35,48 @@ try {
   const desk = await chrome.open(`${node}/workspace#token=${cluster.agent}`);
   const colleague = await chrome.open(`${node}/workspace#token=${cluster.supervisor}`);
   const says = (text) => desk.run(`document.querySelector("#talk").innerText.includes(${JSON.stringify(text)})`);
-  await task("agent", desk, "begin to work", () => desk.click(button("Sign in")), async () => (await cluster.presence()) === "available");
+  await task("agent", desk, "sign in", () => desk.click(button("Sign in")), async () => (await cluster.presence()) === "available");
 
   const shop = await chrome.open(`${cluster.page}/shop`);
   const reads = (text) => shop.run(`${inWidget("#page")}?.innerText.includes(${JSON.stringify(text)}) ?? false`);
-  await task("customer", shop, "ask something", async () => {
+  await task("customer", shop, "start a chat", async () => {
     await shop.click(inWidget("#bubble"));
     await shop.click(inWidget("#start-text"));
     await shop.type("Is the pot too heavy for my mother?");
     await shop.click(inWidget("#start-form .primary"));
   }, () => reads("too heavy"));
 
-  await until("an offer", 20000, () => desk.run(`document.querySelector("#offers").children.length > 0`));
-  await task("agent", desk, "take an offer", () => desk.press("Alt+a"), () => says("too heavy"));
-  await task("agent", desk, "answer", async () => {
+  await until("an offer is shown", 20000, () => desk.run(`document.querySelector("#offers").children.length > 0`));
+  await task("agent", desk, "accept an offer", () => desk.press("Alt+a"), () => says("too heavy"));
+  await task("agent", desk, "reply", async () => {
     await desk.click(`document.querySelector("#text")`);
     await desk.type("It weighs a kilogram.");
     await desk.press("Enter");
   }, () => reads("a kilogram"));
-  await task("agent", desk, "answer as always", async () => {
+  await task("agent", desk, "send a canned response", async () => {
     await desk.click(button("Canned answer"));
     await desk.type("good day");
     await desk.press("Enter");
     await desk.press("Enter");
   }, () => reads("How can I help you?"));
-  await task("agent", desk, "leave a note for colleagues", async () => {
+  await task("agent", desk, "add an internal note", async () => {
     await desk.type("A gift, it seems.");
     await desk.click(button("Note"));
   }, () => says("Note by You"));
-  await task("agent", desk, "ask a colleague", async () => {
+  await task("agent", desk, "mention a colleague", async () => {
     await desk.type("What does it weigh, @");
-    await until("who there is", 5000, () => desk.run(`document.querySelector("#choices li")?.checkVisibility()`));
+    await until("the list of colleagues is shown", 5000, () => desk.run(`document.querySelector("#choices li")?.checkVisibility()`));
     await desk.type("hana");
     await desk.press("Enter");
     await desk.press("Enter");
   }, () => colleague.run(`document.querySelector("#news").innerText.includes("What does it weigh")`));
-  await task("colleague", colleague, "look, and answer", async () => {
+  await task("colleague", colleague, "open the mention and reply", async () => {
     await colleague.click(button("Look", "#news"));
     await colleague.click(`document.querySelector("#earlier textarea")`);
     await colleague.type("Two kilograms, with the lid.");
     await colleague.click(`document.querySelector("#earlier .primary")`);
   }, () => says("with the lid"));
-  await task("agent", desk, "put a tag on it", async () => {
+  await task("agent", desk, "add a tag", async () => {
     await desk.click(button("Tag"));
     await desk.click(option("press"));
   }, () => says("#press"));
@@ -91,57 +91,57 @@ try {
     shop.keys += 1;
   }, () => reads("pot.txt"));
 
-  await task("agent", desk, "put it off for an hour", async () => {
+  await task("agent", desk, "snooze for an hour", async () => {
     await desk.click(button("Put off"));
     await desk.click(option("in an hour"));
   }, () => desk.run(`document.querySelector("#list").children.length === 0`));
-  await task("customer", shop, "not wait that long", () => shop.click(inWidget("#wait-now")), () => desk.run(`document.querySelector("#offers").children.length === 1`));
+  await task("customer", shop, "rejoin the queue early", () => shop.click(inWidget("#wait-now")), () => desk.run(`document.querySelector("#offers").children.length === 1`));
   await desk.front();
-  await until("an offer", 20000, () => desk.run(`document.querySelector("#offers").children.length > 0`));
+  await until("an offer is shown", 20000, () => desk.run(`document.querySelector("#offers").children.length > 0`));
   await desk.press("Alt+a");
-  await until("it is back", 10000, () => says("too heavy"));
-  await task("agent", desk, "end it, and say how", async () => {
+  await until("the conversation is open again", 10000, () => says("too heavy"));
+  await task("agent", desk, "close with a disposition", async () => {
     await desk.click(button("Close", "#actions"));
     await desk.click(option("answered"));
   }, () => reads("This chat has ended"));
-  await task("customer", shop, "say how it was", () => shop.click(inWidget("#rating button[value='5']")), () => reads("Thank you for your rating"));
-  await task("agent", desk, "write down what it was about", async () => {
+  await task("customer", shop, "rate the chat", () => shop.click(inWidget("#rating button[value='5']")), () => reads("Thank you for your rating"));
+  await task("agent", desk, "write a summary", async () => {
     await desk.click(`document.querySelector("#text")`);
     await desk.type("Wants a pot that her mother can lift.");
     await desk.press("Enter");
   }, () => desk.run(`document.querySelector("#person").innerText.includes("her mother can lift")`));
-  await task("agent", desk, "finish the wrap-up", () => desk.click(button("Finish wrap-up")).then(() => desk.click(option("without"))), () =>
+  await task("agent", desk, "finish wrap-up", () => desk.click(button("Finish wrap-up")).then(() => desk.click(option("without"))), () =>
     desk.run(`document.querySelector("#list").children.length === 0`));
 
-  await task("customer", shop, "come back with another question", async () => {
+  await task("customer", shop, "start another chat", async () => {
     await shop.click(inWidget("#again"));
     await shop.click(inWidget("#start-text"));
     await shop.type("Does it come in blue?");
     await shop.click(inWidget("#start-form .primary"));
   }, () => reads("come in blue"));
   await desk.front();
-  await until("an offer", 20000, () => desk.run(`document.querySelector("#offers").children.length > 0`));
+  await until("an offer is shown", 20000, () => desk.run(`document.querySelector("#offers").children.length > 0`));
   await desk.press("Alt+a");
-  await until("the second chat", 10000, () => says("come in blue"));
-  await task("agent", desk, "see what they asked before", () => desk.click(`document.querySelector(".history button")`), () =>
+  await until("the second chat is open", 10000, () => says("come in blue"));
+  await task("agent", desk, "view an earlier conversation", () => desk.click(`document.querySelector(".history button")`), () =>
     desk.run(`document.querySelector("#earlier").innerText.includes("too heavy")`));
   await desk.press("Escape");
-  await task("agent", desk, "find what somebody said", async () => {
+  await task("agent", desk, "search messages", async () => {
     await desk.press("Control+k");
     await desk.type("HEAVY mother");
     await desk.press("Enter");
   }, () => desk.run(`document.querySelector("#earlier .found")?.innerText.includes("too heavy") ?? false`));
   await desk.press("Escape");
-  await task("agent", desk, "hand it to another team", async () => {
+  await task("agent", desk, "transfer to another queue", async () => {
     await desk.click(button("Transfer"));
     await desk.type("sales");
     await desk.press("Enter");
   }, () => desk.run(`document.querySelector("#list").children.length === 0`));
 
-  console.log("\n| who | what | clicks | typed | seconds |\n|---|---|---|---|---|");
+  console.log("\n| Role | Task | Clicks | Keyboard inputs | Seconds |\n|---|---|---|---|---|");
   for (const { who, what, clicks, typed, seconds } of told) console.log(`| ${who} | ${what} | ${clicks} | ${typed} | ${seconds} |`);
 } catch (error) {
-  console.error(`FAULT  ${error.stack}\n${folder} has the logs`);
+  console.error(`FAILED  ${error.stack}\nlogs are in ${folder}`);
   if (chrome) writeFileSync(join(folder, "told.json"), JSON.stringify(told));
   process.exitCode = 1;
 } finally {

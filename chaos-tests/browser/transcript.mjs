@@ -1,4 +1,5 @@
-// Where a transcript stands: at its end whatever happens to its room, and where it is once somebody has scrolled up. It needs no node.
+// Tests transcript scrolling without a node. The transcript stays at the bottom when its container or content changes
+// size, and keeps its position once the user has scrolled up.
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
@@ -27,25 +28,25 @@ await play("transcript", async (scene) => {
   scene.after(() => site.close().closeAllConnections());
   await new Promise((done) => site.listen(0, "127.0.0.1", done));
   const tab = await scene.open(`http://127.0.0.1:${site.address().port}/`);
-  await tab.has("the page", "window.show");
+  await tab.has("the page is loaded", "window.show");
   const after = (done, asked) => tab.run(`${done}; painted().then(() => ${asked})`);
-  const atEnd = async (what, done) => assert.ok(await after(done, "endIsSeen()"), `the end is out of sight: ${what}`);
+  const atEnd = async (what, done) => assert.ok(await after(done, "endIsSeen()"), `the last entry is not visible ${what}`);
 
-  await atEnd("at first", "high(600); show(20)");
-  await atEnd("a keyboard takes half of the room", "high(300)");
-  await atEnd("the room changes twice between two pictures, as when a phone is turned", "high(800); high(300)");
-  await atEnd("a picture has been loaded", `e19.style.minHeight = "200px"`);
-  await atEnd("a long one goes on", "show(1000)");
+  await atEnd("initially", "high(600); show(20)");
+  await atEnd("after a keyboard halves the height", "high(300)");
+  await atEnd("after two resizes within one frame, as when a phone rotates", "high(800); high(300)");
+  await atEnd("after an image loads", `e19.style.minHeight = "200px"`);
+  await atEnd("after many entries are added", "show(1000)");
 
-  // Who reads further up is not disturbed, by what comes nor by what is brought from above.
+  // After the user scrolls up, neither new entries nor loading older entries may change the position.
   const isOnTop = (entry) => `Math.abs(${entry}.getBoundingClientRect().top) < 2`;
   await after("e820.scrollIntoView()", true);
   assert.ok(await after("show(1005)", isOnTop("e820")));
   assert.equal(await after("e800.scrollIntoView()", "document.querySelector('li').id"), "e600");
   assert.ok(await tab.run(isOnTop("e800")));
-  await atEnd("back at the end, it follows again", "e1004.scrollIntoView(); show(1010)");
+  await atEnd("after scrolling back to the bottom", "e1004.scrollIntoView(); show(1010)");
   await after("e900.scrollIntoView()", true);
   await after("room.hidden = true", "show(1011)");
-  await atEnd("something came while it was closed", "room.hidden = false");
-  console.log("a transcript stays at its end, and where somebody has scrolled to");
+  await atEnd("after an entry arrives while the transcript is hidden", "room.hidden = false");
+  console.log("the transcript follows new entries and keeps the user's scroll position");
 }, { demo: false });

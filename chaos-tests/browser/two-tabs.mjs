@@ -1,5 +1,5 @@
-// Chat and desk in two tabs of a real browser, and the node that leads is killed: the pause must stay under three
-// seconds, and both tabs must show every message exactly once, in one order. README.md beside this file says how to run it.
+// Kills the leader while a customer and an agent chat in two tabs. Every message must arrive within three seconds, and
+// both tabs must show every message exactly once and in the same order.
 
 import { execFileSync } from "node:child_process";
 import { mkdirSync, mkdtempSync, rmSync } from "node:fs";
@@ -21,7 +21,7 @@ const folder = mkdtempSync(join(tmpdir(), "kaiwa-two-tabs-"));
 const cluster = new Cluster();
 const state = () => cluster.state();
 
-/** Notes in the page when each of our messages («c-7», «a-7») was first seen, and in which order they stand now. */
+/** Records when each test message («c-7», «a-7») first appears, and exposes their current order. Runs in the page. */
 function observe() {
   window.firstSeen = {};
   const ours = /«([ca]-\d+)»/g;
@@ -63,7 +63,7 @@ async function begin(chat, desk, links) {
   await desk.evaluate(observe);
 }
 
-/** Says something every few moments, however the connection is; the times of saying. */
+/** Sends a message every `EVERY_MS`, even while disconnected. Returns the send time of each message, by name. */
 async function talk(tab, letter, from, for_ms) {
   const said = {};
   const deadline = Date.now() + for_ms;
@@ -99,11 +99,11 @@ async function round(number, tabs, numbers) {
     return Object.keys(said).filter((name) => !standing.has(name));
   };
   const allThere = async () => !(await missing(chat)).length && !(await missing(desk)).length;
-  await until("all messages in both tabs", 15000, allThere).catch(async (error) => {
+  await until("all messages are shown in both tabs", 15000, allThere).catch(async (error) => {
     await shot(chat, `fault-chat-${number}`);
     await shot(desk, `fault-desk-${number}`);
-    throw new Error(`${error.message}; missing in the chat: ${await missing(chat)}; at the desk: ${await missing(desk)}; ` +
-      `chat says ${await chat.textContent("#banner")}, desk says ${await desk.textContent("#banner")}`);
+    throw new Error(`${error.message}; missing in the chat: ${await missing(chat)}; in the agent workspace: ${await missing(desk)}; ` +
+      `chat banner: ${await chat.textContent("#banner")}, agent workspace banner: ${await desk.textContent("#banner")}`);
   });
   const atDesk = await desk.evaluate(() => window.firstSeen);
   const atChat = await chat.evaluate(() => window.firstSeen);
@@ -114,24 +114,24 @@ async function round(number, tabs, numbers) {
   const before = waits.filter(([name]) => said[name] < killedAt - 300).map(([, wait]) => wait);
   const [slowest, worst] = waits.reduce((a, b) => (b[1] > a[1] ? b : a));
   const usual = before.sort((a, b) => a - b)[Math.floor(before.length / 2)];
-  console.log(`round ${number}: node ${victim}, which led, was killed; ${waits.length} messages; from one tab to the other ` +
-    `usually ${usual} ms, at worst ${worst} ms (${slowest})`);
-  await until("the new leader on the demo's page", 5000, async () => (await state()).outage?.node === victim);
+  console.log(`round ${number}: killed the leader (node ${victim}); ${waits.length} messages; tab-to-tab latency: ` +
+    `median ${usual} ms before the kill, max ${worst} ms (${slowest})`);
+  await until("the demo page reports the failover", 5000, async () => (await state()).outage?.node === victim);
   await shot(demo, `3-demo-killed-${number}`);
   await demo.click(`#start-${victim}`);
-  await until("the node is back", 30000, async () => (await state()).seen.nodes.every((node) => node.answers));
+  await until("the node has restarted", 30000, async () => (await state()).seen.nodes.every((node) => node.answers));
   return worst;
 }
 
 function compare(atChat, atDesk) {
   const twice = (names) => names.filter((name, at) => names.indexOf(name) !== at);
   const faults = [];
-  if (twice(atChat).length) faults.push(`twice in the chat: ${twice(atChat)}`);
-  if (twice(atDesk).length) faults.push(`twice at the desk: ${twice(atDesk)}`);
-  if (atChat.join() !== atDesk.join()) faults.push(`the order differs:\n  chat ${atChat}\n  desk ${atDesk}`);
+  if (twice(atChat).length) faults.push(`duplicated in the chat: ${twice(atChat)}`);
+  if (twice(atDesk).length) faults.push(`duplicated in the agent workspace: ${twice(atDesk)}`);
+  if (atChat.join() !== atDesk.join()) faults.push(`the order differs:\n  chat ${atChat}\n  workspace ${atDesk}`);
   for (const letter of ["c", "a"]) {
     const own = atDesk.filter((name) => name.startsWith(letter)).map((name) => Number(name.slice(2)));
-    if (own.some((number, at) => at > 0 && number <= own[at - 1])) faults.push(`${letter}'s messages are out of order`);
+    if (own.some((number, at) => at > 0 && number <= own[at - 1])) faults.push(`the "${letter}" messages are out of order`);
   }
   return faults;
 }
@@ -166,9 +166,9 @@ try {
   await shot(demo, "4-demo-end");
   const faults = [...compare(atChat, atDesk), ...errors];
   const longest = Math.max(...worst);
-  if (longest >= PAUSE_MAX_MS) faults.push(`a message took ${longest} ms, ${PAUSE_MAX_MS} are allowed`);
-  for (const fault of faults) console.error(`FAULT ${fault}`);
-  console.log(`${atChat.length} messages, the same in both tabs: ${faults.length ? "NO" : "yes"}; longest pause ${longest} ms`);
+  if (longest >= PAUSE_MAX_MS) faults.push(`a message took ${longest} ms; the limit is ${PAUSE_MAX_MS} ms`);
+  for (const fault of faults) console.error(`FAILED ${fault}`);
+  console.log(`${atChat.length} messages; all checks passed: ${faults.length ? "NO" : "yes"}; max latency ${longest} ms`);
   process.exitCode = faults.length ? 1 : 0;
 } finally {
   await browser.close();

@@ -1,5 +1,5 @@
-// A visit to a site of others, with all that can be in its way: the shop is closed, nobody is there, two tabs are open, the clock is put back, and the node
-// that customer and agent are connected to is killed. Then the agent has two chats side by side. README.md beside this file says how to run it.
+// Tests the widget on a third-party site. Covers a closed shop, no available agents, two tabs, a clock that is set
+// back, and the failure of the node that serves both customer and agent. The agent then handles two chats side by side.
 
 import assert from "node:assert/strict";
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
@@ -100,17 +100,17 @@ await play("visit", async (scene) => {
   });
   const visit = async (widget) => {
     const tab = await scene.open(`${origin}/${widget}`, IN_WIDGET);
-    await tab.has("the widget", `${tab.$("#bubble")}.ariaLabel`);
+    await tab.has("the widget is loaded", `${tab.$("#bubble")}.ariaLabel`);
     return tab;
   };
 
-  // The shop is closed. One widget is not there then; the other says so, and takes a message.
+  // Outside business hours, one widget is hidden. The other shows that the shop is closed and accepts a message.
   const shy = await visit("staffed");
   assert.equal(await shy.run(`${shy.$("#bubble")}.checkVisibility()`), false);
   const [second, ann] = [await visit("always"), await visit("always")];
   assert.equal(await ann.run(`getComputedStyle(${ann.$("#bubble")}).backgroundColor`), "rgb(102, 51, 153)");
   const shifts = `(() => { const all = new PerformanceObserver(() => {}); all.observe({ type: "layout-shift", buffered: true }); return all.takeRecords().length; })()`;
-  assert.equal(await ann.run(shifts), 0, "the page has moved");
+  assert.equal(await ann.run(shifts), 0, "the widget caused a layout shift");
   await ann.run(`window.heard = new Set(); kaiwa.push(...["open", "entry"].map((event) => ["on", event, () => heard.add(event)]), ["open"])`);
   await ann.sees("We are closed");
   await ann.look(shot("closed"));
@@ -122,11 +122,11 @@ await play("visit", async (scene) => {
   await ann.sees("You are number 1");
   assert.deepEqual(await ann.run("[[...heard], document.cookie]"), [["open", "entry"], ""]);
 
-  // A tab that was open before is the same visitor's.
+  // A tab that was already open shares the visitor's conversation.
   await second.hits("#bubble");
   await second.sees("Do you have so many?");
 
-  // It opens. The rules have seen a number and a language.
+  // The shop opens. The routing rules have matched the numeric pre-chat field and the language.
   scene.load(mugs("mon-sun", origin));
   const agent = scene.token("agent", "mia");
   const mia = await scene.open(`${home.api}/workspace#token=${agent}`);
@@ -134,45 +134,46 @@ await play("visit", async (scene) => {
   await mia.run(`window.tones = 0; OscillatorNode.prototype.start = () => (tones += 1); true`);
   await mia.hits("#sign-in");
   await mia.sees("wholesale", "#offers");
-  await mia.has("a sound, and a countdown", `tones > 0 && ${mia.$("#offers progress")}.value < 0.99`);
+  await mia.has("the offer has a sound and a countdown", `tones > 0 && ${mia.$("#offers progress")}.value < 0.99`);
   await mia.hits("#offers .primary");
   await mia.sees("Do you have so many?", "#entries");
   await mia.sees("120", "#person");
   await mia.sees("Order A7", "#person");
   const [{ conversation }] = (await cluster.ask("/v1/me", agent)).conversations;
 
-  // Who comes for the second time is spoken to at the cart, on a site that loads no pages.
-  // A node tells pages for some seconds what it told the last one.
-  await soon("somebody is known to be there", async () => (await (await fetch(`${home.api}/v1/widgets/${tenant}/staffed`)).json()).availability.staffed);
+  // A returning visitor gets a proactive message on the cart page of a single-page app. Nodes cache the widget's
+  // availability for a few seconds, so wait for it first.
+  await soon("the widget is reported as staffed", async () => (await (await fetch(`${home.api}/v1/widgets/${tenant}/staffed`)).json()).availability.staffed);
   await shy.run(`localStorage.setItem("kaiwa:${tenant}/staffed", JSON.stringify({ visits: 1, lastMs: 0 }))`);
   const again = await visit("staffed");
   await again.run(`history.pushState(null, "", "/cart/7")`);
   await again.sees("Welcome back", "#invitation");
 
-  // Who follows a link is gone, and reads what was said meanwhile when they are back.
+  // A customer who navigates away is marked as absent, and sees the missed messages on returning.
   for (const tab of [second, ann]) await tab.front().then(() => tab.run(`location.href = "/elsewhere"`));
-  await soon("she is known to have left", async () => (await cluster.ask(`/v1/conversations/${conversation}`, agent))?.customer_present === false);
+  await soon("the customer is marked as absent", async () => (await cluster.ask(`/v1/conversations/${conversation}`, agent))?.customer_present === false);
   await mia.writes("We have.");
   await ann.front();
   await ann.run("history.back()");
-  await ann.has("the widget", `${ann.$("#bubble")}.ariaLabel`);
+  await ann.has("the widget is loaded", `${ann.$("#bubble")}.ariaLabel`);
   await ann.run(`kaiwa.push(["open"])`);
   await ann.sees("We have.");
 
-  // Their clocks are put back, and the node dies that both have their pages from. All the rest is done without it.
+  // Set both pages' clocks back and kill the node that served them. The rest of the test runs without that node.
   for (const tab of [ann, mia]) await tab.run(`{ const { now } = Date; Date.now = () => now() - 3600000; } true`);
   await cluster.kill(home.id);
   await ann.writes("Are you still there?");
   await mia.sees("Are you still there?", "#entries");
   await mia.fills("#text", "I am.");
   await ann.sees("The agent is writing");
-  await ann.has("it is read", `${ann.$("#entries")}.lastChild.innerText.endsWith("read")`);
+  await ann.has("the customer sees a read receipt", `${ann.$("#entries")}.lastChild.innerText.endsWith("read")`);
   await mia.press("Enter");
   await ann.sees("I am.");
 
-  // The Enter that ends a composition sends nothing: as Chromium tells of it, and as Safari does.
+  // The Enter key that confirms an IME composition must not send the message. Chromium and Safari report it
+  // differently.
   await ann.fills("#text", "青");
-  await mia.has("it is read", `${mia.$("#entries")}.lastChild.innerText.endsWith("read")`);
+  await mia.has("the agent sees a read receipt", `${mia.$("#entries")}.lastChild.innerText.endsWith("read")`);
   for (const how of ["isComposing: true", "keyCode: 229"]) {
     await ann.run(`${ann.$("#text")}.dispatchEvent(new KeyboardEvent("keydown", { key: "Enter", ${how} }))`);
   }
@@ -180,22 +181,22 @@ await play("visit", async (scene) => {
   await ann.press("Enter");
   await mia.sees("青がいいです", "#entries");
 
-  // A phone's keyboard leaves half of the screen.
+  // Simulate a phone whose keyboard covers half of the screen.
   await ann.front();
   await ann.attached(async (ask) => {
     await ask("Emulation.setDeviceMetricsOverride", { width: 360, height: 380, deviceScaleFactor: 1, mobile: true });
     const expression = `({ height: innerHeight, seen: visualViewport.height, page: document.visibilityState,
       places: [${ann.$("#panel")}, ${ann.$("#text")}, ${ann.$("#entries")}.lastChild].map((one) => one.getBoundingClientRect()).map(({ top, bottom }) => [top, bottom]) })`;
     let now;
-    await soon("the field and the last words are in sight", async () => {
-      await ask("Page.captureScreenshot"); // a page learns of its new size when it is painted, and here nobody looks
+    await soon("the input and the last message are visible", async () => {
+      await ask("Page.captureScreenshot"); // forces a paint, which applies the new size in a headless browser
       now = (await ask("Runtime.evaluate", { expression, returnByValue: true })).result.value;
       return now.height === 380 && now.places.every(([top, bottom]) => top >= 0 && bottom <= 380);
     }).catch((error) => Promise.reject(new Error(`${error.message}: ${JSON.stringify(now)}`)));
     await ask("Emulation.clearDeviceMetricsOverride");
   });
 
-  // A form, a place, files, and all of it to keep.
+  // Test a form, a location, file uploads and the transcript download.
   const form = JSON.stringify({ text: "Where to?", form: [{ name: "street", label: "Street" }] });
   await post(`/v1/conversations/${conversation}/messages`, agent, { body: { text: form, media_type: "application/vnd.kaiwa.rich+json" } });
   await ann.writes("Long Lane 7", "#answers input");
@@ -207,10 +208,10 @@ await play("visit", async (scene) => {
   const carrying = (name) => `((data) => (data.items.add(new File(["1, 2"], "${name}")), data))(new DataTransfer())`;
   const drops = (tab, name) => tab.run(`${tab.$("#talk")}.dispatchEvent(new DragEvent("drop", { dataTransfer: ${carrying(name)} }))`);
   await drops(ann, "dropped.txt");
-  await mia.has("a file to open", `${mia.$("#entries .file[href]")}.innerText.includes("dropped.txt")`);
+  await mia.has("the file link is shown", `${mia.$("#entries .file[href]")}.innerText.includes("dropped.txt")`);
   await drops(mia, "prices.txt");
   await ann.sees("prices.txt");
-  // Nobody is there to choose in the system's own window.
+  // The native file picker cannot be automated, so stub it.
   await ann.run(`HTMLInputElement.prototype.click = function () { this.files = ${carrying("chosen.txt")}.files; this.dispatchEvent(new Event("change")); }; true`);
   await ann.hits("#file");
   await mia.sees("chosen.txt", "#entries");
@@ -219,7 +220,7 @@ await play("visit", async (scene) => {
   const saved = join(folder, "chat.txt");
   await soon("the transcript is saved", () => existsSync(saved) && readFileSync(saved, "utf8").includes("Long Lane 7"));
 
-  // Two chats side by side: each answer goes to its own.
+  // With two chats side by side, each reply goes to the right customer.
   const bob = await scene.open(`${other.api}/chat#token=${scene.token("customer", "bob")}`);
   await bob.fills("#start-text", "Is the blue mug back?");
   await bob.hits("#start-form .primary");
@@ -236,13 +237,13 @@ await play("visit", async (scene) => {
   await mia.look(shot("side-by-side"));
   await ann.look(shot("visit"));
 
-  // Who hands over sees how long the wait is there.
+  // The transfer dialog shows each queue's wait time.
   await post("/v1/conversations", scene.token("customer", "cleo"), { message: { text: "It is broken." } });
   await mia.hits("#actions button", "Transfer");
   await mia.sees("1 waiting, for up to 1 min", "#choices");
   await mia.press("Escape");
 
-  // A courier takes part by a channel, and a customer of that channel is in the same list.
+  // A courier joins as an external participant, and a customer on the same channel appears in the agent's list.
   const pigeon = (from, text) => post(`/v1/channels/${tenant}/pigeon?key=ours`, "", { from, text });
   await mia.hits("#actions button", "Bring in");
   await mia.fills("#bring-in input[maxlength='32']", "driver");
@@ -258,6 +259,6 @@ await play("visit", async (scene) => {
   await mia.sees("2 text messages", "#parts");
   await mia.look(shot("channel"));
   await mia.run(`{ const { now } = Date; Date.now = () => now() + 25 * 3600000; } dispatchEvent(new Event("focus")); new Promise((done) =>
-    setTimeout(() => done(${mia.$("#send")}.hidden), 31))`).then((hidden) => assert.ok(hidden, "a day later the service takes no answer"));
-  console.log("a visitor was served through a closed shop, two tabs, a link away and the death of their node; two chats stood side by side");
+    setTimeout(() => done(${mia.$("#send")}.hidden), 31))`).then((hidden) => assert.ok(hidden, "the send button must be hidden after the 24-hour reply window"));
+  console.log("a visitor was served despite a closed shop, two tabs, navigation and a node failure; two chats worked side by side");
 });

@@ -1,12 +1,13 @@
-// What a wallboard of 1,000 agents and 50 queues costs: its browser, and the leader, by turns without any and with ten that all ask the leader itself.
-// Then that node is killed. A measurement, for a release build on a quiet machine; README.md beside this file says how to run it.
+// Measures the CPU cost of a wallboard with 1,000 agents and 50 queues, in the browser and on the leader. Alternates
+// between no wallboards and ten that all poll the leader, and then kills the leader. Run it with a release build on an
+// idle machine.
 
 import { readFileSync } from "node:fs";
 import { pause, until } from "./chrome.mjs";
 import { play, rest, shot, soon } from "./scene.mjs";
 
 const [AGENTS, QUEUES, BOARDS, TURNS, TURN_MS] = [1000, 50, 10, 5, 8000];
-/** Customers a second, and how many there are at once. */
+/** New customers per second, and the number of concurrent customers. */
 const [RATE, CROWD] = [20, 1300];
 
 const times = (count, make) => Array.from({ length: count }, (_, at) => make(at));
@@ -21,7 +22,7 @@ const CENTRE = [
   '[fallback]\nqueues = ["queue 0"]',
 ].join("\n");
 
-/** Cores that something takes during a turn; `seconds()`: its processor time so far. */
+/** Returns the average CPU cores used over `TURN_MS`. `seconds()` returns the cumulative CPU time in seconds. */
 async function cores(seconds) {
   const [before, began] = [await seconds(), performance.now()];
   await pause(TURN_MS);
@@ -35,7 +36,7 @@ await play("wallboard", async (scene) => {
   const as = (role, who, path, body) => rest(`${node}/v1${path}`, scene.token(role, who), body);
   for (let at = 0; at < AGENTS; at += 20) await Promise.all(times(20, (more) => as("agent", `agent ${at + more}`, "/me/sign-in", {})));
 
-  // The first queues have more customers than room.
+  // Skew the traffic so that the first queues exceed their capacity.
   let [count, waits] = [0, []];
   const crowd = [];
   const comes = async () => {
@@ -56,7 +57,7 @@ await play("wallboard", async (scene) => {
 
   const link = (at, query = "?wall=1") => `${node}/console${query}#token=${scene.token("supervisor", `agent ${at}`)}`;
   const close = (tab) => chrome.ask("Target.closeTarget", { targetId: tab.target });
-  // Tabs behind others ask for nothing.
+  // Use separate windows, because background tabs do not poll.
   const open = async (url) => {
     const tab = await chrome.open(url, { newWindow: true, width: 1920, height: 1080 });
     await soon("all agents are shown", () => tab.run(`document.querySelector(".agents")?.children.length === ${AGENTS}`));
@@ -68,7 +69,7 @@ await play("wallboard", async (scene) => {
     const [tab, taken] = [await open(link(0, query)), []];
     const before = await updates(tab);
     while (taken.length < 3) taken.push(await cores(ofBrowser));
-    console.log(`on a ${name}, all processes of the browser: ${spread(taken, 3)} cores, ${(await updates(tab)) - before} updates in ${(3 * TURN_MS) / 1000} s`);
+    console.log(`${name} layout, all browser processes: ${spread(taken, 3)} cores, ${(await updates(tab)) - before} updates in ${(3 * TURN_MS) / 1000} s`);
     if (shot(name)) await tab.look(shot(`large-${name}`), { light: [1920, 1080], dark: [1920, 1080], phone: [360, 780] });
     await close(tab);
   }
@@ -81,14 +82,14 @@ await play("wallboard", async (scene) => {
     waits = [];
     taken.push(await cores(ofLeader));
     acknowledged.push(median(waits));
-    if (boards && (await updates(tabs[0])) < TURN_MS / 1000) throw new Error("a wallboard has stood still");
+    if (boards && (await updates(tabs[0])) < TURN_MS / 1000) throw new Error("a wallboard has stopped updating");
     await Promise.all(tabs.map(close));
   }
-  for (const { boards, taken, acknowledged } of runs) console.log(`${boards} wallboards: the leader ${spread(taken, 3)} cores; a start takes ${spread(acknowledged, 1)} ms`);
+  for (const { boards, taken, acknowledged } of runs) console.log(`${boards} wallboards: the leader uses ${spread(taken, 3)} cores; starting a conversation takes ${spread(acknowledged, 1)} ms`);
 
   clearInterval(traffic);
   const tab = await open(link(0));
   await cluster.kill(leader);
   const before = await updates(tab);
-  console.log(`its node was killed: two more updates after ${(await until("it goes on", 20000, async () => (await updates(tab)) > before + 1)).ms} ms`);
+  console.log(`killed the wallboard's node: two more updates after ${(await until("the wallboard updates again", 20000, async () => (await updates(tab)) > before + 1)).ms} ms`);
 });

@@ -1,5 +1,5 @@
-// The sample shop of `kaiwa demo`: a customer asks by the widget, Mia's colleague answers at the desk, and a node that leads is killed.
-// README.md beside this file says how to run it.
+// Tests the widget in the sample shop of `kaiwa demo`. A customer starts a chat, an agent replies, and the leader is
+// killed during the conversation.
 
 import { execFileSync } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
@@ -13,12 +13,12 @@ const folder = mkdtempSync(join(tmpdir(), "kaiwa-widget-"));
 const cluster = new Cluster();
 let chrome;
 
-/** What is inside the widget, in the page `tab`. */
+/** Evaluates `expression` in `tab`, with `root` bound to the widget's shadow root. */
 const inside = (tab, expression) => tab.run(`((root) => ${expression})(document.querySelector("kaiwa-widget")?.shadowRoot)`);
 const soon = (what, check) => until(what, 20000, check);
 const has = (tab, text) => soon(`"${text}" in the chat`, () => inside(tab, `root?.querySelector("#page")?.innerText.includes(${JSON.stringify(text)})`));
 const press = (tab, selector) =>
-  soon(`${selector} can be pressed`, () => inside(tab, `(() => {
+  soon(`${selector} can be clicked`, () => inside(tab, `(() => {
     const found = root?.querySelector(${JSON.stringify(selector)});
     if (!found?.checkVisibility() || found.disabled) return false;
     found.click();
@@ -32,7 +32,7 @@ try {
   const { seen } = await cluster.state();
   const desk = await chrome.open(`${seen.nodes.at(-1).api}/workspace#token=${cluster.agent}`);
   const click = (text, what = "body") =>
-    soon(`${text} can be pressed`, () => desk.run(`(() => {
+    soon(`${text} can be clicked`, () => desk.run(`(() => {
       const found = [...document.querySelectorAll(${JSON.stringify(`${what} button`)})].find((one) => one.textContent === ${JSON.stringify(text)} && one.checkVisibility());
       found?.click();
       return Boolean(found);
@@ -41,20 +41,20 @@ try {
     await desk.run(`document.querySelector("#text").value = ${JSON.stringify(text)}`);
     await click("Send");
   };
-  const atDesk = (text) => soon(`"${text}" at the desk`, () => desk.run(`document.querySelector("#entries").innerText.includes(${JSON.stringify(text)})`));
+  const atDesk = (text) => soon(`"${text}" in the agent workspace`, () => desk.run(`document.querySelector("#entries").innerText.includes(${JSON.stringify(text)})`));
   await click("Sign in");
-  await soon("somebody is there", async () => (await cluster.presence()) === "available");
+  await soon("the agent is available", async () => (await cluster.presence()) === "available");
 
   const shop = await chrome.open(`${cluster.page}/shop`);
-  await soon("the button is there", () => inside(shop, `root?.querySelector("#bubble").checkVisibility()`));
+  await soon("the launcher is shown", () => inside(shop, `root?.querySelector("#bubble").checkVisibility()`));
   const kept = await shop.run(`[document.cookie, localStorage.getItem(Object.keys(localStorage)[0]) ?? ""].join()`);
-  if (kept.includes("token")) throw new Error(`somebody who only looks is known: ${kept}`);
+  if (kept.includes("token")) throw new Error(`a token was stored before the visitor started a chat: ${kept}`);
   await shop.look(options.shots && join(options.shots, "shop"));
 
-  // It speaks first, when there is enough in the cart.
+  // The widget shows a proactive message once the cart total is high enough.
   await shop.run(`[...document.querySelectorAll("button")].find(({ textContent }) => textContent.includes("64")).click()`);
   await press(shop, "#invitation .text");
-  await soon("the form", () => inside(shop, `root.querySelector("#start-form")?.checkVisibility()`));
+  await soon("the pre-chat form is shown", () => inside(shop, `root.querySelector("#start-form")?.checkVisibility()`));
   await has(shop, "You would wait less than a minute");
   await shop.look(options.shots && join(options.shots, "widget-begin"));
   await write(shop, "#start-text", "Please do. Is the paper green?");
@@ -66,17 +66,17 @@ try {
   await answer("It is, with a red ribbon.");
   await has(shop, "with a red ribbon");
 
-  // The page's address changes, the page is loaded again, and the chat is closed meanwhile: what is new is counted.
+  // While the widget is minimized, the unread count survives a URL change and a reload.
   await shop.run(`document.querySelector("#cart-link").click()`);
   await press(shop, "#bubble");
   await answer("Or would you rather have blue?");
-  await soon("the badge", () => inside(shop, `root.querySelector(".badge").textContent === "1"`));
+  await soon("the unread badge is shown", () => inside(shop, `root.querySelector(".badge").textContent === "1"`));
   await shop.run(`location.reload()`);
-  await soon("the badge after a reload", () => inside(shop, `root?.querySelector(".badge").textContent === "1"`).catch(() => false));
+  await soon("the unread badge is shown after a reload", () => inside(shop, `root?.querySelector(".badge").textContent === "1"`).catch(() => false));
   await press(shop, "#bubble");
   await has(shop, "rather have blue");
 
-  // One click answers.
+  // The customer replies by clicking a choice.
   const { conversation } = await cluster.conversation();
   const rich = { text: "Shall we send it today?", choices: ["Today", "On Monday"], cards: [{ title: "Gift card", text: "€ 2" }] };
   const api = (await cluster.state()).seen.nodes.find(({ answers }) => answers).api;
@@ -93,7 +93,7 @@ try {
   await atDesk("Today");
   await desk.look(options.shots && join(options.shots, "desk"));
 
-  // The leader dies in mid-sentence.
+  // Kill the leader during the conversation.
   const state = await cluster.state();
   const leader = state.seen.nodes.find(({ shards }) => shards.some(({ shard, role }) => shard === state.seen.tenant_shard && role === "leader"));
   await cluster.kill(leader.id);
@@ -107,7 +107,7 @@ try {
   await press(shop, "#rating button[value='5']");
   await has(shop, "Thank you for your rating.");
 
-  // Somebody signs in at the shop: what they have begun as a visitor goes on as theirs.
+  // When a visitor signs in to the shop, their conversation moves to the identified contact.
   await press(shop, "#again");
   await write(shop, "#start-text", "And a cup, please.");
   await press(shop, "#start-form .primary");
@@ -116,15 +116,15 @@ try {
   const env = { SECRET: readFileSync(join(folder, "demo/tenant.key"), "utf8").trim() };
   const hana = execFileSync(options.kaiwa, ["token", "issue", ...words], { env, encoding: "utf8" }).trim();
   await shop.run(`window.kaiwa.push(["identify", ${JSON.stringify(hana)}])`);
-  await soon("it is Hana's", async () => (await cluster.ask("/v1/me", hana))?.conversations.some(({ phase }) => phase !== "closed"));
+  await soon("the conversation belongs to Hana", async () => (await cluster.ask("/v1/me", hana))?.conversations.some(({ phase }) => phase !== "closed"));
   await has(shop, "And a cup");
   await shop.look();
   const demo = await chrome.open(cluster.page);
-  await soon("the page of the demo", () => demo.run(`document.body?.innerText.includes("kill -9")`));
+  await soon("the demo page is loaded", () => demo.run(`document.body?.innerText.includes("kill -9")`));
   await demo.look(options.shots && join(options.shots, "demo"));
-  console.log(`a customer of the sample shop was served by the widget; with the leader killed, a message took ${ms} ms`);
+  console.log(`the widget served a customer of the sample shop; a message took ${ms} ms after the leader was killed`);
 } catch (error) {
-  console.error(`FAULT  ${error.stack}\n${folder} has the logs`);
+  console.error(`FAILED  ${error.stack}\nlogs are in ${folder}`);
   process.exitCode = 1;
 } finally {
   await chrome?.stop();

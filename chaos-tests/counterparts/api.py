@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
-"""Whether a node keeps what its API's description says: Schemathesis, on both listeners, with a tenant that is there.
+"""Checks both API listeners against the OpenAPI description with Schemathesis, using the demo tenant.
 
     cargo xtask suite api schemathesis [--seed N] [-- --cases N]
 
-Starts a node of its own on free ports and ends it. Exit code 1: an answer that the description does not have, or a request that it
-allows and the node refused, unless by one of `RULES`.
+Starts and stops its own node on free ports. Exits with code 1 if a response does not match the description, or if the
+node rejects a valid request for a reason that is not listed in `RULES`.
 """
 
 import argparse
@@ -16,10 +16,11 @@ from pathlib import Path
 
 from node import ROOT, Node
 
-# They end what is being looked at, or change who is in the cluster.
+# Excluded because these operations disrupt the node under test or change cluster membership.
 NOT_ASKED = r"^/v1/admin/(cluster/(init|nodes|shards|version)|node/drain|failpoints)"
 
-# What no schema can say: how fields, moments and other settings go together. Each stands in an answer's text.
+# Substrings of the errors for constraints that a schema cannot express, such as those between fields, times and
+# settings.
 RULES = [
     "the routing rules and the request specify",
     "specify at most one of `queue`, `agent` and `customer`",
@@ -57,7 +58,8 @@ RULES = [
 RESOURCE_PATHS = r"/(resources|flows/try)"
 RESOURCE_CODES = ["invalid", "invalid_value", "missing_field", "unknown_field"]
 
-# Schemathesis forgets the pattern of a header that may be left out; and a key that is used twice gets the first answer again.
+# Schemathesis ignores the pattern of an optional header, and a reused idempotency key replays the first response. The
+# hooks therefore generate a unique key for each request.
 HOOKS = f"""
 import itertools
 import re
@@ -80,16 +82,16 @@ def after_call(context, case, response):
     if is_resource and response.json()["code"] in {RESOURCE_CODES}:
         response.status_code = 409
     if response.status_code in (400, 413, 422) and any(rule in response.text for rule in RULES):
-        response.status_code = 409  # a conflict, which it expects
+        response.status_code = 409  # Schemathesis accepts a conflict as a response to a valid request
 """
 
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--kaiwa", type=Path, default=ROOT / "target/debug/kaiwa", help="the binary")
-    parser.add_argument("--cases", type=int, default=20, help="random requests for each operation")
+    parser.add_argument("--kaiwa", type=Path, default=ROOT / "target/debug/kaiwa", help="path to the kaiwa binary")
+    parser.add_argument("--cases", type=int, default=20, help="number of random requests per operation")
     parser.add_argument("--seed", type=int, default=16)
-    parser.add_argument("--paths", default="", help="a regular expression; checks only the paths that contain a match")
+    parser.add_argument("--paths", default="", help="check only the paths that match this regular expression")
     given = parser.parse_args()
     with tempfile.TemporaryDirectory() as folder:
         return check(given, Path(folder))

@@ -43,7 +43,7 @@ def check(kaiwa, folder):
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--kaiwa", type=Path, default=ROOT / "target/debug/kaiwa", help="the binary")
+    parser.add_argument("--kaiwa", type=Path, default=ROOT / "target/debug/kaiwa", help="path to the kaiwa binary")
     with tempfile.TemporaryDirectory() as folder:
         check(parser.parse_args().kaiwa, Path(folder))
 

@@ -1,7 +1,9 @@
 #!/usr/bin/env python3
-"""The bot of docs/administrators/bots.md as it is printed, the flows of ops/bots, and `kaiwa mcp` with the protocol's own client.
+"""Tests the example bot in docs/administrators/bots.md, the flows in ops/bots, and `kaiwa mcp`.
 
-Needs standardwebhooks and mcp from PyPI. `cargo xtask suite channels bots` builds the nodes and runs it.
+    cargo xtask suite channels bots
+
+Requires standardwebhooks and mcp (the official MCP client) from PyPI.
 """
 
 import asyncio
@@ -70,7 +72,7 @@ channels = { web_chat = { concurrent_max = 1 } }
 
 
 class Shop(BaseHTTPRequestHandler):
-    """Knows one order, and holds its answer until the story lets it go."""
+    """A mock shop API with one order. Lookups block until the test sets `answers`."""
 
     asked, answers, sent = threading.Event(), threading.Event(), []
 
@@ -81,7 +83,7 @@ class Shop(BaseHTTPRequestHandler):
         self.reply(200 if is_known else 404, {"status": "shipped"})
 
     def do_POST(self):
-        """As Telegram, and as a bot that answers with what the customer writes."""
+        """Acts as the Telegram API, and as a webhook bot that returns the customer's message as its JSON response."""
         said = json.loads(self.rfile.read(int(self.headers["content-length"])))
         if "chat_id" in said:
             self.sent.append(said)
@@ -95,7 +97,7 @@ class Shop(BaseHTTPRequestHandler):
             self.end_headers()
             self.wfile.write(json.dumps(said).encode())
         except OSError:
-            pass  # the node that asked was killed
+            pass  # the calling node was killed
 
     def log_message(self, *_):
         pass
@@ -138,7 +140,7 @@ def admin(cluster, path):
 
 
 class Chat:
-    """A customer in a queue, and what a supervisor sees of them."""
+    """A customer's chat in a given queue, observed with a supervisor's token."""
 
     def __init__(self, cluster, queue, text):
         self.cluster, self.token = cluster, cluster.token("customer", secrets.token_hex(4))
@@ -167,11 +169,11 @@ class Chat:
         return self
 
     def comes_to(self, queue):
-        until(f"it is in {queue}", lambda: self.view()["queue"] == self.cluster.queues[queue], 60)
+        until(f"the conversation is in queue {queue}", lambda: self.view()["queue"] == self.cluster.queues[queue], 60)
         return self.view()["attributes"]
 
     def ends(self):
-        until("it is closed", lambda: self.view()["phase"] == "closed")
+        until("the conversation is closed", lambda: self.view()["phase"] == "closed")
         return self.view()
 
 
@@ -182,10 +184,10 @@ def by_webhook(cluster, bots, say):
     bots.start(cluster)
     chat.hears("500円").says("Are you hiring?")
     assert chat.comes_to("support")["question"] == "Are you hiring?"
-    say("the printed bot answers, is killed and started again, answers, and hands over")
+    say("the example bot replies before and after a restart, and then hands off")
     assert cluster.accept() == chat.id
     asyncio.run(assistants(cluster, chat))
-    say("an assistant finds and drafts with its person's rights, and sends only when it is allowed to")
+    say("an MCP client searches and drafts with its user's permissions, and sends only with --allow-send")
     cluster.ask("POST", f"{chat.path}/transfer", {"to": {"kind": "queue", "queue": cluster.queues["front"]}})
     cluster.ask("POST", "/v1/me/sign-out", {})
     chat.hears("What can I help you with?")
@@ -193,16 +195,16 @@ def by_webhook(cluster, bots, say):
     cluster.load(bots.resources(cluster).replace('timeout = "20s"', 'timeout = "1s"'))
     chat.says("refund pls").comes_to("support")
     assert "did not answer within 1000 ms" in chat.texts("note")[-1], chat.texts("note")
-    say("the agent asks it back; it dies for good, and people have the conversation after its deadline")
+    say("after a transfer back to the bot, the bot stays down and the conversation is handed off at the timeout")
 
     Chat(cluster, "puppet", json.dumps({"handoff": {"queue": "closed", "agent": "aiko"}})).comes_to("closed")
     Chat(cluster, "puppet", json.dumps({"end": True})).ends()
-    wrong = [({"sey": []}, "unknown field `sey`"), ({"say": ["a"] * 17}, "at most 16"), ({"set": {"tag.vip": 1}}, "cannot be set")]
+    wrong = [({"sey": []}, "unknown field `sey`"), ({"say": ["a"] * 17}, "exceeds the limit of 16"), ({"set": {"tag.vip": 1}}, "cannot be set")]
     for answer, why in [*wrong, ([], "cannot be read"), ({"say": [""]}, "empty text"), ({"choices": ["a"]}, "without `say`")]:
         chat = Chat(cluster, "puppet", json.dumps(answer))
         chat.comes_to("support")
         assert why in chat.texts("note")[0] and not chat.texts(), chat.texts("note")
-    say("a bot's wrong answer is a hand-over that says what was wrong")
+    say("an invalid bot response causes a handoff with a note that explains the error")
 
 
 async def assistants(cluster, chat):
@@ -234,12 +236,12 @@ async def assistants(cluster, chat):
 
 
 def connected(cluster):
-    """A bot on the WebSocket that dies with a conversation in its hands."""
+    """Simulates a WebSocket bot that disconnects while a conversation is assigned to it. Returns the chat."""
     token = cluster.token("agent", "sock")
     with cluster.connection(token):
         cluster.ask("POST", "/v1/me/sign-in", {}, token)
         chat = Chat(cluster, "connected", "Hello")
-        (offer,) = until("it is offered", lambda: cluster.ask("GET", "/v1/me", token=token)["conversations"])
+        (offer,) = until("the conversation is offered", lambda: cluster.ask("GET", "/v1/me", token=token)["conversations"])
         cluster.ask("POST", f"{chat.path}/offer/accept", {"epoch": offer["epoch"]}, token)
         cluster.ask("POST", f"{chat.path}/messages", {"body": {"text": "Let me"}}, token)
     return chat
@@ -247,10 +249,10 @@ def connected(cluster):
 
 def flows(cluster, say):
     Chat(cluster, "answers", "おはようございます！").hears("ご用件").says("領収書がほしい").hears("解決しましたか").says("１").ends()
-    until("the vote counts", lambda: admin(cluster, "articles/votes?article=invoice") == {"helped": 1, "did_not_help": 0})
+    until("the article vote is counted", lambda: admin(cluster, "articles/votes?article=invoice") == {"helped": 1, "did_not_help": 0})
     wool = Chat(cluster, "answers", "Is the wool organic?").hears("email address")
     assert admin(cluster, "articles/unanswered")["questions"] == [{"text": "Is the wool organic?", "times": 1}]
-    assert cluster.ask("GET", f"{wool.path}/call", token=wool.token)["ice_servers"] == [], "a chat with a bot gives no relay"
+    assert cluster.ask("GET", f"{wool.path}/call", token=wool.token)["ice_servers"] == [], "a chat with a bot must not receive ICE servers"
     wool.says("ann@example.org").comes_to("support")
     cluster.ask("POST", f"{wool.path}/override", {"change": {"move": cluster.queues["answers"]}}, cluster.sue)
     wool.hears("What can I help you with?").says("refund pls").hears("Did this help?")
@@ -258,12 +260,12 @@ def flows(cluster, say):
     cluster.ask("PATCH", f"{forged.path}/attributes", {"attributes": {"order": "all"}}, forged.token)
     forged.says("a@example.org").comes_to("support")
     assert "changed after it had been checked" in forged.texts("note")[0] and not Shop.asked.is_set()
-    say("a flow is asked back; an answer that the customer changes behind its back is not looked up")
+    say("a flow restarts after a move back to its queue, and does not look up an answer that was changed after validation")
     night = Chat(cluster, "opening hours", "Hello").hears("email address").says("ann@example.org")
     assert night.comes_to("closed")["email"] == "ann@example.org" and "closed now" in night.texts()[0]
     assert Chat(cluster, "satisfaction", "Thanks").hears("How satisfied").says("2").hears("better").says("Be faster").ends()["rating"] == 2
     Chat(cluster, "impatient", "Hello").hears("company").ends()
-    say("flows answer from articles, take a message at night, ask for a rating, and close after silence")
+    say("flows answer from articles, take a message after hours, ask for a rating and close idle chats")
 
 
 def by_messenger(cluster, say):
@@ -271,12 +273,12 @@ def by_messenger(cluster, say):
         said = {"message": {"chat": {"id": 7}, "message_id": number, "from": {"first_name": "Hana"}, "text": text}}
         headers = {"content-type": "application/json", "x-telegram-bot-api-secret-token": "sesame"}
         urllib.request.urlopen(urllib.request.Request(f"{cluster.address}/v1/channels/{cluster.tenant}/telegram", json.dumps(said).encode(), headers), timeout=30)
-        until("the answers have left", lambda: len(Shop.sent) == answers)
+        until("the replies reach Telegram", lambda: len(Shop.sent) == answers)
     assert "30日以内" in Shop.sent[0]["text"] and Shop.sent[1]["reply_markup"]["keyboard"][0] == [{"text": "はい"}], Shop.sent
-    say("a message by a messenger is routed by its language, and a flow answers it with buttons")
+    say("a Telegram message is routed by language, and a flow replies with buttons")
     cluster.up[0].ask("DELETE", f"/v1/admin/tenants/{cluster.tenant}/resources/bot/puppet")
     puppet = cluster.token("agent", "puppet")
-    until("a bot whose resource is gone is signed out", lambda: cluster.ask("GET", "/v1/me", token=puppet)["agent"]["presence"] == "offline")
+    until("the deleted bot is signed out", lambda: cluster.ask("GET", "/v1/me", token=puppet)["agent"]["presence"] == "offline")
 
 
 def failures(cluster, bots, say):
@@ -295,11 +297,11 @@ def failures(cluster, bots, say):
     for chat in orders:
         chat.ends()
         assert len(chat.texts()) == 3, chat.texts()
-    say(f"node {dead}, which led, is killed during the look-ups of {len(orders)} flows: each customer is answered once")
+    say(f"killed the leader (node {dead}) during the lookups of {len(orders)} flows; each customer received one reply")
     Chat(cluster, "order status", "Where is order 99999?").hears("email").says("a+b@example.org").hears("another number").says("yes").hears("order number").says("48213").hears("shipped")
 
     lead = Chat(cluster, "lead", "Hello").hears("company").says("Acme").hears("How many")
-    until("it rests", lambda: lead.view()["phase"] == "paused")
+    until("the conversation is paused", lambda: lead.view()["phase"] == "paused")
     cluster.load(bots.resources(cluster).replace("When would you like to start?", "Another question"))
     for process in cluster.processes.values():
         process.kill()
@@ -308,7 +310,7 @@ def failures(cluster, bots, say):
         cluster.start(node)
     lead.says("about 40").hears("like to start").says("Within three months").hears("email").says("ann@acme.example")
     assert lead.comes_to("support") == {"to": "lead", "staff.language": "en", "company": "Acme", "seats": 40, "start": "soon", "email": "ann@acme.example", "staff.qualified": True}
-    say("a flow that waits is changed, and all nodes are killed: it goes on where it was, as it was")
+    say("a waiting flow resumes at the same step and version after an edit and a restart of all nodes")
 
 
 def story(cluster, bots, say):
@@ -321,7 +323,7 @@ def story(cluster, bots, say):
     left.comes_to("support")
     reasons = [one["content"].get("reason") for one in cluster.ask("GET", f"{left.path}/entries", token=cluster.sue)["entries"]]
     assert "lease_lost" in reasons, reasons
-    say("a bot on the WebSocket has died in mid-sentence: people have the conversation")
+    say("a WebSocket bot disconnected during a conversation, which was handed off to human agents")
     failures(cluster, bots, say)
 
 

@@ -1,4 +1,4 @@
-"""A cluster of three nodes with a shop's tenant and an agent who answers, for the scripts of channels beside this file."""
+"""A three-node cluster with a sample tenant and a signed-in agent, shared by the tests in this directory."""
 
 import base64
 import itertools
@@ -22,11 +22,11 @@ SHOP = """
 name = "Shop"
 [[queue]]
 name = "support"
-reopen_window = "1s"            # what is closed is soon over: its answers have to leave all the same
+reopen_window = "1s"            # replies must be sent even after a closed conversation can no longer be reopened
 [[agent]]
 name = "{agent}"
 queues = ["support"]
-disconnect_grace = "1h"               # signed in by REST, with no connection that says that they are there
+disconnect_grace = "1h"               # the agent signs in through REST and has no WebSocket to keep them present
 channels = {{ {channels} }}
 [[rule]]
 name = "all"
@@ -40,19 +40,19 @@ secret_env = "SECRET"
 
 
 def until(what, look, seconds=30):
-    """The first true answer of `look`."""
+    """Polls `look` and returns its first truthy result. Raises `RuntimeError` after `seconds`."""
     end = time.monotonic() + seconds
     while True:
         found = look()
         if found:
             return found
         if time.monotonic() > end:
-            raise RuntimeError(f"not within {seconds} s: {what}")
+            raise RuntimeError(f"timed out after {seconds} s waiting for: {what}")
         time.sleep(0.2)
 
 
 class Balancer:
-    """What stands before the nodes of an operator: each connection goes to the next one that takes it."""
+    """A round-robin TCP load balancer that skips nodes that refuse the connection."""
 
     def __init__(self, ports):
         self.ports = ports
@@ -91,7 +91,7 @@ class Balancer:
 
 
 class Cluster:
-    """Three nodes, each a process of its own. `lmtp` has the ports where they take mail."""
+    """Three nodes, each in its own process. `lmtp` lists their LMTP ports."""
 
     def __init__(self, kaiwa, folder):
         self.lmtp = free_ports(3)
@@ -103,7 +103,7 @@ class Cluster:
 
     @contextmanager
     def running(self, channels):
-        """With a tenant, its id in `tenant`, and an agent who takes what comes by these channels."""
+        """Starts the cluster with a tenant and an agent who handles `channels`. Sets `tenant` to the tenant ID."""
         try:
             for node in self.nodes:
                 self.start(node)
@@ -132,13 +132,13 @@ class Cluster:
         return self.nodes[0].run("token", "issue", "--tenant", self.tenant, *signed).strip()
 
     def load(self, more):
-        """The tenant, with these resources beside."""
+        """Loads the tenant file with the TOML in `more` appended."""
         shop = self.folder / "shop.toml"
         shop.write_text(self.file + more)
         self.up[0].run("tenant", "load", shop)
 
     def shipped(self, name, **secrets):
-        """A resource of `ops/channels` as an operator fills it in, with these secrets."""
+        """Returns the template `ops/channels/NAME.toml` with its address, tenant ID and secrets filled in."""
         text = (ROOT / f"ops/channels/{name}.toml").read_text().replace("https://YOUR-ADDRESS", self.address).replace("ten_…", self.tenant)
         for known, value in secrets.items():
             name = known.replace("_", " ")
@@ -148,7 +148,7 @@ class Cluster:
 
     @property
     def address(self):
-        """Of the balancer, as a service calls it."""
+        """The URL of the load balancer, which external services call."""
         return f"http://127.0.0.1:{self.balancer.port}"
 
     def start(self, node):
@@ -159,11 +159,11 @@ class Cluster:
 
     @property
     def up(self):
-        """Nodes that run."""
+        """The nodes whose processes are running."""
         return [node for node in self.nodes if self.processes[node.number].poll() is None]
 
     def kill_the_leader(self):
-        """`kill -9` for the node that leads the tenant's shard; its number."""
+        """Sends SIGKILL to the leader of the tenant's shard and returns its node ID."""
         def leads():
             shards = self.up[0].ask("GET", "/v1/admin/cluster/status")["shards"]
             return next(shard["leader"] for shard in shards if shard["shard"] == self.shard)
@@ -174,7 +174,11 @@ class Cluster:
         return leader
 
     def ask(self, method, path, body=None, token=None, seconds=5):
-        """The API, for the agent unless there is another token, at whichever node answers; a repeat is known by its key."""
+        """Calls the public API as the agent, or with `token`, and returns the parsed response.
+
+        Retries transient failures on any running node with the same idempotency key. Raises `RuntimeError` if the
+        request is rejected or the retries run out.
+        """
         key = f"{secrets.randbits(40)}-1"
         for _ in range(300):
             for node in self.up:
@@ -190,11 +194,11 @@ class Cluster:
                 except OSError:
                     pass
             time.sleep(0.1)
-        raise RuntimeError(f"{method} {path}: no node answers")
+        raise RuntimeError(f"{method} {path}: failed on every node after retries")
 
     @contextmanager
     def visitor(self, text, **attributes):
-        """Somebody who asks by the chat, and is there as long as this lasts."""
+        """Starts a web chat and keeps the customer connected until the context exits."""
         token = self.token("customer", "visitor")
         said = {"channel": "web_chat", "attributes": attributes, "message": {"text": text}}
         self.ask("POST", "/v1/conversations", said, token)
@@ -203,21 +207,21 @@ class Cluster:
 
     @contextmanager
     def connection(self, token):
-        """A WebSocket that has greeted, and says nothing more."""
+        """Opens a WebSocket, sends `hello` and stays idle until the context exits."""
         hello = json.dumps({"v": 1, "type": "hello", "instance": 7}).encode()
         with socket.create_connection(("127.0.0.1", self.balancer.port)) as page:
             upgrade = "GET /v1/ws HTTP/1.1\r\nHost: 127.0.0.1\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Version: 13\r\n"
             proof = f"Sec-WebSocket-Key: {base64.b64encode(secrets.token_bytes(16)).decode()}\r\nSec-WebSocket-Protocol: kaiwa.v1, token.{token}\r\n\r\n"
             page.sendall((upgrade + proof).encode())
             assert page.recv(4096).startswith(b"HTTP/1.1 101")
-            # One frame of text (RFC 6455, 5.2), masked with zeros.
+            # A single text frame (RFC 6455, section 5.2) with an all-zero mask.
             page.sendall(bytes([0x81, 0x80 | len(hello), 0, 0, 0, 0]) + hello)
             yield
 
     def accept(self):
-        """The next conversation that is offered to the agent."""
+        """Accepts the next conversation that is offered to the agent and returns its ID."""
         def accepted():
-            # Without a connection they are soon taken for gone, and their offer is withdrawn.
+            # An agent without a connection is soon marked as disconnected and loses the offer, so sign in again.
             self.ask("POST", "/v1/me/sign-in", {})
             for one in self.ask("GET", "/v1/me")["conversations"]:
                 if one["phase"] == "offered":
@@ -229,7 +233,7 @@ class Cluster:
         return self.last
 
     def say(self, conversation, text, **more):
-        """The agent answers; with `more` than a text, if it is given."""
+        """Sends a message as the agent and returns its sequence number. Fields in `more` make it a rich message."""
         body = {"text": json.dumps({"text": text, **more}), "media_type": RICH} if more else {"text": text}
         return self.ask("POST", f"/v1/conversations/{conversation}/messages", {"body": body})["seq"]
 
@@ -237,26 +241,26 @@ class Cluster:
         self.ask("POST", f"/v1/conversations/{conversation}/files?name={name}", content)
 
     def files(self, conversation):
-        """The bytes of what the customer has sent."""
+        """Returns the contents of the files that the customer has sent."""
         said = [entry["content"] for entry in self.entries(conversation)]
         links = [self.ask("GET", f"/v1/files/{one['file']}/link") for one in said if one["kind"] == "file" and one["author"] == {"role": "customer"}]
         return [urllib.request.urlopen(self.address + link["url"], timeout=20).read() for link in links]
 
     def entries(self, conversation):
-        """All that the agent sees there."""
+        """Returns the first 500 entries that are visible to the agent."""
         return self.ask("GET", f"/v1/conversations/{conversation}/entries?limit=500")["entries"]
 
     def heard(self, conversation):
-        """What the customer has said, in order."""
+        """Returns the texts of the customer's messages, in order."""
         said = [entry["content"] for entry in self.entries(conversation)]
         return [one["body"]["text"] for one in said if one["kind"] == "message" and one["author"] == {"role": "customer"}]
 
     def delivered(self, conversation, to="device"):
-        """Up to which entry the customer's device has all, or their provider."""
+        """Returns the sequence number of the last entry delivered to `to` ("device" or "provider"), or 0."""
         cursors = self.ask("GET", f"/v1/conversations/{conversation}")["read"]
         return next((cursor["seq"] for cursor in cursors if cursor["reader"] == {"role": to}), 0)
 
     def undelivered(self):
-        """Why an answer in the last conversation did not arrive."""
+        """Returns the reason for the first delivery failure in the last accepted conversation, or `None`."""
         said = [entry["content"] for entry in self.entries(self.last)]
         return next((one["why"] for one in said if one["kind"] == "undelivered"), None)

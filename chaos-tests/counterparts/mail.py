@@ -1,7 +1,9 @@
 #!/usr/bin/env python3
-"""Mail through real mail servers: Postfix brings it by LMTP, and what is answered lands in a mailbox of Dovecot.
+"""Tests email with real servers. Postfix delivers to the nodes over LMTP, and replies arrive in a Dovecot mailbox.
 
-Needs root, and Debian's postfix, dovecot-imapd and dovecot-lmtpd, and PyPI's dkimpy. `cargo xtask suite channels mail` builds the nodes and runs it.
+    cargo xtask suite channels mail
+
+Requires root, the Debian packages postfix, dovecot-imapd and dovecot-lmtpd, and dkimpy from PyPI.
 """
 
 import base64
@@ -90,7 +92,7 @@ service lmtp {{
 
 
 class Servers:
-    """Postfix before the nodes, and Dovecot before the customer."""
+    """Postfix, which relays email to and from the nodes, and Dovecot, which hosts the mailboxes."""
 
     def __init__(self, folder):
         self.work = Path(folder)
@@ -113,7 +115,7 @@ smtp = "smtp://127.0.0.1:{self.smtp}"
 email_continuity = true
 dkim = {{ domain = "shop.test", selector = "kaiwa", secret = "dkim" }}
 
-[[channel]]                     # one that no mail server brings
+[[channel]]                     # fetched over IMAP instead of delivered over LMTP
 name = "orders"
 channel = "email"
 [channel.email]
@@ -128,7 +130,7 @@ imap = "imap://127.0.0.1:{self.imap}"
             (self.work / name).mkdir()
         shutil.chown(self.work / "data", "postfix")
         shutil.chown(self.work / "boxes", "mail")
-        # Nobody listens at the first: Postfix has to go on to the next, whichever node is killed.
+        # Nothing listens on the first port, so Postfix must fail over regardless of which node is killed.
         nodes = ", ".join(f"127.0.0.1:{port}" for port in [1, *cluster.lmtp])
         ports = {"work": self.work, "boxes": self.boxes, "imap": self.imap, "nodes": nodes}
         (self.work / "postfix/main.cf").write_text(POSTFIX.format(**ports))
@@ -137,10 +139,10 @@ imap = "imap://127.0.0.1:{self.imap}"
         log = open(self.work / "servers.log", "w")
         commands = [["dovecot", "-F", "-c", self.work / "dovecot.conf"], ["postfix", "-c", self.work / "postfix", "start-fg"]]
         self.processes = [subprocess.Popen(command, stdout=log, stderr=log) for command in commands]
-        until("Postfix takes mail", lambda: self.answers())
+        until("Postfix accepts connections", lambda: self.answers())
 
     def services(self):
-        """As Debian has them, without a chroot, and listening on loopback alone."""
+        """Yields Debian's default `master.cf` services, without chroot and listening only on loopback."""
         yield f"127.0.0.1:{self.smtp} inet n - n - - smtpd"
         for line in Path("/usr/share/postfix/master.cf.dist").read_text().splitlines():
             words = line.split()
@@ -156,7 +158,7 @@ imap = "imap://127.0.0.1:{self.imap}"
         return True
 
     def stop(self):
-        # Its first process is a script, whose end is not the server's.
+        # The Postfix process started here is a wrapper script, and terminating it does not stop the server.
         subprocess.run(["postfix", "-c", self.work / "postfix", "stop"], capture_output=True)
         for process in self.processes:
             process.terminate()
@@ -177,7 +179,7 @@ imap = "imap://127.0.0.1:{self.imap}"
             server.send_message(mail)
 
     def raw(self, whose=CUSTOMER):
-        """What is in a mailbox."""
+        """Returns the raw messages in the mailbox of the address `whose`."""
         with imaplib.IMAP4("127.0.0.1", self.imap) as box:
             box.login(whose, "x")
             box.select()
@@ -200,76 +202,76 @@ def story(cluster, servers, say):
     conversation = cluster.accept()
     heard = cluster.heard(conversation)
     assert heard[0].strip() == "いつ届きますか？", heard
-    say(f"a mail waits in the queue, is offered and accepted: {heard[0].strip()}")
+    say(f"an email is queued, offered and accepted: {heard[0].strip()}")
     cluster.say(conversation, "明日です。")
-    first = until("the answer is in the customer's mailbox", servers.came)[0]
+    first = until("the reply is in the customer's mailbox", servers.came)[0]
     assert first["subject"] == "Re: 納期", first["subject"]
-    say(f"the answer is in their mailbox: {first['subject']}: {first.get_content().strip()}")
-    until("the agent sees that it was sent", lambda: cluster.delivered(conversation, "provider"))
+    say(f"the reply is in the customer's mailbox: {first['subject']}: {first.get_content().strip()}")
+    until("the reply is marked as sent", lambda: cluster.delivered(conversation, "provider"))
     dead = cluster.kill_the_leader()
-    say(f"node {dead}, which led, is killed")
+    say(f"killed the leader (node {dead})")
     said = [f"answer {number}" for number in range(ANSWERS)]
     for text in said:
         servers.write(text, answers=first)
         cluster.say(conversation, f"to {text}")
-    heard = until("all of it is heard", lambda: len(cluster.heard(conversation)) > ANSWERS and cluster.heard(conversation))
+    heard = until("all inbound emails are received", lambda: len(cluster.heard(conversation)) > ANSWERS and cluster.heard(conversation))
     assert sorted(text.strip() for text in heard[1:]) == said, heard
-    came = until("all answers are in the mailbox", lambda: len(servers.came()) > ANSWERS and servers.came())
+    came = until("all replies are in the mailbox", lambda: len(servers.came()) > ANSWERS and servers.came())
     texts = sorted(mail.get_content().strip() for mail in came[1:])
     assert texts == [f"to {text}" for text in said], texts
-    say(f"{ANSWERS} mails and {ANSWERS} answers meanwhile: each once, in the same conversation")
+    say(f"{ANSWERS} emails and {ANSWERS} replies sent during the failover each arrived once, in the same conversation")
     servers.write("And who is nobody?", subject="Another matter")
     other = cluster.accept()
     assert other != conversation
-    say("a mail about something else is another conversation")
+    say("an email in a new thread starts a new conversation")
     servers.write("This one.", answers=first, picture=PICTURE)
-    until("the agent has their picture", lambda: PICTURE in cluster.files(conversation))
+    until("the agent receives the customer's attachment", lambda: PICTURE in cluster.files(conversation))
     cluster.send_file(conversation, "lid.png", PICTURE)
-    until("they have the agent's", lambda: [part.get_content() for part in servers.came()[-1].iter_attachments()] == [PICTURE])
-    say("attachments, both ways")
+    until("the customer receives the agent's attachment", lambda: [part.get_content() for part in servers.came()[-1].iter_attachments()] == [PICTURE])
+    say("attachments work in both directions")
     subject = "先日注文した急須と湯呑みの納期および配送先の変更についてのお問い合わせ"
     with smtplib.SMTP("127.0.0.1", servers.smtp) as server:
         words = email.header.Header(subject, "iso-2022-jp").encode(linesep="\r\n")
         server.sendmail(CUSTOMER, SHOP, f"From: <{DOTTED}>\r\nSubject: {words}\r\n\r\nhello\r\n")
     cluster.say(cluster.accept(), "Good day.")
-    (answer,) = until("the answer is in their mailbox", lambda: servers.raw(DOTTED))
+    (answer,) = until("the reply is in the customer's mailbox", lambda: servers.raw(DOTTED))
     assert email.message_from_bytes(answer, policy=email.policy.default)["subject"] == f"Re: {subject}", answer
-    say(f"{DOTTED} is reached, under their long subject in ISO-2022-JP")
+    say(f"the reply reaches {DOTTED} and preserves the long ISO-2022-JP subject")
     for raw in [answer, *servers.raw()]:
         assert servers.is_signed(raw), raw
-    say("dkimpy finds every answer signed")
+    say("dkimpy verifies the DKIM signature of every reply")
     late(cluster, servers, other)
-    say("an answer that had to wait leaves, though its conversation is long over")
+    say("a delayed reply is sent even after its conversation can no longer be reopened")
     servers.write("Can you reach me?", sender="hana@gone.test")
     cluster.say(cluster.accept(), "We try.")
-    why = until("it comes back", lambda: cluster.undelivered())
+    why = until("the reply bounces", lambda: cluster.undelivered())
     assert "nobody lives here" in why, why
-    say(f"an answer that comes back is told to the agent: {why}")
+    say(f"a bounce is reported to the agent: {why}")
     servers.write("Where is my order?", to=FETCHED, subject="An order")
     cluster.accept()
-    say("a mail is fetched out of a mailbox")
+    say("an email is fetched over IMAP")
     with cluster.visitor("Do you ship to Osaka?", email=CUSTOMER):
         chat = cluster.accept()
-    until("the customer is seen to have left", lambda: not cluster.ask("GET", f"/v1/conversations/{chat}")["customer_present"])
+    until("the customer is marked as absent", lambda: not cluster.ask("GET", f"/v1/conversations/{chat}")["customer_present"])
     before = len(servers.came())
     cluster.say(chat, "We do.")
-    until("the answer comes by mail", lambda: len(servers.came()) > before)
+    until("the reply arrives by email", lambda: len(servers.came()) > before)
     servers.write("Great!", answers=servers.came()[-1])
-    until("what they write back is in the same conversation", lambda: [one.strip() for one in cluster.heard(chat)] == ["Do you ship to Osaka?", "Great!"])
-    say("a chat whose customer has left goes on by mail, and back")
+    until("the customer's email reply joins the same conversation", lambda: [one.strip() for one in cluster.heard(chat)] == ["Do you ship to Osaka?", "Great!"])
+    say("a chat continues by email, in both directions, after the customer leaves")
 
 
 def late(cluster, servers, conversation):
     resources = servers.resources(cluster)
     cluster.load(resources.replace('channel = "email"', 'channel = "email"\npaused = true'))
-    time.sleep(1)  # the account finishes what it has begun
+    time.sleep(1)  # let the channel account finish its in-flight work
     before = len(servers.raw())
     cluster.say(conversation, "Nobody is nobody.")
     cluster.ask("POST", f"/v1/conversations/{conversation}/close", {})
-    time.sleep(3)  # the queue's `reopen_window` passes
+    time.sleep(3)  # wait out the queue's `reopen_window`
     assert len(servers.raw()) == before
     cluster.load(resources)
-    until("the answer leaves", lambda: b"Nobody is nobody." in servers.raw()[-1])
+    until("the delayed reply is sent", lambda: b"Nobody is nobody." in servers.raw()[-1])
 
 
 if __name__ == "__main__":

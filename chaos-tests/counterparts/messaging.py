@@ -1,7 +1,10 @@
 #!/usr/bin/env python3
-"""LINE, WhatsApp, Messenger, Slack and Telegram, with the resources that come with kaiwa. `services.py` says which library stands for each.
+"""Tests the bundled channel templates for LINE, WhatsApp, Messenger, Slack and Telegram.
 
-Needs PyPI's line-bot-sdk, slack_sdk, pywa and fbmessenger, and npm's telegram-test-api (NODE_PATH). `cargo xtask suite channels messaging` builds the nodes and runs it.
+    cargo xtask suite channels messaging
+
+Requires line-bot-sdk, slack_sdk, pywa and fbmessenger from PyPI, and telegram-test-api from npm on NODE_PATH.
+`services.py` describes how each provider is simulated.
 """
 
 import importlib
@@ -29,14 +32,14 @@ SERVICES = {"line": Line, "whatsapp": WhatsApp, "messenger": Messenger, "slack":
 
 
 class Services:
-    """One server that stands for all of them, and Telegram's emulator behind it."""
+    """One HTTP server that simulates all providers and forwards Telegram text messages to an emulator."""
 
     def __init__(self, folder):
         self.folder = folder
         self.all = {name: service() for name, service in SERVICES.items()}
         self.got = {name: [] for name in SERVICES}
         self.keys, self.numbers = set(), itertools.count(1)
-        importlib.import_module("linebot.v3.messaging")  # it takes seconds, which no call should wait for
+        importlib.import_module("linebot.v3.messaging")  # the import takes seconds and must not delay a request
         (self.telegram,) = free_ports(1)
 
     def resources(self, cluster):
@@ -86,9 +89,9 @@ class Services:
         self.emulator.wait()
 
     def take(self, path, headers, said):
-        """An answer of an agent, or a message of the emulator's customer."""
+        """Handles a node's outbound message or the emulator's webhook. Returns the status and the response body."""
         if path == "/telegram":
-            # The emulator keeps no secret and does not come again; Telegram does both.
+            # Unlike Telegram, the emulator neither sends the secret token nor retries, so do both here.
             return self.call("telegram", said, Telegram.headers), {}
         said, number = json.loads(said), str(next(self.numbers))
         if path.startswith(f"/bot{TELEGRAM_TOKEN}/"):
@@ -107,11 +110,11 @@ class Services:
                 return 409, {"message": "The retry key is already accepted"}
             self.keys.add(headers["x-line-retry-key"])
         self.got[name].append(self.all[name].reads(said))
-        # Of every second one that LINE takes, the answer is lost.
+        # Simulate a lost response for every second message that LINE accepts.
         return (500, {"message": "lost"}) if name == "line" and len(self.keys) % 2 == 0 else (200, answer)
 
     def file(self, path, headers):
-        """A customer's picture; WhatsApp and Telegram first say where it is."""
+        """Returns a customer's image, or its location for the lookups that WhatsApp and Telegram require first."""
         assert TELEGRAM_TOKEN in path or headers["authorization"] == "Bearer token"
         return {
             "/v21.0/7007": {"url": f"{self.address}/pot.png"},
@@ -121,7 +124,7 @@ class Services:
         }[re.sub(r"^/v2/bot/message/\d+/content$", "/pot.png", path)]
 
     def answers(self, name):
-        """What the customer has been answered."""
+        """Returns the contents of the replies that the customer has received through the provider `name`."""
         return [what for _, what in self.got[name]]
 
     @staticmethod
@@ -134,12 +137,12 @@ class Services:
             return None
 
     def call(self, name, said, headers):
-        """As services do: until it is taken."""
-        until(f"{name}'s message is taken", lambda: self.post(f"{self.hooks}/{name}", said, headers))
+        """Posts a webhook to the cluster and retries until it is accepted, as providers do."""
+        until(f"the {name} webhook is accepted", lambda: self.post(f"{self.hooks}/{name}", said, headers))
         return 200
 
     def write(self, name, what, kind="text"):
-        """The customer writes; the service tells it twice."""
+        """Sends a customer message. Webhooks that bypass the emulator are posted twice to test deduplication."""
         if name == "telegram" and kind in ("text", "click"):
             assert self.post(f"http://127.0.0.1:{self.telegram}/sendMessage", {"text": what, "botToken": TELEGRAM_TOKEN, **Telegram.sender})
             return
@@ -154,27 +157,27 @@ def story(cluster, services, say):
         services.write(name, "納期は？")
         places[name] = cluster.accept()
         cluster.say(places[name], "明日です。")
-        until(f"the answer is with {name}", lambda: services.answers(name) == ["明日です。"])
-        until("the agent sees that it was sent", lambda: cluster.delivered(places[name], "provider"))
-        say(f"{name}: a message waits in the queue, is accepted and answered")
+        until(f"{name} receives the reply", lambda: services.answers(name) == ["明日です。"])
+        until("the reply is marked as sent", lambda: cluster.delivered(places[name], "provider"))
+        say(f"{name}: a message is queued, accepted and answered")
     dead = cluster.kill_the_leader()
-    say(f"node {dead}, which led, is killed")
+    say(f"killed the leader (node {dead})")
     said = [f"message {number}" for number in range(MEANWHILE)]
     for text in said:
         for name, conversation in places.items():
             services.write(name, text)
             cluster.say(conversation, f"to {text}")
     for name, conversation in places.items():
-        heard = until(f"all of {name} is heard", lambda: len(cluster.heard(conversation)) > MEANWHILE and cluster.heard(conversation))
+        heard = until(f"all {name} messages are received", lambda: len(cluster.heard(conversation)) > MEANWHILE and cluster.heard(conversation))
         assert heard[1:] == said if name != "telegram" else sorted(heard[1:]) == said, heard
-        until(f"all answers are with {name}", lambda: len(services.answers(name)) > MEANWHILE)
+        until(f"{name} receives all replies", lambda: len(services.answers(name)) > MEANWHILE)
         assert services.answers(name)[1:] == [f"to {text}" for text in said], services.answers(name)
-    say(f"{MEANWHILE} messages and {MEANWHILE} answers of each meanwhile, told twice and lost on their way: each once, in order")
+    say(f"{MEANWHILE} messages and {MEANWHILE} replies per provider each arrived once, despite the failover, duplicate webhooks and lost responses")
     for name, conversation in places.items():
         more_than_words(cluster, services, name, conversation)
-        say(f"{name}: {', '.join(['buttons', 'picture', *sorted(SERVICES[name].has)])}, both ways")
+        say(f"{name}: {', '.join(['buttons', 'picture', *sorted(SERVICES[name].has)])} work in both directions")
     group(cluster, services, places["line"])
-    say("a buyer on LINE, a seller on Slack and a driver on Telegram in one conversation: each hears the others")
+    say("a buyer on LINE, a seller on Slack and a driver on Telegram receive each other's messages in one conversation")
 
 
 def more_than_words(cluster, services, name, conversation):
@@ -182,7 +185,7 @@ def more_than_words(cluster, services, name, conversation):
         until(f"{name} shows {what}", lambda: services.got[name][-1][: len(what)] == what)
 
     def hears(*texts):
-        until(f"the agent reads {texts} of {name}", lambda: cluster.heard(conversation)[-1] in texts)
+        until(f"the agent receives one of {texts} from {name}", lambda: cluster.heard(conversation)[-1] in texts)
 
     service, place, picture = SERVICES[name], "35.6812, 139.7671", f"{services.address}/pot.png"
     cluster.say(conversation, "Which?", choices=["Blue", "Red"])
@@ -218,19 +221,19 @@ def group(cluster, services, conversation):
     for name, account, address in (("seller", "slack", "D7"), ("driver", "telegram", "7")):
         at = {"account": account, "address": address}
         cluster.ask("POST", f"/v1/conversations/{conversation}/external-participants", {"name": name, "at": at})
-    # All have a conversation of their own, too, and are heard where they were told something last.
+    # Each participant also has their own conversation. Their replies go to the conversation that last wrote to them.
     cluster.say(conversation, "Where is the parcel?")
     for name in ("line", "slack", "telegram"):
-        until(f"{name} hears the question", lambda: last(name) == "Where is the parcel?")
+        until(f"{name} receives the agent's question", lambda: last(name) == "Where is the parcel?")
     services.write("telegram", "I am at the door")
     for name in ("line", "slack"):
-        until(f"{name} hears the driver", lambda: last(name) == "driver: I am at the door")
+        until(f"{name} receives the driver's message", lambda: last(name) == "driver: I am at the door")
     services.write("line", "Coming!")
     for name in ("slack", "telegram"):
-        until(f"{name} hears the buyer", lambda: last(name).endswith(": Coming!"))
+        until(f"{name} receives the buyer's message", lambda: last(name).endswith(": Coming!"))
     cluster.say(conversation, "Thank you all.")
     for name in ("line", "slack", "telegram"):
-        until(f"{name} hears the agent", lambda: last(name) == "Thank you all.")
+        until(f"{name} receives the agent's message", lambda: last(name) == "Thank you all.")
     said = [entry["content"]["author"]["role"] for entry in cluster.entries(conversation) if entry["content"]["kind"] == "message"]
     assert said[-3:] == ["external", "customer", "agent"], said
 

@@ -1,8 +1,10 @@
 #!/usr/bin/env python3
-"""Labels, a suggestion, a translation and a summary by a real model, which llama.cpp serves. It prints what the model says, and how often it is right.
+"""Tests classification, reply suggestions, translation and summaries with a real LLM served by llama.cpp.
 
-Needs `llama-server` (conda-forge's llama.cpp), and gguf and huggingface_hub from PyPI. `cargo xtask suite integrations model` builds the nodes and runs it. MODEL names
-another size of SmolLM2.
+    cargo xtask suite integrations model
+
+Prints the model's output and its accuracy. Requires `llama-server` (llama.cpp from conda-forge), and gguf and
+huggingface_hub from PyPI. Set MODEL to use another size of SmolLM2.
 """
 
 import json
@@ -31,7 +33,10 @@ MESSAGES = [
 
 
 def convert(to):
-    """The published weights as GGUF. llama.cpp's own converter wants PyTorch, which is many times the size of the model."""
+    """Downloads the model's weights and writes them to the path `to` in GGUF format.
+
+    llama.cpp's own converter requires PyTorch, which is many times larger than the model.
+    """
     import gguf
     import numpy
     from huggingface_hub import hf_hub_download
@@ -64,7 +69,8 @@ def convert(to):
         assert about["dtype"] == "BF16", about
         values = (numpy.array(file[start:][slice(*about["data_offsets"])]).view("<u2").astype("<u4") << 16).view("<f4").reshape(about["shape"])
         if "q_proj" in name or "k_proj" in name:
-            # llama.cpp rotates neighbours within a head, where the published weights pair its two halves.
+            # llama.cpp's rotary embedding pairs adjacent dimensions of a head, but the published weights pair its two
+            # halves.
             half = config["hidden_size"] // config["num_attention_heads"] // 2
             values = values.reshape(-1, 2, half, values.shape[1]).swapaxes(1, 2).reshape(values.shape)
         kind = gguf.GGMLQuantizationType.Q8_0 if values.ndim == 2 else gguf.GGMLQuantizationType.F32
@@ -91,7 +97,7 @@ class Llama:
         wait_for(f"http://127.0.0.1:{self.port}/health", 120)
 
     def resources(self, cluster):
-        # A summary needs a conversation that is still in the state.
+        # Summarizing requires the closed conversation to still be in the routing state.
         cluster.file = cluster.file.replace('reopen_window = "1s"', 'reopen_window = "1h"')
         return (ROOT / "ops/bots/articles.toml").read_text() + f"""
 [[agent]]
@@ -142,8 +148,8 @@ def story(cluster, llama, say):
         assert (begun["priority"] == 8) == (labels["staff.sentiment"] == "angry")
         intents += labels["staff.intent"] == intent
         moods += (labels["staff.sentiment"] == "angry") == is_angry
-    say(f"of {len(MESSAGES)}: intent right {intents} times, angry or not {moods} times")
-    assert intents > 3 and moods > 6, "a model that always says the same would do as well"
+    say(f"of {len(MESSAGES)} messages, {intents} had the correct intent and {moods} had the correct sentiment")
+    assert intents > 3 and moods > 6, "the model is no more accurate than a constant answer"
     path = f"/v1/conversations/{begin('When do I get my refund?')['conversation']}"
     suggested = ask(f"{path}/suggestion")
     assert suggested["model"] == MODEL and suggested["sources"][0]["name"] == "refunds", suggested
@@ -152,13 +158,13 @@ def story(cluster, llama, say):
         say(f"{text} → {ask('/v1/translations', {'text': text, 'target_language': into})['text']}")
     ask(f"{path}/messages", {"body": {"text": "Your refund of 20 euros will be paid on Friday."}})
     ask(f"{path}/close", {})
-    say(f"node {cluster.kill_the_leader()}, which led, is killed before the summary is written")
-    say("summary: " + until("there is a summary", lambda: ask(path)["attributes"].get("staff.model_summary"), 300))
+    say(f"killed the leader (node {cluster.kill_the_leader()}) before the summary was written")
+    say("summary: " + until("the summary is stored", lambda: ask(path)["attributes"].get("staff.model_summary"), 300))
     llama.stop()
     begun = begin("refund pls")
     suggested = ask(f"/v1/conversations/{begun['conversation']}/suggestion")
     assert begun["attributes"]["staff.labelled"].startswith("no: ") and "five working days" in suggested["text"] and suggested["error"]
-    say("the model is killed: conversations are routed, and articles suggested")
+    say("with the model server down, conversations are still routed and articles are still suggested")
 
 
 if __name__ == "__main__":

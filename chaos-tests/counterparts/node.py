@@ -1,4 +1,4 @@
-"""A node with the demo's tenant, on free ports of loopback, for the scripts beside this file."""
+"""Runs a node on free loopback ports, for the tests in this directory."""
 
 import json
 import os
@@ -48,7 +48,7 @@ def wait_for(url, seconds=30):
 
 
 class Node:
-    """One node of a cluster of its own."""
+    """A node with its own configuration file, data directory and admin key."""
 
     def __init__(self, kaiwa, folder, number=1, own="", more=""):
         self.kaiwa, self.number, self.folder = kaiwa, number, Path(folder)
@@ -72,14 +72,14 @@ admin_keys = [{{ name = "check", key_env = "KAIWA_ADMIN_KEY" }}]
 {more}""")
 
     def run(self, *words):
-        """A command of `kaiwa`, whatever it says; raises with that if it fails."""
+        """Runs a `kaiwa` command and returns its standard output. Raises `RuntimeError` if the command fails."""
         done = subprocess.run([self.kaiwa, *words], env=self.environment, capture_output=True, text=True)
         if done.returncode:
             raise RuntimeError(f"kaiwa {' '.join(map(str, words))}: {done.stdout}{done.stderr}")
         return done.stdout
 
     def ask(self, method, path, body=None):
-        """The admin API; raises with what it says if it refuses."""
+        """Calls the admin API and returns the parsed response, if any. Raises `RuntimeError` on an error status."""
         headers = {"Authorization": f"Bearer {self.key}", "Content-Type": "application/json"}
         request = urllib.request.Request(self.admin + path, json.dumps(body).encode() if body else None, headers, method=method)
         try:
@@ -100,7 +100,7 @@ admin_keys = [{{ name = "check", key_env = "KAIWA_ADMIN_KEY" }}]
             process.wait()
 
     def with_the_demo(self, more=""):
-        """Makes the cluster and the demo's tenant, with `more` at the end of its file; its id."""
+        """Initializes a single-node cluster and loads the demo tenant with `more` appended. Returns the tenant ID."""
         self.run("cluster", "init", "--node", f"{self.number}=127.0.0.1:{self.cluster}")
         wait_for(f"{self.admin}/readyz")
         shop = self.folder / "shop.toml"

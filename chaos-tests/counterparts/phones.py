@@ -1,6 +1,7 @@
-"""What stands around a telephone line, on loopback: Kamailio and rtpengine as `ops/telephone` has them, the bridge, softphones, SIPp, coturn.
+"""Voice test fixtures on loopback: Kamailio, rtpengine, the bridge, softphones and SIPp.
 
-Everybody hums a tone of their own, and each announcement is one: what somebody hears is a set of names.
+Kamailio uses the configuration in `ops/telephone`. Each participant and announcement plays a distinct tone, so the
+audio that a phone receives can be decoded into a set of names.
 """
 
 import array
@@ -32,15 +33,15 @@ RATE = 8000
 SOUNDS = {"music": 300, "position-1": 1500, "position-2": 1700, "callback-offer": 1900, "callback-confirmed": 2100, "closed": 2300, "recorded": 2500}
 TONES = {**SOUNDS, "hana": 440, "ken": 560, "mia": 700, "noa": 860, "sue": 1020, "desk": 1200}
 SECRET = "the secret of the line"
-# Of Kamailio and rtpengine: another address than the bridge has, as on a real machine.
+# The address of Kamailio and rtpengine. It differs from the bridge's address, as in a real deployment.
 EDGE = "127.0.0.2"
 WINDOW = RATE // 10
-# Below the ports that the system hands out: the bridge takes many of those while others here are down.
+# Below the ephemeral range, because the bridge could otherwise take the port of a process that is restarting.
 BLOCKS = iter(random.sample(range(10000, 20000, 20), 500))
 
 
 def free_port(count=4):
-    """The first of a few in a row that are free for UDP and TCP."""
+    """Returns the first of `count` consecutive ports that are free for both UDP and TCP."""
     for first in BLOCKS:
         with suppress(OSError), ExitStack() as held:
             for port in range(first, first + count):
@@ -61,7 +62,7 @@ HANN = [1 - math.cos(2 * math.pi * at / WINDOW) for at in range(WINDOW)]
 
 
 def tones(sound):
-    """For each tenth of a second, who is heard in it (Goertzel)."""
+    """Yields the set of names that are audible in each 100 ms of 16-bit PCM audio, using the Goertzel algorithm."""
     for start in range(0, len(sound) - 2 * WINDOW + 1, 2 * WINDOW):
         samples = [sample * weight for sample, weight in zip(array.array("h", sound[start : start + 2 * WINDOW]), HANN)]
         levels = {}
@@ -74,7 +75,7 @@ def tones(sound):
 
 
 def voices_in(wav):
-    """Who is heard in a file for three tenths of a second on end."""
+    """Returns the names that are audible for at least 300 ms in a row in the WAV data."""
     with wave.open(io.BytesIO(wav)) as file:
         heard = list(tones(file.readframes(file.getnframes())))
     return set().union(*(one & two & three for one, two, three in zip(heard, heard[1:], heard[2:])))
@@ -85,7 +86,7 @@ def beside(work):
 
 
 class Softphone:
-    """baresip; an agent's registers, a customer's stands for the carrier."""
+    """A baresip phone. An agent's phone registers with Kamailio. A phone with a `number` acts as the carrier."""
 
     def __init__(self, edge, name, number=None, codec="PCMU", port=None):
         self.edge, self.name, self.folder = edge, name, edge.folder / name
@@ -119,7 +120,7 @@ ctrl_tcp_listen 127.0.0.1:{control}
             with suppress(OSError):
                 return socket.create_connection(("127.0.0.1", control))
 
-        self.control = until(f"{name}'s phone is on", connected)
+        self.control = until(f"{name}'s phone is running", connected)
         beside(self.follow)
         if not number:
             until(f"{name}'s phone is registered", lambda: "200 OK" in (edge.folder / f"{name}.log").read_text())
@@ -150,7 +151,7 @@ ctrl_tcp_listen 127.0.0.1:{control}
         for old in self.folder.glob("dump-*"):
             old.unlink()
         self.press("dial", f"sip:{number}@{self.edge.address}")
-        until(f"{self.name} hears something", self.sound)
+        until(f"{self.name} receives audio", self.sound)
 
     def picks_up(self):
         self.becomes("ringing")
@@ -159,7 +160,7 @@ ctrl_tcp_listen 127.0.0.1:{control}
         tried = set()
 
         def is_connected():
-            # An offer may be withdrawn just then, and made again.
+            # The offer may be withdrawn and repeated at this moment, so answer each ring once.
             if self.state == "ringing" and self.rings not in tried:
                 tried.add(self.rings)
                 self.press("accept")
@@ -172,11 +173,14 @@ ctrl_tcp_listen 127.0.0.1:{control}
         self.becomes("idle")
 
     def sound(self):
-        """All that has arrived in the last call."""
+        """Returns the audio received in the latest call, as 16-bit PCM."""
         return b"".join(file.read_bytes()[44:] for file in sorted(self.folder.glob("dump-*-dec.wav")))
 
     def hears(self, *names, since=None):
-        """Waits until exactly these are heard for three tenths of a second on end: in what arrives from now on, unless `since` says otherwise."""
+        """Waits until exactly `names` are audible for 300 ms in a row.
+
+        Listens from the byte offset `since` in the received audio, or from now on if it is `None`.
+        """
         at, heard = len(self.sound()) if since is None else since, []
 
         def listens():
@@ -186,11 +190,12 @@ ctrl_tcp_listen 127.0.0.1:{control}
         try:
             until(f"{self.name} hears {names}", listens)
         except RuntimeError as error:
-            raise RuntimeError(f"{error}, but {heard[-10:]}; the phone is {self.state}") from None
+            raise RuntimeError(f"{error}; last heard {heard[-10:]}; the phone is {self.state}") from None
 
 
 class Gaps:
-    """Meanwhile, the longest time for which no sound arrived at any of these phones, or only silence. Nobody is hung up on."""
+    """A context manager that measures the longest audio gap or silence on the phones, and asserts that no call drops.
+    """
 
     def __init__(self, *phones):
         self.phones, self.longest, self.over = phones, 0, False
@@ -212,16 +217,16 @@ class Gaps:
     def __exit__(self, *_):
         self.over = True
         for phone, begin in zip(self.phones, self.begins):
-            assert phone.state == "connected", f"{phone.name} was hung up on"
-            for silence in re.findall(rb"(?:\0\0|\x08\0){160,}", phone.sound()[begin:]):  # as PCMU and PCMA have it
+            assert phone.state == "connected", f"{phone.name}'s call was dropped"
+            for silence in re.findall(rb"(?:\0\0|\x08\0){160,}", phone.sound()[begin:]):  # decoded silence in PCMU and PCMA
                 self.longest = max(self.longest, len(silence) / 2 / RATE)
 
     def __str__(self):
-        return f"longest gap in the sound {self.longest * 1000:.0f} ms"
+        return f"longest audio gap {self.longest * 1000:.0f} ms"
 
 
 class BarePhone:
-    """SIP by hand, for what softphones do not do when asked."""
+    """A minimal SIP client for requests and responses that a softphone cannot be made to send."""
 
     def __init__(self, edge, name, host="127.0.0.1", port=None):
         self.edge, self.name, self.port = edge, name, port or free_port()
@@ -239,7 +244,7 @@ class BarePhone:
         return self.socket.recv(9000).decode()
 
     def registers(self, password=None):
-        """The status."""
+        """Registers with digest authentication and returns the SIP status code."""
         def md5(*parts):
             return hashlib.md5(":".join(parts).encode()).hexdigest()
 
@@ -258,7 +263,7 @@ class BarePhone:
 
 
 def keep_connected(cluster, token):
-    """An open desk, as far as the cluster can tell."""
+    """Keeps a WebSocket open and reconnects it forever, like an open agent workspace."""
     def frame(**said):
         text = json.dumps({"v": 1, **said}).encode()
         return bytes([0x81, 0x80 | len(text), 0, 0, 0, 0]) + text
@@ -282,7 +287,7 @@ def keep_connected(cluster, token):
 
 
 class Transcriber(http.server.BaseHTTPRequestHandler):
-    """In the place of a model: names who hums in a recording. It is away the first time."""
+    """A mock transcription API that names the speakers in a recording. The first request fails with 503."""
 
     asked = 0
 
@@ -302,7 +307,7 @@ class Transcriber(http.server.BaseHTTPRequestHandler):
 
 
 class Edge:
-    """The processes."""
+    """Manages the telephony processes and the mock transcription server."""
 
     phones = ()
 
@@ -320,7 +325,7 @@ class Edge:
         return self.processes[name]
 
     def kill(self, name):
-        """With its children."""
+        """Kills the named process and its children."""
         process = self.processes.pop(name)
         with suppress(ProcessLookupError):
             os.killpg(process.pid, signal.SIGKILL)
@@ -335,7 +340,7 @@ class Edge:
         (self.folder / "phones.cfg").write_text("".join(f'$sht(passwords=>{name}) = "{name}-password";\n' for name in self.phones))
         (self.folder / "sounds").mkdir()
         for name in SOUNDS:
-            hum(self.folder / f"sounds/{name}.wav", name, 20 if name in ("closed", "recorded") else 8)  # a phone may miss how a call begins
+            hum(self.folder / f"sounds/{name}.wav", name, 20 if name in ("closed", "recorded") else 8)  # a phone may miss the start of a call
         self.spawn("rtpengine", "rtpengine", "--config-file=none", "--table=-1", f"--interface={EDGE}", f"--listen-ng=127.0.0.1:{self.ng}",
                    "--foreground", "--log-stderr", "--log-level=4", "--port-min=20000", "--port-max=29999", "--delete-delay=0")
         until("rtpengine is up", lambda: self.rtpengine("ping"))
@@ -360,7 +365,7 @@ class Edge:
         until("Kamailio is up", answers)
 
     def start_bridge(self, first):
-        """It asks the node of this number first."""
+        """Starts the bridge, with the node whose ID is `first` at the head of its node list."""
         nodes = sorted(self.cluster.nodes, key=lambda node: node.number != first)
         self.spawn("bridge", nodes[0].kaiwa.resolve(), "bridge", *(f"--node=http://127.0.0.1:{node.api}" for node in nodes), f"--tenant={self.cluster.tenant}",
                    "--voice-line=main", "--sounds=sounds", f"--kamailio={self.address}", f"--rtpengine=127.0.0.1:{self.ng}", f"--sip-port={self.bridge_sip}",

@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
-"""Whether backups go into an S3 compatible store and come back: SeaweedFS, on loopback.
+"""Tests backup and restore with an S3-compatible store (SeaweedFS on loopback).
 
     cargo xtask suite storage s3
 
-Takes two backups, checks them, restores them as another cluster, and compares.
+Creates two backups, verifies them, restores them into a new cluster, and compares the tenants and agents.
 """
 
 import argparse
@@ -22,7 +22,7 @@ PLACE = "s3://backups/kaiwa"
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--kaiwa", type=Path, default=ROOT / "target/debug/kaiwa", help="the binary")
+    parser.add_argument("--kaiwa", type=Path, default=ROOT / "target/debug/kaiwa", help="path to the kaiwa binary")
     given = parser.parse_args()
     with tempfile.TemporaryDirectory() as folder:
         return check(given.kaiwa, Path(folder))
@@ -34,7 +34,7 @@ def check(kaiwa, folder):
     (folder / "s3.json").write_text(json.dumps({"identities": [identity]}))
     (folder / "store").mkdir()
     s3, master, volume, filer, *more = free_ports(8)
-    # Each has a second port of its own for what they tell each other.
+    # Each SeaweedFS component needs a second port for internal gRPC traffic.
     second = [f"-{part}.port.grpc={port}" for part, port in zip(("master", "volume", "filer", "s3"), more)]
     words = ["weed", "server", f"-dir={folder}/store", "-ip=127.0.0.1", "-ip.bind=127.0.0.1", "-s3", f"-s3.port={s3}", f"-s3.config={folder}/s3.json",
              f"-master.port={master}", f"-volume.port={volume}", f"-filer.port={filer}", "-master.volumeSizeLimitMB=64",
@@ -66,7 +66,7 @@ def check(kaiwa, folder):
     finally:
         store.terminate()
         store.wait()
-    print("all is there" if before == after else f"before: {before}\nafter: {after}")
+    print("the restored data matches the original" if before == after else f"before: {before}\nafter: {after}")
     return 0 if before == after else 1
 
 

@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
-"""Whether a company's directory can keep agents by SCIM 2.0, by the tests of another project.
+"""Checks SCIM 2.0 agent provisioning with the scim2-tester conformance suite.
 
     cargo xtask suite api scim
 
-Exit code 1: something is not as the standard wants it, unless it is one of `KNOWN`.
+Exits with code 1 if a check fails for a reason that is not listed in `KNOWN`.
 """
 
 import argparse
@@ -17,13 +17,13 @@ from node import ROOT, Node
 from scim2_client.engines.httpx2 import SyncSCIMClient
 from scim2_tester import Status, check_server
 
-# A user is active or not: `active` may be removed, and is there again.
+# Accepted deviation: a user is always active or inactive, so `active` is still present after it is removed.
 KNOWN = ["did not remove attribute 'active'"]
 
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--kaiwa", type=Path, default=ROOT / "target/debug/kaiwa", help="the binary")
+    parser.add_argument("--kaiwa", type=Path, default=ROOT / "target/debug/kaiwa", help="path to the kaiwa binary")
     given = parser.parse_args()
     with tempfile.TemporaryDirectory() as folder, Node(given.kaiwa, folder).running() as node:
         tenant, key = node.with_the_demo(), secrets.token_hex(32)
@@ -37,7 +37,7 @@ def main():
     wrong = [result for result in wrong if not any(known in (result.reason or "") for known in KNOWN)]
     for result in wrong:
         print(f"{result.title}: {result.reason}")
-    print(f"{len(results)} checks, {len(wrong)} of them wrong")
+    print(f"{len(results)} checks, {len(wrong)} failed")
     return 1 if wrong else 0
 
 

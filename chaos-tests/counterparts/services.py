@@ -1,7 +1,10 @@
-"""What messaging services say, and how they read what they are told, for `messaging.py`: by their published libraries wherever these have a word on it.
+"""Simulated messaging providers for `messaging.py`, which use published client libraries where possible.
 
-A customer sends a `text`, a `picture`, a `place`, a `sticker`, or a `click` on an answer; `tells` makes the service's call of it, with its headers. `reads` gives
-what a customer sees of an answer, as its kind and what it says, and raises when the library would not have sent it so.
+`tells` returns the body and headers of the provider's webhook for a customer message. The message's kind is `text`,
+`picture`, `place`, `sticker` or `click` (on a reply button).
+
+`reads` parses an outbound request and returns the kind and content that the customer would see. It raises an exception
+if the library would have built the request differently.
 """
 
 import base64
@@ -20,7 +23,7 @@ def signature(said):
 
 
 class Line:
-    """LINE's own classes read both ways."""
+    """LINE. The official SDK parses both webhooks and outbound requests."""
 
     has = {"place", "sticker"}
     sticker = "446 1988"
@@ -59,7 +62,7 @@ class Line:
 
 
 class Slack:
-    """Slack's own library signs, and checks blocks."""
+    """Slack. The official SDK signs webhooks and validates outbound blocks."""
 
     has = set()
 
@@ -90,7 +93,10 @@ class Slack:
 
 
 class WhatsApp:
-    """pywa reads what the service says, and has to make the same call of each answer. The customer keeps their number to themselves."""
+    """WhatsApp, with a customer who hides their phone number.
+
+    pywa parses each webhook and must build an identical request for each reply.
+    """
 
     has = {"place", "sticker"}
     sticker = "https://shop.example/thanks.webp"
@@ -153,7 +159,7 @@ class WhatsApp:
 
 
 class Messenger:
-    """fbmessenger has to make the same call of each answer."""
+    """Messenger. fbmessenger must build an identical request for each reply."""
 
     has = set()
 
@@ -187,7 +193,7 @@ class Messenger:
 
 
 class Telegram:
-    """Texts and answers to choose among go through an emulator of its server. It knows no more: the rest is as the reference of the Bot API has it."""
+    """Telegram. Text and choices go through a server emulator, and other kinds follow the Bot API reference."""
 
     has = {"place", "sticker"}
     sticker = "CAACAgIAAxk"
@@ -215,7 +221,7 @@ class Telegram:
 
 
 def without(said, default):
-    """A library's call, without what the service assumes anyway."""
+    """Returns a library's request without empty values and the field named `default`, which the provider assumes."""
     if not isinstance(said, dict):
         return said
     return {name: without(value, default) for name, value in said.items() if value and name != default}

@@ -1,4 +1,7 @@
-// A shop of Vendure's with one product, and a customer who has ordered it. Prints a line when it can be asked. Node's arguments: port, mail address.
+// Starts a Vendure shop with one product and one customer who has ordered it. When ready, prints a JSON line with the
+// order and an API key.
+//
+// Usage: node shop.js PORT CUSTOMER_EMAIL
 
 const { bootstrap, dummyPaymentHandler, manualFulfillmentHandler, DefaultLogger, LogLevel, LanguageCode } = require("@vendure/core");
 const { populateInitialData } = require("@vendure/core/cli");

@@ -1,7 +1,9 @@
 #!/usr/bin/env python3
-"""A shop beside the conversation: orders of the customer in Vendure, and a note written into it.
+"""Tests the Vendure integration, which shows a customer's orders to the agent and writes notes to the shop.
 
-Needs npm's @vendure/core and sql.js (NODE_PATH). `cargo xtask suite integrations shop` builds the nodes and runs it.
+    cargo xtask suite integrations shop
+
+Requires @vendure/core and sql.js from npm on NODE_PATH.
 """
 
 import json
@@ -20,7 +22,7 @@ CUSTOMER = "hana@mail.example"
 
 
 class Shop:
-    """Vendure, with a customer who has ordered."""
+    """A Vendure server with one customer and one order."""
 
     def __init__(self, folder):
         self.folder = folder
@@ -30,7 +32,7 @@ class Shop:
         script = ROOT / "chaos-tests/counterparts/shop.js"
         log = open(self.folder / "shop.log", "w")
         self.process = subprocess.Popen(["node", script, str(self.port), CUSTOMER], cwd=self.folder, stdout=subprocess.PIPE, stderr=log)
-        # Among its warnings.
+        # Skip the warnings that Vendure prints before the JSON line.
         self.told = next(json.loads(line) for line in self.process.stdout if line.startswith(b"{"))
 
     def resources(self, cluster):
@@ -43,7 +45,7 @@ class Shop:
         self.process.wait()
 
     def notes(self):
-        """What stands in the customer's history."""
+        """Returns the notes in the customer's Vendure history."""
         query = "{ customers { items { history { items { type data } } } } }"
         headers = {"Content-Type": "application/json", "vendure-api-key": self.told["key"]}
         request = urllib.request.Request(f"http://127.0.0.1:{self.port}/admin-api", json.dumps({"query": query}).encode(), headers)
@@ -57,13 +59,13 @@ def story(cluster, shop, say):
         path = f"/v1/conversations/{conversation}/integration"
         (order,) = cluster.ask("GET", f"{path}?name=shop")["cards"]
         assert order["title"] == shop.told["order"]["code"] and order["text"].startswith("PaymentSettled, "), order
-        say(f"the agent sees the customer's order beside the chat: {order['title']}, {order['text']}")
+        say(f"the agent sees the customer's order in the sidebar: {order['title']}, {order['text']}")
         cluster.ask("POST", f"{path}/notes", {"integration": "shop", "text": "wants it on Monday"})
         until("the note is in the shop", lambda: shop.notes() == ["aiko: wants it on Monday"])
-        say("a note of the agent is in the shop")
+        say("the agent's note is stored in the shop")
         dead = cluster.kill_the_leader()
         assert cluster.ask("GET", f"{path}?name=shop")["cards"] == [order]
-        say(f"node {dead}, which led, is killed: the order is still there")
+        say(f"killed the leader (node {dead}); the order is still shown")
 
         shop.process.send_signal(signal.SIGSTOP)
         began = time.monotonic()
@@ -79,9 +81,9 @@ def story(cluster, shop, say):
             sent = time.monotonic()
             cluster.say(conversation, f"message {number}")
             slowest = max(slowest, time.monotonic() - sent)
-        assert asking.poll() is None, "the shop has answered though it stands still"
+        assert asking.poll() is None, "the lookup finished too early, although the shop is suspended"
         assert asking.communicate()[0].strip() == "502"
-        say(f"the shop stands still: its pane says so after {time.monotonic() - began:.0f} s, and no message took longer than {slowest * 1000:.0f} ms")
+        say(f"with the shop suspended, the lookup failed after {time.monotonic() - began:.0f} s and the slowest message took {slowest * 1000:.0f} ms")
 
 
 if __name__ == "__main__":

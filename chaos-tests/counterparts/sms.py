@@ -1,7 +1,9 @@
 #!/usr/bin/env python3
-"""Text messages through the gateway Kannel, and a carrier that speaks SMPP 3.4.
+"""Tests SMS through the Kannel gateway and a simulated SMPP 3.4 carrier.
 
-Needs Debian's kannel, and PyPI's smpp34. `cargo xtask suite channels sms` builds the nodes and runs it.
+    cargo xtask suite channels sms
+
+Requires the Debian package kannel, and smpp34 from PyPI.
 """
 
 import asyncio
@@ -59,13 +61,13 @@ get-url = "{address}/v1/channels/{tenant}/sms?key={key}&from=%p&text=%b&charset=
 
 
 class Carrier:
-    """Takes what the gateway sends, says that it was delivered, and brings what customers write."""
+    """An SMPP server that accepts outbound messages, sends delivery receipts and delivers customer messages."""
 
     def __init__(self, port):
         import smpp34
 
         self.sent, self.gateway = [], None
-        self.refuses = 0  # so many parts from now on
+        self.refuses = 0  # the number of upcoming segments to reject
         self.loop = asyncio.new_event_loop()
         self.server = smpp34.Server("127.0.0.1", port)
         threading.Thread(target=self.loop.run_until_complete, args=(self.serve(),), daemon=True).start()
@@ -78,7 +80,7 @@ class Carrier:
                 self.gateway = event
             elif hasattr(event, "short_message") and self.refuses:
                 self.refuses -= 1
-                event.reject(0x0B)  # no such number: not to be tried again
+                event.reject(0x0B)  # invalid destination address, a permanent error
             elif hasattr(event, "short_message"):
                 self.sent.append((event.short_message, event.data_coding, event.destination_addr))
                 number = f"{len(self.sent):08x}"
@@ -90,7 +92,7 @@ class Carrier:
         await self.gateway.deliver_sm("110", said.encode(), source_addr=customer, esm_class=4)
 
     def write(self, text, number=CUSTOMER.lstrip("+"), part=None):
-        """`part`: which of how many."""
+        """Delivers a customer's message. For a multipart message, `part` is `(segment number, segment count)`."""
         header = bytes([5, 0, 3, 9, part[1], part[0]]) if part else b""
 
         async def brought():
@@ -100,7 +102,7 @@ class Carrier:
 
 
 class Gateway:
-    """Kannel between the nodes and the carrier."""
+    """Runs Kannel between the nodes and the carrier."""
 
     def __init__(self, folder):
         self.folder = folder
@@ -121,7 +123,7 @@ class Gateway:
             log = open(self.folder / f"{box}.log", "w")
             self.processes.append(subprocess.Popen([box, "-v", "1", file], cwd=self.folder, stdout=log, stderr=log))
             until(f"{box} is up", lambda: self.answers("smsbox" if box == "bearerbox" else "sendsms"))
-        until("the gateway is with its carrier", lambda: self.carrier.gateway)
+        until("the gateway is connected to the carrier", lambda: self.carrier.gateway)
 
     def answers(self, port):
         import socket
@@ -134,7 +136,7 @@ class Gateway:
 
     def stop(self):
         for process in reversed(self.processes):
-            process.kill()  # asked to end, it waits for its carrier
+            process.kill()  # a graceful shutdown would wait for the carrier
             process.wait()
 
     def accepted(self):
@@ -143,7 +145,7 @@ class Gateway:
         return re.findall(r"sendsms sender:.* msg:<(.*)>", log)
 
     def read(self):
-        """What the customer's telephone shows: parts put together by their headers."""
+        """Returns the messages on the customer's phone, with multipart messages reassembled."""
         whole, parts = [], {}
         for said, coding, _ in list(self.carrier.sent):
             header = said[: said[0] + 1] if said[:2] == b"\x05\x00" else b""
@@ -163,42 +165,42 @@ def story(cluster, gateway, say):
     gateway.carrier.write("納期は？")
     conversation = cluster.accept()
     assert cluster.heard(conversation) == ["納期は？"], cluster.heard(conversation)
-    say("a text message waits in the queue, is offered and accepted: 納期は？")
+    say("an SMS is queued, offered and accepted: 納期は？")
     long = "明日の午後です。" * 20 + "😀"
     cluster.say(conversation, long)
-    until("the answer is on the telephone", lambda: gateway.read() == [long])
+    until("the reply reaches the phone", lambda: gateway.read() == [long])
     parts = len(gateway.carrier.sent)
-    say(f"an answer of {len(long)} characters arrives in {parts} parts, and is one again")
-    until("it is known to be delivered", lambda: cluster.delivered(conversation))
-    say("the agent sees that it was delivered")
+    say(f"a reply of {len(long)} characters arrives in {parts} segments and is reassembled")
+    until("the reply is marked as delivered", lambda: cluster.delivered(conversation))
+    say("the agent sees that the reply was delivered")
     dead = cluster.kill_the_leader()
-    say(f"node {dead}, which led, is killed")
+    say(f"killed the leader (node {dead})")
     said = [f"message {number}" for number in range(5)]
     for number, text in enumerate(said):
         gateway.carrier.write(text, ["819000000001", "09000000001", "+819000000001"][number % 3])
         cluster.say(conversation, f"to {text}")
-    heard = until("all of it is heard", lambda: len(cluster.heard(conversation)) > 5 and cluster.heard(conversation))
+    heard = until("all inbound messages are received", lambda: len(cluster.heard(conversation)) > 5 and cluster.heard(conversation))
     assert sorted(heard[1:]) == said, heard
-    until("all answers are on the telephone", lambda: len(gateway.read()) > 5)
+    until("all replies reach the phone", lambda: len(gateway.read()) > 5)
     replies = [f"to {text}" for text in said]
     # Kannel can reorder what it has accepted (findings/kannel_sends_its_backlog_newest_first.sh), so order is checked at its input.
     assert gateway.accepted()[parts:] == replies, gateway.accepted()
     assert sorted(gateway.read()[1:]) == replies, gateway.read()
-    say("5 messages, the number written in three ways, and 5 answers meanwhile: each once, in the same conversation")
+    say("5 messages in three number formats and 5 replies sent during the failover each arrived once, in the same conversation")
     gateway.carrier.refuses = 1
     refused = cluster.say(conversation, "x" * 300)
-    why = until("the agent is told of the part that was refused", cluster.undelivered)
-    until("the other part is delivered", lambda: len(gateway.carrier.sent) > parts + 5)
+    why = until("the rejected segment is reported to the agent", cluster.undelivered)
+    until("the other segment is delivered", lambda: len(gateway.carrier.sent) > parts + 5)
     worded = f"id:{len(gateway.carrier.sent):08x} stat:DELIVRD err:000"
     gateway.carrier.write(worded)
-    until("it is heard", lambda: worded in cluster.heard(conversation))
-    say("a text that is worded as a receipt is the customer's")
+    until("the message is received", lambda: worded in cluster.heard(conversation))
+    say("a customer message that looks like a delivery receipt is treated as a message")
     for number, piece in enumerate(["The first half", "and the second"], 1):
         gateway.carrier.write(piece, part=(number, 2))
-        until("the gateway waits no more for the rest", lambda: piece in cluster.heard(conversation), 90)
-    say("pieces of a long text that come late join the same conversation")
+        until("the gateway times out and forwards the segment", lambda: piece in cluster.heard(conversation), 90)
+    say("late segments of a multipart message join the same conversation")
     assert cluster.delivered(conversation) < refused
-    say(f"the carrier has refused one of two parts, and delivered the other: failed, for good ({why})")
+    say(f"a reply with one of two segments rejected stays marked as failed ({why})")
     campaign(cluster, gateway, say)
 
 
@@ -220,7 +222,7 @@ per_minute_max = 6000
 
 
 def campaign(cluster, gateway, say):
-    """Three are on the list, and two want it."""
+    """Sends a campaign to three recipients, two of whom have consented."""
     cluster.load(gateway.resources(cluster) + CAMPAIGN)
     numbers = [f"+81900000010{number}" for number in range(3)]
     known = [{"customer": f"sms:{number}", "update": {"fields": {"offers": at < 2}, "add_addresses": [{"channel": "sms", "address": number}]}}
@@ -232,11 +234,11 @@ def campaign(cluster, gateway, say):
     node = cluster.up[0]
     command = [node.kaiwa, "campaign", cluster.tenant, "reminder", people, "--admin", node.admin]
     sending = subprocess.Popen(command, env=node.environment, stdout=subprocess.PIPE, text=True)
-    # The agents who would have the answers have to be there.
-    until("the list is done", lambda: cluster.ask("POST", "/v1/me/sign-in", {}) and sending.poll() is not None)
+    # The campaign sends only while agents are available to handle the replies.
+    until("the campaign has finished", lambda: cluster.ask("POST", "/v1/me/sign-in", {}) and sending.poll() is not None)
     told = sending.communicate()[0].strip().splitlines()[-1]
     assert told == "1 no_consent, 2 sent", told
-    until("both have it", lambda: len(gateway.read()) == before + 2)
+    until("both consenting recipients receive the message", lambda: len(gateway.read()) == before + 2)
     assert sorted(gateway.read()[before:]) == [f"Good day, Hana {at}. Your parcel comes tomorrow." for at in range(2)]
     gateway.carrier.write("STOP", numbers[1].lstrip("+"))
     gateway.carrier.write("来週がいいです", numbers[0].lstrip("+"))
@@ -247,8 +249,8 @@ def campaign(cluster, gateway, say):
         found = cluster.ask("GET", f"/v1/contacts/{numbers[1].replace('+', 'sms:%2B')}")
         return found["fields"]["offers"] is False
 
-    until("who says STOP wants no more", wants_none)
-    say("a campaign: two of three want it and get it; one answers an agent, one says STOP and is left alone")
+    until("STOP withdraws the recipient's consent", wants_none)
+    say("a campaign reaches the two of three recipients who consented; one replies to an agent, and one opts out with STOP")
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""Runs a channel's story: real counterparts, a cluster of three nodes, and the one that leads is killed in the middle."""
+"""Runs a test scenario against a three-node cluster and its external services."""
 
 import argparse
 import tempfile
@@ -13,7 +13,7 @@ from node import ROOT
 def run(about, channels, counterparts, story):
     """Runs `story` against a new cluster and returns the exit code."""
     parser = argparse.ArgumentParser(description=about, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--kaiwa", type=Path, default=ROOT / "target/debug/kaiwa", help="the binary")
+    parser.add_argument("--kaiwa", type=Path, default=ROOT / "target/debug/kaiwa", help="path to the kaiwa binary")
     given = parser.parse_args()
     began = time.monotonic()
 
@@ -29,12 +29,12 @@ def run(about, channels, counterparts, story):
             try:
                 others.start(cluster)
                 cluster.load(others.resources(cluster))
-                say("the counterparts are up")
+                say("the external services are up")
                 story(cluster, others, say)
             except Exception:
                 traceback.print_exc()
                 for log in sorted(folder.glob("*.log")):
-                    print(f"--- the end of {log.name}\n{log.read_text(errors='replace')[-4000:]}")
+                    print(f"--- tail of {log.name}\n{log.read_text(errors='replace')[-4000:]}")
                 return 1
             finally:
                 others.stop()

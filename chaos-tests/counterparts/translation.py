@@ -1,7 +1,9 @@
 #!/usr/bin/env python3
-"""`ops/translate.py` with a real translator.
+"""Tests `ops/translate.py` with the Apertium translator.
 
-Needs Debian's apertium and apertium-eng-spa. `cargo xtask suite channels translation` builds the nodes and runs it.
+    cargo xtask suite channels translation
+
+Requires the Debian packages apertium and apertium-eng-spa.
 """
 
 import subprocess
@@ -37,14 +39,14 @@ def story(cluster, _, say):
 
     with cluster.visitor("La taza es azul.", language="es"):
         conversation = cluster.accept()
-    assert until("it is translated", notes) == ["The cup is blue."], notes()
-    say("La taza es azul. The agent reads: The cup is blue.")
+    assert until("the message is translated", notes) == ["The cup is blue."], notes()
+    say("'La taza es azul.' is translated for the agent as 'The cup is blue.'")
     dead = cluster.kill_the_leader()
-    say(f"node {dead}, which led, is killed, and started again")
+    say(f"killed the leader (node {dead}); restarting it after the next message")
     cluster.ask("POST", f"/v1/conversations/{conversation}/messages", {"body": {"text": "La casa es verde."}}, cluster.token("customer", "visitor"))
     cluster.start(cluster.nodes[dead - 1])
-    until("the next is translated", lambda: notes() == ["The cup is blue.", "The house is green."])
-    say("what was written meanwhile is translated, once")
+    until("the next message is translated", lambda: notes() == ["The cup is blue.", "The house is green."])
+    say("the message sent during the failover is translated exactly once")
 
 
 if __name__ == "__main__":

@@ -1,8 +1,12 @@
 #!/usr/bin/env python3
-"""Telephone calls through Kamailio, rtpengine and the bridge, with softphones, SIPp and browsers; judged by the tones that arrive.
+"""Tests voice calls through Kamailio, rtpengine and the bridge, with softphones, SIPp and browsers.
 
-Needs Debian's kamailio, rtpengine-daemon, baresip-core and sip-tester; for the browsers chromium, nodejs and coturn.
-`cargo xtask suite channels voice` builds the nodes and runs it. VOICE_ONLY names chapters, and VOICE_SHOTS a folder for pictures.
+    cargo xtask suite channels voice
+
+Audio is verified by the tones that each phone receives. Requires the Debian packages kamailio, rtpengine-daemon,
+baresip-core and sip-tester. The browser scenario also requires chromium, nodejs and coturn.
+
+Set VOICE_ONLY to a space-separated list of scenarios to run, and VOICE_SHOTS to a directory for screenshots.
 """
 
 import email.policy
@@ -36,7 +40,7 @@ reopen_window = "1s"
 name = "sales"
 parallel_offers = 8
 offer_timeout = "50s"
-idle_pause = "1s"       # for chats: nobody types in a call
+idle_pause = "1s"       # must apply only to chats, because calls have no messages
 silent_abandon = "1s"
 [[queue]]
 name = "crowd"
@@ -106,7 +110,7 @@ announce_every = "1s"
 
 
 class Story:
-    """Each chapter begins and ends with no call, and with nobody available."""
+    """The voice scenarios. Each starts and ends with no active calls and no available agents."""
 
     def __init__(self, cluster, edge, say):
         self.cluster, self.edge, self.say = cluster, edge, say
@@ -144,16 +148,16 @@ class Story:
     def calls(self, phone, number):
         phone.dials(number)
         theirs = HANA if phone is self.hana else KEN
-        return until("the call is a conversation", lambda: next((one["conversation"] for one in self.open() if one["attributes"].get("phone") == theirs), None))
+        return until("the call has a conversation", lambda: next((one["conversation"] for one in self.open() if one["attributes"].get("phone") == theirs), None))
 
     def view(self, call, more=""):
         return self.cluster.ask("GET", f"/v1/conversations/{call}{more}")
 
     def reaches(self, call, phase):
-        until(f"the call is {phase}", lambda: self.view(call)["phase"] == phase)
+        until(f"the call is in phase {phase}", lambda: self.view(call)["phase"] == phase)
 
     def does(self, name, call, act, **said):
-        """At the desk."""
+        """Performs the action `act` on the call as the agent `name`, as the agent workspace would."""
         self.cluster.ask("POST", f"/v1/conversations/{call}/{act}", {"epoch": self.view(call)["epoch"], **said}, self.tokens[name])
 
     def wraps_up(self, name, call):
@@ -161,7 +165,7 @@ class Story:
         self.does(name, call, "wrap-up/finish")
 
     def talk(self, *phones):
-        """Each hears all the others, and nothing else."""
+        """Checks that each phone hears all of the others and nothing else."""
         for phone, since in [(phone, len(phone.sound())) for phone in phones]:
             phone.hears(*(other.name for other in phones if other is not phone), since=since)
 
@@ -180,20 +184,20 @@ class Story:
             assert [self.view(call, "/explanation")["position"] for call in (first, second)] == [1, 2]
             ken.hears("position-2")
             hana.hears("music")
-        self.say(f"two wait, with music and their places; the leader is killed: places are kept, {gaps}")
+        self.say(f"two waiting callers hear music and their positions, which survive a failover; {gaps}")
         for phone in (ken, hana):
             phone.press("sndcode", "1")
         hana.hears("callback-confirmed", since=0)
         hana.becomes("idle")
-        assert (self.view(first)["callback"], self.view(second).get("callback")) == (HANA, None), "Ken's number is none that is called back"
-        until("the bridge tells of it", lambda: (self.edge.figure("callers"), self.edge.figure("callbacks")) == (1, 1))
+        assert (self.view(first)["callback"], self.view(second).get("callback")) == (HANA, None), "only Hana's number is eligible for a callback"
+        until("the bridge's metrics show one caller and one callback", lambda: (self.edge.figure("callers"), self.edge.figure("callbacks")) == (1, 1))
         self.revive(killed)
         self.sign("in", "mia")
         mia.picks_up()
         assert HANA in mia.peer, mia.peer
         hana.picks_up()
         self.talk(hana, mia)
-        self.say(f"a key asks for a callback, which comes before who called later: {self.view(first, '/explanation')['summary']}")
+        self.say(f"a keypress requests a callback, which is served before later callers: {self.view(first, '/explanation')['summary']}")
         for whom in ("another node", "the leader"):
             with Gaps(hana, mia, ken) as gaps:
                 killed = self.leader() if whom == "the leader" else self.leader() % 3 + 1
@@ -202,20 +206,20 @@ class Story:
                 assert self.view(first)["phase"] == "assigned"
                 self.talk(hana, mia)
                 ken.hears("position-1")
-            self.say(f"{whom} is killed while two speak and one waits: {gaps}")
+            self.say(f"killed {whom} with one call active and one waiting; {gaps}")
             self.revive(killed)
         with Gaps(hana, mia, ken) as gaps:
             for process in cluster.processes.values():
                 process.kill()
                 process.wait()
-            until("the bridge misses them", lambda: self.edge.figure("nodes_unavailable"))
+            until("the bridge reports that the nodes are unavailable", lambda: self.edge.figure("nodes_unavailable"))
             self.talk(hana, mia)
             ken.hears("music")
         for node in cluster.nodes:
             cluster.start(node)
         for node in cluster.nodes:
             wait_for(f"{node.admin}/readyz", 60)
-        self.say(f"all nodes are killed, and they hear each other while none runs: {gaps}")
+        self.say(f"audio continues while all nodes are down; {gaps}")
         hana.hangs_up()
         mia.becomes("idle")
         self.wraps_up("mia", first)
@@ -226,7 +230,7 @@ class Story:
         self.wraps_up("mia", second)
         self.sign("out", "mia")
         assert self.report("support")["voice"]["answered"] == 2
-        self.say("after wrap-up the next is put through, from PCMA; either side can hang up; both count as answered")
+        self.say("the next call (PCMA) connects after wrap-up, either side can hang up, and both calls count as answered")
 
     def refusals(self):
         ken, noa = self.ken, self.noa
@@ -249,7 +253,7 @@ class Story:
             phone.replies(status)
         until("four offers are declined", lambda: self.report("sales")["voice"]["offers_declined"] == 4)
         noa.picks_up()
-        for _ in range(4):  # longer than this queue lets a chat be silent
+        for _ in range(4):  # longer than the queue's idle timeouts for chats
             self.talk(ken, noa)
         assert self.view(call)["phase"] == "assigned"
         ken.hangs_up()
@@ -263,7 +267,7 @@ class Story:
         ken.hangs_up()
         self.reaches(call, "closed")
         self.sign("out", *names)
-        self.say(f"five phones ring; {REFUSALS} each end one offer, and the fifth has the call; a decline at the desk silences the phone")
+        self.say(f"five phones ring, four decline with {REFUSALS} and the fifth answers; declining in the agent workspace stops the ringing")
 
     def handling(self):
         hana, mia, noa, sue, cluster = self.hana, self.mia, self.noa, self.sue, self.cluster
@@ -278,7 +282,7 @@ class Story:
             cluster.ask("PATCH", f"/v1/conversations/{call}/attributes", {"attributes": {"on_hold": on_hold}}, self.tokens["mia"])
             hana.hears(hana_hears)
             mia.hears(*mia_hears)
-        self.say("accepted at the desk, and put on hold there")
+        self.say("a call is accepted and put on hold from the agent workspace")
         for role, mia_hears in (("monitor", ["hana"]), ("whisper", ["hana", "sue"])):
             cluster.ask("POST", f"/v1/conversations/{call}/join", {"role": role})
             if role == "monitor":
@@ -291,7 +295,7 @@ class Story:
         noa.picks_up()
         self.talk(hana, mia, noa)
         noa.hangs_up()
-        until("the guests have left", lambda: not self.view(call).get("participants"))
+        until("the other participants have left", lambda: not self.view(call).get("participants"))
         self.does("mia", call, "invitations", agent=self.ids["noa"], role="consult")
         noa.picks_up()
         self.talk(mia, noa)
@@ -299,11 +303,11 @@ class Story:
         mia.hangs_up()
         self.talk(hana, noa)
         assert self.view(call)["agent"] == self.ids["noa"]
-        self.say("a supervisor listens and whispers; a conference of three; a consultation, and a warm transfer by hanging up")
+        self.say("monitoring, whispering, a three-way conference, a consultation and a warm transfer by hanging up all work")
         noa.press("transfer", f"sip:mia@{self.edge.address}")
         mia.becomes("ringing")
         mia.press("hangup")
-        until("she has refused", lambda: self.report("support")["voice"]["offers_declined"])
+        until("the transfer is declined", lambda: self.report("support")["voice"]["offers_declined"])
         self.sign("out", "mia")
         hana.hears("music")
         noa.picks_up()
@@ -312,7 +316,7 @@ class Story:
         self.does("noa", call, "transfer", to={"kind": "agent", "agent": self.ids["mia"]})
         mia.picks_up()
         self.talk(hana, mia)
-        # Last, because baresip 1.0 no longer writes down what it hears once it has held a call.
+        # Test hold last, because baresip 1.0 stops recording received audio after it has held a call.
         for key, heard in (("hold", "music"), ("resume", "mia")):
             mia.press(key)
             hana.hears(heard)
@@ -320,9 +324,9 @@ class Story:
         for phone in (hana, mia, noa):
             phone.becomes("idle")
         self.wraps_up("mia", call)
-        assert not any(entry["content"]["kind"] == "file" for entry in cluster.entries(call)), "nobody has switched recording on"
+        assert not any(entry["content"]["kind"] == "file" for entry in cluster.entries(call)), "the call was recorded although recording is disabled"
         self.sign("out", "mia", "noa")
-        self.say("a phone's transfer (REFER) to a colleague who refuses: the caller stays, and is answered again; a transfer at the desk; hold at the phone")
+        self.say("a declined SIP REFER transfer keeps the caller waiting; a transfer from the agent workspace and hold from the phone work")
 
     def recording(self):
         hana, mia, cluster = self.hana, self.mia, self.cluster
@@ -338,11 +342,11 @@ class Story:
         def kept(kind):
             return [one for one in (entry["content"] for entry in cluster.entries(call)) if one["kind"] == kind and one["author"] == {"role": "system"}]
 
-        (transcript,), (file,) = until("there is a transcript", lambda: kept("message")), kept("file")
+        (transcript,), (file,) = until("the transcript is stored", lambda: kept("message")), kept("file")
         link = cluster.ask("GET", f"/v1/files/{file['file']}/link")["url"]
         assert voices_in(urllib.request.urlopen(cluster.address + link).read()) == {"hana", "mia"}
         assert transcript["body"]["text"] == "hums: hana mia", transcript
-        self.say("one recording with both voices and one transcript, though the model was away at first")
+        self.say("one recording with both voices and one transcript are stored, although the first transcription request failed")
         self.mails(call)
         self.wraps_up("mia", call)
         self.sign("out", "mia")
@@ -351,10 +355,10 @@ class Story:
     def mails(self, call):
         self.edge.spawn("smtp", sys.executable, "-m", "aiosmtpd", "-n", "-l", f"127.0.0.1:{self.edge.smtp}", "-c", "aiosmtpd.handlers.Mailbox", "mails")
         self.cluster.ask("POST", f"/v1/conversations/{call}/transcript", {}, self.tokens["mia"])
-        (file,) = until("the mail has come", lambda: list(self.edge.folder.glob("mails/new/*")), 90)
+        (file,) = until("the email arrives", lambda: list(self.edge.folder.glob("mails/new/*")), 90)
         mail = email.message_from_bytes(file.read_bytes(), policy=email.policy.default)
         assert "hana@home.test" in mail["To"] and "hums: hana mia" in mail.get_body("plain").get_content(), mail
-        self.say("what was said goes on by mail")
+        self.say("the transcript is sent by email")
 
     def carrier(self):
         hana, mia, edge = self.hana, self.mia, self.edge
@@ -368,7 +372,7 @@ class Story:
         for _ in range(2):
             second.hears("position-2")
             second.hears("music")
-        assert [one.get("callback") for one in self.open()] == [HANA, None], "there is room for one callback"
+        assert [one.get("callback") for one in self.open()] == [HANA, None], "the limit of one callback must be enforced"
         second.hangs_up()
         edge.kill("desk")
         edge.kill("hana")
@@ -388,7 +392,7 @@ class Story:
         hana.hangs_up()
         self.wraps_up("mia", call)
         self.sign("out", "mia")
-        self.say("no callback is taken beyond the limit; one that the carrier cannot put through is put off, and made later")
+        self.say("callbacks beyond the limit are not accepted; a callback that the carrier rejects is snoozed and placed later")
 
     def browsers(self):
         hana, edge, cluster = self.hana, self.edge, self.cluster
@@ -414,9 +418,9 @@ class Story:
                 else:
                     self.say(line.strip())
         finally:
-            script.stdin.close()  # it stops its browsers then
+            script.stdin.close()  # makes the script stop its browsers
             script.wait(120)
-        assert script.returncode == 0, "see browsers.log"
+        assert script.returncode == 0, "calls.mjs failed; see browsers.log"
         self.sign("out", "aiko")
 
     def crowd(self):
@@ -427,13 +431,13 @@ class Story:
         self.sign("in", "crowd")
         agents = edge.sipp("agent", phone.port, "-m", CROWD)
         callers = edge.sipp("caller", free_port(), "-s", 300, "-m", CROWD, "-l", CROWD, "-r", 10, edge.address)
-        until("all speak at once", lambda: [call["last_seq"] for call in self.open()] == [2] * CROWD, 90)  # joined, and connected
+        until("all calls are connected", lambda: [call["last_seq"] for call in self.open()] == [2] * CROWD, 90)  # two entries: the agent joined, and the call connected
         assert edge.calls() == CROWD
         calls = self.open()
         with ThreadPoolExecutor(10) as several:
             list(several.map(lambda call: cluster.ask("POST", f"/v1/conversations/{call['conversation']}/close", {}, self.tokens["crowd"]), calls))
         took = [cluster.entries(call["conversation"])[1]["at_ms"] - call["started_at_ms"] for call in calls]
-        assert (callers.wait(60), agents.wait(60)) == (0, 0), "SIPp has counted calls that failed"
+        assert (callers.wait(60), agents.wait(60)) == (0, 0), "SIPp reported failed calls"
         for number in range(CROWD):
             cluster.ask("POST", "/v1/conversations", {"channel": "web_chat", "customer": f"chat-{number}", "attributes": {"dialed": "300"}})
             time.sleep(0.1)
@@ -443,22 +447,22 @@ class Story:
         for channel in ("voice", "web_chat"):
             row = self.report("crowd")[channel]
             assert (row["answered"], row["abandoned"]) == (CROWD, 0), row
-            self.say(f"{CROWD} at once, {channel}: assigned after {row['average_speed_of_answer_ms']} ms in the mean, {row['wait_max_ms']} ms at most")
-        self.say(f"both ends of a call were connected after {sum(took) // CROWD} ms in the mean, {max(took)} ms at most")
-        until("nothing of any call is left", lambda: edge.calls() == 0 and (edge.rtpengine("list") or {}).get("calls") == [], 60)
+            self.say(f"{CROWD} concurrent {channel} conversations: time to assignment mean {row['average_speed_of_answer_ms']} ms, max {row['wait_max_ms']} ms")
+        self.say(f"time to connect both ends of a call: mean {sum(took) // CROWD} ms, max {max(took)} ms")
+        until("the bridge and rtpengine have released all calls", lambda: edge.calls() == 0 and (edge.rtpengine("list") or {}).get("calls") == [], 60)
 
     def deaths(self):
         hana, ken, mia, edge = self.hana, self.ken, self.mia, self.edge
         call = self.calls(hana, 100)
         edge.kill("bridge")
         edge.start_bridge(self.leader())
-        until("the caller is to be called back", lambda: self.view(call).get("callback") == HANA)
+        until("a callback is registered for the caller", lambda: self.view(call).get("callback") == HANA)
         hana.hangs_up()
         self.sign("in", "mia")
         mia.picks_up()
         hana.picks_up()
         self.talk(hana, mia)
-        self.say("the bridge is killed and started again: who waited has lost the line, and is called back")
+        self.say("a waiting caller whose call was dropped by a bridge restart is called back")
         waits = self.calls(ken, 100)
         with Gaps(hana, mia, ken) as gaps:
             edge.kill("kamailio")
@@ -467,22 +471,22 @@ class Story:
         hana.hangs_up()
         edge.start_kamailio()
         mia.becomes("idle")
-        self.say(f"Kamailio is killed: speech and music go on, {gaps}; a hang-up of meanwhile arrives when it is back")
+        self.say(f"speech and music continue while Kamailio is down ({gaps}), and a hang-up during the outage arrives after the restart")
         declined = self.report("support")["voice"]["offers_declined"]
         self.wraps_up("mia", call)
-        until("her phone is tried", lambda: self.report("support")["voice"]["offers_declined"] > declined or mia.state == "ringing")
-        if mia.state != "ringing":  # it would register again within a minute
+        until("the bridge calls Mia's phone", lambda: self.report("support")["voice"]["offers_declined"] > declined or mia.state == "ringing")
+        if mia.state != "ringing":  # the phone would take up to a minute to register again
             edge.kill("mia")
             mia = Softphone(edge, "mia")
         mia.picks_up()
         self.talk(ken, mia)
         assert self.view(waits)["phase"] == "assigned"
-        self.say("who waited through it is answered once a phone has registered again")
+        self.say("a caller who waited through the outage is answered once a phone has registered again")
         edge.processes["bridge"].terminate()
         for phone in (ken, mia):
             phone.becomes("idle")
         assert edge.processes["bridge"].wait(30) == 0
-        self.say("a bridge that is told to stop hangs up")
+        self.say("the bridge hangs up its calls on SIGTERM")
 
 
 def story(cluster, edge, say):

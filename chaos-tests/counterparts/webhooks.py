@@ -1,9 +1,10 @@
 #!/usr/bin/env python3
-"""Whether webhooks can be believed, by the published verifiers: PyPI `standardwebhooks`, and npm `standardwebhooks` and `cloudevents`.
+"""Verifies webhook signatures and payloads with the published Standard Webhooks and CloudEvents libraries.
 
     cargo xtask suite api webhooks
 
-Exit code 1: one of them does not take what came.
+Uses standardwebhooks from PyPI, and standardwebhooks and cloudevents from npm. Exits with code 1 if a library rejects
+an event.
 """
 
 import argparse
@@ -33,7 +34,7 @@ console.log(JSON.stringify([event.id, event.type, event.subject]));
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--kaiwa", type=Path, default=ROOT / "target/debug/kaiwa", help="the binary")
+    parser.add_argument("--kaiwa", type=Path, default=ROOT / "target/debug/kaiwa", help="path to the kaiwa binary")
     given = parser.parse_args()
     secret = "whsec_" + base64.b64encode(secrets.token_bytes(32)).decode()
     came = []
@@ -66,7 +67,7 @@ def main():
             said = {"kind": "canned_response", "name": f"number {number}", "resource": {"text": "Grüße, 会話"}}
             node.ask("POST", f"/v1/admin/tenants/{tenant}/resources", {"changes": [said]})
         if not enough.wait(30):
-            sys.exit(f"only {len(came)} events have come")
+            sys.exit(f"expected 5 events within 30 s, but received {len(came)}")
     wrong = 0
     for headers, body in came:
         event = Webhook(secret).verify(body, headers)
@@ -75,7 +76,7 @@ def main():
         if checked.returncode or json.loads(checked.stdout) != [event["id"], event["type"], event["subject"]]:
             print(checked.stderr)
             wrong += 1
-    print(f"{len(came)} events, {wrong} of them wrong")
+    print(f"{len(came)} events, {wrong} failed verification")
     return 1 if wrong else 0
 
 

@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<scenario name="Picks up, and stays until the other side hangs up">
+<scenario name="Answers a call and waits for BYE">
   <recv request="INVITE"/>
   <send retrans="500"><![CDATA[
     SIP/2.0 200 OK

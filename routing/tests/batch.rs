@@ -1,4 +1,4 @@
-//! What is matched together, against every way to match it.
+//! Compares batch matching with an exhaustive search over all possible assignments.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -34,7 +34,7 @@ struct Able {
     skills: BTreeMap<u8, u8>,
     queues: Vec<u8>,
     position: u8,
-    /// Concurrent and cost by channel.
+    /// The concurrency limit and the cost of a chat. `voice` has the same two values and the exclusive flag.
     chat: (u8, u8),
     voice: (u8, u8, bool),
     total: u8,
@@ -222,7 +222,7 @@ fn decide(views: &Views, batch_max: usize) -> Vec<(ConversationId, AgentId, Expl
         .collect()
 }
 
-/// Takes the offers one by one: none may be more than fits. Then nobody waits for whom somebody is free.
+/// Asserts that each offer, taken in order, goes to an eligible agent, and that no further offer is possible afterward.
 fn follow(views: &Views, decisions: &[(ConversationId, AgentId, Explanation)]) {
     let mut world = Naive {
         queues: views.queues.iter().map(|view| (view.queue, view.clone())).collect(),
@@ -233,20 +233,24 @@ fn follow(views: &Views, decisions: &[(ConversationId, AgentId, Explanation)]) {
     };
     for (conversation, agent, _) in decisions {
         let demand = &world.demands[conversation];
-        assert!(world.eligible(demand, &world.supplies[agent]), "{agent:?} has no room");
+        assert!(
+            world.eligible(demand, &world.supplies[agent]),
+            "{agent:?} is not eligible or has no capacity"
+        );
         assert!(
             world.reserved.iter().all(|taken| taken.0 != *conversation),
-            "decided twice"
+            "a conversation was offered twice"
         );
         let channel = demand.channel.clone();
         world.reserved.push((*conversation, *agent, channel));
     }
-    assert_eq!(world.next(), None, "somebody waits although somebody is free");
+    assert_eq!(world.next(), None, "a conversation waits while an agent is free");
 }
 
-/// Every way to match, the best of them: who is matched, in the order, then points.
+/// An exhaustive search for the best matching. Matchings are ranked first by which conversations they serve, in queue
+/// order, and then by total score.
 struct Oracle<'a> {
-    /// In the order; whom each may have, best first, with points.
+    /// The conversations in queue order, each with its eligible agents (best first) and their scores.
     rows: Vec<(ConversationId, Vec<(&'a Supply, i64)>)>,
     best: Option<(Vec<bool>, i64)>,
 }
@@ -313,7 +317,7 @@ impl<'a> Oracle<'a> {
         matched.pop();
     }
 
-    /// Points of each in turn with the best who is left.
+    /// Returns the total score of a greedy matching, in which each conversation in turn takes the best remaining agent.
     fn one_by_one(&self) -> i64 {
         let (mut held, mut points) = (BTreeMap::<AgentId, u32>::new(), 0);
         for (_, able) in &self.rows {
@@ -329,7 +333,7 @@ impl<'a> Oracle<'a> {
     }
 }
 
-/// Chats that fit.
+/// Returns the number of concurrent chats that the agent can hold.
 fn room(supply: &Supply) -> u32 {
     let capacity = &supply.settings.capacity;
     let chat = &capacity.channels[&channel(0)];
@@ -340,7 +344,7 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(800) })]
 
     #[test]
-    fn a_batch_is_the_best_of_all_ways_to_match_it(
+    fn batch_matching_is_optimal(
         wishes in prop::collection::vec(wish(), 1..6),
         agents in prop::collection::vec(able(), 1..6),
         choices in (choice(), choice()),
@@ -348,19 +352,19 @@ proptest! {
         let views = views(&wishes, &agents, choices, true);
         let together = decide(&views, BATCH_MAX);
         follow(&views, &together);
-        prop_assert!(together.len() >= decide(&views, 0).len(), "one by one matches more");
+        prop_assert!(together.len() >= decide(&views, 0).len(), "greedy matching serves more");
         let oracle = Oracle::of(&views);
-        let (matched, points) = oracle.best.clone().expect("one way is to match nobody");
+        let (matched, points) = oracle.best.clone().expect("the empty matching always exists");
         let of = |conversation| together.iter().find(|decision| decision.0 == conversation);
         let ours: Vec<bool> = oracle.rows.iter().map(|(conversation, _)| of(*conversation).is_some()).collect();
-        prop_assert_eq!(&ours, &matched, "others are matched");
+        prop_assert_eq!(&ours, &matched, "the oracle serves different conversations");
         if together.iter().any(|(_, _, why)| why.batch > 0) {
             let worth = |(conversation, able): &(ConversationId, Vec<(&Supply, i64)>)| {
                 let agent = of(*conversation)?.1;
                 able.iter().find(|(s, _)| s.agent == agent).map(|(_, points)| *points)
             };
             let sum: i64 = oracle.rows.iter().filter_map(worth).sum();
-            prop_assert_eq!(sum, points, "there is a better way");
+            prop_assert_eq!(sum, points, "the oracle found a different best score");
             let gain = u32::try_from(points - oracle.one_by_one()).unwrap_or(0);
             prop_assert!(together.iter().all(|(_, _, why)| usize::from(why.batch) == together.len()));
             prop_assert_eq!(together.iter().map(|(_, _, why)| why.batch_gain).sum::<u32>(), gain);
@@ -368,7 +372,7 @@ proptest! {
     }
 
     #[test]
-    fn of_several_channels_no_room_is_given_twice_and_nobody_is_forgotten(
+    fn multichannel_batch_respects_capacity_and_leaves_no_match_unmade(
         wishes in prop::collection::vec(wish(), 1..12),
         agents in prop::collection::vec(able(), 1..6),
         choices in (choice(), choice()),
@@ -380,7 +384,7 @@ proptest! {
 }
 
 #[test]
-fn who_is_alone_is_decided_as_ever() {
+fn single_conversation_or_agent_is_not_batched() {
     let wish = Wish {
         queue: 0,
         channel: 0,

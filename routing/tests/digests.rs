@@ -1,4 +1,5 @@
-//! Digests tell logs apart by every byte of them, and are equal where the logs are.
+//! Tests that equal logs have equal digests and different logs do not. Also covers the state's clock and idempotency
+//! windows.
 
 use routing::command::*;
 use routing::ids::*;
@@ -71,16 +72,20 @@ fn equal_logs_have_equal_digests() {
 }
 
 #[test]
-fn another_body_gives_another_digest_and_another_hash_of_the_rows() {
+fn different_body_changes_digest_and_rows_hash() {
     let (mut one, mut other) = (started(), started());
     apply(&mut one, 9, message("good day"), None);
     apply(&mut other, 9, message("good dax"), None);
     assert_ne!(one.digest(), other.digest());
-    assert_ne!(one.rows_hash(), other.rows_hash(), "the header covers the transcript");
+    assert_ne!(
+        one.rows_hash(),
+        other.rows_hash(),
+        "the rows hash covers the transcript"
+    );
 }
 
 #[test]
-fn refusals_and_repeats_are_part_of_the_log() {
+fn rejections_and_retries_change_digest_but_not_rows() {
     let (mut one, mut other) = (started(), started());
     assert!(!apply(
         &mut one,
@@ -117,7 +122,7 @@ fn time_never_goes_back() {
 }
 
 #[test]
-fn ever_new_instances_push_out_their_own_windows_only() {
+fn new_instances_evict_only_their_own_principals_windows() {
     let mut state = started();
     let key = |who: &str, instance| IdempotencyKey {
         principal: Principal::Admin(who.to_owned()),
@@ -135,14 +140,14 @@ fn ever_new_instances_push_out_their_own_windows_only() {
     }
     assert!(
         !apply(&mut state, 900, message("of another"), Some(key("other", 1))),
-        "repeated"
+        "another principal's window is retained"
     );
     assert!(
         !apply(&mut state, 901, message("hello"), Some(key("root", 1))),
-        "repeated"
+        "a newer window is retained"
     );
     assert!(
         apply(&mut state, 902, message("hello"), Some(key("root", 0))),
-        "the oldest is forgotten"
+        "the oldest window is evicted"
     );
 }

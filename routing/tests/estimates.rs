@@ -1,6 +1,7 @@
-//! Estimates of the wait, measured: in a queue with ten agents and impatient customers (M/M/s+M) half of the patient ones wait no longer than the median
-//! that was estimated when they began to wait, and nine of ten no longer than the ninth decile; also where others overtake them, and
-//! where agents take their time to accept.
+//! Measures the calibration of wait estimates in a simulated queue with ten agents and impatient customers (M/M/s+M).
+//!
+//! About 50% of the customers who never abandon should wait no longer than their P50 estimate, and about 90% no longer
+//! than their P90 estimate. The tests also cover overtaking by higher priorities and agents who take time to accept.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,10 +16,10 @@ const AGENTS: u128 = 10;
 const SERVICE_MS: f64 = 60_000.0;
 const PATIENCE_MS: f64 = 90_000.0;
 const ARRIVALS: u128 = 12_000;
-/// Before this many nothing has been learned.
+/// The number of initial arrivals that are not measured, because the estimator has too few observations.
 const WARM_UP: u128 = 1_000;
 
-/// xorshift64*: the same people in each run.
+/// A xorshift64* generator, so that every run has the same workload.
 struct Draw(u64);
 
 impl Draw {
@@ -55,7 +56,7 @@ impl Sink for Measured {
                 let (Some(waited_ms), Some(estimate)) = (self.waited_ms.remove(&view.conversation), estimate) else {
                     return;
                 };
-                // Who was offered at once tells nothing.
+                // A conversation that was offered immediately says nothing about the estimator.
                 if estimate.p90_ms > 0 {
                     self.all += 1;
                     self.within[0] += u32::from(waited_ms <= estimate.p50_ms);
@@ -106,16 +107,17 @@ fn world(auto_accept: bool) -> World {
     world
 }
 
-/// Who comes, beside whom is measured.
+/// The workload of a run.
 struct Company {
-    /// Load of all, as a share of what the agents could do.
+    /// The offered load as a fraction of the agents' total capacity.
     load: f64,
-    /// One in so many goes before all others; 0: nobody.
+    /// One in this many arrivals has a higher priority. 0 means none.
     important: u128,
     patience_ms: f64,
 }
 
-/// How many were measured, and how many thousandths were within the median and the ninth decile.
+/// Runs the workload and returns the number of measured conversations, followed by the shares (in thousandths) that
+/// waited no longer than their P50 and P90 estimates.
 fn measure(mut world: World, company: &Company, reply: Option<Reply>) -> (u32, [u32; 2]) {
     let mut draw = Draw(20_261_121);
     let mut measured = Measured::default();
@@ -133,7 +135,7 @@ fn measure(mut world: World, company: &Company, reply: Option<Reply>) -> (u32, [
         arrival.service = Service::Takes(draw.exponential(SERVICE_MS));
         arrival.patience = Patience::Closes(draw.exponential(company.patience_ms));
         arrival.replies = reply.iter().cloned().collect();
-        // One in twenty is patient: whoever gives up would be missing among those who waited long.
+        // One in twenty customers never abandons. Only these are measured, because abandonment would hide long waits.
         if n % 20 == 0 && !important {
             arrival.patience = Patience::Endless;
             if n > WARM_UP {
@@ -143,18 +145,17 @@ fn measure(mut world: World, company: &Company, reply: Option<Reply>) -> (u32, [
         let what = InputKind::Arrival(Box::new(arrival));
         arrivals.push(Input { at_ms, what });
     }
-    world.run(arrivals, &mut measured).expect("a workload in order");
+    world
+        .run(arrivals, &mut measured)
+        .expect("the workload is sorted by time");
     let [half, most] = measured.within.map(|within| within * 1_000 / measured.all);
-    eprintln!(
-        "{} waited: {half} ‰ within the median, {most} ‰ within the ninth decile",
-        measured.all
-    );
+    eprintln!("{} waited: {half} ‰ within P50, {most} ‰ within P90", measured.all);
     (measured.all, [half, most])
 }
 
 #[test]
 #[ignore = "slow unless optimized: cargo xtask suite simulation"]
-fn half_wait_no_longer_than_the_median_and_nine_of_ten_than_the_ninth_decile() {
+fn p50_and_p90_estimates_are_calibrated() {
     let company = Company {
         load: 1.15,
         important: 0,
@@ -162,14 +163,14 @@ fn half_wait_no_longer_than_the_median_and_nine_of_ten_than_the_ninth_decile() {
     };
     let (all, [half, most]) = measure(world(true), &company, None);
     assert!(all > 300, "{all} waited");
-    assert!((420..=580).contains(&half), "{half} ‰ are within the median");
-    assert!((840..=950).contains(&most), "{most} ‰ are within the ninth decile");
+    assert!((420..=580).contains(&half), "{half} ‰ are within P50");
+    assert!((840..=950).contains(&most), "{most} ‰ are within P90");
 }
 
-/// Half of all go before them, and fill half of the agents' time.
+/// Half of all arrivals have a higher priority than the measured ones and take half of the agents' time.
 #[test]
 #[ignore = "slow unless optimized: cargo xtask suite simulation"]
-fn who_is_overtaken_is_told_so() {
+fn estimates_account_for_overtaking() {
     let company = Company {
         load: 1.0,
         important: 2,
@@ -177,14 +178,14 @@ fn who_is_overtaken_is_told_so() {
     };
     let (all, [half, most]) = measure(world(true), &company, None);
     assert!(all > 300, "{all} waited");
-    assert!((420..=650).contains(&half), "{half} ‰ are within the median");
-    assert!((840..=970).contains(&most), "{most} ‰ are within the ninth decile");
+    assert!((420..=650).contains(&half), "{half} ‰ are within P50");
+    assert!((840..=970).contains(&most), "{most} ‰ are within P90");
 }
 
-/// Whoever finds an agent free waits until that one has answered the offer.
+/// Even when an agent is free, the customer waits until that agent accepts the offer.
 #[test]
 #[ignore = "slow unless optimized: cargo xtask suite simulation"]
-fn the_time_that_agents_take_to_answer_is_part_of_the_wait() {
+fn estimates_include_offer_response_time() {
     let company = Company {
         load: 0.6,
         important: 0,
@@ -196,5 +197,5 @@ fn the_time_that_agents_take_to_answer_is_part_of_the_wait() {
     };
     let (all, [_, most]) = measure(world(false), &company, Some(reply));
     assert!(all > 300, "{all} waited");
-    assert!(most >= 900, "{most} ‰ are within the ninth decile");
+    assert!(most >= 900, "{most} ‰ are within P90");
 }

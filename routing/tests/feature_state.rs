@@ -233,7 +233,7 @@ fn every_feature_works_when_the_attributes_are_full() {
 }
 
 #[test]
-fn a_customer_cannot_use_the_room_of_staff_bots_and_the_platform() {
+fn customer_attributes_cannot_use_reserved_space() {
     let longest = || Value::Text("x".repeat(limits::ATTRIBUTE_VALUE_MAX_BYTES));
     let key = |n: usize| format!("{n:0>width$}", width = limits::ATTRIBUTE_KEY_MAX_BYTES);
     let set = |key: &str, value: Option<Value>| Command::SetAttributes {
@@ -255,7 +255,7 @@ fn a_customer_cannot_use_the_room_of_staff_bots_and_the_platform() {
         assert!(attributes.contains_key(key), "{key}");
     }
 
-    // The customer can still edit, but cannot take over the room that the bot's answer occupies.
+    // The customer can still edit the bot's attribute, but cannot use its space to exceed the customer's own limits.
     fixture.exceeds(set("answer", Some(longest())), "size of the customer's attributes");
     fixture.run(set("answer", Some(Value::Bool(false))));
     fixture.run(set("answer", None));

@@ -1,19 +1,20 @@
-//! Tests of the tests: bugs that are known are put back in, one after the other, and the simulation must find each.
+//! Checks that the simulation detects bugs, by injecting known bugs one at a time.
 //!
-//! One test in a program of its own, because the switches (crate `fail`, feature `failpoints`) hold for the whole process.
+//! This test has its own binary, because failpoints (the `fail` crate and the `failpoints` feature) are global to the
+//! process.
 
 #[path = "simulation/harness.rs"]
 mod harness;
 
 use harness::run::{Settings, run};
 
-/// Within so many seeds a bug that was put in must have been found.
+/// The number of seeds within which each injected bug must be found.
 const SEEDS: u64 = 60;
 
-/// Where the search for one that few seeds find begins: the seed that found it the last time.
+/// A bug that few seeds trigger, and the seed that last found it. The search for this bug starts at that seed.
 const RARE: (&str, u64) = ("routing::epoch_unchecked", 11);
 
-/// Where the switch is, and the letters of which one must be violated; `P`: the core itself notices.
+/// Each bug's failpoint, and the letters of the invariants that may detect it. `P` stands for a panic.
 const BUGS: [(&str, &str); 19] = [
     ("routing::epoch_unchecked", "C"),
     ("routing::offer_unchecked", "C"),
@@ -38,23 +39,23 @@ const BUGS: [(&str, &str); 19] = [
 
 #[test]
 fn every_known_bug_is_found() {
-    // Panics of the core are findings here, not noise.
+    // Panics are expected here and are reported as violations, so do not print them.
     std::panic::set_hook(Box::new(|_| {}));
     let mut table = String::from("| bug | seed | violated | steps until found | how |\n|---|---|---|---|---|\n");
     let mut missed = Vec::new();
     for (bug, letters) in BUGS {
         let first = if bug == RARE.0 { RARE.1 } else { 0 };
-        fail::cfg(bug, "return").expect("a switch");
+        fail::cfg(bug, "return").expect("the failpoint can be set");
         let found = (first..first + SEEDS).find_map(|seed| Some((seed, run(&Settings::new(seed)).found?)));
         fail::remove(bug);
         let Some((seed, found)) = found else {
-            missed.push(format!("{bug} went unnoticed"));
+            missed.push(format!("{bug} was not detected"));
             continue;
         };
         let how: String = found.what.chars().take(140).collect();
         table += &format!("| {bug} | {seed} | {} | {} | {how} |\n", found.letter, found.step);
         if !letters.contains(found.letter) {
-            missed.push(format!("{bug} was taken for {found:?}"));
+            missed.push(format!("{bug} caused an unexpected violation: {found:?}"));
         }
     }
     let _ = std::panic::take_hook();

@@ -1,4 +1,4 @@
-//! The routing core from outside. One program, because each costs a build; `known_bugs` is one of its own.
+//! Integration tests of the routing crate. They share one binary to save build time. Only `known_bugs` has its own.
 
 mod batch;
 mod digests;

@@ -1,5 +1,5 @@
-//! The queue manager on views alone: every decision equals the naive one, whatever the order in which events and results reach
-//! it; indexes kept up with events equal those made from views.
+//! Tests the queue manager on views, without a state machine. Every decision must equal the reference model's, in any
+//! order of events and outcomes, and incrementally updated indexes must equal those rebuilt from views.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -30,7 +30,7 @@ const CHOICES: &[AssignmentMethod] = &[
     AssignmentMethod::FewestHandledToday,
     AssignmentMethod::LeastSlowdown,
 ];
-/// Days as short as these pass within a run.
+/// The length of a day, short enough for several days to pass in one run.
 const DAY_MS: u64 = 150;
 const SKILLS: [&str; 2] = ["billing", "ja"];
 
@@ -46,14 +46,14 @@ struct DemandShape {
     only: Option<u8>,
     excluded: BTreeSet<u8>,
     held: bool,
-    /// As bits.
+    /// The open overflow rings, as a bit mask.
     rings: u8,
 }
 
 #[derive(Clone, Debug)]
 struct AgentShape {
     skills: BTreeMap<u8, u8>,
-    /// Tier, position, weight by queue.
+    /// The agent's tier, position and weight in each queue.
     queues: BTreeMap<u8, (u8, u8, u8)>,
     total: u8,
     channels: BTreeMap<u8, (u8, u8, bool)>,
@@ -65,22 +65,22 @@ enum Step {
     DemandEnds(u8),
     Agent(u8, AgentShape),
     Presence(u8, u8),
-    /// One conversation of the channel is over.
+    /// An agent finishes one conversation on a channel.
     Finish(u8, u8),
     AgentEnds(u8),
-    /// Order, choice, terms, target.
+    /// Configures a queue: ID, order, assignment method, and (cross-queue parameter, SLA threshold).
     Queue(u8, u8, u8, (u8, u8)),
     Routing(u8),
     Rates(u8, u8),
-    /// How many rings, and which of them are shared.
+    /// Sets a queue's number of overflow rings and the bit mask of those that are shared.
     Rings(u8, u8, u8),
-    /// Handled today, of which day, and observed speeds by level.
+    /// Sets an agent's daily count, that count's age in days, and the handle times by concurrency level.
     Learned(u8, u8, u8, Vec<u8>),
-    /// The log takes this decision in flight, or loses it.
+    /// Commits a pending decision (`true`) or loses it (`false`).
     Commit(u8, bool),
     Hear(u8),
     Settle(u8),
-    /// The result of a decision in flight is unknown; later a barrier tells.
+    /// Reports a pending decision's outcome as unknown, until a later barrier resolves it.
     Unknown(u8),
     Barrier,
     Decide(u8),
@@ -155,7 +155,7 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// Every third wants another site than one of three.
+/// Returns a selector that excludes one of three sites for every third value of `since`, and no selector otherwise.
 fn selectors(since: u8) -> Arc<[Selector]> {
     let test = SelectorTest::NotEquals(Value::Number(i64::from(since / 3 % 3)));
     let attribute = "site".to_owned();
@@ -180,7 +180,7 @@ fn channel(at: u8) -> Channel {
 }
 
 fn id(n: u8) -> u128 {
-    // Handles must not depend on the order of ids.
+    // Scramble the IDs, because the queue manager's handles must not depend on their order.
     u128::from(n).wrapping_mul(0x9e37_79b9) % 251
 }
 
@@ -250,21 +250,21 @@ struct Flight {
     conversation: ConversationId,
     agent: AgentId,
     channel: Channel,
-    /// Its events have been heard.
+    /// Whether the queue manager has observed the decision's events.
     landed: bool,
-    /// Result, once committed.
+    /// The decision's outcome, once it was committed or lost.
     result: Option<DecisionOutcome>,
     unsure: bool,
 }
 
-/// A log, what it has decided (`truth`), and what the queue manager has heard of it (`heard`).
+/// A simulated log, with its committed views (`truth`) and those that the queue manager has observed (`heard`).
 struct World {
     truth: Naive,
     heard: Naive,
     index: u64,
     unheard: VecDeque<(u64, Vec<Event>)>,
     flights: Vec<Flight>,
-    /// Settled as applied, not yet landed; or settled as unknown.
+    /// Decisions settled as unknown, or as applied with events that are not observed yet.
     settled: Vec<Flight>,
     manager: QueueManager,
     arrivals: u64,
@@ -490,7 +490,7 @@ impl World {
         }
     }
 
-    /// A decision reaches the log: the truth takes it or refuses it; or it never does.
+    /// Commits a pending decision, which is then applied or rejected. Loses it instead if `taken` is false.
     fn commit_flight(&mut self, at: u8, taken: bool) {
         let open: Vec<usize> = (0..self.flights.len())
             .filter(|&i| self.flights[i].result.is_none())
@@ -550,9 +550,9 @@ impl World {
             return;
         }
         let flight = self.flights.remove(done[usize::from(at) % done.len()]);
-        let result = flight.result.clone().expect("it is done");
+        let result = flight.result.clone().expect("it has an outcome");
         if matches!(result, DecisionOutcome::Rejected(_)) {
-            // What refused it was heard before: else the queue manager would rest for a moment, which the oracle does not.
+            // Deliver the cause of the rejection first. Otherwise the queue manager backs off, unlike the oracle.
             self.hear(usize::MAX);
         }
         self.manager.settle(flight.id, result.clone());
@@ -587,11 +587,11 @@ impl World {
                 explanation,
             } = &decision.command
             else {
-                panic!("no timers here")
+                panic!("this test sets no timers")
             };
             let demand = self.heard.demands[conversation].clone();
             let wanted = self.heard.next();
-            assert_eq!(Some((*conversation, vec![*agent])), wanted, "not the naive decision");
+            assert_eq!(Some((*conversation, vec![*agent])), wanted, "the oracle disagrees");
             assert_eq!(explanation.best.first().map(|b| b.0), Some(*agent));
             let flight = Flight {
                 id: decision.id,
@@ -605,18 +605,18 @@ impl World {
             self.flights.push(flight);
         }
         if decisions.len() < limit {
-            assert_eq!(self.heard.next(), None, "somebody waits although somebody is free");
+            assert_eq!(self.heard.next(), None, "a possible offer was not made");
         }
     }
 
-    /// Everything arrives; then the indexes equal those made from views.
+    /// Completes all pending decisions, then asserts that the indexes equal those rebuilt from views.
     fn quiet(&mut self) {
         while !self.flights.is_empty() {
             self.commit_flight(0, true);
             self.settle(0);
         }
         self.barrier();
-        // Lets go of what landed.
+        // Release the reservations of offers whose events were observed.
         self.manager.decide(self.now_ms, 0);
         let views = Views {
             queues: self.heard.queues.values().cloned().collect(),
@@ -634,7 +634,7 @@ impl World {
         self.explanations();
     }
 
-    /// Each explanation agrees with the naive view of the same question.
+    /// Asserts that each explanation of an agent's eligibility agrees with the reference model.
     fn explanations(&mut self) {
         self.heard.reserved.clear();
         for demand in self.heard.demands.values() {
@@ -646,7 +646,7 @@ impl World {
                 .count();
             for (id, supply) in &self.heard.supplies {
                 let why = self.manager.explain(demand.conversation, Some(*id)).expect("it waits");
-                let agent = why.agent.clone().expect("asked for");
+                let agent = why.agent.clone().expect("an agent was given");
                 assert_eq!(
                     agent.failed.is_empty(),
                     self.heard.eligible(demand, supply),
@@ -693,7 +693,7 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(600) })]
 
     #[test]
-    fn every_decision_is_the_naive_one(steps in prop::collection::vec(step(), 1..160)) {
+    fn decisions_match_reference_model(steps in prop::collection::vec(step(), 1..160)) {
         let mut world = World::new();
         for step in &steps {
             world.step(step);
@@ -704,7 +704,7 @@ proptest! {
 }
 
 #[test]
-fn timers_are_proposed_once_when_due_and_again_when_they_were_not_due_after_all() {
+fn due_timer_is_proposed_once_and_retried_if_not_applied() {
     let timer = Timer::AbandonHold {
         conversation: ConversationId(1),
     };
@@ -731,7 +731,7 @@ fn timers_are_proposed_once_when_due_and_again_when_they_were_not_due_after_all(
     manager.barrier_passed();
     let third = manager.decide(200, 8);
     assert_eq!(third[0].command, Command::Fire { timer });
-    // Set anew while the old one is on its way: the result of the old one says nothing about the new one.
+    // The timer is reset while a proposal is in flight. That proposal's outcome must not affect the new timer.
     manager.observe(5, &Event::TimerSet(Due { at_ms: 300, timer }));
     manager.settle(third[0].id, DecisionOutcome::Rejected(Rejection::NothingOutstanding));
     assert_eq!(manager.next_wakeup(), Some(300));
@@ -740,7 +740,7 @@ fn timers_are_proposed_once_when_due_and_again_when_they_were_not_due_after_all(
 }
 
 #[test]
-fn what_the_state_refuses_without_a_word_rests_longer_each_time() {
+fn unexplained_rejections_back_off_exponentially() {
     let mut world = World::new();
     let shape = AgentShape {
         skills: BTreeMap::new(),
@@ -779,14 +779,14 @@ fn what_the_state_refuses_without_a_word_rests_longer_each_time() {
         DecisionOutcome::Rejected(Rejection::NotEligible { why: "?".into() }),
     );
     assert_eq!(manager.next_wakeup(), Some(1_150));
-    // A word about it ends the rest.
+    // An event about the conversation ends the backoff.
     let heard = world.heard.demands.values().next().expect("it waits").clone();
     manager.observe(99, &Event::Demand(heard));
     assert_eq!(manager.decide(1_060, 8).len(), 1);
 }
 
 #[test]
-fn events_that_the_start_knew_are_ignored() {
+fn events_up_to_the_start_index_are_ignored() {
     let mut manager = QueueManager::starting_at(7, Views::default());
     let timer = Timer::ExpireIdempotency;
     manager.observe(7, &Event::TimerSet(Due { at_ms: 1, timer }));

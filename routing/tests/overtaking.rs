@@ -1,4 +1,4 @@
-//! The real queue manager, and the bound on overtaking that accumulating priority promises.
+//! Checks that the queue manager respects the overtaking bound of accumulating priority.
 
 use std::sync::Arc;
 
@@ -14,9 +14,9 @@ use routing::view::{Demand, Presence, QueueView, Supply, Views};
 
 #[derive(Clone, Debug)]
 enum Step {
-    /// After so long somebody comes.
+    /// A conversation arrives: (delay in milliseconds, priority).
     Arrive(u16, u8),
-    /// After so long an agent is free again.
+    /// An agent becomes free: (delay in milliseconds, agent).
     Finish(u16, u8),
 }
 
@@ -27,7 +27,7 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// Rates that do not fall with the priority; the highest is above 0.
+/// Generates credit rates that do not decrease with priority. The highest rate is above 0.
 fn rates() -> impl Strategy<Value = [u32; PRIORITIES]> {
     prop::array::uniform10(0..4_u32).prop_map(|steps| {
         let mut rate = 0;
@@ -93,7 +93,7 @@ fn demand(n: u64, priority: u8, since_ms: u64) -> Demand {
     }
 }
 
-/// What a queue of this order serves, in this order.
+/// Runs the steps against a queue with the given order, and returns the conversations in the order served.
 fn serve(order: Order, steps: &[Step]) -> Vec<Service> {
     let mut settings = QueueSettings::named("q");
     settings.order = order;
@@ -129,7 +129,7 @@ fn serve(order: Order, steps: &[Step]) -> Vec<Service> {
                 conversation, agent, ..
             } = decision.command
             else {
-                panic!("no timers here")
+                panic!("this test sets no timers")
             };
             let at = waiting.iter().position(|d: &Demand| d.conversation == conversation);
             let demand = waiting.remove(at.expect("it waits"));
@@ -153,7 +153,7 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(300) })]
 
     #[test]
-    fn nobody_is_overtaken_by_more_than_the_rates_allow(
+    fn accumulating_priority_bounds_overtaking(
         rates in rates(),
         steps in prop::collection::vec(step(), 1..120),
     ) {
@@ -163,7 +163,7 @@ proptest! {
 }
 
 #[test]
-fn strict_priority_does_not_keep_the_bound() {
+fn strict_priority_violates_the_bound() {
     let steps = [
         Step::Arrive(0, 0),
         Step::Arrive(90, 9),
@@ -174,8 +174,8 @@ fn strict_priority_does_not_keep_the_bound() {
     rates[9] = 2;
     let credit = serve(Order::AccumulatingPriority { rates }, &steps);
     assert_eq!(credit.len(), 2);
-    overtaking::check(&rates, &credit).expect("100 of credit against 20");
+    overtaking::check(&rates, &credit).expect("a credit of 100 beats 20");
     let strict = serve(Order::StrictPriority, &steps);
     assert_eq!(strict.len(), 2);
-    overtaking::check(&rates, &strict).expect_err("who came 90 later was first after 100");
+    overtaking::check(&rates, &strict).expect_err("an arrival 90 ms later overtook a wait of 100 ms");
 }

@@ -1,6 +1,8 @@
-//! Random commands thrown at state and queue manager together, with random delays, decisions lost, repeated and unknown, and the
-//! queue manager replaced at any moment. After every command the invariants hold; every offer is the naive one; at the end
-//! nobody waits for whom somebody is free; and the same log gives the same bytes.
+//! A property test of the state and the queue manager together. It applies random commands, delays, loses and
+//! duplicates decisions, and replaces the queue manager at random.
+//!
+//! The invariants must hold after every command, and every offer must match the reference model. At the end, no
+//! conversation may wait while an eligible agent is free, and replaying the log must produce identical bytes.
 
 #[path = "oracle/naive_report.rs"]
 mod naive_report;
@@ -23,7 +25,7 @@ use routing::view::Views;
 
 const TENANT: TenantId = TenantId(7);
 
-/// A decision on its way.
+/// A decision that is in flight.
 #[derive(Clone, Debug)]
 struct Flight {
     decision: Decision,
@@ -39,12 +41,12 @@ impl Flight {
     }
 }
 
-/// State, log, queue manager and what is between them.
+/// The state, the log, the queue manager, and the events and decisions in flight between them.
 struct World {
     state: State,
     history: History,
     log: Vec<(u64, Millis, Envelope)>,
-    /// KPIs as counted from the events, and the rows that have left the state.
+    /// The KPIs as recomputed from events. `left` holds the report rows that the state has emitted and dropped.
     report: NaiveReport,
     left: BTreeMap<RowKey, Metrics>,
     now_ms: Millis,
@@ -52,7 +54,7 @@ struct World {
     heard: Naive,
     unheard: VecDeque<(u64, Event)>,
     flights: Vec<Flight>,
-    /// Settled, and neither landed nor cleared up by a barrier.
+    /// Settled decisions whose events are not observed yet and that no barrier has resolved.
     settled: Vec<Flight>,
 }
 
@@ -64,7 +66,7 @@ impl World {
             log: Vec::new(),
             report: NaiveReport::default(),
             left: BTreeMap::new(),
-            // A moment before a quarter hour ends.
+            // Start just before the end of a 15-minute reporting interval.
             now_ms: 1_790_000,
             manager: QueueManager::new(Views::default()),
             heard: Naive::default(),
@@ -84,10 +86,10 @@ impl World {
     }
 
     fn tenant(&self) -> &Tenant {
-        self.state.tenant(TENANT).expect("it was made")
+        self.state.tenant(TENANT).expect("the tenant exists")
     }
 
-    /// One command through the log, and everything that must hold after it.
+    /// Appends a command to the log, applies it and checks all invariants.
     fn apply(&mut self, command: Command, key: Option<IdempotencyKey>) -> Result<(), Rejection> {
         let envelope = Envelope {
             schema: COMMAND_SCHEMA,
@@ -101,8 +103,12 @@ impl World {
         let mut events = Vec::new();
         let result = self.state.apply(index, self.now_ms, &envelope, &mut events);
         if let Err(why) = &result {
-            assert!(events.is_empty(), "{why} told something");
-            assert_eq!(self.state.rows_hash(), before, "{why} changed something: {envelope:?}");
+            assert!(events.is_empty(), "a rejected command emitted events: {why}");
+            assert_eq!(
+                self.state.rows_hash(),
+                before,
+                "rejected ({why}), but changed rows: {envelope:?}"
+            );
         }
         let told: Vec<Event> = events.iter().map(|told| told.event.clone()).collect();
         self.report.hear(self.now_ms, &told);
@@ -120,7 +126,7 @@ impl World {
         result.map(|_| ())
     }
 
-    /// Hears so many entries.
+    /// Delivers the events of up to `entries` log entries to the queue manager.
     fn hear(&mut self, entries: usize) {
         for _ in 0..entries {
             let Some(&(index, _)) = self.unheard.front() else {
@@ -143,7 +149,7 @@ impl World {
         }
     }
 
-    /// A decision reaches the log, or is lost on the way there.
+    /// Commits a pending decision, or loses it if `taken` is false.
     fn commit(&mut self, at: usize, taken: bool) {
         let open: Vec<usize> = (0..self.flights.len())
             .filter(|&i| self.flights[i].result.is_none())
@@ -171,10 +177,10 @@ impl World {
         let result = if lost {
             DecisionOutcome::Unknown
         } else {
-            flight.result.clone().expect("it is done")
+            flight.result.clone().expect("it has an outcome")
         };
         if matches!(result, DecisionOutcome::Rejected(_)) {
-            // What refused it has been heard: else the queue manager rests for a moment, which the oracle does not.
+            // Deliver the cause of the rejection first. Otherwise the queue manager backs off, unlike the oracle.
             self.hear(usize::MAX);
         }
         self.manager.settle(flight.decision.id, result.clone());
@@ -189,7 +195,7 @@ impl World {
         self.settled.clear();
     }
 
-    /// A new leader: its queue manager knows what the state knows, and nothing of what was on its way.
+    /// Simulates a failover. The new queue manager starts from the state and knows nothing about pending decisions.
     fn fail_over(&mut self) {
         let views = self.tenant().views();
         self.heard = Naive::default();
@@ -202,7 +208,7 @@ impl World {
         self.manager = QueueManager::starting_at(self.state.index(), views);
         self.flights.clear();
         self.settled.clear();
-        // Whatever is still under way from the old one's stream is below the start.
+        // Undelivered events are at or below the start index, so the new queue manager must ignore them.
         for (index, event) in std::mem::take(&mut self.unheard) {
             self.manager.observe(index, &event);
         }
@@ -230,7 +236,7 @@ impl World {
                 assert_eq!(
                     Some((conversation, agents)),
                     wanted,
-                    "not the first of the order, or not the choice for it"
+                    "the reference model chose a different conversation or agent"
                 );
                 let demand = self.heard.demands.get(&conversation);
                 channel = demand.map(|demand| demand.channel.clone());
@@ -243,7 +249,7 @@ impl World {
             });
         }
         if made < limit {
-            assert_eq!(self.heard.next(), None, "somebody waits although somebody is free");
+            assert_eq!(self.heard.next(), None, "a conversation waits while an agent is free");
         }
         made
     }
@@ -255,7 +261,7 @@ impl World {
             Deed::Commit(at) => self.commit(usize::from(*at), true),
             Deed::Lose(at) => self.commit(usize::from(*at), false),
             Deed::Repeat(at) => {
-                // The same decision twice in the log: the second is refused, or does what the first did not.
+                // Commit the same decision twice. The duplicate is rejected, or does what the first one did not.
                 if let Some(flight) = self.flights.get(usize::from(*at) % self.flights.len().max(1)) {
                     let command = flight.decision.command.clone();
                     let _ = self.apply(command, None);
@@ -279,7 +285,7 @@ impl World {
         }
     }
 
-    /// Without faults and without time passing: everything that can be decided is, and nothing of it is refused.
+    /// Runs without faults until nothing is left to decide, then compares the queue manager with a newly built one.
     fn quiet(&mut self) {
         while !self.flights.is_empty() {
             self.commit(0, true);
@@ -287,8 +293,8 @@ impl World {
         }
         self.barrier();
         for round in 0.. {
-            assert!(round < 10_000, "no rest is reached");
-            // Refusals from before may rest still.
+            assert!(round < 10_000, "the queue manager never becomes idle");
+            // Backoffs from earlier rejections may still be running.
             self.now_ms = self
                 .manager
                 .next_wakeup()
@@ -298,7 +304,7 @@ impl World {
             if self.decide(16) == 0 && self.manager.next_wakeup().is_none_or(|at| at > self.now_ms) {
                 break;
             }
-            // What a timer does may overtake what was decided beside it; apart from that, nothing is refused.
+            // A timer can invalidate decisions of the same round. No other rejection is allowed.
             let fired = |flight: &Flight| matches!(flight.decision.command, Command::Fire { .. });
             let may_refuse = self.flights.iter().any(fired);
             while !self.flights.is_empty() {
@@ -311,13 +317,13 @@ impl World {
             self.hear(usize::MAX);
         }
         let views = self.tenant().views();
-        // Both at the same time: an agent's pace depends on it.
+        // Advance both to the same time, because agents' rate limits depend on it.
         let mut anew = QueueManager::new(views.clone());
         for manager in [&mut self.manager, &mut anew] {
             manager.decide(self.now_ms, 0);
         }
         assert_eq!(self.manager.canonical_state(), anew.canonical_state());
-        // The same question to the state itself, whatever the queue manager heard.
+        // Repeat the check on the state's own views, regardless of what the queue manager has observed.
         let mut naive = Naive {
             reserved: Vec::new(),
             now_ms: self.now_ms,
@@ -327,10 +333,10 @@ impl World {
         for event in as_events(&views) {
             learn(&mut naive, &event);
         }
-        assert_eq!(naive.next(), None, "somebody waits although somebody is free");
+        assert_eq!(naive.next(), None, "a conversation waits while an agent is free");
     }
 
-    /// At the end of the quarter hour, everybody's time is booked.
+    /// Ends the current reporting interval, which adds every agent's time to the report.
     fn close_quarter(&mut self) {
         let due = self
             .tenant()
@@ -345,7 +351,7 @@ impl World {
         }
     }
 
-    /// What has left the state and what is in it, together, is what the events tell.
+    /// Asserts that the emitted and the retained report rows together equal the KPIs recomputed from events.
     fn kpis(&mut self) {
         let mut counted = std::mem::take(&mut self.left);
         for (key, figures) in self.tenant().report() {
@@ -355,15 +361,15 @@ impl World {
         naive_report::compare(&self.report, &counted);
     }
 
-    /// Equal logs, equal everything; and a restored replica is the same replica.
+    /// Asserts that replaying the log, with or without a snapshot halfway, produces an identical state.
     fn replay(&self) {
         let mut again = State::new();
         let mut half = None;
         for (at, (index, at_ms, envelope)) in self.log.iter().enumerate() {
             if at == self.log.len() / 2 {
                 let mut bytes = Vec::new();
-                again.capture().write(&mut bytes).expect("to memory");
-                half = Some(State::read(&mut bytes.as_slice()).expect("what was written"));
+                again.capture().write(&mut bytes).expect("writing to memory succeeds");
+                half = Some(State::read(&mut bytes.as_slice()).expect("the snapshot is readable"));
             }
             let mut events = Vec::new();
             let result = again.apply(*index, *at_ms, envelope, &mut events);
@@ -379,7 +385,7 @@ impl World {
         }
         let bytes = |state: &State| {
             let mut bytes = Vec::new();
-            state.capture().write(&mut bytes).expect("to memory");
+            state.capture().write(&mut bytes).expect("writing to memory succeeds");
             bytes
         };
         assert_eq!(bytes(&again), bytes(&self.state));
@@ -410,7 +416,7 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn nothing_is_lost_doubled_overtaken_or_left_waiting(deeds in prop::collection::vec(deed(), 1..200)) {
+    fn invariants_hold_with_unreliable_decisions(deeds in prop::collection::vec(deed(), 1..200)) {
         let mut world = World::new();
         for deed in &deeds {
             world.step(deed);

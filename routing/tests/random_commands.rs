@@ -1,5 +1,5 @@
-//! Random commands, well-formed and not, thrown at the state: the invariants hold after each, a refusal changes nothing, equal
-//! commands give equal bytes, and a state that was written and read in the middle goes on as the one that was not.
+//! Applies random valid and invalid commands to the state. The invariants must hold after each command, rejections must
+//! change nothing, and a state restored from a snapshot must end up identical to one that ran without interruption.
 
 #[path = "random/parts.rs"]
 mod parts;
@@ -312,11 +312,11 @@ fn of_agent() -> impl Strategy<Value = Command> {
 #[derive(Clone, Debug)]
 enum Step {
     Do(Command, Option<IdempotencyKey>),
-    /// Fires the deadline at this place among those that are set, whether it has passed or not.
+    /// Fires the timer at this index among those that are set, whether or not it is due.
     Fire(usize),
-    /// The clock moves; it may try to go back.
+    /// Moves the clock by this many milliseconds. Negative values try to move it backward.
     Wait(i64),
-    /// An agent, or whoever it is by right, answers or acts under the current epoch.
+    /// Runs an action as the conversation's current agent, with the current epoch.
     Rightly(ConversationId, u8),
 }
 
@@ -512,9 +512,9 @@ proptest! {
     }
 }
 
-/// A test whose commands are all refused would prove nothing.
+/// Guards against generators whose commands are nearly all rejected, which would make the property test meaningless.
 #[test]
-fn random_commands_get_somewhere() {
+fn random_commands_cover_successes_and_rejections() {
     use proptest::strategy::ValueTree;
     use proptest::test_runner::TestRunner;
     let mut runner = TestRunner::deterministic();
@@ -524,7 +524,7 @@ fn random_commands_get_somewhere() {
         world.step(&step);
     }
     let applied = world.applied.get("applied").copied().unwrap_or(0);
-    assert!(applied > 1_000, "only {:?}", world.applied);
+    assert!(applied > 1_000, "too few were applied: {:?}", world.applied);
     for code in [
         "stale_epoch",
         "no_capacity",
@@ -535,6 +535,10 @@ fn random_commands_get_somewhere() {
         "offer_over",
         "not_a_participant",
     ] {
-        assert!(world.applied.contains_key(code), "never {code}: {:?}", world.applied);
+        assert!(
+            world.applied.contains_key(code),
+            "{code} never occurred: {:?}",
+            world.applied
+        );
     }
 }

@@ -1,4 +1,4 @@
-//! What may be asked of a tenant: pages, who has what, an agent's own stream.
+//! Tests of a tenant's read API: pagination, lookups by customer, agent and queue, and agent streams.
 
 use std::collections::BTreeMap;
 
@@ -91,7 +91,7 @@ impl World {
 }
 
 #[test]
-fn conversations_come_in_pages_by_id() {
+fn conversations_are_paginated_by_id() {
     let mut world = World::new();
     (1..=200).rev().for_each(|id| world.start(id, "bob"));
     let (mut seen, mut cursor) = (Vec::new(), None);
@@ -110,7 +110,7 @@ fn conversations_come_in_pages_by_id() {
 }
 
 #[test]
-fn who_has_what() {
+fn lookups_by_customer_agent_and_queue_reflect_the_state() {
     let mut world = World::new();
     for (id, customer) in [(1, "bob"), (2, "ann"), (3, "bob"), (4, "bo")] {
         world.start(id, customer);
@@ -166,7 +166,7 @@ fn who_has_what() {
 }
 
 #[test]
-fn an_agents_stream_reaches_back_as_far_as_it_says() {
+fn agent_stream_reports_a_gap_outside_its_window() {
     let mut world = World::new();
     let window = limits::AGENT_STREAM_WINDOW as u64;
     for n in 0..window {
@@ -177,7 +177,7 @@ fn an_agents_stream_reaches_back_as_far_as_it_says() {
         };
         world.apply(Command::SetPresence { agent: MIA, presence });
     }
-    // The sign-in was number 1 and has been pushed out.
+    // The sign-in was item 1 and has been evicted from the window.
     let (tenant, last) = (world.tenant(), window + 1);
     let numbers = |after| {
         tenant

@@ -1,4 +1,5 @@
-//! A contact centre's day with everything in it, whose figures are counted again from its transcripts alone (`oracle/recount.rs`).
+//! Simulates varied days in a contact center and compares the reports with KPIs recomputed from the transcripts alone
+//! (`oracle/recount.rs`).
 
 #[path = "oracle/recount.rs"]
 mod recount;
@@ -27,17 +28,17 @@ const MAIL: QueueId = QueueId(3);
 const QUEUES: [QueueId; 3] = [SUPPORT, BILLING, MAIL];
 const AGENTS: u64 = 8;
 const TARGET_MS: u64 = 40_000;
-/// Support is closed before nine.
+/// The time at which the support queue opens (09:00).
 const OPENS_MS: Millis = 9 * HOUR_MS;
 
-/// Days are as different as their chances.
+/// The number of simulated days, each with its own seed.
 const DAYS: u64 = 8;
-/// What a day must have in it.
+/// The actions and outcomes that must each occur more than once over all days.
 const EVERYTHING: [&str; 28] = [
     "accepted",
     "arrived",
-    "asked",
-    "asked in",
+    "customer message",
+    "invited",
     "closed",
     "closed by the customer",
     "declined",
@@ -45,35 +46,35 @@ const EVERYTHING: [&str; 28] = [
     "ended answered",
     "ended canceled",
     "ended silent",
-    "ended soon",
+    "ended short abandoned",
     "expired",
-    "given by hand",
-    "handed over cold",
-    "handed over warm",
+    "assigned manually",
+    "cold transfer",
+    "warm transfer",
     "left",
     "moved",
     "offered",
     "paused",
     "pulled",
-    "put off",
+    "snoozed",
     "rated",
     "reopened",
-    "said",
-    "said by a guest",
+    "agent message",
+    "participant message",
     "signed out",
-    "to be called back",
+    "callback requested",
 ];
 
 struct Day {
     state: State,
     index: u64,
     now_ms: Millis,
-    /// The same day each time.
+    /// The state of the seeded random number generator.
     chance: u64,
     transcripts: BTreeMap<ConversationId, Transcript>,
-    /// Rows of the report that have left the state.
+    /// The report rows that the state has emitted and dropped.
     rows: BTreeMap<RowKey, Metrics>,
-    /// What has happened, and how often.
+    /// The number of times that each action or outcome occurred.
     seen: BTreeMap<&'static str, u32>,
 }
 
@@ -167,14 +168,14 @@ impl Day {
     }
 
     fn tenant(&self) -> &Tenant {
-        self.state.tenant(TENANT).expect("it was made")
+        self.state.tenant(TENANT).expect("the tenant exists")
     }
 
     fn must(&mut self, command: Command) {
         assert!(self.does(command.clone()), "{command:?}");
     }
 
-    /// Whether it was not refused.
+    /// Applies a command and returns whether it succeeded.
     fn does(&mut self, command: Command) -> bool {
         self.index += 1;
         let envelope = Envelope {
@@ -194,7 +195,7 @@ impl Day {
                     ..
                 } => {
                     let transcript = Transcript {
-                        entered: queue.expect("each comes to a queue"),
+                        entered: queue.expect("every conversation starts in a queue"),
                         channel: channel.0,
                         started_at_ms: self.now_ms,
                         entries: Vec::new(),
@@ -206,7 +207,7 @@ impl Day {
                         *self.seen.entry(name_of(*outcome)).or_default() += 1;
                     }
                     let of = self.transcripts.get_mut(&entry.conversation);
-                    of.expect("it has begun").entries.push(entry);
+                    of.expect("the conversation has started").entries.push(entry);
                 }
                 Event::OfferEnded {
                     outcome: OfferOutcome::Expired,
@@ -219,7 +220,7 @@ impl Day {
         result.is_ok()
     }
 
-    /// Lets time pass; every deadline is kept to the millisecond.
+    /// Advances the clock by `ms`, firing each timer exactly when it is due.
     fn pass(&mut self, ms: u64) {
         let until_ms = self.now_ms + ms;
         let mut refused = BTreeSet::new();
@@ -291,7 +292,7 @@ impl Day {
         })
     }
 
-    /// Something happens, or cannot happen now.
+    /// Attempts a random action and returns its label, or `None` if the action is not possible now.
     fn something(&mut self) -> Option<&'static str> {
         let dice = self.below(100);
         let waiting = [Phase::Waiting];
@@ -331,7 +332,7 @@ impl Day {
             36..38 => {
                 let by = Principal::Agent(AgentId(AGENTS.into()));
                 (
-                    "given by hand",
+                    "assigned manually",
                     Command::AssignManually {
                         conversation,
                         agent: other,
@@ -359,7 +360,7 @@ impl Day {
                     },
                 )
             }
-            // Gone with their connection while they wait, by the button while they have an agent.
+            // Only unassigned customers disconnect. Assigned customers close the conversation instead.
             50..53 if view.phase != Phase::Assigned => ("left", Command::CustomerLeft { conversation }),
             50..56 => {
                 let (by, disposition, resolved) = (Author::Customer, None, None);
@@ -402,7 +403,7 @@ impl Day {
                     },
                 );
                 (
-                    "put off",
+                    "snoozed",
                     Command::Schedule {
                         conversation,
                         by,
@@ -413,7 +414,7 @@ impl Day {
             64 if view.phase == Phase::Waiting => {
                 let contact = "+81".to_owned();
                 (
-                    "to be called back",
+                    "callback requested",
                     Command::RequestCallback {
                         conversation,
                         by: Author::System,
@@ -432,8 +433,8 @@ impl Day {
                     },
                 )
             }
-            66..78 => return self.say(conversation, author).then_some("said"),
-            78..81 => return self.say(conversation, Author::Customer).then_some("asked"),
+            66..78 => return self.say(conversation, author).then_some("agent message"),
+            78..81 => return self.say(conversation, Author::Customer).then_some("customer message"),
             81..83 => (
                 "paused",
                 Command::Pause {
@@ -444,7 +445,7 @@ impl Day {
             ),
             83..88 => match view.participants.first().copied() {
                 Some((guest, _)) if dice < 85 => (
-                    "handed over warm",
+                    "warm transfer",
                     Command::CompleteTransfer {
                         conversation,
                         by: agent,
@@ -455,7 +456,7 @@ impl Day {
                 Some((agent, _)) => {
                     return self
                         .say(conversation, Author::Participant { agent })
-                        .then_some("said by a guest");
+                        .then_some("participant message");
                 }
                 None => {
                     let role = if dice.is_multiple_of(2) {
@@ -471,7 +472,7 @@ impl Day {
                         role,
                     });
                     (
-                        "asked in",
+                        "invited",
                         Command::AnswerInvitation {
                             conversation,
                             agent: other,
@@ -489,7 +490,7 @@ impl Day {
                     _ => TransferTarget::Queue(QUEUES[self.below(3) as usize]),
                 };
                 (
-                    "handed over cold",
+                    "cold transfer",
                     Command::Transfer {
                         conversation,
                         by: agent,
@@ -533,14 +534,14 @@ fn name_of(outcome: routing::event::CloseOutcome) -> &'static str {
     match outcome {
         Answered => "ended answered",
         Abandoned => "ended abandoned",
-        ShortAbandoned => "ended soon",
+        ShortAbandoned => "ended short abandoned",
         Offline => "ended offline",
         Canceled => "ended canceled",
         SilentAbandoned => "ended silent",
     }
 }
 
-/// The rows that pass, as the transcripts' reader says it.
+/// Sums the report rows whose subject matches `pass`, in the form that the recount produces.
 fn told(rows: &BTreeMap<RowKey, Metrics>, pass: impl Fn(&Subject) -> bool) -> Tally {
     let mut all = Metrics::default();
     rows.iter()
@@ -567,7 +568,7 @@ fn told(rows: &BTreeMap<RowKey, Metrics>, pass: impl Fn(&Subject) -> bool) -> Ta
 }
 
 #[test]
-fn a_reader_of_the_transcripts_counts_the_same() {
+fn reports_match_a_recount_from_transcripts() {
     let mut seen: BTreeMap<&str, u32> = BTreeMap::new();
     for chance in 1..=DAYS {
         let mut day = Day::begin(chance);
@@ -586,7 +587,7 @@ fn a_reader_of_the_transcripts_counts_the_same() {
     for what in EVERYTHING {
         assert!(
             seen.get(what).is_some_and(|often| *often > 1),
-            "{what}: not in {seen:?}"
+            "{what} occurred fewer than twice: {seen:?}"
         );
     }
 }

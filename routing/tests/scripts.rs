@@ -1,7 +1,11 @@
-//! Runs `tests/scripts/*.txt`: commands in, full trace out. After every command all invariants are checked, the events are
-//! folded and compared with the state, a refusal must have changed nothing, and the state must survive being written and read.
+//! Runs the golden scripts in `tests/scripts/*.txt`, which contain commands and their expected traces.
 //!
-//! `UPDATE_GOLDENFILES=1 cargo test -p kaiwa-routing --test routing scripts` regenerates the traces; read them before they are committed.
+//! After every command, the runner checks all invariants, compares the event history with the state, and verifies a
+//! snapshot round trip. A rejected command must change nothing. Scripts named `qm_*` test the queue manager. Labels
+//! such as R21 in their comments refer to the rows of `docs/reference/routing-capabilities.md`.
+//!
+//! `UPDATE_GOLDENFILES=1 cargo test -p kaiwa-routing --test routing scripts` regenerates the traces. Review the changes
+//! before you commit them.
 
 #[path = "script/customers.rs"]
 mod customers;
@@ -26,13 +30,13 @@ use routing::command::{FORMAT, VERSION};
 fn names(part: impl Fn(&str) -> bool) -> Vec<String> {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/scripts");
     let mut names: Vec<String> = std::fs::read_dir(&folder)
-        .expect("the folder of scripts")
+        .expect("the scripts directory is readable")
         .map(|entry| {
             entry
-                .expect("an entry of it")
+                .expect("the directory entry is readable")
                 .file_name()
                 .into_string()
-                .expect("a name in UTF-8")
+                .expect("the file name is UTF-8")
         })
         .filter(|name| name.ends_with(".txt") && part(name))
         .collect();
@@ -49,22 +53,23 @@ fn run(part: impl Fn(&str) -> bool) {
 }
 
 #[test]
-fn scripts_of_the_state() {
+fn state_scripts_match_their_traces() {
     run(|name| !name.starts_with("qm_"));
 }
 
 #[test]
-fn scripts_of_the_queue_manager() {
+fn queue_manager_scripts_match_their_traces() {
     run(|name| name.starts_with("qm_"));
 }
 
-/// Whatever a choice remembers is in the log: a new leader before each `run` makes the same decisions, for the same reasons.
+/// All state that routing decisions depend on is replicated, so a failover before each `run` must not change any
+/// decision.
 #[test]
-fn a_new_leader_decides_as_the_last_one_would() {
+fn failover_does_not_change_decisions() {
     let scripts = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/scripts");
     let decided = |mut runner: runner::Runner, name: &str, script: &str| -> Vec<String> {
         let printed = goldenscript::generate(&mut runner, script).unwrap_or_else(|error| panic!("{name}: {error}"));
-        // Deadlines that were refused before their time are tried again sooner by who does not know of it.
+        // Timers are excluded. A new leader does not know that one was rejected as not due, so it retries sooner.
         let decisions =
             (printed.lines()).filter(|line| line.starts_with("decided: ") && !line.starts_with("decided: fire"));
         decisions.map(str::to_owned).collect()
@@ -117,9 +122,10 @@ fn the_format_identifier_covers_the_state_after_each_script() {
     }
 }
 
-/// Whatever is combined, what a queue manager decides the state must take: a decision that is refused is taken again for ever.
+/// The state must accept the queue manager's decisions under any settings. A rejected decision would be retried
+/// forever.
 #[test]
-fn every_combination_of_policies_is_served() {
+fn every_policy_combination_produces_valid_offers() {
     let cross = "priority_then_age strict_rank weighted longest_wait deadline ratio cmu";
     let orders = ["", "ageing=30s", "credit=0@1/5@2/8@4", "targets=0@90s/5@30s"];
     let choices = "longest_idle least_loaded most_skilled least_skilled round_robin fixed_order weighted_random fewest_today \

@@ -1,15 +1,22 @@
-//! The whole routing core on virtual time, from one seed: a replicated log, three replicas of the state, leaders that come and go with
-//! their queue managers, deposed ones that do not know, and clients that ask until they are answered.
+//! A deterministic simulation of the routing core in virtual time. It has a replicated log, three replicas, changing
+//! leaders with their queue managers, deposed leaders that keep running, and clients that retry until they get a reply.
 //!
-//! A run has two phases. First faults: leaders cut off with what they had proposed, replies lost, results unknown, replicas that
-//! lag or are replaced by snapshots, clocks that jump. Then they end, and everything must heal.
+//! A run has two phases. The first injects faults: lost proposals and replies, unknown outcomes, lagging replicas,
+//! snapshot restores and clock jumps. In the second, the faults stop and the system must recover.
 //!
-//! The invariants, by the letters of the project's list: A nothing acknowledged is lost or done twice; B the log's time never goes
-//! back; C one owner, under rising epochs, and nobody acts without the right to it; D no load above its capacity, by the state and
-//! by every decision; E entries dense; F nothing appears that nobody sent; H equal replicas at equal index, snapshots included; I no
-//! timer early, none lost, nobody waits for whom somebody is free; J nobody is offered before who goes first.
+//! Violations are reported with the letter of the invariant:
 //!
-//! `KAIWA_SIMULATION_SEEDS=1000..2000` runs other seeds than the usual ones.
+//! - A: No acknowledged command is lost or applied twice.
+//! - B: The log's time never goes backward.
+//! - C: A conversation has at most one assignee, epochs increase, and agents act only under a current epoch.
+//! - D: Neither the state nor any decision exceeds an agent's capacity.
+//! - E: Transcripts have no gaps.
+//! - F: Nothing appears that no client sent.
+//! - H: Replicas are equal at equal indexes, including those restored from snapshots.
+//! - I: No timer fires early or is lost, and no conversation waits while an eligible agent is free.
+//! - J: Conversations are offered in queue order.
+//!
+//! Set `KAIWA_SIMULATION_SEEDS=1000..2000` to run a different range of seeds.
 
 #[path = "simulation/harness.rs"]
 pub(crate) mod harness;
@@ -18,27 +25,29 @@ use std::time::Instant;
 
 use self::harness::run::{Counts, Settings, run};
 
-/// Enough for every fault to meet every other a few times.
+/// The default number of seeds, enough for each pair of faults to coincide a few times.
 const SEEDS: u64 = 8;
 
 fn seeds() -> std::ops::Range<u64> {
     let Ok(wanted) = std::env::var("KAIWA_SIMULATION_SEEDS") else {
         return 0..SEEDS;
     };
-    let (from, until) = wanted.split_once("..").expect("two numbers with .. between them");
+    let (from, until) = wanted
+        .split_once("..")
+        .expect("KAIWA_SIMULATION_SEEDS has the form FROM..UNTIL");
     from.parse().expect("a number")..until.parse().expect("a number")
 }
 
 #[test]
-fn nothing_is_lost_doubled_overtaken_or_left_waiting() {
+fn invariants_hold_under_faults() {
     let (seeds, began, mut all) = (seeds(), Instant::now(), Counts::default());
     let count = seeds.end - seeds.start;
     for seed in seeds {
         let report = run(&Settings::new(seed));
         if let Some(found) = report.found {
             panic!(
-                "seed {seed}, step {}, at {} ms: {} is violated: {}\nagain: KAIWA_SIMULATION_SEEDS={seed}..{} cargo test -p kaiwa-routing \
-                 --test routing nothing_is_lost",
+                "seed {seed}, step {}, at {} ms: invariant {} is violated: {}\nto reproduce: KAIWA_SIMULATION_SEEDS={seed}..{} cargo test -p kaiwa-routing \
+                 --test routing invariants_hold_under_faults",
                 found.step,
                 found.at_ms,
                 found.letter,
@@ -50,8 +59,8 @@ fn nothing_is_lost_doubled_overtaken_or_left_waiting() {
     }
     let took = began.elapsed();
     let per_minute = all.steps() as f64 / took.as_secs_f64() * 60.0;
-    eprintln!("{count} seeds in {took:?}, {per_minute:.0} steps a minute: {all:?}");
-    // A run whose faults never fired proves nothing.
+    eprintln!("{count} seeds in {took:?}, {per_minute:.0} steps per minute: {all:?}");
+    // Check that every kind of fault actually occurred.
     assert!(
         all.terms > count * 3 && all.restored > count && all.jumps > count,
         "{all:?}"

@@ -1,4 +1,5 @@
-//! What the queue manager should decide, by looking at everybody: quadratic, plain, and written without a look at its indexes.
+//! A reference model of the queue manager. It compares every conversation with every agent, in quadratic time, and is
+//! independent of the real indexes.
 
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
@@ -7,28 +8,28 @@ use routing::ids::{AgentId, Channel, ConversationId, QueueId};
 use routing::settings::{AssignmentMethod, CrossQueue, Order, RoutingSettings};
 use routing::view::{Demand, Presence, QueueRates, QueueView, Supply};
 
-/// All that decides.
+/// The reference model, holding every input to a routing decision.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Naive {
     pub queues: BTreeMap<QueueId, QueueView>,
     pub supplies: BTreeMap<AgentId, Supply>,
     pub demands: BTreeMap<ConversationId, Demand>,
-    /// Round robin: who had the last turn.
+    /// The agent who had the last round-robin turn in each queue.
     pub turns: BTreeMap<QueueId, AgentId>,
-    /// Stride scheduling: each queue's pass, and that of the last served.
+    /// Each queue's pass value for stride scheduling. `pass` is the value of the last queue served.
     pub passes: BTreeMap<QueueId, u128>,
     pub pass: u128,
     pub routing: RoutingSettings,
     pub rates: BTreeMap<QueueId, QueueRates>,
     pub now_ms: u64,
-    /// Conversations on their way to who was asked for by name.
+    /// The conversations whose pending offer goes to an agent who was requested by name.
     pub named: BTreeSet<ConversationId>,
-    /// Offers on their way.
+    /// The offers that are proposed but not yet observed.
     pub reserved: Vec<(ConversationId, AgentId, Channel)>,
 }
 
 impl Naive {
-    /// The agent with what is reserved counted.
+    /// Returns a copy of `supply` whose load includes the agent's pending offers.
     fn with_reserved(&self, supply: &Supply) -> Supply {
         let mut supply = supply.clone();
         for (conversation, _, channel) in self.reserved.iter().filter(|(_, agent, _)| *agent == supply.agent) {
@@ -42,7 +43,7 @@ impl Naive {
         supply
     }
 
-    /// Whether the conversation may be offered to somebody.
+    /// Returns whether the conversation can be offered at all, regardless of the agent.
     fn offerable(&self, demand: &Demand) -> bool {
         !demand.held
             && !demand.awaits_opening
@@ -52,7 +53,7 @@ impl Naive {
                 .all(|(conversation, ..)| *conversation != demand.conversation)
     }
 
-    /// Whether this agent may have it now.
+    /// Returns whether the agent can be offered the conversation now.
     pub(crate) fn eligible(&self, demand: &Demand, supply: &Supply) -> bool {
         let asked_for = match demand.only {
             Some(only) if only != supply.agent => return false,
@@ -84,7 +85,8 @@ impl Naive {
             }
     }
 
-    /// Tier 0, an open ring, a shared one, or a tier that is no ring.
+    /// Returns whether agents in `tier` are eligible. They are if it is tier 0, has no ring, or has an open or shared
+    /// ring.
     fn serves(&self, demand: &Demand, tier: u8) -> bool {
         let queue = self.queues.get(&demand.queue);
         let no_ring = queue.is_none_or(|queue| usize::from(tier) > queue.settings.rings.len());
@@ -98,7 +100,8 @@ impl Naive {
             .filter(move |supply| self.eligible(demand, supply))
     }
 
-    /// The next decision, with the agents best first; it is reserved with each of them.
+    /// Returns the next conversation to offer and its agents (best first), and reserves it with each of them. Returns
+    /// `None` if no offer is possible.
     pub(crate) fn next(&mut self) -> Option<(ConversationId, Vec<AgentId>)> {
         let heads: Vec<Demand> = (self.queues.values())
             .filter_map(|queue| {
@@ -195,7 +198,7 @@ impl Naive {
         self.with_reserved(supply).load.values().map(|&n| u64::from(n)).sum()
     }
 
-    /// What one more conversation adds to the time that the agent's customers take.
+    /// Returns the milliseconds that one more conversation would add to the agent's total handle time.
     fn slowdown(&self, queue: QueueId, supply: &Supply) -> i64 {
         let held = self.at_once(supply) as usize;
         let time = |level: usize| {
@@ -210,7 +213,7 @@ impl Naive {
         }
     }
 
-    /// Which of the first of two queues goes first.
+    /// Compares the first conversations of two queues under the cross-queue strategy. `Less` means that `a` goes first.
     fn across(&self, a: &Demand, b: &Demand) -> Ordering {
         let usual = priority_then_age(a, b);
         if a.expedited || b.expedited {
@@ -254,7 +257,8 @@ impl Naive {
         }
     }
 
-    /// How far a queue is above its share of all that wait, times the sum of the ratios.
+    /// Returns how far a queue's length exceeds its target share of all waiting conversations, multiplied by the sum of
+    /// the ratios.
     fn excess(&self, queue: QueueId) -> i64 {
         let length = |queue: QueueId| {
             let waiting = self.demands.values();
@@ -284,16 +288,16 @@ fn split_mix(state: &mut u64) -> u64 {
     z ^ (z >> 31)
 }
 
-/// From the conversation and its offers.
+/// Derives the seed for weighted random assignment from the conversation's ID and offer count.
 fn seed(demand: &Demand) -> u64 {
     let seed = split_mix(&mut (demand.conversation.0 as u64));
     let seed = split_mix(&mut (seed ^ (demand.conversation.0 >> 64) as u64));
     split_mix(&mut (seed ^ demand.offers))
 }
 
-/// A number below `total`; `None` when there is none.
+/// Returns a uniformly distributed number below `total`, or `None` if `total` is 0.
 fn draw(seed: &mut u64, total: u64) -> Option<u64> {
-    // The lowest 2^64 mod total numbers are drawn again, so that every remainder is as likely.
+    // Reject the lowest (2^64 mod total) values to avoid modulo bias.
     let total = std::num::NonZeroU64::new(total)?;
     let surplus = (u128::from(u64::MAX) + 1) % u128::from(total.get());
     let number = (0..)
@@ -321,7 +325,7 @@ fn priority_then_age(a: &Demand, b: &Demand) -> Ordering {
     }
 }
 
-/// Who goes first within a queue.
+/// Compares two conversations of one queue under the queue's order. `Less` means that `a` goes first.
 pub(crate) fn before(queue: &QueueView, now_ms: u64, a: &Demand, b: &Demand) -> Ordering {
     let usual = priority_then_age(a, b);
     if a.expedited || b.expedited {

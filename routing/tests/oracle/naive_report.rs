@@ -1,4 +1,4 @@
-//! The KPIs once more, from nothing but the events, command by command, without any of the state's bookkeeping.
+//! A reference model of reporting. It recomputes the KPIs from each command's events, without the state's own counters.
 
 #[path = "naive_waits.rs"]
 mod naive_waits;
@@ -15,7 +15,7 @@ use routing::ids::{AgentId, Channel, ConversationId, Millis, QueueId};
 use routing::report::{ATTENTION_ONE, Metrics, QUARTER_HOUR_MS, RowKey, Subject, quarter_hour_of};
 use routing::view::{Presence, Supply};
 
-/// Divisible by every number of conversations that an agent has here.
+/// The scale for exact attention times. It is divisible by every number of concurrent conversations in these tests.
 const WHOLE: u64 = 720_720;
 
 #[derive(Default)]
@@ -27,13 +27,13 @@ struct Conversation {
 
 struct Leg {
     agent: AgentId,
-    /// (phase, from, to)
+    /// The completed periods of the assignment, as (phase, start, end).
     stretches: Vec<(Phase, Millis, Millis)>,
     phase: Phase,
     since_ms: Millis,
 }
 
-/// What an agent is, from when.
+/// An agent's presence and load from `from_ms` until the next span begins.
 #[derive(Clone, Default)]
 struct Span {
     from_ms: Millis,
@@ -47,7 +47,8 @@ struct Span {
 #[derive(Default)]
 pub(super) struct NaiveReport {
     pub rows: BTreeMap<RowKey, Metrics>,
-    /// Attention in `WHOLE`ths of a millisecond, instead of the rows', and how often it was rounded there.
+    /// For each row, the exact attention time in units of 1/`WHOLE` ms, and the number of times that the state may have
+    /// rounded it. The attention in `rows` is unused.
     pub attention: BTreeMap<RowKey, (u64, u64)>,
     conversations: BTreeMap<ConversationId, Conversation>,
     targets: BTreeMap<QueueId, u64>,
@@ -60,7 +61,7 @@ pub(super) struct NaiveReport {
 }
 
 impl NaiveReport {
-    /// One command's events.
+    /// Records the events of one command.
     pub(super) fn hear(&mut self, at_ms: Millis, events: &[Event]) {
         let mut touched = BTreeSet::new();
         for event in events {
@@ -88,7 +89,7 @@ impl NaiveReport {
         self.spans(at_ms);
     }
 
-    /// What each conversation has become.
+    /// Appends a step to the history of each conversation that the events changed or answered.
     fn course(&mut self, at_ms: Millis, touched: &BTreeSet<ConversationId>, events: &[Event]) {
         let (mut words, mut outcomes) = (BTreeSet::new(), BTreeMap::new());
         for event in events {
@@ -141,7 +142,7 @@ impl NaiveReport {
         }
     }
 
-    /// Time up to the end.
+    /// Completes the report by counting all waits and the agents' time up to `at_ms`.
     pub(super) fn end(&mut self, at_ms: Millis) {
         naive_waits::count(&self.courses, &self.targets, &mut self.rows);
         for (agent, spans) in self.spans.clone() {
@@ -174,7 +175,7 @@ impl NaiveReport {
     }
 
     fn view(&self, id: ConversationId) -> &ConversationView {
-        self.conversations[&id].view.as_ref().expect("it has begun")
+        self.conversations[&id].view.as_ref().expect("it has started")
     }
 
     fn both(
@@ -332,7 +333,7 @@ impl NaiveReport {
         }
     }
 
-    /// Who is what from now on.
+    /// Starts a new span for every agent, with their current presence and load.
     fn spans(&mut self, at_ms: Millis) {
         let mut held: BTreeMap<AgentId, u64> = BTreeMap::new();
         for view in self.conversations.values().filter_map(|known| known.view.as_ref()) {
@@ -368,7 +369,7 @@ impl NaiveReport {
     }
 }
 
-/// What was told must be what was counted.
+/// Asserts that the metrics recomputed from events equal those that the state counted.
 pub(super) fn compare(naive: &NaiveReport, counted: &BTreeMap<RowKey, Metrics>) {
     let nothing = Metrics::default();
     let keys: BTreeSet<&RowKey> = naive.rows.keys().chain(counted.keys()).collect();
@@ -431,7 +432,8 @@ pub(super) fn compare(naive: &NaiveReport, counted: &BTreeMap<RowKey, Metrics>) 
     }
 }
 
-/// And what the customer said of silence: those are told by other events than the walk above looks at.
+/// Returns whether a counter is excluded from the comparison. This model does not track wait estimates or silent
+/// abandonment.
 fn estimates(name: &str) -> bool {
     matches!(name, "estimated" | "within_p50" | "within_p90" | "silent_abandoned")
 }

@@ -1,4 +1,5 @@
-//! Waits for a first word, counted once more: from the whole course of each conversation, looked at when it is over.
+//! A reference model of the wait metrics. It recomputes each wait for a first reply from the conversation's complete
+//! history.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -7,20 +8,20 @@ use routing::event::{CloseOutcome, Phase};
 use routing::ids::{Channel, ConversationId, Millis, QueueId};
 use routing::report::{Metrics, RowKey, Subject, quarter_hour_of};
 
-/// What a conversation was after a command.
+/// A conversation's state after one command.
 #[derive(Clone, Debug)]
 pub(super) struct Step {
     pub at_ms: Millis,
     pub phase: Phase,
     pub queue: Option<QueueId>,
     pub channel: Channel,
-    /// Its present assignment began.
+    /// The time at which the latest assignment began.
     pub met_ms: Option<Millis>,
     pub left_at_ms: Option<Millis>,
     pub callback: bool,
-    /// The customer's last message has no reply.
+    /// Whether the customer's last message has no reply.
     pub unanswered: bool,
-    /// An agent said something to the customer.
+    /// Whether an agent sent the customer a message in this command.
     pub word: bool,
     pub outcome: Option<CloseOutcome>,
 }
@@ -62,7 +63,7 @@ fn count_one(steps: &[Step], by_queue: bool, targets: &BTreeMap<QueueId, u64>, r
         let quarter_ms = quarter_hour_of(at_ms);
         add(rows.entry(RowKey { quarter_ms, subject }).or_default());
     };
-    // Of the stay before: whether it had no answer; and since when the first reply is due.
+    // Whether the previous stay went unanswered, and the step and queue in which the first-reply time started.
     let (mut open_before, mut came) = (false, None);
     let mut answered_in_life = false;
     let mut first = 0;
@@ -109,7 +110,7 @@ fn count_one(steps: &[Step], by_queue: bool, targets: &BTreeMap<QueueId, u64>, r
         };
         let target_ms = end.queue.and_then(|queue| targets.get(&queue)).copied().unwrap_or(0);
         if let Some(at) = answer {
-            let waited_ms = end.met_ms.expect("somebody has it").saturating_sub(begun.at_ms);
+            let waited_ms = end.met_ms.expect("it was assigned").saturating_sub(begun.at_ms);
             let rested = (since..at).filter(|at| steps[*at].phase == Phase::Scheduled);
             let rested_ms: u64 = rested.map(|at| steps[at + 1].at_ms - steps[at].at_ms).sum();
             let reply_ms = end.at_ms - steps[since].at_ms - rested_ms;

@@ -1,5 +1,4 @@
-//! The figures of a day, from its transcripts alone: what anybody could count who reads them with a watch in hand. Knows nothing of the
-//! state, nor of how it counts.
+//! Recomputes a day's KPIs from its transcripts alone, independently of the state and its counters.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -7,7 +6,7 @@ use routing::command::{Author, Role, ScheduleUntil};
 use routing::event::{CloseOutcome, Entry, EntryKind, UnassignReason};
 use routing::ids::{AgentId, Millis, QueueId};
 
-/// A conversation as it is kept: the head, and all that was said and done.
+/// A conversation's initial queue, channel and start time, and all of its transcript entries.
 pub(super) struct Transcript {
     pub entered: QueueId,
     pub channel: String,
@@ -15,10 +14,10 @@ pub(super) struct Transcript {
     pub entries: Vec<Entry>,
 }
 
-/// What is known of a queue beside the transcripts.
+/// The settings of a queue that the recount needs and the transcripts do not contain.
 pub(super) struct Rules {
     pub target_ms: u64,
-    /// Closed from, to; ascending.
+    /// The periods in which the queue is closed, as (start, end) in ascending order.
     pub closed: Vec<(Millis, Millis)>,
 }
 
@@ -42,19 +41,19 @@ pub(super) struct Tally {
     pub satisfied: u64,
 }
 
-/// By queue, and of all customers.
+/// The totals for each queue and for all customers.
 #[derive(Default)]
 pub(super) struct Counted {
     pub queues: BTreeMap<QueueId, Tally>,
     pub all: Tally,
 }
 
-/// Somebody waits for a word.
+/// A customer's wait for a first reply.
 #[derive(Clone, Copy)]
 struct Wait {
     came_ms: Millis,
     since_ms: Millis,
-    /// Of the time since they came, and since they wait, what nobody was to serve them in.
+    /// The snoozed or after-hours time to deduct, since `came_ms` and since `since_ms`.
     rest_ms: (u64, u64),
 }
 
@@ -65,20 +64,20 @@ struct Reader<'a> {
     queue: QueueId,
     of_queue: Option<Wait>,
     of_customer: Option<Wait>,
-    /// Had a word since they came (back).
+    /// Whether an agent has replied since the conversation started or was reopened.
     answered: bool,
     owner: Option<AgentId>,
     met_ms: Millis,
-    /// Put off from, until.
+    /// The start and end of the current snooze.
     off: Option<(Millis, Millis)>,
-    /// In its queue, and nobody has it, since.
+    /// The time since which the conversation has been queued without an assignee.
     alone_ms: Option<Millis>,
-    /// Of the time since it began, what nobody was to serve it in.
+    /// The total time for which the conversation was snoozed, closed or queued outside business hours.
     rest_ms: u64,
     confer: BTreeSet<AgentId>,
 }
 
-/// `end_ms`: of the day.
+/// Computes the totals of all transcripts of a day that ends at `end_ms`.
 pub(super) fn recount<'a>(
     day: impl Iterator<Item = &'a Transcript>,
     rules: &BTreeMap<QueueId, Rules>,
@@ -121,7 +120,7 @@ fn read(one: &Transcript, rules: &BTreeMap<QueueId, Rules>, end_ms: Millis, coun
                 Author::Agent { .. } => r.word(at_ms, true),
                 Author::Participant { agent } if r.confer.contains(agent) => r.word(at_ms, true),
                 Author::Customer if r.off.is_some() => {
-                    let (from_ms, _) = r.off.expect("put off");
+                    let (from_ms, _) = r.off.expect("it is snoozed");
                     r.is_back(from_ms, at_ms);
                 }
                 _ => {}
@@ -138,7 +137,7 @@ fn read(one: &Transcript, rules: &BTreeMap<QueueId, Rules>, end_ms: Millis, coun
                 (r.owner, gone, r.alone_ms) = (None, None, Some(at_ms));
                 handed_over = *reason == UnassignReason::Transferred;
                 if handed_over {
-                    // Until somebody who was there already has it.
+                    // Count a cold transfer. It becomes a warm one if a participant takes over next.
                     r.tallies(|tally| tally.cold += 1);
                 }
             }
@@ -159,7 +158,7 @@ fn read(one: &Transcript, rules: &BTreeMap<QueueId, Rules>, end_ms: Millis, coun
             EntryKind::CallbackRequested { .. } => r.telephone = true,
             EntryKind::Scheduled { schedule } => {
                 let ScheduleUntil::At { at_ms: until_ms } = schedule.until else {
-                    panic!("this day knows moments only");
+                    panic!("this test snoozes only until a fixed time");
                 };
                 r.off = Some((r.off.map_or(at_ms, |(from_ms, _)| from_ms), until_ms));
                 r.alone_ms = None;
@@ -187,7 +186,7 @@ fn read(one: &Transcript, rules: &BTreeMap<QueueId, Rules>, end_ms: Millis, coun
             _ => {}
         }
     }
-    // Who still waits was offered, too; not who is put off.
+    // A conversation that is still waiting counts as offered, unless it is snoozed.
     if let Some((from_ms, until_ms)) = r.off.filter(|(_, until_ms)| *until_ms <= end_ms) {
         r.is_back(from_ms, until_ms);
     }
@@ -207,13 +206,13 @@ fn wait(at_ms: Millis) -> Wait {
 }
 
 impl Reader<'_> {
-    /// What is counted in its queue and of the customer alike.
+    /// Updates both the current queue's totals and the totals of all customers.
     fn tallies(&mut self, add: impl Fn(&mut Tally)) {
         add(self.counted.queues.entry(self.queue).or_default());
         add(&mut self.counted.all);
     }
 
-    /// Who is alone when their queue opens has not waited while it was closed.
+    /// Deducts the after-hours time of a conversation that was unassigned when its queue opened.
     fn opens_before(&mut self, at_ms: Millis) {
         let Some(alone_ms) = self.alone_ms else { return };
         let opened = self.rules[&self.queue].closed.iter();
@@ -239,7 +238,7 @@ impl Reader<'_> {
         self.of_customer = self.of_customer.map(again);
     }
 
-    /// `written`: not on the telephone.
+    /// Records an agent's answer. `written` is false if the answer is the connection of a call.
     fn word(&mut self, at_ms: Millis, written: bool) {
         self.answered = true;
         let target_ms = self.rules[&self.queue].target_ms;
@@ -266,9 +265,12 @@ impl Reader<'_> {
         let gave_up = matches!(outcome, CloseOutcome::Abandoned | CloseOutcome::ShortAbandoned);
         assert!(
             !gave_up || self.of_queue.is_some(),
-            "who had a word has not given up waiting for it"
+            "an answered wait cannot end in abandonment"
         );
-        assert!(outcome != CloseOutcome::Answered || self.answered, "nobody said a word");
+        assert!(
+            outcome != CloseOutcome::Answered || self.answered,
+            "closed as answered without a reply"
+        );
         let target_ms = self.rules[&self.queue].target_ms;
         for (wait, customer) in [(self.of_queue.take(), false), (self.of_customer.take(), true)] {
             let Some(wait) = wait else { continue };
@@ -291,7 +293,7 @@ impl Reader<'_> {
                 tally.abandoned_after_ms += waited_ms;
             }
         }
-        // Who was waiting again when they went was not helped.
+        // A conversation that was back in a queue when it closed does not count as resolved.
         let solved = self.answered && outcome == CloseOutcome::Answered && self.owner.is_some();
         self.tallies(|tally| {
             tally.closed += 1;

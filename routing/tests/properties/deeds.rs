@@ -1,4 +1,4 @@
-//! What may happen, at random.
+//! Generators of random steps, commands and settings for the property tests and the simulation.
 
 #[path = "parts.rs"]
 mod parts;
@@ -21,7 +21,7 @@ pub(crate) const AGENTS: u8 = 5;
 
 #[derive(Clone, Debug)]
 pub(crate) enum Deed {
-    /// Milliseconds.
+    /// Advances the clock by this many milliseconds.
     Pass(u16),
     Decide(u8),
     Commit(u8),
@@ -29,14 +29,14 @@ pub(crate) enum Deed {
     Repeat(u8),
     Hear(u8),
     Settle(u8),
-    /// Its result stays unknown.
+    /// Settles a decision with an unknown outcome.
     Forget(u8),
     Barrier,
     FailOver,
     Do(Act, Option<u8>),
 }
 
-/// Commands; numbers pick among what there is.
+/// A template for a random command. Its numbers select among the existing conversations, agents and queues.
 #[derive(Clone, Debug)]
 pub(crate) enum Act {
     Start {
@@ -155,7 +155,7 @@ pub(crate) fn act() -> impl Strategy<Value = Act> {
     prop_oneof![8 => start, 3 => talk, 4 => agents, 12 => life, 2 => settings, 3 => parts::part().prop_map(Act::Part)]
 }
 
-/// Two skills, three queues of different kinds, five agents of different kinds, two of them here.
+/// Returns the commands that create two skills, three varied queues and five varied agents, and sign in two agents.
 pub(crate) fn setting_up() -> Vec<Command> {
     let mut commands: Vec<Command> = (SKILLS.iter())
         .map(|skill| Command::PutSkill {
@@ -237,14 +237,14 @@ pub(crate) fn queue_settings(n: u8, shape: u16) -> QueueSettings {
     s.reopen_window_ms = if bit(15) { 300 } else { 100_000 };
     relaxations_and_rings(&mut s, shape.wrapping_mul(40_503) >> 8);
     silence_and_return(&mut s, shape.wrapping_mul(30_011) >> 7);
-    // Mixed from bits that mean other things too: there are more settings than bits.
+    // There are more settings than bits, so this one combines bits that are also used above.
     if !s.auto_accept {
         s.parallel_offers = [1, 1, 2, 3][usize::from((shape >> 3 ^ shape >> 9) & 3)];
     }
     s
 }
 
-/// Relaxations and rings; a quarter of the queues has none.
+/// Adds skill relaxations and overflow rings according to the bits of `shape`. A quarter of the queues get neither.
 fn relaxations_and_rings(s: &mut QueueSettings, shape: u16) {
     let bit = |at: u16| shape >> at & 1 == 1;
     let changes = [SkillChange::LowerBy(1), SkillChange::Prefer, SkillChange::Drop];
@@ -364,7 +364,7 @@ fn body() -> Body {
     }
 }
 
-/// One of those in a phase, by number.
+/// Returns the `n`th conversation, wrapping around, among those in one of `phases`. An empty list matches any phase.
 fn pick(tenant: &Tenant, n: u8, phases: &[Phase]) -> Option<ConversationView> {
     let all: Vec<_> = tenant
         .conversations(None)
@@ -375,7 +375,7 @@ fn pick(tenant: &Tenant, n: u8, phases: &[Phase]) -> Option<ConversationView> {
 }
 
 impl Act {
-    /// The command, aimed at what there is.
+    /// Builds the command for the tenant's current state, or returns `None` if it has no suitable target.
     pub(crate) fn command(&self, tenant: &Tenant, so_far: usize, now_ms: Millis) -> Option<Command> {
         let admin = || Principal::Admin("root".into());
         Some(match self {
@@ -395,7 +395,7 @@ impl Act {
                     }
                 }
                 Command::StartConversation {
-                    // Ids that neither grow nor shrink with time.
+                    // Scramble the IDs so that their order is unrelated to the order of arrival.
                     conversation: ConversationId((so_far as u128).wrapping_mul(0x9e37_79b9_7f4a_7c15) % 65_521 + 1),
                     channel: Channel(CHANNELS[usize::from(*channel)].into()),
                     customer: CustomerId(format!("c{}", so_far % 3)),
@@ -411,7 +411,7 @@ impl Act {
                             wait_ms: wait_ms.into(),
                         }),
                         rule: None,
-                        // Every fourth wants another site than one of the two.
+                        // Every fourth conversation excludes one of the two sites.
                         selectors: (so_far % 4 == 3)
                             .then(|| Selector {
                                 attribute: "site".to_owned(),
@@ -623,12 +623,12 @@ impl Act {
     }
 }
 
-/// Who has it, or is offered it.
+/// Returns the conversation's ID, its assigned or offered agent, and its epoch.
 fn hold(view: ConversationView) -> Option<(ConversationId, AgentId, Epoch)> {
     Some((view.conversation, view.agent?, view.epoch))
 }
 
-/// One of those to whom it is offered.
+/// Returns the conversation's ID, one of the agents that it is offered to, and its epoch.
 fn offered(view: ConversationView, n: u8) -> Option<(ConversationId, AgentId, Epoch)> {
     let agents: Vec<AgentId> = view
         .agent
@@ -663,7 +663,7 @@ fn silence_and_return(s: &mut QueueSettings, dice: u16) {
     }
 }
 
-/// Which conversation a decision offers, to whom, and why.
+/// Returns the conversation, agents and explanation of an offer command, or `None` for any other command.
 pub(crate) fn offer_of(command: &Command) -> Option<(ConversationId, Vec<AgentId>, &Explanation)> {
     match command {
         Command::Offer {

@@ -1,4 +1,4 @@
-//! Participants, schedules, callbacks and ratings, beside the queue manager.
+//! Generators of random commands for participants, snoozes, callbacks and ratings, for tests with a queue manager.
 
 use proptest::prelude::*;
 use routing::command::{Author, Command, Role, Schedule, ScheduleUntil};
@@ -8,7 +8,7 @@ use routing::state::Tenant;
 
 use super::{agent, body, hold, pick};
 
-/// Numbers pick among what there is.
+/// A template for a random command. Its numbers select among the existing conversations and agents.
 #[derive(Clone, Debug)]
 pub(crate) enum Part {
     Invite(u8, u8, bool),
@@ -16,7 +16,7 @@ pub(crate) enum Part {
     Leave(u8),
     Complete(u8),
     Speak(u8),
-    /// Of whom, until when, until whose return, with its age.
+    /// Snoozes a conversation: (conversation, duration in milliseconds, agent to wait for, `keep_age`).
     PutOff(u8, u16, Option<u8>, bool),
     Begin(u8),
     Callback(u8),

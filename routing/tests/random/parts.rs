@@ -1,4 +1,4 @@
-//! Participants, schedules, callbacks, calendars, ratings, at random.
+//! Generators of random commands for participants, snoozes, callbacks, calendars, ratings and platform features.
 
 use proptest::collection::vec;
 use proptest::option;
@@ -17,7 +17,7 @@ use routing::turn::{BotActions, BotOutcome, Turn};
 
 use super::{agent, author, body, conversation, epoch, queue};
 
-/// Where the clock of a run begins.
+/// The time at which a run starts.
 const START_MS: u64 = 1_000_000;
 
 fn turn() -> impl Strategy<Value = Command> {
@@ -97,7 +97,7 @@ fn calendar() -> impl Strategy<Value = CalendarId> {
     (1u128..3).prop_map(CalendarId)
 }
 
-/// Mostly ascending and apart.
+/// Generates opening hours that are usually valid. Occasionally two periods touch.
 fn hours() -> impl Strategy<Value = Vec<OpenHours>> {
     let pair = (0u64..60_000, 1u64..60_000);
     (0u64..300_000, proptest::collection::vec(pair, 0..3)).prop_map(|(first, pairs)| {
@@ -111,7 +111,7 @@ fn hours() -> impl Strategy<Value = Vec<OpenHours>> {
     })
 }
 
-/// Two of the three queues' settings, now and then with business hours.
+/// Extends generated queue settings with after-hours handling and, in 40% of cases, a calendar.
 pub(super) fn with_hours(
     settings: impl Strategy<Value = (QueueId, QueueSettings)>,
 ) -> impl Strategy<Value = (QueueId, QueueSettings)> {
@@ -134,7 +134,7 @@ pub(super) fn with_hours(
     })
 }
 
-/// Of a few, some of which name each other or a queue.
+/// Generates changes to a small set of resources, some of which refer to each other or to a queue.
 fn resources() -> impl Strategy<Value = Command> {
     let resource = || ("[ab]", "[cde]").prop_map(|(kind, name)| ResourceId { kind, name });
     let needed = prop_oneof![resource().prop_map(Needed::Resource), queue().prop_map(Needed::Queue)];
@@ -160,7 +160,7 @@ fn resources() -> impl Strategy<Value = Command> {
     })
 }
 
-/// About customers, some of whom have conversations, and files, some of which are there.
+/// Generates commands for contacts, files, erasure, mentions, bots and channels. Their targets may not exist.
 fn platform() -> impl Strategy<Value = Command> {
     let customer = || (0u8..4).prop_map(|n| CustomerId(format!("customer {n}")));
     let file = || (1u128..4).prop_map(FileId);
@@ -335,7 +335,8 @@ pub(super) fn command() -> impl Strategy<Value = Command> {
     ]
 }
 
-/// What whoever has it may do with it now, and mostly does in time.
+/// Returns a command that uses the conversation's current assignee, participants and epoch, so it is likely to be
+/// valid.
 pub(super) fn rightly(view: &ConversationView, owner: AgentId, act: u8) -> Command {
     let (conversation, epoch) = (view.conversation, view.epoch);
     let other = AgentId(owner.0 % 3 + 1);

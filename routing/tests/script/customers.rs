@@ -1,4 +1,4 @@
-//! What comes from customers, and what is known of them.
+//! Parses the script commands for channel messages, contacts and bot turns.
 
 use routing::channels::{ACCOUNT_KIND, ChannelAddress, DeliveryStatus, SentMessage};
 use routing::command::{Command, Principal, Value};
@@ -10,7 +10,8 @@ use routing::turn::{BotActions, BotOutcome, Turn};
 
 use super::parse::{Fallible, Names, Words, attributes, body, parts, principal};
 
-/// `receive c1 hana@line id=7 queues=support text` goes on or begins `c1`.
+/// Parses `receive c1 hana@line id=7 queues=support text`, an inbound message. `c1` is used if it starts a
+/// conversation.
 pub(super) fn receive(names: &mut Names, words: &mut Words<'_>) -> Fallible<Command> {
     let conversation = names.conversation(words.next("conversation")?);
     let (customer, account) = words
@@ -40,7 +41,7 @@ pub(super) fn receive(names: &mut Names, words: &mut Words<'_>) -> Fallible<Comm
     })
 }
 
-/// `accounts chat email` creates these channel accounts.
+/// Parses `accounts chat email`, which creates these channel accounts.
 pub(super) fn accounts(words: &mut Words<'_>) -> Command {
     let create = |name: &str| ResourceChange {
         resource: ResourceId {
@@ -60,7 +61,7 @@ pub(super) fn accounts(words: &mut Words<'_>) -> Command {
     }
 }
 
-/// `write_first c1 hana@line queue=support answers=1d pace=10s text`
+/// Parses `write_first c1 hana@line queue=support answers=1d pace=10s text`, which starts an outbound conversation.
 pub(super) fn write_first(names: &mut Names, words: &mut Words<'_>) -> Fallible<Command> {
     let conversation = names.conversation(words.next("conversation")?);
     let (customer, account) = words
@@ -83,7 +84,8 @@ pub(super) fn write_first(names: &mut Names, words: &mut Words<'_>) -> Fallible<
     })
 }
 
-/// `external c1 driver ken@line` takes part in `c1`; without the address they do not any more.
+/// Parses `external c1 driver ken@line`, which adds an external participant. Omitting the address removes the
+/// participant.
 pub(super) fn external_participant(names: &mut Names, words: &mut Words<'_>) -> Fallible<Command> {
     let conversation = names.conversation(words.next("conversation")?);
     let name = words.next("name")?;
@@ -104,7 +106,7 @@ pub(super) fn external_participant(names: &mut Names, words: &mut Words<'_>) -> 
     })
 }
 
-/// `fate c1 7 delivered`: what became of an answer.
+/// Parses `fate c1 7 delivered`, which sets the delivery status of a sent message.
 pub(super) fn fate(names: &mut Names, words: &mut Words<'_>) -> Fallible<Command> {
     let sent = SentMessage::Entry {
         conversation: names.conversation(words.next("conversation")?),
@@ -127,7 +129,8 @@ pub(super) fn fate(names: &mut Names, words: &mut Words<'_>) -> Fallible<Command
     Ok(Command::UpdateDelivery { sent, status: fate })
 }
 
-/// `customer hana field=plan@gold`, `customer hana address=email@hana@example.org`, `customer hana other=guest`; `not` takes the last two back.
+/// Parses a contact update: `customer hana field=plan@gold`, `customer hana address=email@hana@example.org` or
+/// `customer hana other=guest` (a merge). The flag `not` removes the address or undoes the merge.
 pub(super) fn customer(names: &mut Names, words: &mut Words<'_>) -> Fallible<Command> {
     let customer = CustomerId(words.next("customer")?.to_owned());
     let by = principal(names, words.key("by").unwrap_or("admin@root"));
@@ -156,7 +159,8 @@ pub(super) fn customer(names: &mut Names, words: &mut Words<'_>) -> Fallible<Com
     Ok(Command::UpdateContacts { updates: news, by })
 }
 
-/// `turn c1 by=bot epoch=1 after=2 say="one,two" to=people first=mia`; a model's has no `by`.
+/// Parses a bot's turn: `turn c1 by=bot epoch=1 after=2 say="one,two" to=people first=mia`. Without `by`, the turn only
+/// sets attributes and priority.
 pub(super) fn turn(names: &mut Names, words: &mut Words<'_>) -> Fallible<Command> {
     let conversation = names.conversation(words.next("conversation")?);
     let agent = words.key("first").map(|agent| names.agent(agent));

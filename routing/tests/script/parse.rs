@@ -1,4 +1,4 @@
-//! From the words of a script to commands.
+//! Parses the lines of a script into commands.
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -17,7 +17,7 @@ use participants::schedule;
 
 pub(super) type Fallible<T> = Result<T, Box<dyn Error>>;
 
-/// Ids by the names that a script gives: `c1` is conversation 1, agents and queues are numbered as they come.
+/// The names used in a script. Each kind of ID is numbered from 1 in order of first appearance.
 #[derive(Default)]
 pub(super) struct Names {
     pub conversations: Vec<String>,
@@ -67,7 +67,8 @@ impl Names {
     }
 }
 
-/// A line's words: positions in order, keys by name. What is left over is an error.
+/// The positional and `key=value` arguments of a line. Reading an argument consumes it, and `end` rejects any
+/// leftovers.
 pub(super) struct Words<'a> {
     positions: std::collections::VecDeque<&'a str>,
     keys: BTreeMap<&'a str, &'a str>,
@@ -100,7 +101,7 @@ impl<'a> Words<'a> {
         self.keys.remove(key)
     }
 
-    /// Says a word whether it stands among the positions.
+    /// Consumes the positional argument `flag` and returns whether it was present.
     pub(super) fn flag(&mut self, flag: &str) -> bool {
         let at = self.positions.iter().position(|word| *word == flag);
         at.map(|at| self.positions.remove(at)).is_some()
@@ -108,7 +109,7 @@ impl<'a> Words<'a> {
 
     pub(super) fn number<T: std::str::FromStr>(&mut self, key: &str, default: T) -> Fallible<T> {
         self.key(key).map_or(Ok(default), |n| {
-            n.parse().map_err(|_| format!("{key}={n} is no such number").into())
+            n.parse().map_err(|_| format!("{key}={n} is not a valid number").into())
         })
     }
 
@@ -120,7 +121,7 @@ impl<'a> Words<'a> {
         Ok(Epoch(self.number("epoch", 1)?))
     }
 
-    /// Keys that begin with `prefix`, without it.
+    /// Consumes and returns the `key=value` arguments whose key starts with `prefix`, with the prefix removed.
     pub(super) fn prefixed(&mut self, prefix: &str) -> Vec<(&'a str, &'a str)> {
         let of = |key: &&'a str| key.starts_with(prefix);
         let found: Vec<_> = self.keys.keys().filter(|key| of(key)).copied().collect();
@@ -139,7 +140,7 @@ impl<'a> Words<'a> {
     }
 }
 
-/// `250` (ms), `2s`, `3m`, `1h`, `2d`.
+/// Parses a duration such as `250`, `2s`, `3m`, `1h` or `2d` into milliseconds. A bare number is in milliseconds.
 pub(super) fn millis(text: &str) -> Fallible<u64> {
     let units = [
         ("ms", 1),
@@ -163,10 +164,10 @@ pub(super) fn parts(text: Option<&str>) -> impl Iterator<Item = &str> {
 
 pub(super) fn pair<'a>(text: &'a str, what: &str) -> Fallible<(&'a str, &'a str)> {
     text.split_once(['@', '>'])
-        .ok_or_else(|| format!("`{text}` is not a {what}").into())
+        .ok_or_else(|| format!("`{text}` does not have the form {what}").into())
 }
 
-/// `billing@5/language.ja@3`
+/// Parses a list of skills and levels, such as `billing@5/language.ja@3`.
 pub(super) fn requirements(text: Option<&str>) -> Fallible<Vec<Requirement>> {
     parts(text)
         .map(|part| {
@@ -186,7 +187,8 @@ pub(super) fn principal(names: &mut Names, text: &str) -> Principal {
     }
 }
 
-/// `customer`, `system`, `supervisor@mia`, `supervisor@admin@root`, or an agent (with `epoch=`).
+/// Parses `customer`, `system`, `supervisor@mia`, `supervisor@admin@root`, `participant@noor`, or an agent's name with
+/// an optional `epoch=`.
 pub(super) fn author(names: &mut Names, words: &mut Words<'_>) -> Fallible<Author> {
     Ok(match words.next("author")? {
         "customer" => Author::Customer,
@@ -254,11 +256,12 @@ pub(super) fn classification(names: &mut Names, words: &mut Words<'_>) -> Fallib
     })
 }
 
-/// `site:eq:osaka`, `site:ne:kyoto`, `years:lt:5`, `le`, `gt`, `ge`, `team:in:a|b`, `team:not:a|b`
+/// Parses an attribute selector, such as `site:eq:osaka`, `years:lt:5` or `team:in:a|b`. The tests are `eq`, `ne`,
+/// `lt`, `le`, `gt`, `ge`, `in` and `not`.
 fn selector(text: &str) -> Fallible<Selector> {
     let mut words = text.splitn(3, ':');
     let (Some(attribute), Some(test), Some(is)) = (words.next(), words.next(), words.next()) else {
-        return Err(format!("`{text}` is no attribute:test:value").into());
+        return Err(format!("`{text}` does not have the form attribute:test:value").into());
     };
     let values = || is.split('|').map(value).collect();
     let test = match test {
@@ -270,7 +273,7 @@ fn selector(text: &str) -> Fallible<Selector> {
         "ge" => SelectorTest::AtLeast(is.parse()?),
         "in" => SelectorTest::In(values()),
         "not" => SelectorTest::NotIn(values()),
-        other => return Err(format!("no test `{other}`").into()),
+        other => return Err(format!("unknown selector test `{other}`").into()),
     };
     Ok(Selector {
         attribute: attribute.to_owned(),
@@ -304,7 +307,7 @@ fn timer(names: &mut Names, words: &mut Words<'_>) -> Fallible<Timer> {
         "quarter_hour" => return Ok(Timer::QuarterHour),
         _ => {}
     }
-    let who = words.next("whose timer")?;
+    let who = words.next("timer target")?;
     if kind == "lease_end" {
         return Ok(Timer::LeaseEnd {
             agent: names.agent(who),
@@ -364,7 +367,7 @@ fn timer(names: &mut Names, words: &mut Words<'_>) -> Fallible<Timer> {
             conversation,
             agent: names.agent(words.next("agent")?),
         },
-        other => return Err(format!("no timer `{other}`").into()),
+        other => return Err(format!("unknown timer `{other}`").into()),
     })
 }
 
@@ -391,7 +394,7 @@ fn rules(names: &mut Names, words: &mut Words<'_>) -> Fallible<Command> {
     Ok(Command::PutRules { rules, fallback })
 }
 
-/// `resources put=tag@vip,macro@hello remove=macro@bye needs=tag@vip,queue@support expected=3 by=mia`
+/// Parses `resources put=tag@vip,macro@hello remove=macro@bye needs=tag@vip,queue@support expected=3 by=mia`.
 fn resources(names: &mut Names, words: &mut Words<'_>) -> Fallible<Command> {
     let resource = |text| {
         let (kind, name) = pair(text, "kind@name")?;
@@ -429,7 +432,8 @@ fn resources(names: &mut Names, words: &mut Words<'_>) -> Fallible<Command> {
     })
 }
 
-/// `upload 1 begin c1 bytes=70000`, `upload 1 part at=0 bytes=65536`, `upload 1 finish`, `upload 1 remove bytes=70000`
+/// Parses `upload 1 begin c1 bytes=70000`, `upload 1 part at=0 bytes=65536`, `upload 1 finish` or
+/// `upload 1 remove bytes=70000`.
 fn upload(names: &mut Names, words: &mut Words<'_>) -> Fallible<Command> {
     let file = FileId(words.next("file")?.parse()?);
     let did = words.next("begin, part, finish or remove")?;
@@ -459,7 +463,7 @@ fn upload(names: &mut Names, words: &mut Words<'_>) -> Fallible<Command> {
     })
 }
 
-/// The command that a line means; `None` when its word is none of a command.
+/// Parses the script command `name`. Returns `None` if the name is not a state machine command.
 pub(super) fn command(names: &mut Names, name: &str, words: &mut Words<'_>) -> Fallible<Option<Command>> {
     if let Some(of_conversation) = conversation_command(names, name, words)? {
         return Ok(Some(of_conversation));
@@ -523,11 +527,11 @@ pub(super) fn command(names: &mut Names, name: &str, words: &mut Words<'_>) -> F
         },
         "look" => Command::RecordView {
             conversation: names.conversation(words.next("conversation")?),
-            by: principal(names, words.next("by whom")?),
+            by: principal(names, words.next("principal")?),
         },
         "mention" => Command::Mention {
             conversation: names.conversation(words.next("conversation")?),
-            agent: names.agent(words.next("by whom")?),
+            agent: names.agent(words.next("agent")?),
             recipients: parts(words.key("whom")).map(|agent| names.agent(agent)).collect(),
             body: body(words.next("text")?),
         },
@@ -550,7 +554,7 @@ pub(super) fn command(names: &mut Names, name: &str, words: &mut Words<'_>) -> F
         },
         "forget_before" => Command::PurgeBefore {
             rule: RuleNumber::default(),
-            before_ms: words.next("when, in ms")?.parse()?,
+            before_ms: words.next("time in ms")?.parse()?,
         },
         "sign_in" => {
             let agent = names.agent(words.next("agent")?);
@@ -669,12 +673,12 @@ fn change(names: &mut Names, words: &mut Words<'_>) -> Fallible<Override> {
             (true, None, None) => Override::Expedite,
             (false, Some(priority), None) => Override::Priority(priority.parse()?),
             (false, None, Some(queue)) => Override::Move(names.queue(queue)),
-            _ => return Err("one of expedite, priority=, move=, required=".into()),
+            _ => return Err("expected one of expedite, priority=, move=, required=".into()),
         },
     )
 }
 
-/// What an agent does, or is done to them, with a conversation.
+/// Parses a command whose first two arguments are a conversation and an agent.
 fn agents_command(
     names: &mut Names,
     name: &str,
@@ -700,7 +704,7 @@ fn agents_command(
                     wait_ms: words.duration("wait", 20_000)?,
                 },
                 (None, Some(to)) => TransferTarget::Queue(names.queue(to)),
-                _ => return Err("one of agent=, queue=".into()),
+                _ => return Err("expected one of agent=, queue=".into()),
             };
             Command::Transfer {
                 conversation,

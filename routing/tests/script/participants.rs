@@ -1,4 +1,4 @@
-//! Participants, schedules, callbacks, ratings, parallel offers, in the words of a script.
+//! Parses the script commands for participants, snoozes, callbacks, ratings and parallel offers.
 
 use routing::command::{Command, Explanation, Role, Schedule, ScheduleUntil};
 
@@ -11,11 +11,12 @@ fn role(text: &str) -> Fallible<Role> {
         "monitor" => Role::Monitor,
         "whisper" => Role::Whisper,
         "barge" => Role::Barge,
-        other => return Err(format!("no role `{other}`").into()),
+        other => return Err(format!("unknown role `{other}`").into()),
     })
 }
 
-/// `at=1h`, or `returns=mia@2h`; `keep_age`.
+/// Parses a snooze: `at=1h` or `returns=mia@2h`, with an optional `keep_age` flag. Returns `None` if neither key is
+/// given.
 pub(super) fn schedule(names: &mut Names, words: &mut Words<'_>) -> Fallible<Option<Schedule>> {
     let keep_age = words.flag("keep_age");
     if let Some(at) = words.key("at") {
@@ -33,10 +34,13 @@ pub(super) fn schedule(names: &mut Names, words: &mut Words<'_>) -> Fallible<Opt
     Ok(Some(Schedule { until, keep_age }))
 }
 
+/// Parses one of these commands, or returns `None` for any other name:
+///
 /// - `offer_many c1 mia/noor`
 /// - `invite c1 mia epoch=1 noor consult`, `answer c1 noor yes|no`, `join c1 sue monitor`, `leave c1 noor`
 /// - `remove c1 mia epoch=1 noor`, `complete c1 mia epoch=1 noor`, `whisper c1 sue "calm down"`
-/// - `schedule c1 mia epoch=1 at=1h keep_age`, `unschedule c1 customer`, `callback c1 customer "+81…"`, `rate c1 5 comment=…`
+/// - `schedule c1 mia epoch=1 at=1h keep_age`, `unschedule c1 customer`, `callback c1 customer "+81…"`,
+///   `rate c1 5 comment=…`
 pub(super) fn command(names: &mut Names, name: &str, words: &mut Words<'_>) -> Fallible<Option<Command>> {
     let known = [
         "offer_many",

@@ -1,10 +1,10 @@
-//! Policies in a script: `draft` collects what a whole policy is to be, `activate` gives it.
+//! The script commands for routing policies.
 //!
-//! - `draft COMMAND …`: any command that changes a part (`queue`, `remove_queue`, `skill`, `remove_skill`, `rules`, `routing`,
-//!   `calendar`, `remove_calendar`), on a copy of the policy in force. `draft of=N` begins with version N instead.
-//! - `activate [expected=N] [by=admin@root] [note=…]`.
-//! - `extend_days 24h/48h`.
-//! - `show policies`, `show policy VERSION`.
+//! - `draft COMMAND …` applies `queue`, `remove_queue`, `skill`, `remove_skill`, `rules`, `routing`, `calendar` or
+//!   `remove_calendar` to a draft, which starts as a copy of the active policy. `draft of=N` starts from version N.
+//! - `activate [expected=N] [by=admin@root] [note=…]` activates the draft.
+//! - `extend_days 24h/48h` appends start times of the tenant's days.
+//! - `show policies` lists the stored versions, and `show policy VERSION` summarizes one.
 
 use routing::command::{Command, Principal};
 use routing::settings::{Calendar, Policy, PolicyVersion};
@@ -13,7 +13,7 @@ use routing::state::Tenant;
 use super::parse::{self, Fallible, Names, Words};
 use super::trace;
 
-/// Makes the part of `policy` what the command makes it of a tenant.
+/// Applies a configuration command to a draft policy.
 fn change(policy: &mut Policy, command: Command) -> Fallible<()> {
     match command {
         Command::PutQueue { queue, settings } => _ = policy.queues.insert(queue, settings),
@@ -24,12 +24,12 @@ fn change(policy: &mut Policy, command: Command) -> Fallible<()> {
         Command::PutRouting { settings } => policy.routing = settings,
         Command::PutCalendar { calendar, given } => _ = policy.calendars.insert(calendar, given),
         Command::RemoveCalendar { calendar } => _ = policy.calendars.remove(&calendar),
-        other => return Err(format!("not a part of a policy: {other:?}").into()),
+        other => return Err(format!("this command cannot be applied to a draft: {other:?}").into()),
     }
     Ok(())
 }
 
-/// One `draft` line.
+/// Runs a `draft` line.
 pub(super) fn draft(
     drafted: &mut Option<Policy>,
     tenant: Option<&Tenant>,
@@ -43,11 +43,11 @@ pub(super) fn draft(
     }
     let now = || tenant.map(Tenant::policy).unwrap_or_default();
     let name = words.next("command")?;
-    let command = parse::command(names, name, words)?.ok_or("no command")?;
+    let command = parse::command(names, name, words)?.ok_or("unknown command")?;
     change(drafted.get_or_insert_with(now), command)
 }
 
-/// The `activate` line.
+/// Parses an `activate` line into the command that activates the draft.
 pub(super) fn activate(drafted: Option<Policy>, names: &mut Names, words: &mut Words<'_>) -> Fallible<Command> {
     let by = words.key("by").unwrap_or("admin@root");
     Ok(Command::ActivatePolicy {
@@ -58,10 +58,10 @@ pub(super) fn activate(drafted: Option<Policy>, names: &mut Names, words: &mut W
     })
 }
 
-/// One line of `show policies`.
+/// Formats one line of `show policies`.
 pub(super) fn version(names: &Names, version: &PolicyVersion) -> String {
     let by = match &version.by {
-        None => "somebody".to_owned(),
+        None => "unknown".to_owned(),
         Some(Principal::Agent(agent)) => names.a(*agent).to_owned(),
         Some(Principal::Admin(name)) => format!("admin {name}"),
         Some(Principal::Customer(customer)) => format!("customer {}", customer.0),
@@ -91,7 +91,7 @@ pub(super) fn version(names: &Names, version: &PolicyVersion) -> String {
     )
 }
 
-/// `show policy VERSION`: in short.
+/// Formats the summary that `show policy VERSION` prints.
 pub(super) fn whole(names: &Names, policy: &Policy) -> String {
     let mut lines = vec![format!(
         "skills={:?} rules={:?} routing={:?}",

@@ -1,17 +1,23 @@
-//! Drives a state, and a queue manager beside it, on a clock that the script moves.
+//! Runs a script against a state and a queue manager, on a clock that the script controls.
 //!
-//! Beside the commands (see `parse.rs`):
-//! - `wait 5s` moves the clock; nothing fires by itself.
-//! - `due` fires every deadline that has passed, in order, as a queue manager would.
-//! - `run [limit=N]` decides, applies and observes until the queue manager is quiet.
-//! - `quiet all|people|decisions` shows less: no pictures for the queue manager, or no events at all.
-//! - `reports on|off` shows rows of the KPIs one by one as they leave the state, or only how many.
-//! - `restart` writes the state, reads it back, and starts another queue manager, as a new leader would.
-//! - `show conversations|agents|queues|demands|timers|report|stream AGENT [after=N]|why CONVERSATION [AGENT]|words CONVERSATION [AGENT]|estimate CONVERSATION|decision
-//!   CONVERSATION|audit` (what has come since the last time, without its hashes, which are always verified).
-//! - `show outlook CHANNEL queues=QUEUE [required=…]` prints the staffing and the estimate for a conversation that started now.
-//! - `draft`, `activate`, `show policies`, `show policy VERSION`: see `policy.rs`.
-//! - any command may have `key=PRINCIPAL/INSTANCE/NUMBER` (`customer@bob/1/7`, `mia/1/7`, `admin@root/1/7`).
+//! In addition to the state machine commands in `parse.rs`, a script can use:
+//!
+//! - `wait 5s` advances the clock without firing any timers.
+//! - `due` fires all due timers in order, as a queue manager would.
+//! - `run [limit=N]` applies the queue manager's decisions until it has no more.
+//! - `quiet all|people|decisions` prints all events, hides those meant for the queue manager, or hides all events.
+//! - `reports on|off` prints each report row that the state emits, or only their number.
+//! - `restart` restores the state from a snapshot and starts a new queue manager, as a new leader would.
+//! - `show conversations|agents|queues|demands|timers|report|mentions` and `show stream AGENT [after=N]` print the
+//!   state.
+//! - `show why|words CONVERSATION [AGENT]` explains a conversation's routing as raw data or in sentences.
+//! - `show estimate|decision CONVERSATION` prints its position and estimated wait, or the reasons for its last offer.
+//! - `show audit` prints the audit records added since the last call. Their hashes are always verified but not printed.
+//! - `show outlook CHANNEL queues=QUEUE [required=…]` prints the staffing and the estimate for a new conversation.
+//! - `draft`, `activate`, `show policies` and `show policy VERSION` are described in `policy.rs`.
+//!
+//! Any state machine command accepts an idempotency key, `key=PRINCIPAL/INSTANCE/NUMBER`. Examples are
+//! `customer@bob/1/7`, `mia/1/7` and `admin@root/1/7`.
 
 use std::error::Error;
 use std::fmt::Write as _;
@@ -33,7 +39,7 @@ use super::parse::{self, Names, Words};
 use super::{policy, trace};
 
 const TENANT: TenantId = TenantId(1);
-/// A queue manager that is not quiet after so many rounds never will be.
+/// The number of rounds after which `run` and `due` assume an infinite loop.
 const ROUNDS_MAX: usize = 1_000;
 
 type Fallible<T> = Result<T, Box<dyn Error>>;
@@ -44,7 +50,7 @@ fn through_bytes(state: &State) -> Fallible<State> {
     let back = State::read(&mut bytes.as_slice())?;
     invariants::check(&back)?;
     if back.full_hash() != state.full_hash() || back.digest() != state.digest() {
-        return Err("the state that was read differs from the one that was written".into());
+        return Err("the state restored from a snapshot differs from the original".into());
     }
     Ok(back)
 }
@@ -68,7 +74,7 @@ enum Show {
     Decisions,
 }
 
-/// A script's world: one tenant.
+/// The interpreter for one script, which operates on a single tenant.
 pub(super) struct Runner {
     state: State,
     history: History,
@@ -78,14 +84,14 @@ pub(super) struct Runner {
     now_ms: Millis,
     show: Show,
     drafted: Option<Policy>,
-    /// Whether rows of KPIs that leave are shown one by one.
+    /// Whether emitted report rows are printed individually.
     reports: bool,
-    /// Whether each `run` is a new leader's.
+    /// Whether each `run` starts a new queue manager, as after a failover.
     leaders_change: bool,
     /// Whether every offer carries the same estimate, instead of the queue manager's.
     fixed_estimates: bool,
     audit: AuditVerifier,
-    /// Records that were not shown yet.
+    /// The audit records that `show audit` has not printed yet.
     noted: Vec<String>,
 }
 
@@ -116,7 +122,7 @@ impl Runner {
         }
     }
 
-    /// Each `run` begins with a new queue manager, which knows what the log does and nothing else.
+    /// Creates a runner in which each `run` starts a new queue manager from the replicated state alone.
     pub(super) fn with_new_leaders() -> Self {
         Self {
             leaders_change: true,
@@ -124,7 +130,7 @@ impl Runner {
         }
     }
 
-    /// As it is after the script.
+    /// Returns the current state.
     pub(super) fn state(&self) -> &State {
         &self.state
     }
@@ -174,16 +180,16 @@ impl Runner {
             }
         }
         if rows_left > 0 && !self.reports {
-            writeln!(out, "rows of the report that left: {rows_left}")?;
+            writeln!(out, "report rows emitted: {rows_left}")?;
         }
         if result.is_err() && (rows != self.state.rows_hash() || !events.is_empty()) {
-            return Err("a refused command has changed something".into());
+            return Err("a rejected command changed the state or emitted events".into());
         }
         self.check(&events)?;
         Ok(result)
     }
 
-    /// After every command: the invariants, the events folded, and the state through bytes and back.
+    /// Checks the invariants, compares the event history with the state, and verifies a snapshot round trip.
     fn check(&mut self, _events: &[TenantEvent]) -> Fallible<()> {
         invariants::check(&self.state)?;
         if let Some(tenant) = self.state.tenant(TENANT) {
@@ -217,7 +223,7 @@ impl Runner {
             policy::activate(self.drafted.take(), &mut self.names, &mut words)?
         } else {
             parse::command(&mut self.names, &line.name, &mut words)?
-                .ok_or_else(|| format!("no command `{}`", line.name))?
+                .ok_or_else(|| format!("unknown command `{}`", line.name))?
         };
         words.end()?;
         match self.apply(key, command, out)? {
@@ -240,7 +246,7 @@ impl Runner {
     fn key(&mut self, text: &str) -> Fallible<IdempotencyKey> {
         let parts: Vec<&str> = text.split('/').collect();
         let [who, instance, number] = parts[..] else {
-            return Err("key=PRINCIPAL/INSTANCE/NUMBER".into());
+            return Err("expected key=PRINCIPAL/INSTANCE/NUMBER".into());
         };
         let principal = match who.split_once('@') {
             Some(("customer", name)) => Principal::Customer(CustomerId(name.to_owned())),
@@ -254,7 +260,8 @@ impl Runner {
         })
     }
 
-    /// Fires what has passed, earliest first, until nothing has. What stands still while a queue is closed comes after what opens it.
+    /// Fires all due timers, earliest first. Timers that are suspended while their queue is closed are retried after
+    /// each other timer, which may have opened the queue.
     fn due(&mut self, out: &mut String) -> Fallible<()> {
         let mut standing = 0;
         for _ in 0..ROUNDS_MAX {
@@ -267,7 +274,7 @@ impl Runner {
                 _ => 0,
             };
         }
-        Err("deadlines without end".into())
+        Err("timers keep firing without end".into())
     }
 
     fn fire(&mut self, timer: Timer, out: &mut String) -> Fallible<Result<Receipt, Rejection>> {
@@ -279,7 +286,7 @@ impl Runner {
         Ok(done)
     }
 
-    /// The leader's loop: decide, apply, observe, settle, until there is nothing more to decide now.
+    /// Runs the leader's loop (decide, apply, observe, settle) until the queue manager has no more decisions.
     fn run_queue_manager(&mut self, limit: usize, out: &mut String) -> Fallible<()> {
         if self.queue_manager.is_none() || self.leaders_change {
             self.queue_manager = Some(QueueManager::starting_at(self.index, self.views()));
@@ -346,7 +353,7 @@ impl Runner {
                 }
             }
         }
-        Err("decisions without end".into())
+        Err("the queue manager never becomes idle".into())
     }
 
     fn restart(&mut self) -> Fallible<()> {
@@ -358,7 +365,7 @@ impl Runner {
     }
 
     fn show(&mut self, words: &mut Words<'_>, out: &mut String) -> Fallible<()> {
-        let what = words.next("what")?;
+        let what = words.next("subject")?;
         if what == "why" {
             return self.why(words, out);
         }
@@ -453,20 +460,20 @@ impl Runner {
             }
             "policy" => match tenant.policy_of(words.next("version")?.parse()?) {
                 Some(whole) => writeln!(out, "{}", policy::whole(&self.names, &whole))?,
-                None => writeln!(out, "not kept")?,
+                None => writeln!(out, "not stored")?,
             },
-            other => return Err(format!("nothing to show of `{other}`").into()),
+            other => return Err(format!("cannot show `{other}`").into()),
         }
         Ok(())
     }
 
-    /// Why it was offered to whom it was offered last.
+    /// Prints the explanation of a conversation's last offer.
     fn decision(&mut self, words: &mut Words<'_>, out: &mut String) -> Fallible<()> {
         let conversation = self.names.conversation(words.next("conversation")?);
         let tenant = self.state.tenant(TENANT).ok_or("no tenant yet")?;
         let view = tenant.conversation(conversation).ok_or("no such conversation")?;
         let Some(why) = view.explanation else {
-            writeln!(out, "it was never offered")?;
+            writeln!(out, "never offered")?;
             return Ok(());
         };
         let best: Vec<String> = why
@@ -482,12 +489,13 @@ impl Runner {
         )?;
         writeln!(out, "best: {} by {tie_break}", best.join(" "))?;
         if why.batch > 0 {
-            writeln!(out, "batch of {}, part of the gain {}", why.batch, why.batch_gain)?;
+            writeln!(out, "batch of {}, share of the gain {}", why.batch, why.batch_gain)?;
         }
         Ok(())
     }
 
-    /// The same in sentences; or place and estimate.
+    /// Prints a conversation's routing explanation in sentences (`words`), or its position and estimated wait
+    /// (`estimate`).
     fn words(&mut self, what: &str, words: &mut Words<'_>, out: &mut String) -> Fallible<()> {
         let conversation = self.names.conversation(words.next("conversation")?);
         let agent = words.more().map(|name| self.names.agent(name));
@@ -518,7 +526,7 @@ impl Runner {
                         };
                         explanation::explain_assignment(&offer, &why, &names)
                     }
-                    _ => vec!["nobody has it".to_owned()],
+                    _ => vec!["not assigned".to_owned()],
                 }
             }
         };
@@ -536,7 +544,7 @@ impl Runner {
             .as_ref()
             .ok_or("no queue manager yet: `run` starts one")?;
         match queue_manager.explain(conversation, agent) {
-            None => writeln!(out, "it does not wait")?,
+            None => writeln!(out, "not waiting")?,
             Some(why) => {
                 let (ahead, considered, eligible) = (why.ahead, why.considered, why.eligible);
                 writeln!(
@@ -577,15 +585,15 @@ impl goldenscript::Runner for Runner {
                 self.reports = match words.next("on or off")? {
                     "on" => true,
                     "off" => false,
-                    other => return Err(format!("reports `{other}`").into()),
+                    other => return Err(format!("unknown reports mode `{other}`").into()),
                 }
             }
             "quiet" => {
-                self.show = match words.next("how much")? {
+                self.show = match words.next("level")? {
                     "all" => Show::All,
                     "people" => Show::People,
                     "decisions" => Show::Decisions,
-                    other => return Err(format!("quiet `{other}`").into()),
+                    other => return Err(format!("unknown quiet level `{other}`").into()),
                 }
             }
             "restart" => self.restart()?,

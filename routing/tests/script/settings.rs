@@ -1,4 +1,4 @@
-//! Settings in the words of a script: queues, agents, calendars, what holds for all.
+//! Parses the script commands that configure queues, agents, calendars and tenant-wide routing.
 
 use routing::command::Command;
 use routing::ids::{Channel, SkillName};
@@ -7,7 +7,8 @@ use routing::settings::*;
 
 use super::parse::{Fallible, Names, Words, millis, pair, parts, requirements, value};
 
-/// `0@1/9@4`: by priority; those between take what the lower has.
+/// Parses per-priority values such as `0@1/9@4` into `slots`. Each value also applies to the higher priorities, up to
+/// the next one listed.
 fn fill<T: Copy>(text: &str, slots: &mut [T], read: impl Fn(&str) -> Fallible<T>) -> Fallible<()> {
     for part in parts(Some(text)) {
         let (priority, is) = pair(part, "priority@value")?;
@@ -17,7 +18,7 @@ fn fill<T: Copy>(text: &str, slots: &mut [T], read: impl Fn(&str) -> Fallible<T>
     Ok(())
 }
 
-/// `30s@billing-2`, `1m@billing-prefer`, `2m@all-drop`
+/// Parses a relaxation step, such as `30s@billing-2`, `1m@billing-prefer` or `2m@all-drop`.
 fn relaxation(text: &str) -> Fallible<Relaxation> {
     let (after, what) = pair(text, "after@skill-change")?;
     let (skill, change) = what.rsplit_once('-').ok_or("skill-change is missing")?;
@@ -32,7 +33,7 @@ fn relaxation(text: &str) -> Fallible<Relaxation> {
     })
 }
 
-/// `20s`, `wait-30s`, `length-5`, `level-80`, `estimate-30s`
+/// Parses an overflow ring's condition, such as `20s`, `wait-30s`, `length-5`, `level-80` or `estimate-30s`.
 fn ring_opens(text: &str) -> Fallible<RingOpens> {
     let Some((rule, value)) = text.split_once('-') else {
         return Ok(RingOpens::AfterMs(millis(text)?));
@@ -42,11 +43,11 @@ fn ring_opens(text: &str) -> Fallible<RingOpens> {
         "length" => ShareRule::LengthAbove(value.parse()?),
         "level" => ShareRule::ServiceLevelBelow(value.parse()?),
         "estimate" => ShareRule::EstimatedWaitAboveMs(millis(value)?),
-        other => return Err(format!("no rule `{other}`").into()),
+        other => return Err(format!("unknown ring rule `{other}`").into()),
     }))
 }
 
-/// `support`, `support:tier`, `support:tier:position`, `support:tier:position:weight`
+/// Parses a queue membership of the form `queue[:tier[:position[:weight]]]`.
 fn membership(names: &mut Names, text: &str) -> Fallible<(routing::ids::QueueId, Membership)> {
     let mut words = text.split(':');
     let queue = names.queue(words.next().unwrap_or_default());
@@ -63,7 +64,7 @@ fn membership(names: &mut Names, text: &str) -> Fallible<(routing::ids::QueueId,
     Ok((queue, membership))
 }
 
-/// `routing cross=weighted batch=16 zone=Asia/Tokyo days=0/24h repeat=7d`
+/// Parses `routing cross=weighted batch=16 zone=Asia/Tokyo days=0/24h repeat=7d`.
 pub(super) fn routing(words: &mut Words<'_>) -> Fallible<Command> {
     let cross_queue = match words.key("cross") {
         None | Some("priority_then_age") => CrossQueue::PriorityThenAge,
@@ -73,7 +74,7 @@ pub(super) fn routing(words: &mut Words<'_>) -> Fallible<Command> {
         Some("deadline") => CrossQueue::EarliestDeadline,
         Some("ratio") => CrossQueue::FixedQueueRatio,
         Some("cmu") => CrossQueue::GeneralizedCmu,
-        Some(other) => return Err(format!("no cross-queue policy `{other}`").into()),
+        Some(other) => return Err(format!("unknown cross-queue strategy `{other}`").into()),
     };
     let settings = RoutingSettings {
         cross_queue,
@@ -87,7 +88,7 @@ pub(super) fn routing(words: &mut Words<'_>) -> Fallible<Command> {
     Ok(Command::PutRouting { settings })
 }
 
-/// `9h-17h/33h-41h`
+/// Parses opening hours such as `9h-17h/33h-41h`, measured from the start of the script.
 fn hours(text: Option<&str>) -> Fallible<Vec<OpenHours>> {
     parts(text)
         .map(|part| {
@@ -100,7 +101,7 @@ fn hours(text: Option<&str>) -> Fallible<Vec<OpenHours>> {
         .collect()
 }
 
-/// `calendar office hours=9h-17h/33h-41h until=48h zone=UTC`
+/// Parses `calendar office hours=9h-17h/33h-41h until=48h zone=UTC`.
 pub(super) fn calendar(names: &mut Names, words: &mut Words<'_>) -> Fallible<Command> {
     let name = words.next("calendar")?;
     let given = Calendar {
@@ -120,7 +121,7 @@ pub(super) fn calendar(names: &mut Names, words: &mut Words<'_>) -> Fallible<Com
     })
 }
 
-/// `extend_calendar office version=3 hours=57h-65h until=72h`
+/// Parses `extend_calendar office version=3 hours=57h-65h until=72h`.
 pub(super) fn extend_calendar(names: &mut Names, words: &mut Words<'_>) -> Fallible<Command> {
     Ok(Command::ExtendCalendar {
         calendar: names.calendar(words.next("calendar")?),
@@ -130,7 +131,7 @@ pub(super) fn extend_calendar(names: &mut Names, words: &mut Words<'_>) -> Falli
     })
 }
 
-/// `share_ring support 1 on why=…`
+/// Parses `share_ring support 1 on why=…`. Without `on`, the command ends the sharing.
 pub(super) fn share_ring(names: &mut Names, words: &mut Words<'_>) -> Fallible<Command> {
     Ok(Command::ShareRing {
         queue: names.queue(words.next("queue")?),
@@ -140,7 +141,7 @@ pub(super) fn share_ring(names: &mut Names, words: &mut Words<'_>) -> Fallible<C
     })
 }
 
-/// `30s@priority-8`, `longer-5@overflow`, `60s@close-sorry`, `60s@ask-billing:3`
+/// Parses an escalation step, such as `30s@priority-8`, `longer-5@overflow`, `60s@close-sorry` or `60s@ask-billing:3`.
 fn escalation(names: &mut Names, text: &str) -> Fallible<Escalation> {
     let (when, action) = pair(text, "when@action")?;
     let when = match when.strip_prefix("longer-") {
@@ -187,7 +188,7 @@ pub(super) fn queue(names: &mut Names, words: &mut Words<'_>) -> Fallible<Comman
         Some("weighted_random") => AssignmentMethod::WeightedRandom,
         Some("fewest_today") => AssignmentMethod::FewestHandledToday,
         Some("least_slowdown") => AssignmentMethod::LeastSlowdown,
-        Some(other) => return Err(format!("no choice `{other}`").into()),
+        Some(other) => return Err(format!("unknown assignment method `{other}`").into()),
     };
     s.offer_timeout_ms = words.duration("offer", s.offer_timeout_ms)?;
     s.auto_accept = words.flag("auto_accept");
@@ -269,8 +270,11 @@ pub(super) fn queue(names: &mut Names, words: &mut Words<'_>) -> Fallible<Comman
     Ok(Command::PutQueue { queue, settings: s })
 }
 
-/// `agent mia queues=support skills=billing@7 total=4 chat=3 voice=1x4-alone hold=30s can_self_assign supervisor`: per channel
-/// concurrent x cost, `-alone` for exclusive; the channels are `chat`, `email` and `voice`; without any, three chats.
+/// Parses
+/// `agent mia queues=support skills=billing@7 total=4 chat=3 voice=1x4-alone hold=30s can_self_assign supervisor`.
+///
+/// The keys `chat`, `email` and `voice` take `CONCURRENT[xCOST]`, followed by `-soft` for interruptible or `-alone` for
+/// exclusive work. An agent with none of these keys takes three chats.
 pub(super) fn agent(names: &mut Names, words: &mut Words<'_>) -> Fallible<Command> {
     let name = words.next("agent")?;
     let agent = names.agent(name);

@@ -1,4 +1,4 @@
-//! Events as lines of a trace.
+//! Formats events as the lines of a script's trace.
 
 use routing::command::{Author, Principal, Reader, Schedule, ScheduleUntil, Timer, Value};
 use routing::event::{AgentItemKind, ConversationView, EntryKind, Event, OfferOutcome};
@@ -8,7 +8,7 @@ use routing::view::{Demand, Presence, Supply};
 
 use super::parse::Names;
 
-/// `12.5s`
+/// Formats milliseconds as seconds, such as `12.5s`.
 pub(super) fn time(ms: Millis) -> String {
     let (s, ms) = (ms / 1000, ms % 1000);
     if ms == 0 {
@@ -266,7 +266,7 @@ impl Names {
             EntryKind::Identified { was } => format!("the customer was {}", was.0),
             EntryKind::Undelivered { of, why } => format!("#{of} did not reach the customer: {why}"),
             EntryKind::ExternalParticipant { name, joined: true } => format!("external {name} takes part"),
-            EntryKind::ExternalParticipant { name, joined: false } => format!("external {name} takes no part any more"),
+            EntryKind::ExternalParticipant { name, joined: false } => format!("external {name} no longer takes part"),
         }
     }
 
@@ -347,7 +347,7 @@ impl Names {
         }
     }
 
-    /// One event, one line.
+    /// Formats an event as one line.
     pub(super) fn event(&self, event: &Event) -> String {
         match event {
             Event::Demand(demand) => self.demand(demand),
@@ -399,7 +399,7 @@ impl Names {
         }
     }
 
-    /// What the KPIs are made of.
+    /// Formats the events that `event` does not handle itself, most of which feed the KPIs.
     fn measured(&self, event: &Event) -> String {
         match event {
             Event::OfferEnded {
@@ -539,7 +539,7 @@ impl Names {
                 format!("answered {c} of {q} by {a} waited={}", time(*waited_ms))
             }
             Event::Resource(said) => {
-                let did = if said.body.is_some() { "says more" } else { "is removed" };
+                let did = if said.body.is_some() { "is saved" } else { "is removed" };
                 format!(
                     "{} {did} version={} by {}",
                     said.resource,
@@ -549,15 +549,15 @@ impl Names {
             }
             Event::Customer(fact) => {
                 let (customer, by) = (&fact.customer.0, self.principal(&fact.by));
-                format!("of customer {customer} {by} says {:?}", fact.update)
+                format!("customer {customer} updated by {by}: {:?}", fact.update)
             }
-            Event::KeysChanged => "other keys".to_owned(),
-            Event::Erased { conversation } => format!("forgot {}", self.c(*conversation)),
+            Event::KeysChanged => "keys changed".to_owned(),
+            Event::Erased { conversation } => format!("erased {}", self.c(*conversation)),
             other => format!("{other:?}"),
         }
     }
 
-    /// A row of the KPIs: what is not zero.
+    /// Formats a report row, omitting counters that are zero.
     pub(super) fn report(&self, key: &RowKey, figures: &Metrics) -> String {
         let subject = match &key.subject {
             Subject::Queue { queue, channel } => {
@@ -587,7 +587,7 @@ impl Names {
     }
 }
 
-/// Whether the event is one of the queue manager's.
+/// Returns whether the event exists only to inform the queue manager.
 pub(super) fn for_queue_manager(event: &Event) -> bool {
     matches!(
         event,

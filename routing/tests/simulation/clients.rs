@@ -1,7 +1,7 @@
-//! Customers, agents and administrators: what they want, and how often they ask until they are answered.
+//! Simulated customers, agents and administrators that send requests and retry until they get a reply.
 //!
-//! They see the state as a replica that may lag behind has it, so what they do is often too late. A request keeps its idempotency
-//! key until it is answered; some clients give up and ask again long after others of theirs.
+//! Clients read from replicas that may lag, so their requests are often stale. A request keeps its idempotency key
+//! across retries. Some retries arrive long after newer requests from the same client.
 
 use std::collections::BTreeMap;
 use std::mem::{Discriminant, discriminant};
@@ -20,21 +20,21 @@ use routing::state::Tenant;
 use super::deeds::{self, Act};
 use super::oracle::Oracle;
 
-/// How long closed conversations stay.
+/// The reopening window of every queue, after which closed conversations are archived.
 const REOPEN_WINDOW_MS: u64 = 4_000;
 
-/// What a client knows of a request.
+/// The status of a request as its client sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Known {
-    /// Asked, and not answered.
+    /// The request has no reply yet.
     Open,
-    /// Done.
+    /// The command was applied.
     Done(Receipt),
-    /// Not done.
+    /// The command was rejected.
     Refused(Rejection),
 }
 
-/// A command and its key.
+/// A client's command, with its idempotency key and retry status.
 #[derive(Clone, Debug)]
 pub(super) struct Request {
     pub key: IdempotencyKey,
@@ -43,7 +43,7 @@ pub(super) struct Request {
     pub known: Known,
 }
 
-/// All of them.
+/// All simulated clients and their requests.
 #[derive(Debug)]
 pub(super) struct Clients {
     pub requests: Vec<Request>,
@@ -51,12 +51,12 @@ pub(super) struct Clients {
     said: u64,
     acts: BoxedStrategy<Act>,
     runner: TestRunner,
-    /// What nobody does in this run, so that the rest is seen without it.
+    /// The kinds of action that are disabled in this run, so that the others are also tested without them.
     never: Vec<Discriminant<Act>>,
 }
 
 impl Clients {
-    /// Their wishes follow from the seed.
+    /// Creates clients whose actions are determined by `rng`.
     pub(super) fn new(rng: &mut ChaCha8Rng) -> Self {
         let seed: [u8; 32] = rng.random();
         let config = Config {
@@ -91,7 +91,8 @@ impl Clients {
         }
     }
 
-    /// Anything; or what agents mostly do: come, answer offers, finish.
+    /// Returns a random action, biased toward what agents do most: signing in, accepting offers and closing
+    /// conversations.
     fn act(&mut self, rng: &mut ChaCha8Rng) -> Act {
         let (which, agent) = (rng.random(), rng.random_range(0..deeds::AGENTS));
         match rng.random_range(0..12u8) {
@@ -103,7 +104,8 @@ impl Clients {
         }
     }
 
-    /// Somebody wants something, by what they see; its request, or nothing when there is nothing to want it of.
+    /// Creates a random request based on `tenant` and returns its index, or `None` if the action has no suitable
+    /// target.
     pub(super) fn want(
         &mut self,
         tenant: &Tenant,
@@ -134,7 +136,7 @@ impl Clients {
         }
         let who = rng.random_range(0..7usize);
         let number = self.numbers.entry(who).or_default();
-        // Some numbers are left out: a client may have lost a request before it asked.
+        // Skip some numbers, as if the client had dropped a request before sending it.
         *number += 1 + u64::from(rng.random_ratio(1, 20));
         let key = IdempotencyKey {
             principal: match who {
@@ -154,7 +156,7 @@ impl Clients {
         Some(so_far)
     }
 
-    /// Requests that nobody has answered.
+    /// Returns the indexes of the requests that have no reply yet.
     pub(super) fn open(&self) -> impl Iterator<Item = usize> + '_ {
         let open = self.requests.iter().enumerate();
         open.filter(|(_, request)| request.known == Known::Open)
@@ -162,8 +164,8 @@ impl Clients {
     }
 }
 
-/// Closed conversations stay for a short while, so that all of a conversation's life is in a run; and what waits is moved about less
-/// often than the properties' queues do it, so that there is more to offer than to move.
+/// Adapts the property tests' queue settings to the simulation. A short reopening window fits a conversation's whole
+/// lifecycle into one run. Slower escalations and rings keep offers more frequent than moves.
 fn calmed(settings: &mut QueueSettings) {
     settings.reopen_window_ms = REOPEN_WINDOW_MS;
     for step in &mut settings.escalations {
@@ -178,7 +180,7 @@ fn calmed(settings: &mut QueueSettings) {
     }
 }
 
-/// The first settings, with short windows for reopening.
+/// Returns the commands that create the tenant and its initial configuration.
 pub(super) fn setting_up() -> impl Iterator<Item = Command> {
     let name = "simulation".to_owned();
     let settings = deeds::setting_up().into_iter().map(|mut command| {
@@ -190,7 +192,7 @@ pub(super) fn setting_up() -> impl Iterator<Item = Command> {
     std::iter::once(Command::PutTenant { name }).chain(settings)
 }
 
-/// Administrators' changes: orders, choices, business hours, what decides among queues, and the policy as a whole.
+/// Returns a random administrative change to a queue, a calendar, the cross-queue strategy or the whole policy.
 fn policy(tenant: &Tenant, at_ms: Millis, rng: &mut ChaCha8Rng) -> Command {
     let calendar = CalendarId(u128::from(rng.random_range(1..3u8)));
     let queue = deeds::queue(rng.random_range(0..deeds::QUEUES));
@@ -264,7 +266,7 @@ fn order(rng: &mut ChaCha8Rng) -> Order {
     }
 }
 
-/// Open and closed for some hundred milliseconds each, around now.
+/// Returns a calendar that opens and closes four times, at intervals of up to 1.5 s, starting around `at_ms`.
 fn hours(calendar: CalendarId, at_ms: Millis, rng: &mut ChaCha8Rng) -> Calendar {
     let mut from_ms = at_ms.saturating_sub(500);
     let hours = (0..4).map(|_| {

@@ -1,4 +1,4 @@
-//! What goes wrong, how often, and when it stops.
+//! The simulation's faults and the rates at which they are injected.
 
 use rand::Rng;
 use rand_chacha::ChaCha8Rng;
@@ -9,10 +9,11 @@ use super::leader::Leader;
 use super::log::{Origin, Proposal, Replica};
 use super::world::{Happening, REPLICAS, World};
 
-/// How far a leader's clock may be off, in milliseconds.
+/// The maximum skew of a leader's clock, in milliseconds.
 const SKEW_MAX_MS: i64 = 2_500;
 
-/// Of one run: some of it may be absent. Chances are in thousandths, the rest in milliseconds.
+/// The fault rates and delays of one run. Fields ending in `_ms` are in milliseconds. The other numbers are
+/// probabilities in thousandths, where 0 disables the fault.
 #[derive(Clone, Debug)]
 pub(super) struct Rates {
     pub pace_ms: u64,
@@ -30,7 +31,7 @@ pub(super) struct Rates {
     restore_ms: u64,
     jump_ms: u64,
     pause_ms: u64,
-    /// Faults rest.
+    /// Whether leader changes and snapshot restores are temporarily suspended.
     calm: bool,
 }
 
@@ -65,7 +66,7 @@ impl Rates {
 }
 
 impl World {
-    /// The first of each.
+    /// Schedules the first occurrence of each recurring fault.
     pub(super) fn plan_faults(&mut self) {
         let Rates {
             depose_ms,
@@ -116,7 +117,7 @@ impl World {
                     self.replicas[replica].paused_until_ms = self.now_ms + self.rng.random_range(100..2_500);
                 }
             }
-            other => unreachable!("no fault: {other:?}"),
+            other => unreachable!("not a fault: {other:?}"),
         }
         Ok(())
     }
@@ -126,7 +127,8 @@ impl World {
         self.plan(after_ms, what);
     }
 
-    /// The leader is cut off: of what it has proposed, a part was committed, and the rest is lost. It goes on for a while.
+    /// Deposes the leader. A prefix of its pending proposals is committed and the rest is lost. The deposed leader
+    /// keeps running for up to 2.5 s.
     pub(super) fn depose(&mut self) {
         let Some(term) = self.leading() else { return };
         let Some(leader) = self.leaders.get_mut(&term) else {
@@ -151,17 +153,17 @@ impl World {
         self.plan(after_ms, Happening::Elect { replica });
     }
 
-    /// A replica leads: it has applied all that is committed, and its queue manager starts from that.
+    /// Makes a replica the leader. It first applies all committed entries, then starts a queue manager from its state.
     pub(super) fn elect(&mut self, replica: usize) -> Result<(), Violation> {
         self.replicas[replica].paused_until_ms = 0;
-        // Who led here before knows by now.
+        // A previous leader on this replica has stepped down by now.
         self.leaders
             .retain(|_, leader| leader.deposed && leader.replica != replica);
         self.apply_up_to(replica, usize::MAX)?;
         self.term += 1;
         self.counts.terms += 1;
         let clock_ms = match self.healing {
-            // Faults of clocks have ended: the log's time goes on from where it is.
+            // Clock faults have ended, so continue from the log's current time.
             true => self.log_is_ahead_ms(),
             false => self.rng.random_range(-SKEW_MAX_MS / 5..=SKEW_MAX_MS / 5),
         };
@@ -181,7 +183,8 @@ impl World {
         latest_ms.unwrap_or(0).saturating_sub(self.now_ms) as i64
     }
 
-    /// A replica on which nobody leads is replaced by the snapshot of one that is as far or further, or starts from its own.
+    /// Restores a replica that hosts no leader from a snapshot, either its own or that of a replica that is at least as
+    /// far.
     fn restore(&mut self) -> Result<(), Violation> {
         let replica = self.rng.random_range(0..REPLICAS);
         let source = self.rng.random_range(0..REPLICAS);
@@ -200,7 +203,10 @@ impl World {
         let (restored, source) = (&self.replicas[replica], &self.replicas[source]);
         let same = restored.state.digest() == source.state.digest() && restored.at() == source.at();
         super::oracle::must('H', same, || {
-            format!("a snapshot at {} is of another state", source.at())
+            format!(
+                "the state restored from the snapshot at {} differs from its source",
+                source.at()
+            )
         })
     }
 
@@ -210,7 +216,7 @@ impl World {
         if let Some(leader) = self.leaders.get_mut(&term) {
             leader.clock_ms = jump_ms;
             self.counts.jumps += 1;
-            // What it waited for may be due at once.
+            // After the jump, its next timer may already be due.
             leader.wakes_at_ms = None;
             self.plan(0, Happening::Hear { term });
         }

@@ -1,7 +1,7 @@
-//! The simulated log, its leaders and its clients: what the tests of the simulation and of the known bugs share.
+//! The simulated log, leaders and clients, shared by the simulation test and the known-bug test.
 
 mod clients;
-#[allow(dead_code)] // the strategy of whole steps is for the properties
+#[allow(dead_code)] // only the property tests use the strategy for whole steps
 #[path = "../properties/deeds.rs"]
 pub(crate) mod deeds;
 mod faults;
@@ -11,6 +11,6 @@ mod log;
 #[path = "../oracle/naive.rs"]
 pub(crate) mod naive;
 mod oracle;
-#[allow(dead_code)] // sums over many runs are for the simulation alone
+#[allow(dead_code)] // only the simulation test sums the counts of several runs
 pub(crate) mod run;
 mod world;

@@ -1,5 +1,5 @@
-//! The faults have ended: one queue manager, prompt replicas, no losses. What waits must be served, what is due must fire, what was
-//! asked must be answered, and all must agree.
+//! The recovery phase, which runs with one leader and no faults. Waiting conversations must be offered, due timers must
+//! fire, every request must get a reply, and all replicas must agree.
 
 use routing::ids::Millis;
 use routing::invariants::Violation;
@@ -11,13 +11,13 @@ use super::naive::Naive;
 use super::oracle::must;
 use super::world::{REPLICAS, World};
 
-/// People go on for so long.
+/// How long clients keep creating requests after the faults end.
 const PEOPLE_MS: Millis = 4_000;
-/// Then every client is answered within so long.
+/// The time within which every request must get a reply once clients stop creating new ones.
 const ANSWERS_MS: Millis = 12_000;
-/// I: nobody waits for longer while somebody is free for them; nothing due waits for longer.
+/// The longest that a possible offer or a due timer may be delayed (invariant I).
 const SERVICE_MS: Millis = 1_000;
-/// How often that is looked at.
+/// The interval between checks for possible offers.
 const LOOK_MS: Millis = 100;
 
 impl World {
@@ -41,12 +41,13 @@ impl World {
             .open()
             .map(|at| self.clients.requests[at].clone())
             .collect();
-        must('I', open.is_empty(), || format!("clients are not answered: {open:?}"))?;
+        must('I', open.is_empty(), || format!("requests got no reply: {open:?}"))?;
         self.come_to_rest()?;
         self.all_agree()
     }
 
-    /// Goes on for so long, or until it is enough, and watches that whoever could be served is.
+    /// Runs until `ends_ms` or until `enough` returns true, and checks that possible offers are made within
+    /// `SERVICE_MS`.
     fn serve_until(&mut self, ends_ms: Millis, enough: impl Fn(&Self) -> bool) -> Result<(), Violation> {
         let (mut look_ms, mut unserved_ms) = (self.now_ms, None);
         while self.next_ms().is_some_and(|at_ms| at_ms <= ends_ms) && !enough(self) {
@@ -61,13 +62,16 @@ impl World {
             };
             let since_ms = *unserved_ms.get_or_insert(self.now_ms);
             must('I', self.now_ms - since_ms <= SERVICE_MS, || {
-                format!("for {} ms {next} could have been served", self.now_ms - since_ms)
+                format!(
+                    "for {} ms, the possible offer {next} was not made",
+                    self.now_ms - since_ms
+                )
             })?;
         }
         Ok(())
     }
 
-    /// Somebody who could be offered now, by the state, and of whom nothing is on its way.
+    /// Describes an offer that the leader's state allows and that is not already in flight, if there is one.
     fn unserved(&self) -> Option<String> {
         let leader = &self.leaders[&self.leading()?];
         let tenant = self.replicas[leader.replica].tenant()?;
@@ -80,10 +84,10 @@ impl World {
         naive.next().map(|next| format!("{next:?}"))
     }
 
-    /// Until nothing is on its way and nothing is due.
+    /// Runs until nothing is in flight, no timer is due and no offer is possible.
     fn come_to_rest(&mut self) -> Result<(), Violation> {
         let Some(term) = self.leading() else {
-            return must('I', false, || "nobody leads".to_owned());
+            return must('I', false, || "there is no leader".to_owned());
         };
         let latest_ms = self.now_ms + 2 * SERVICE_MS;
         loop {
@@ -91,22 +95,23 @@ impl World {
             let heard = leader.has_heard(self.log.entries.len());
             let due = leader.next_wakeup_ms().is_some_and(|at_ms| at_ms <= self.now_ms + 1);
             let next_ms = self.next_ms().unwrap_or(Millis::MAX);
-            // What remains on its way is what a barrier clears up.
+            // A barrier resolves any decisions that are still in flight.
             let quiet = leader.is_quiet() && heard && !due && next_ms > self.now_ms;
-            // Who was refused a moment ago rests a little.
+            // A recently rejected offer may still be in backoff.
             let unserved = if quiet { self.unserved() } else { None };
             if quiet && unserved.is_none() {
                 break;
             }
             must('I', next_ms <= latest_ms, || {
-                format!("no rest is reached; {unserved:?} could be served: {leader:?}")
+                format!("the leader never becomes idle (possible offer: {unserved:?}): {leader:?}")
             })?;
             self.next()?;
         }
         self.oracle.overdue(SERVICE_MS)
     }
 
-    /// H, A: all replicas have all, and so has one that begins with an empty log.
+    /// Checks that all replicas are equal (H) and contain every acknowledged command (A). Some runs also compare them
+    /// with a replay of the whole log.
     fn all_agree(&mut self) -> Result<(), Violation> {
         for replica in 0..REPLICAS {
             self.apply_up_to(replica, usize::MAX)?;
@@ -124,7 +129,7 @@ impl World {
         let whole = |state: &State| (state.index(), state.digest(), state.full_hash());
         for state in &states[1..] {
             must('H', whole(state) == whole(states[0]), || {
-                format!("{:?} and {:?} at the end", whole(state), whole(states[0]))
+                format!("the final states differ: {:?} and {:?}", whole(state), whole(states[0]))
             })?;
         }
         self.oracle.check_whole(states[0])?;

@@ -1,4 +1,4 @@
-//! A leader: its clock, what it has proposed, its queue manager, and what that was told. A deposed one does not know.
+//! A simulated leader, whose queue manager is checked against the reference model.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -17,48 +17,49 @@ use super::naive::{self, Naive};
 use super::oracle::must;
 use super::run::Counts;
 
-/// Longer than any rest after a refusal: 50 ms × 2^8.
+/// The longest backoff after a rejected offer: 50 ms × 2^8.
 const RESTS_MAX_MS: Millis = 12_800;
 
-/// An offer on its way.
+/// An offer that is in flight.
 #[derive(Clone, Debug)]
 struct Flight {
     conversation: ConversationId,
     agents: Vec<AgentId>,
     channel: Channel,
-    /// Applied, or not known: until its events are seen, or a barrier has passed.
+    /// Whether the outcome is applied or unknown. Such an offer stays in flight until its events are observed or a
+    /// barrier passes.
     settled: bool,
 }
 
-/// One term's.
+/// The leader of one term, with its clock, pending proposals and queue manager.
 #[derive(Debug)]
 pub(super) struct Leader {
     pub term: u64,
     pub replica: usize,
-    /// Ahead of the true time, or behind it.
+    /// The offset of the leader's clock from the true time, in milliseconds.
     pub clock_ms: i64,
-    /// Somebody else leads, or will.
+    /// Whether the leader has lost its leadership. It keeps making decisions until it finds out.
     pub deposed: bool,
-    /// Proposed and not committed, in order.
+    /// The proposals that are not committed yet, in order.
     pub pending: VecDeque<Proposal>,
-    /// Its queue manager's next wake-up.
+    /// The time of the queue manager's next scheduled wake-up.
     pub wakes_at_ms: Option<Millis>,
-    /// It will hear what its replica has applied.
+    /// Whether a delivery of applied entries to the queue manager is scheduled.
     pub hears: bool,
     manager: QueueManager,
-    /// Entries heard.
+    /// The number of log entries that the queue manager has observed.
     heard: usize,
     barrier: Option<usize>,
     flights: BTreeMap<DecisionId, Flight>,
-    /// What it was told, for the plain model of its decisions.
+    /// The reference model, which receives the same events as the queue manager.
     told: Naive,
-    /// Conversations and agents whose offers were refused, and when.
+    /// The time of each conversation's last rejected offer. `refused_agents` holds the same for agents.
     refused: BTreeMap<ConversationId, Millis>,
     refused_agents: BTreeMap<AgentId, Millis>,
 }
 
 impl Leader {
-    /// Starts from what its replica has.
+    /// Creates a leader whose queue manager starts from `tenant` as of log index `index`.
     pub(super) fn new(term: u64, replica: usize, clock_ms: i64, index: u64, tenant: &Tenant) -> Self {
         let views = tenant.views();
         let mut told = Naive::default();
@@ -81,12 +82,12 @@ impl Leader {
         }
     }
 
-    /// Its clock, when the true time is this.
+    /// Converts the true time to the time on this leader's clock.
     pub(super) fn time_ms(&self, now_ms: Millis) -> Millis {
         now_ms.saturating_add_signed(self.clock_ms)
     }
 
-    /// Hears at most so many entries of those that its replica has applied.
+    /// Delivers at most `entries` log entries to the queue manager, stopping at index `until`.
     pub(super) fn hear(&mut self, log: &Log, until: usize, entries: usize, counts: &mut Counts) {
         let until = until.min(self.heard.saturating_add(entries));
         while self.heard < until {
@@ -110,12 +111,12 @@ impl Leader {
         }
     }
 
-    /// Whether everything that its replica has applied was heard.
+    /// Returns whether the queue manager has observed all entries up to index `until`.
     pub(super) fn has_heard(&self, until: usize) -> bool {
         self.heard >= until
     }
 
-    /// A read barrier begins: what is in the log now will have been heard when it passes.
+    /// Starts a read barrier, which passes once the queue manager has observed the first `entries` log entries.
     pub(super) fn begin_barrier(&mut self, entries: usize) {
         self.barrier.get_or_insert(entries);
     }
@@ -137,11 +138,12 @@ impl Leader {
             .retain(|_, flight| flight.conversation != conversation || !flight.agents.contains(&agent));
     }
 
-    /// Decisions at its own time; each is what the plain model allows.
+    /// Returns up to `limit` decisions of the queue manager, after checking each against the reference model.
     ///
     /// # Errors
-    /// C: a conversation is offered while its offer is on its way. D: to who has no room or may not have it. J: although another
-    /// goes before it. I: nothing is offered although something could be.
+    /// Returns a violation if a conversation already has an offer in flight (C), an agent is ineligible or at capacity
+    /// (D), an offer contradicts its explanation or its conversation is not waiting (F), an offer is out of queue order
+    /// (J), or a possible offer is not made (I).
     pub(super) fn decide(
         &mut self,
         now_ms: Millis,
@@ -167,7 +169,7 @@ impl Leader {
                 counts.audited += 1;
                 let best = explanation.best.first().map(|best| best.0);
                 must('F', best == agents.first().copied(), || {
-                    format!("{decision:?} explains another choice")
+                    format!("{decision:?} differs from its explanation")
                 })?;
                 self.audit(decision.id, conversation, agents)?;
             }
@@ -179,7 +181,7 @@ impl Leader {
                 let demand = next
                     .as_ref()
                     .and_then(|(conversation, _)| self.told.demands.get(conversation));
-                format!("{next:?} could be offered at {now_ms}, and nobody decides it: {demand:?}")
+                format!("{next:?} could be offered at {now_ms}, but was not: {demand:?}")
             })?;
         }
         Ok(decisions)
@@ -189,16 +191,16 @@ impl Leader {
         let told = &self.told;
         let under_way = told.reserved.iter().any(|(other, ..)| *other == conversation);
         must('C', !under_way, || {
-            format!("{conversation} is offered while its offer is on its way")
+            format!("{conversation} is offered while another offer is in flight")
         })?;
         let Some(demand) = told.demands.get(&conversation).cloned() else {
-            return must('F', false, || format!("{conversation} is offered and does not wait"));
+            return must('F', false, || format!("{conversation} is offered but is not waiting"));
         };
         for agent in &agents {
             let may = (told.supplies.get(agent)).is_some_and(|supply| told.eligible(&demand, supply));
             must('D', may && !demand.held && !demand.awaits_opening, || {
                 format!(
-                    "{conversation} is offered to {agent}, who may not have it: {demand:?}, {:?}",
+                    "{conversation} is offered to {agent}, who is not eligible: {demand:?}, {:?}",
                     told.supplies.get(agent)
                 )
             })?;
@@ -237,7 +239,7 @@ impl Leader {
         Ok(())
     }
 
-    /// What became of a decision.
+    /// Reports a decision's outcome to the queue manager.
     pub(super) fn settle(&mut self, id: DecisionId, result: &DecisionOutcome, counts: &mut Counts) {
         let at_ms = self.told.now_ms;
         match result {
@@ -271,7 +273,7 @@ impl Leader {
         self.manager.settle(id, result.clone());
     }
 
-    /// Offers on their way, as the model counts them.
+    /// Returns the offers in flight, in the form of the reference model's reservations.
     pub(super) fn reserved(&self) -> Vec<(ConversationId, AgentId, Channel)> {
         let one = |flight: &Flight| {
             let (conversation, channel) = (flight.conversation, flight.channel.clone());
@@ -284,18 +286,18 @@ impl Leader {
         self.flights.values().flat_map(one).collect()
     }
 
-    /// Nothing is on its way.
+    /// Returns whether no proposal or offer is in flight.
     pub(super) fn is_quiet(&self) -> bool {
         self.pending.is_empty() && self.flights.is_empty()
     }
 
-    /// When its queue manager has something to say, by the true time.
+    /// Returns the queue manager's next wake-up, converted to the true time.
     pub(super) fn next_wakeup_ms(&self) -> Option<Millis> {
         let wakes_ms = self.manager.next_wakeup()?;
         Some(wakes_ms.saturating_add_signed(-self.clock_ms))
     }
 
-    /// All that its future decisions depend on, against one that starts now.
+    /// Checks that the queue manager's state equals that of a new one built from `tenant`.
     pub(super) fn is_as_new(&mut self, tenant: &Tenant) -> Result<(), Violation> {
         let mut anew = QueueManager::new(tenant.views());
         for manager in [&mut self.manager, &mut anew] {
@@ -303,12 +305,12 @@ impl Leader {
         }
         let (kept, made) = (self.manager.canonical_state(), anew.canonical_state());
         must('I', kept == made, || {
-            format!("a new queue manager knows something else:\n{kept}\n{made}")
+            format!("the queue manager differs from a newly built one:\n{kept}\n{made}")
         })
     }
 }
 
-/// What the plain model makes of views.
+/// Loads `views` into the reference model.
 pub(super) fn started_from(told: &mut Naive, views: &Views) {
     let Views {
         queues,

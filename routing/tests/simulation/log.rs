@@ -1,5 +1,5 @@
-//! The log and the replicas that apply it, each at its own pace. The first to apply an entry gives its outcome, which every
-//! other must give too (H).
+//! The log and the replicas that apply it, each at its own pace. The first replica to apply an entry records its
+//! outcome, and all others must produce the same one (invariant H).
 
 use routing::command::Envelope;
 use routing::event::{Event, Receipt, TenantEvent};
@@ -13,42 +13,42 @@ use super::oracle::{Oracle, must};
 use super::run::Counts;
 use super::world::{TENANT, hash_into};
 
-/// Every so many entries the whole state is compared, and looked through.
+/// The number of entries between full comparisons and invariant checks of the state.
 const WHOLE_EVERY: usize = 64;
 
-/// Where a command comes from.
+/// The source of a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Origin {
-    /// A client's, by the leader that took it.
+    /// A client request, received by the leader of `term`.
     Request { request: usize, term: u64 },
-    /// The queue manager of a term.
+    /// A decision by the queue manager of `term`.
     Decision { term: u64, id: DecisionId },
 }
 
-/// A command on its way.
+/// A command that a leader has proposed.
 #[derive(Clone, Debug)]
 pub(super) struct Proposal {
     pub envelope: Envelope,
     pub origin: Origin,
-    /// By its leader's clock.
+    /// The time of the proposal on the leader's clock.
     pub stamp_ms: Millis,
 }
 
-/// A batch of commands, committed.
+/// A committed batch of commands.
 #[derive(Clone, Debug)]
 pub(super) struct Entry {
     pub at_ms: Millis,
     pub proposals: Vec<Proposal>,
 }
 
-/// What one command did.
+/// The result and events of one command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Outcome {
     pub result: Result<Receipt, Rejection>,
     pub events: Vec<Event>,
 }
 
-/// What an entry did, and the digest after it.
+/// The outcomes of an entry's commands, and the state's digest afterward.
 #[derive(Clone, Debug)]
 pub(super) struct Applied {
     pub outcomes: Vec<Outcome>,
@@ -56,7 +56,7 @@ pub(super) struct Applied {
     whole: Option<u64>,
 }
 
-/// Entries with index 1, 2, … and what the first replica to apply them made of them.
+/// The committed entries, starting at index 1, and the outcomes recorded by the first replica to apply each.
 #[derive(Debug, Default)]
 pub(super) struct Log {
     pub entries: Vec<Entry>,
@@ -74,9 +74,9 @@ pub(super) fn initial_state() -> State {
 #[derive(Debug)]
 pub(super) struct Replica {
     pub state: State,
-    /// It applies nothing before.
+    /// The time until which the replica is stalled.
     pub paused_until_ms: Millis,
-    /// Its next look at the log is planned.
+    /// Whether the replica is already scheduled to apply entries.
     pub planned: bool,
 }
 
@@ -91,7 +91,7 @@ impl Default for Replica {
 }
 
 impl Replica {
-    /// Entries applied.
+    /// Returns the number of entries applied.
     pub(super) fn at(&self) -> usize {
         self.state.index() as usize
     }
@@ -100,7 +100,7 @@ impl Replica {
         self.state.tenant(TENANT)
     }
 
-    /// Applies the next entry, and checks all that must hold after it.
+    /// Applies the next entry and checks the invariants.
     pub(super) fn apply_next(
         &mut self,
         log: &mut Log,
@@ -158,15 +158,15 @@ impl Replica {
         })
     }
 
-    /// As another replica's snapshot has it, or its own.
+    /// Restores a state from a snapshot. An unreadable snapshot violates invariant H.
     pub(super) fn restored(bytes: &[u8]) -> Result<State, Violation> {
         State::read(&mut &bytes[..]).map_err(|error| Violation {
             letter: 'H',
-            what: format!("a snapshot does not read: {error}"),
+            what: format!("failed to read a snapshot: {error}"),
         })
     }
 
-    /// Its snapshot.
+    /// Returns a serialized snapshot of the state.
     pub(super) fn snapshot(&self) -> Vec<u8> {
         let mut bytes = Vec::new();
         self.state.capture().write(&mut bytes).expect("written to memory");

@@ -1,5 +1,5 @@
-//! What must hold after every command, by a plain model of what the events have told: no look at the rows of the state, except
-//! by its own invariants.
+//! Checks the invariants after every command, using a model that is built from events alone. The letters in the
+//! comments identify the invariants listed in `simulation.rs`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use super::log::Outcome;
 use super::run::Counts;
 use super::world::TENANT;
 
-/// What does not hold unless it does.
+/// Returns a violation of invariant `letter`, described by `what`, unless `holds` is true.
 pub(super) fn must(letter: char, holds: bool, what: impl FnOnce() -> String) -> Result<(), Violation> {
     if holds {
         Ok(())
@@ -25,26 +25,27 @@ pub(super) fn must(letter: char, holds: bool, what: impl FnOnce() -> String) -> 
     }
 }
 
-/// Who acts, under which epoch.
+/// The conversation, agent and epoch of an agent's action.
 type Act = (ConversationId, AgentId, Epoch);
 
-/// A command's claim to a conversation.
+/// The right to a conversation that a command requires.
 enum Claim {
-    /// Of an offer.
+    /// The agent accepts an offer. Like `Declines`, this requires that the offer is open, although an accept may be
+    /// repeated.
     Accepts(Act),
     Declines(Act),
-    /// Of an assignment.
+    /// The agent acts as the current assignee.
     Owns(Act),
     WrapsUp(Act),
 }
 
-/// The model.
+/// A model of the tenant that is derived from events and from the messages that clients sent.
 #[derive(Debug, Default)]
 pub(super) struct Oracle {
     history: History,
     at_ms: Millis,
     commands: u64,
-    /// A: the first answer to each key.
+    /// The first receipt for each idempotency key (A).
     first: BTreeMap<IdempotencyKey, Receipt>,
     timers: BTreeMap<Timer, Millis>,
     queues: BTreeMap<QueueId, Arc<QueueSettings>>,
@@ -52,29 +53,29 @@ pub(super) struct Oracle {
     /// The queue in which each conversation last waited.
     waits_in: BTreeMap<ConversationId, QueueId>,
     customers: BTreeMap<ConversationId, CustomerId>,
-    /// C: by conversation, of all that ever was.
+    /// The current assignee and epoch of each conversation (C).
     owners: BTreeMap<ConversationId, (AgentId, Epoch)>,
     epochs: BTreeMap<ConversationId, Epoch>,
     offers: BTreeSet<Act>,
     wrap_ups: BTreeSet<Act>,
-    /// F: what clients have sent, and where.
+    /// The conversation that each message text was sent to (F).
     sent: BTreeMap<String, ConversationId>,
-    /// E: where it has appeared.
+    /// The sequence number at which each message text appeared in a transcript (E).
     appeared: BTreeMap<String, Seq>,
 }
 
 impl Oracle {
-    /// A client sends these words to this conversation.
+    /// Records that a client sent this text to this conversation.
     pub(super) fn sends(&mut self, words: &str, to: ConversationId) {
         self.sent.insert(words.to_owned(), to);
     }
 
-    /// Whether the next command is one of those that are looked at more closely.
+    /// Returns whether the next command is sampled for the more expensive check of the rows hash.
     pub(super) fn samples(&self) -> bool {
         self.commands.is_multiple_of(16)
     }
 
-    /// After a command: `before` is the hash of the rows before it, if it was taken.
+    /// Checks the outcome of a command. `before` is the rows hash before the command, if it was sampled.
     pub(super) fn applied(
         &mut self,
         state: &State,
@@ -95,7 +96,7 @@ impl Oracle {
         if !done {
             let same = outcome.events.is_empty() && before.is_none_or(|before| state.rows_hash() == before);
             must('F', same, || {
-                format!("{envelope:?} was not done and did something: {outcome:?}")
+                format!("{envelope:?} was not applied but had effects: {outcome:?}")
             })?;
         } else {
             self.done(&envelope.command, counts)?;
@@ -113,7 +114,8 @@ impl Oracle {
         invariants::check_some(state, ConversationId(after), 4).0
     }
 
-    /// A: once done, a command is never done again, and its answer never changes. Whether it was done now.
+    /// Checks that a command is applied at most once and that retries get the same receipt (A). Returns whether the
+    /// command was newly applied.
     fn answered(&mut self, envelope: &Envelope, outcome: &Outcome, counts: &mut Counts) -> Result<bool, Violation> {
         let first = envelope.key.as_ref().and_then(|key| self.first.get(key));
         match &outcome.result {
@@ -124,14 +126,14 @@ impl Oracle {
                     ..first.clone()
                 });
                 must('A', repeat.as_ref() == Some(receipt), || {
-                    format!("{envelope:?} was answered {first:?} and then {receipt:?}")
+                    format!("{envelope:?} returned {first:?} and then {receipt:?}")
                 })?;
                 Ok(false)
             }
             Ok(receipt) => {
-                must('A', first.is_none(), || format!("{envelope:?} was done twice"))?;
+                must('A', first.is_none(), || format!("{envelope:?} was applied twice"))?;
                 must('B', receipt.at_ms == self.at_ms, || {
-                    format!("{receipt:?} has another stamp than {}", self.at_ms)
+                    format!("{receipt:?} does not have the timestamp {}", self.at_ms)
                 })?;
                 if let Some(key) = &envelope.key {
                     self.first.insert(key.clone(), receipt.clone());
@@ -150,7 +152,8 @@ impl Oracle {
         }
     }
 
-    /// What a command that was done must have had the right to, before its events.
+    /// Checks that an applied command was allowed: its timer was due (I), or its agent held the offer or assignment
+    /// (C). Call this before recording the command's events.
     fn done(&mut self, command: &Command, counts: &mut Counts) -> Result<(), Violation> {
         if let Command::Fire { timer } = command {
             counts.fired += 1;
@@ -167,10 +170,11 @@ impl Oracle {
             Claim::Owns(act) => owns(act),
             Claim::WrapsUp(act) => self.wrap_ups.contains(act),
         };
-        must('C', right, || format!("{command:?} was done without the right to it"))
+        must('C', right, || format!("{command:?} was applied without authority"))
     }
 
-    /// F: a start may continue an open conversation, and takes its message there. That conversation must be the same customer's.
+    /// Checks that a start which continues an open conversation continues one of the same customer (F), and records
+    /// that its message goes there.
     fn follow_continued_start(&mut self, command: &Command, outcome: &Outcome) -> Result<(), Violation> {
         let Command::StartConversation {
             conversation,
@@ -217,17 +221,17 @@ impl Oracle {
             } => {
                 let last = self.epochs.insert(conversation, epoch);
                 must('C', last.is_none_or(|last| last < epoch), || {
-                    format!("{conversation} goes to {agent} under {epoch:?} after {last:?}")
+                    format!("{conversation} is assigned to {agent} with {epoch:?} after {last:?}")
                 })?;
                 let owner = self.owners.insert(conversation, (agent, epoch));
                 must('C', owner.is_none(), || {
-                    format!("{conversation} goes to {agent} and is {owner:?}'s")
+                    format!("{conversation} is assigned to {agent} while still assigned to {owner:?}")
                 })?;
             }
             Event::Unassigned { conversation, .. } => _ = self.owners.remove(conversation),
             Event::Agent(item) => self.learn_item(item)?,
             Event::Entry(entry) => self.learn_entry(entry)?,
-            // Its number may be given again to another, which then begins anew.
+            // The ID may be reused by a new conversation, whose epochs start over.
             Event::Archived { conversation, .. } => _ = self.epochs.remove(conversation),
             _ => {}
         }
@@ -270,7 +274,7 @@ impl Oracle {
         }
     }
 
-    /// F, E: what appears was sent to this conversation, and appears once.
+    /// Checks that a transcript entry was sent to its conversation (F) and appears only once (A).
     fn learn_entry(&mut self, entry: &Entry) -> Result<(), Violation> {
         let body = match &entry.kind {
             EntryKind::Message { author, .. } if *author == Author::System => return Ok(()),
@@ -287,7 +291,7 @@ impl Oracle {
         })
     }
 
-    /// A, E: the words of a message that was done are where its receipt says.
+    /// Checks that an applied message is in the transcript at the position given in its receipt (A).
     fn has_said(&self, command: &Command, outcome: &Outcome) -> Result<(), Violation> {
         let (Some((_, body)), Ok(receipt)) = (words(command), &outcome.result) else {
             return Ok(());
@@ -295,11 +299,11 @@ impl Oracle {
         let is = self.appeared.get(&body.text).copied();
         let there = is.is_some() && (receipt.seq.is_none() || receipt.seq == is);
         must('A', there, || {
-            format!("{command:?} was answered {receipt:?} and its words are at {is:?}")
+            format!("{command:?} returned {receipt:?}, but its message is at {is:?}")
         })
     }
 
-    /// A client was told so.
+    /// Checks that the receipt that a client received matches an applied command (A).
     pub(super) fn acknowledged(
         &self,
         key: &IdempotencyKey,
@@ -315,17 +319,17 @@ impl Oracle {
             } == *receipt
         });
         must('A', same, || {
-            format!("a client was told {receipt:?}, done was {first:?}")
+            format!("a client received {receipt:?}, but the first receipt was {first:?}")
         })?;
         match words(command) {
             Some((_, body)) => must('A', self.appeared.contains_key(&body.text), || {
-                format!("{command:?} is acknowledged and nowhere")
+                format!("{command:?} was acknowledged but is in no transcript")
             }),
             None => Ok(()),
         }
     }
 
-    /// All invariants on all rows, and what the events told against what is.
+    /// Checks all invariants on the whole state, and compares the state with the event history.
     pub(super) fn check_whole(&self, state: &State) -> Result<(), Violation> {
         invariants::check(state)?;
         let Some(tenant) = state.tenant(TENANT) else {
@@ -340,7 +344,7 @@ impl Oracle {
             });
             must('C', last.copied() == is.map(|agent| (agent, view.epoch)), || {
                 format!(
-                    "{} is {is:?}'s under {:?}, told was {last:?}",
+                    "{} is assigned to {is:?} with {:?}, but the events show {last:?}",
                     view.conversation, view.epoch
                 )
             })?;
@@ -348,7 +352,8 @@ impl Oracle {
         Ok(())
     }
 
-    /// Returns whether the state may refuse a timer that is due: steps wait while their queue is closed.
+    /// Returns whether the state may reject a timer that is due. These timers are suspended while their queue is
+    /// closed.
     fn is_suspended(&self, timer: Timer) -> bool {
         match timer {
             Timer::Escalation { conversation, .. }
@@ -362,17 +367,17 @@ impl Oracle {
         }
     }
 
-    /// Deadlines that have passed for longer than `grace_ms`.
+    /// Checks that no timer is overdue by more than `grace_ms` (I).
     pub(super) fn overdue(&self, grace_ms: u64) -> Result<(), Violation> {
         let mut running = self.timers.iter().filter(|(timer, _)| !self.is_suspended(**timer));
         let late = running.find(|(_, due_ms)| **due_ms + grace_ms < self.at_ms);
         must('I', late.is_none(), || {
-            format!("it is {}, and {late:?} has not fired", self.at_ms)
+            format!("at {}, the overdue timer {late:?} has not fired", self.at_ms)
         })
     }
 }
 
-/// The words that a command carries, and where to.
+/// Returns the conversation and message body of a command, if it carries a message.
 pub(super) fn words(command: &Command) -> Option<(ConversationId, &Body)> {
     match command {
         Command::PostMessage { conversation, body, .. }

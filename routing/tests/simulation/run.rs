@@ -1,4 +1,4 @@
-//! One run: what is run and what it gave.
+//! The settings, entry point and report of one simulation run.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -6,68 +6,68 @@ use routing::invariants::Violation;
 
 use super::world::World;
 
-/// What is run.
+/// The parameters of a run.
 #[derive(Clone, Debug)]
 pub(crate) struct Settings {
-    /// Everything follows from it.
+    /// The seed that determines the whole run.
     pub seed: u64,
-    /// Entries of the log after which the faults end.
+    /// The number of log entries after which the faults end.
     pub entries: usize,
 }
 
 impl Settings {
-    /// The usual run.
+    /// Returns the default settings for a seed.
     pub(crate) fn new(seed: u64) -> Self {
         Self { seed, entries: 1_200 }
     }
 }
 
-/// What happened how often.
+/// Counters of what happened in a run.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Counts {
-    /// Happenings of the agenda.
+    /// Scheduled simulation events that were processed.
     pub happenings: u64,
     /// Commands in the log.
     pub commands: u64,
     /// Commands applied, by all replicas together.
     pub applied: u64,
-    /// Events that queue managers heard.
+    /// Events that queue managers observed.
     pub heard: u64,
-    /// Commands that queue managers decided.
+    /// Decisions that queue managers made.
     pub decisions: u64,
-    /// Of them, by one that was deposed and did not know.
+    /// Decisions made by deposed leaders.
     pub decisions_of_deposed: u64,
-    /// Decisions that the state refused.
+    /// Decisions that were rejected or could not be proposed.
     pub decisions_refused: u64,
-    /// Decisions whose result stayed unknown.
+    /// Decisions whose outcome was reported as unknown.
     pub unknown: u64,
     /// Terms with a leader.
     pub terms: u64,
     /// Commands that were lost before they were committed.
     pub lost: u64,
-    /// Answers that did not come back.
+    /// Replies that did not reach their client.
     pub replies_lost: u64,
-    /// Times that a client asked again.
+    /// Requests that a client sent again.
     pub retries: u64,
-    /// Repeats that the state answered with the first answer.
+    /// Retries that the state answered with the original receipt.
     pub repeats: u64,
-    /// Repeats below the window.
+    /// Requests rejected because their key was older than the idempotency window.
     pub too_old: u64,
     /// Replicas replaced by a snapshot.
     pub restored: u64,
     /// Times that a leader's clock jumped.
     pub jumps: u64,
-    /// Stamps that went back and were clamped.
+    /// Timestamps that were earlier than the log's time and were clamped.
     pub clamped: u64,
-    /// Requests that a client knows to be done.
+    /// Requests whose client received a success reply.
     pub acknowledged: u64,
-    /// Offers whose place in the order was looked at.
+    /// Offers that were checked against the reference model.
     pub audited: u64,
     /// Timers that fired.
     pub fired: u64,
-    /// Timers proposed before their time, and refused.
+    /// Commands rejected because they were not due yet.
     pub not_due: u64,
-    /// Acts under an old epoch, refused.
+    /// Commands rejected because of a stale epoch or an ended offer.
     pub stale: u64,
 }
 
@@ -123,7 +123,7 @@ impl Counts {
         ]
     }
 
-    /// Adds another run's.
+    /// Adds the counts of another run.
     pub(crate) fn add(&mut self, other: &Self) {
         let mut other = other.clone();
         for (here, there) in self.all().into_iter().zip(other.all()) {
@@ -131,47 +131,46 @@ impl Counts {
         }
     }
 
-    /// Commands applied and events heard.
+    /// Returns the number of commands applied plus the number of events observed.
     pub(crate) fn steps(&self) -> u64 {
         self.applied + self.heard
     }
 }
 
-/// What did not hold, and where.
+/// An invariant violation and the point in the run at which it occurred.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Found {
-    /// Which of A–L; `P`: something panicked.
+    /// The invariant's letter, or `P` for a panic.
     pub letter: char,
-    /// How.
+    /// A description of the violation.
     pub what: String,
-    /// Commands applied and events heard until then.
+    /// The value of `Counts::steps` at the violation.
     pub step: u64,
-    /// Virtual time.
+    /// The virtual time of the violation.
     pub at_ms: u64,
 }
 
-/// What a run gave.
+/// The result of a run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Report {
-    /// Over everything that happened, byte by byte, with its time.
+    /// A hash of all commands, outcomes, decisions and replies, with their times.
     pub trace: u64,
-    /// How often.
     pub counts: Counts,
-    /// `None` when all is well.
+    /// The first violation, or `None` if the run passed.
     pub found: Option<Found>,
 }
 
-/// Runs a seed to its end, or to the first thing that does not hold.
+/// Runs the simulation to its end or to the first violation.
 pub(crate) fn run(settings: &Settings) -> Report {
     let mut world = World::new(settings);
-    // A panic of the core is a finding like others: it has a seed and a step.
+    // Report a panic like any other violation, with its seed and step.
     let ended = catch_unwind(AssertUnwindSafe(|| world.run(settings)));
     let violation = ended.unwrap_or_else(|panic| {
         let text = panic.downcast_ref::<String>().cloned();
         let text = text.or_else(|| panic.downcast_ref::<&str>().map(|text| (*text).to_owned()));
         Err(Violation {
             letter: 'P',
-            what: text.unwrap_or_else(|| "a panic without words".to_owned()),
+            what: text.unwrap_or_else(|| "a panic without a message".to_owned()),
         })
     });
     Report {

@@ -1,9 +1,9 @@
-//! Virtual time, and everything that happens on it.
+//! The simulation's event loop, which runs in virtual time.
 //!
 //! ```text
 //!   clients ──► leader ──► pending ──► log ──► replicas ──► events ──► queue manager ──► decisions ──► leader
-//!                  ▲                                                        (a deposed one's: by way of the new leader, or lost)
-//!                  └── replies, lost now and then: the client asks again under the same key
+//!                  ▲                                            (a deposed leader's decisions are forwarded or lost)
+//!                  └── replies (if one is lost, the client retries with the same idempotency key)
 //! ```
 
 use std::collections::BTreeMap;
@@ -28,56 +28,56 @@ use super::run::{Counts, Settings};
 
 pub(super) const TENANT: TenantId = TenantId(7);
 pub(super) const REPLICAS: usize = 3;
-/// A batch in the log.
+/// The maximum number of commands in a log entry.
 const BATCH_MAX: usize = 4;
 
-/// What happens next.
+/// A scheduled simulation event.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Happening {
-    /// Somebody wants something.
+    /// A client creates a request.
     Want,
     /// A request reaches a leader.
     Arrive { request: usize },
-    /// A client has waited for long enough.
+    /// A client's attempt times out.
     TimeOut { request: usize, attempt: u32 },
-    /// An answer reaches its client.
+    /// A reply reaches its client.
     Reply {
         request: usize,
         result: Result<Receipt, Rejection>,
     },
-    /// The first of what a leader has proposed is committed.
+    /// A leader's oldest pending proposals are committed.
     Commit { term: u64 },
-    /// A replica looks at the log.
+    /// A replica applies committed entries.
     Apply { replica: usize },
-    /// A queue manager hears what its replica has applied.
+    /// A queue manager observes the entries that its replica has applied.
     Hear { term: u64 },
-    /// It wakes.
+    /// A queue manager wakes up to make decisions.
     Wake { term: u64 },
-    /// It learns what became of a decision.
+    /// A queue manager receives the outcome of a decision.
     Settle {
         term: u64,
         id: DecisionId,
         result: DecisionOutcome,
     },
-    /// It asks for a read barrier.
+    /// A queue manager starts a read barrier.
     Barrier { term: u64 },
-    /// The leader is no leader any more, and does not know.
+    /// The leader loses its leadership without noticing.
     Depose,
-    /// A replica leads.
+    /// A replica becomes the leader.
     Elect { replica: usize },
-    /// A deposed leader learns that it is.
+    /// A deposed leader notices and stops.
     Retire { term: u64 },
     /// A replica is replaced by a snapshot.
     Restore,
     /// The leader's clock jumps.
     Jump,
-    /// A replica stands still for a while.
+    /// A replica stalls for a while.
     Pause,
-    /// Faults begin, or rest.
+    /// A calm period without leader changes or restores may begin or end.
     Weather,
 }
 
-/// Everything there is.
+/// The complete state of a simulation run.
 #[derive(Debug)]
 pub(super) struct World {
     pub rng: ChaCha8Rng,
@@ -86,20 +86,20 @@ pub(super) struct World {
     planned: u64,
     pub log: Log,
     pub replicas: Vec<Replica>,
-    /// By term; those that are deposed and do not know, too.
+    /// The running leaders by term, including deposed ones.
     pub leaders: BTreeMap<u64, Leader>,
     pub term: u64,
     pub clients: Clients,
     pub oracle: Oracle,
     pub rates: Rates,
-    /// The faults have ended.
+    /// Whether the recovery phase has begun.
     pub healing: bool,
-    /// Chained over everything that happened, byte by byte.
+    /// A running hash of the run, used to check that it is deterministic.
     pub trace: u64,
     pub counts: Counts,
 }
 
-/// Into the trace, byte by byte.
+/// Mixes the serialized form of `what` into the running hash `trace`.
 pub(super) fn hash_into<T: Serialize>(trace: &mut u64, what: &T) {
     *trace = xxh3_64_with_seed(&bincode::serialize(what).expect("it is plain data"), *trace);
 }
@@ -110,7 +110,7 @@ impl World {
         let (clients, rates) = (Clients::new(&mut rng), Rates::drawn(&mut rng));
         Self {
             rng,
-            // A moment before a quarter hour ends.
+            // Start just before the end of a 15-minute reporting interval.
             now_ms: 1_790_000,
             agenda: BTreeMap::new(),
             planned: 0,
@@ -127,7 +127,7 @@ impl World {
         }
     }
 
-    /// Faults and what people do, until the log is long enough; then the faults end, and everything must heal.
+    /// Runs clients and faults until the log has `settings.entries` entries, then runs the recovery phase.
     pub(super) fn run(&mut self, settings: &Settings) -> Result<(), Violation> {
         for command in setting_up() {
             let at_ms = self.now_ms;
@@ -147,13 +147,13 @@ impl World {
         self.heal()
     }
 
-    /// After so long.
+    /// Schedules `what` to happen after `after_ms` milliseconds.
     pub(super) fn plan(&mut self, after_ms: u64, what: Happening) {
         self.planned += 1;
         self.agenda.insert((self.now_ms + after_ms, self.planned), what);
     }
 
-    /// When something happens next.
+    /// Returns the time of the next scheduled event.
     pub(super) fn next_ms(&self) -> Option<Millis> {
         self.agenda.first_key_value().map(|((at_ms, _), _)| *at_ms)
     }
@@ -180,7 +180,7 @@ impl World {
         Ok(())
     }
 
-    /// The leader that leads.
+    /// Returns the term of the current leader, or `None` during an election.
     pub(super) fn leading(&self) -> Option<u64> {
         let last = self.leaders.last_key_value();
         last.filter(|(_, leader)| !leader.deposed).map(|(term, _)| *term)
@@ -231,7 +231,7 @@ impl World {
     fn arrive(&mut self, request: usize) {
         let terms: Vec<u64> = self.leaders.keys().copied().collect();
         let leading = match self.chance(self.rates.misled) {
-            // Some node still sends its clients to an old one.
+            // Some nodes still route their clients to a deposed leader.
             true => terms.first().copied(),
             false => self.leading(),
         };
@@ -287,7 +287,8 @@ impl World {
     }
 
     pub(super) fn commit(&mut self, proposals: Vec<Proposal>) {
-        // Stamped once, when the last of them has come: none is older than its own decision.
+        // An entry takes the latest timestamp of its proposals, so no command is applied before the time it was
+        // decided.
         let Some(at_ms) = proposals.iter().map(|proposal| proposal.stamp_ms).max() else {
             return;
         };
@@ -297,7 +298,7 @@ impl World {
         }
     }
 
-    /// The replica will look at the log, a leader's sooner than others'.
+    /// Schedules the replica to apply new entries. The leader's replica does so sooner than the others.
     fn look(&mut self, replica: usize) {
         if self.replicas[replica].planned {
             return;
@@ -325,7 +326,7 @@ impl World {
         Ok(())
     }
 
-    /// Applies entries, and tells who waits for their outcome.
+    /// Applies at most `most` entries on the replica and schedules the delivery of their outcomes.
     pub(super) fn apply_up_to(&mut self, replica: usize, most: usize) -> Result<(), Violation> {
         let until = self
             .log
@@ -350,7 +351,7 @@ impl World {
         Ok(())
     }
 
-    /// Whoever waits for the outcome at this replica learns it.
+    /// Schedules the delivery of a command's result to its client or queue manager, if its leader runs on this replica.
     fn tell(&mut self, replica: usize, origin: Origin, result: Result<Receipt, Rejection>) {
         let (Origin::Request { term, .. } | Origin::Decision { term, .. }) = origin;
         if self.leaders.get(&term).is_none_or(|leader| leader.replica != replica) {
@@ -453,7 +454,7 @@ impl World {
         Ok(())
     }
 
-    /// A decision goes to the log: by way of whoever leads now, if its own leader does not any more.
+    /// Proposes a decision, subject to faults. A deposed leader's decision is forwarded to the current leader or lost.
     fn send(&mut self, term: u64, id: DecisionId, command: Command) {
         let deposed = self.leaders[&term].deposed;
         let (envelope, origin) = (envelope(command, None), Origin::Decision { term, id });
@@ -461,7 +462,7 @@ impl World {
             let result = DecisionOutcome::NotProposed;
             self.plan(2, Happening::Settle { term, id, result });
         } else if self.chance(self.rates.unknown) {
-            // Lost on the way to the log, and nobody says so: only a barrier tells.
+            // The proposal is lost with an unknown outcome, which only a barrier resolves.
             self.counts.lost += 1;
             let result = DecisionOutcome::Unknown;
             self.plan(60, Happening::Settle { term, id, result });
@@ -476,7 +477,7 @@ impl World {
         }
     }
 
-    /// One in a thousand, `rate` times; never once the faults have ended.
+    /// Returns true with a probability of `rate` in 1,000. Always returns false during the recovery phase.
     pub(super) fn chance(&mut self, rate: u32) -> bool {
         !self.healing && rate > 0 && self.rng.random_range(0..1_000) < rate
     }

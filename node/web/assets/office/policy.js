@@ -152,7 +152,7 @@ export const queues = {
 export const hours = {
   title: t("Hours"),
   about: t("When queues are open. A queue names its calendar; without one it is always open."),
-  doc: "administrators/routing.md#hours",
+  doc: "administrators/routing.md#business-hours",
   show: partsPage({
     part: "calendars",
     prefix: "cal",
@@ -167,7 +167,7 @@ export const hours = {
 export const skills = {
   title: t("Skills"),
   about: t("What rules can ask for, and agents have at a level: each with its name and what it means."),
-  doc: "administrators/routing.md#how-one-decision-is-made",
+  doc: "administrators/routing.md#skills-based-routing",
   async show(view) {
     const { policy } = await begin(view);
     const schema = { type: "object", propertyNames: "SkillName", additionalProperties: { type: "string" } };
@@ -228,7 +228,7 @@ async function showRules(view) {
 export const rules = {
   title: t("Rules"),
   about: t("The first rule that matches says where a new conversation waits. The tester knows your changes before they are saved."),
-  doc: "administrators/routing.md#attributes-and-numbers",
+  doc: "administrators/routing.md#routing-rules",
   show: showRules,
 };
 

@@ -1,17 +1,17 @@
 #!/usr/bin/env bash
-# A power cut as testers of storage make it, by shutting a file system down, may lose what fdatasync has acknowledged.
+# Simulating a power failure by shutting down a file system can lose writes that fdatasync has acknowledged.
 #
-# Expected:  `xfs_io -x -c shutdown` under a process that appends and syncs is like a power cut: what fdatasync acknowledged is there at
-#            the next mount, and a sync that comes too late fails.
-# Happens:   about once in a hundred times the last acknowledged record is missing: a sync that is under way just then succeeds. Seen on
-#            ext4, as here, and on xfs. With the process killed first, nothing was missing in 600 rounds.
-# Version:   Linux 6.18.44; xfsprogs 6.1.0 and e2fsprogs 1.47.0
+# Expected:  Running `xfs_io -x -c shutdown` while a process appends and syncs behaves like a power failure. Acknowledged writes survive
+#            the next mount, and later syncs fail.
+# Observed:  In about 1 of 100 rounds, the last acknowledged record is missing, because a sync that is in progress during the shutdown
+#            succeeds. This happens on ext4, used here, and on XFS. With the writer killed first, no record was lost in 600 rounds.
+# Versions:  Linux 6.18.44, xfsprogs 6.1.0, e2fsprogs 1.47.0
 # Date:      2026-12-18
-# Why:       a test of durability blames the program for what the instrument did: a Raft leader found a follower without an entry that it had
-#            acknowledged. Kill the writer first, or copy the image of the disk.
-# Source:    xfs_io(8), `shutdown`; ext4 takes the same call (FS_IOC_SHUTDOWN)
+# Impact:    A durability test reports data loss that the test itself caused. In our case, a Raft follower lacked an entry that it had
+#            acknowledged. Kill the writer first, or copy the disk image instead.
+# Source:    xfs_io(8), `shutdown`. ext4 supports the same ioctl (FS_IOC_SHUTDOWN).
 #
-# Needs root and loop devices. Ends as soon as it has seen one, mostly within a minute; fails if 1,500 rounds show none.
+# Requires root and loop devices. Exits at the first lost record, usually within a minute. Fails if 1,500 rounds lose none.
 set -euo pipefail
 command -v mkfs.ext4 xfs_io >/dev/null || { echo "install e2fsprogs and xfsprogs"; exit 2; }
 folder=$(mktemp -d)
@@ -32,7 +32,7 @@ acknowledged = mmap.mmap(-1, 8)
 def unmount():
     while subprocess.run(["umount", disk], stderr=subprocess.DEVNULL).returncode:
         time.sleep(0.02)
-    time.sleep(0.05)  # the loop device goes a moment later
+    time.sleep(0.05)  # The loop device is detached asynchronously.
 
 
 for turn in range(1, 1501):
@@ -63,7 +63,7 @@ for turn in range(1, 1501):
     unmount()
     said = struct.unpack("<Q", acknowledged)[0]
     if there < said:
-        print(f"round {turn}: fdatasync acknowledged {said} records, {there} are there")
+        print(f"round {turn}: fdatasync acknowledged {said} records, but only {there} survived")
         sys.exit()
-sys.exit("1,500 rounds, and nothing was missing: this has changed")
+sys.exit("not reproduced: no record was lost in 1,500 rounds")
 END

@@ -1,15 +1,15 @@
 #!/usr/bin/env bash
-# Kannel sends the messages that wait for an SMPP carrier newest second first, even to a single recipient.
+# Kannel sends its backlog to an SMPP carrier newest first, even when the messages have the same recipient.
 #
-# Expected:  messages of equal priority reach the carrier in the order in which sendsms accepted them.
-# Happens:   while the carrier withholds submit_sm_resp, the first 10 messages (the default window) go out in order. Those that
-#            wait are then sent in reverse order of the second in which they were accepted. Output for 14 messages, the last four
-#            more than a second apart: [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 13, 12, 11, 10]
+# Expected:  Messages of equal priority reach the carrier in the order in which sendsms accepted them.
+# Observed:  While the carrier withholds submit_sm_resp, the first 10 messages (the default window) are sent in order. The rest are then
+#            sent in reverse order of the second in which they were accepted. With 14 messages, the last four more than a second
+#            apart, the carrier receives [0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 13, 12, 11, 10].
 # Version:   Kannel 1.4.5 (Debian 12, 1.4.5-12)
 # Date:      2026-12-26
-# Why:       waiting for each "0: Accepted for delivery" does not keep an agent's replies in order. It was first seen without a slow
-#            carrier, when two of five replies sent in quick succession changed places.
-# Source:    observed. The window is `max-pending-submits` of the SMPP group in the Kannel User's Guide.
+# Impact:    Waiting for each "0: Accepted for delivery" does not keep an agent's replies in order. This was first seen without a slow
+#            carrier, when two of five replies sent in quick succession were swapped.
+# Source:    Observation. The window is `max-pending-submits` of the SMPP group in the Kannel User's Guide.
 set -euo pipefail
 folder=$(mktemp -d)
 trap 'rm -rf "$folder"' EXIT

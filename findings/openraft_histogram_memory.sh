@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
-# The first histogram of base2histogram takes 27 MB of heap, and every process with openraft 0.10.0-alpha has one.
+# The first base2histogram histogram allocates 27 MB of heap. Every process that uses openraft 0.10.0-alpha creates one.
 #
-# Expected:  one histogram with the default width (3 bits, 252 buckets) takes a few kilobytes.
-# Happens:   the first one makes tables for all sixteen widths that there could be, and the process keeps them. The widest has
-#            over a million buckets. The second histogram takes 2 KB.
-# Versions:  base2histogram 0.2.3, which openraft 0.10.0-alpha.37 and its log store raft-log 0.4 (chunked-wal 0.2) depend on.
+# Expected:  A histogram with the default width (3 bits, 252 buckets) uses a few kilobytes.
+# Observed:  The first histogram builds lookup tables for all 16 possible widths, and they are never freed. The widest has over a million
+#            buckets. The second histogram uses 2 KB.
+# Version:   base2histogram 0.2.3, a dependency of openraft 0.10.0-alpha.37 and of its log store, raft-log 0.4 (chunked-wal 0.2)
 # Date:      2026-12-17
-# Why:       a node of a small cluster has this as one of its largest fixed pieces of memory, and a heap profile names it `LogScale::new`,
-#            which looks like a leak of the log. It is none: it is the same for one shard and for a hundred.
+# Impact:    This is one of a node's largest fixed allocations. Heap profiles attribute it to `LogScale::new`, which can be mistaken for
+#            a leak in the Raft log. Its size does not depend on the number of shards.
 # Source:    https://github.com/drmingdrmer/base2histogram, src/histogram/scale/log_scale.rs (`LOG_SCALES`)
 set -euo pipefail
 folder=$(mktemp -d)
@@ -56,13 +56,13 @@ fn main() {
 }
 RUST
 cargo run --quiet --release > seen
-echo "bytes of heap that a histogram with one sample keeps:"
+echo "heap bytes retained by each histogram after one sample:"
 cat seen
 first=$(awk '$1 == "first" { print $2 }' seen)
 second=$(awk '$1 == "second" { print $2 }' seen)
 if [ "$first" -gt 20000000 ] && [ "$second" -lt 100000 ]; then
-  echo "as found"
+  echo "reproduced"
 else
-  echo "this has changed: read again what the header says"
+  echo "not reproduced: the behavior differs from this script's header"
   exit 1
 fi

@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
-# sled keeps what a batch has replaced in memory, for ever if only batches are written: some four kilobytes a row, whatever `cache_capacity` says.
+# Under a workload of only batch writes, sled retains about 4 kB of memory per row, regardless of `cache_capacity`.
 #
-# Expected:  rows that are written in batches cost as much memory as rows that are written one by one.
-# Happens:   each row of a batch replaces a page, and the page before is freed by epochs: a few hundred of them at every 128th operation of a
-#            thread. A batch of 2,048 rows is one operation, and leaves thousands. After a million rows the heap has gigabytes.
-#            As many reads of a key that is not there, after each batch, keep it where single writes have it.
+# Expected:  Rows written in batches use as much memory as rows written individually.
+# Observed:  Each row of a batch replaces a page. Epoch-based reclamation frees a few hundred old pages on every 128th operation of a
+#            thread, but a batch of 2,048 rows counts as one operation and retires thousands. After a million rows, the heap holds
+#            gigabytes. Reading a missing key once per row after each batch keeps memory at the level of individual writes.
 # Version:   sled 0.34.7, with crossbeam-epoch 0.9
 # Date:      2026-12-20
-# Why:       a store that is filled in batches, which are faster and the only way to write several rows at once, looks as if it leaked.
+# Impact:    A store that is written in batches appears to leak memory. Batches are faster, and they write several rows atomically.
 # Source:    https://github.com/spacejam/sled/tree/v0.34.7: src/tree.rs (`apply_batch_inner`);
 #            https://github.com/crossbeam-rs/crossbeam: crossbeam-epoch/src/internal.rs (`PINNINGS_BETWEEN_COLLECT`, `COLLECT_STEPS`)
 set -euo pipefail
@@ -48,7 +48,7 @@ static ALLOCATOR: Counting = Counting;
 const BATCH: u64 = 2_048;
 
 fn main() -> sled::Result<()> {
-    for (store, reads) in [("with reads between", BATCH), ("batches alone", 0)] {
+    for (store, reads) in [("with reads between batches", BATCH), ("batches alone", 0)] {
         let before = LIVE.load(Relaxed);
         let rows = sled::Config::new().path(store).cache_capacity(16 << 20).flush_every_ms(None).open()?;
         for first in (0..200 * BATCH).step_by(BATCH as usize) {
@@ -70,13 +70,13 @@ fn main() -> sled::Result<()> {
 }
 RUST
 cargo run --quiet --release > seen
-echo "MiB of heap after 400,000 rows:"
+echo "heap usage in MiB after 400,000 rows:"
 cat seen
 read -r between _ < seen
 read -r alone _ < <(tail -n 1 seen)
 if [ "$alone" -gt $((4 * between)) ]; then
-  echo "as found"
+  echo "reproduced"
 else
-  echo "this has changed: read again what the header says"
+  echo "not reproduced: the behavior differs from this script's header"
   exit 1
 fi

@@ -1,13 +1,13 @@
 #!/usr/bin/env bash
-# sled's memory grows with the number of rows on disk, whatever `cache_capacity` says: about 13 bytes a row.
+# sled's memory usage grows by about 13 bytes per row on disk, regardless of `cache_capacity`.
 #
-# Expected:  once the cache is full, a store that only grows takes no more memory.
-# Happens:   the contents of pages leave memory, but where each page lies on disk stays in it, and a leaf page has 16 rows at most,
-#            8 when keys come in order. Between one and four million rows of 72 bytes the heap grows by 39 MB, with a cache of 8 MB.
+# Expected:  Once the cache is full, adding rows does not increase memory usage.
+# Observed:  Page contents are evicted, but each page's disk location stays in memory. A leaf page holds at most 16 rows, or 8 when keys
+#            are inserted in order. Between one and four million rows of 72 bytes, the heap grows by 39 MB with an 8 MB cache.
 # Version:   sled 0.34.7
 # Date:      2026-12-17
-# Why:       a store of a thousand million messages needs 13 GB of memory for nothing else. A steady load looks like a leak; what
-#            bounds it is retention, or fewer and larger rows.
+# Impact:    A billion rows need 13 GB of memory for page locations alone, and a steady write load looks like a leak. To bound the
+#            growth, limit retention or store fewer, larger rows.
 # Source:    https://github.com/spacejam/sled/tree/v0.34.7: src/node.rs (`should_split`), src/pagecache/mod.rs (`Page`)
 set -euo pipefail
 folder=$(mktemp -d)
@@ -59,13 +59,13 @@ fn main() -> sled::Result<()> {
 }
 RUST
 cargo run --quiet --release > seen
-echo "rows, and bytes of heap:"
+echo "rows and heap bytes:"
 cat seen
 a_row=$(awk 'NR == 1 { first = $2 } END { printf "%d", ($2 - first) / 3000000 }' seen)
-echo "bytes for each further row: $a_row"
+echo "heap bytes per additional row: $a_row"
 if [ "$a_row" -ge 5 ]; then
-  echo "as found"
+  echo "reproduced"
 else
-  echo "this has changed: read again what the header says"
+  echo "not reproduced: the behavior differs from this script's header"
   exit 1
 fi

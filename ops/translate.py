@@ -1,9 +1,11 @@
 #!/usr/bin/env python3
-"""Puts a translation below what customers write in another language, as a note for agents. docs/developers/event-feed.md tells how.
+"""Translates customer messages in one language and adds each translation as a note for agents. See docs/developers/event-feed.md.
 
-    translate.py LANGUAGE COMMAND…        translate.py es apertium -u spa-eng
+Usage:   translate.py LANGUAGE COMMAND…
+Example: translate.py es apertium -u spa-eng
 
-COMMAND reads a text and prints its translation. The environment has KAIWA_ADMIN_URL, KAIWA_ADMIN_KEY, TENANT, the API's URL, and the TOKEN of a supervisor.
+COMMAND reads text from standard input and prints its translation. Set the environment variables KAIWA_ADMIN_URL, KAIWA_ADMIN_KEY,
+TENANT (the tenant ID), URL (the public API's base URL) and TOKEN (a supervisor's token).
 """
 
 import json
@@ -20,7 +22,7 @@ from secrets import randbits
 
 
 def ask(url, bearer, said=None, key=None):
-    """Until a server answers; a repeat is known by its key."""
+    """Sends a request and returns its JSON response. Retries network errors, 429 and 5xx indefinitely, with `key` as the idempotency key."""
     headers = {"Authorization": f"Bearer {bearer}", "Content-Type": "application/json", **({"Idempotency-Key": key} if key else {})}
     while True:
         try:
@@ -28,7 +30,7 @@ def ask(url, bearer, said=None, key=None):
         except (OSError, HTTPException) as error:
             if isinstance(error, urllib.error.HTTPError) and error.code < 500 and error.code != 429:
                 raise
-            print(f"{error}: it is asked again", file=sys.stderr)
+            print(f"request failed, retrying: {error}", file=sys.stderr)
             time.sleep(1)
 
 
@@ -38,7 +40,7 @@ def messages():
         query = urllib.parse.urlencode({"after": after, "wait_s": 0 if after == "latest" else 30, "types": "conversation.message"})
         page = ask(f"{feed}?{query}", os.environ["KAIWA_ADMIN_KEY"])
         if after == "latest":
-            print("translating from now on", flush=True)
+            print("waiting for new messages to translate", flush=True)
         yield from (event["data"] for event in page["events"])
         after = page["next"]
 
@@ -52,7 +54,7 @@ def main(language, *command):
                 text = subprocess.check_output(command, input=said["body"]["text"], encoding="utf-8", timeout=30)
                 ask(f"{conversation}/notes", token, {"body": {"text": text.strip()}}, f"{instance}-{next(numbers)}")
         except (urllib.error.HTTPError, subprocess.SubprocessError) as error:
-            print(f"{entry['conversation']}: not translated: {error}", file=sys.stderr)
+            print(f"{entry['conversation']}: translation failed: {error}", file=sys.stderr)
 
 
 if __name__ == "__main__":

@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
-"""Whether every query of the dashboards in ops/grafana finds something in a cluster that is at work.
+"""Checks that every query in the Grafana dashboards (ops/grafana) returns data from a running cluster.
 
     cargo xtask suite ops dashboards
 
-Runs the demo and a Prometheus beside it, on ports of loopback. Exit code 1: a query is wrong or finds nothing, or a panel lacks its
-unit or its description.
+Runs the demo and Prometheus on loopback ports. Exits with code 1 if a query is invalid or returns no data, or if a panel has no unit
+or description.
 """
 
 import argparse
@@ -20,19 +20,19 @@ from pathlib import Path
 sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "counterparts"))
 from node import PORTS, ROOT, free_ports, reserve, wait_for
 
-# The demo's page is at its base port. Node n listens n, 100 + n and 200 + n above it.
+# The demo's page listens on the base port. Node n listens on the offsets n, 100 + n and 200 + n.
 DEMO_OFFSETS = [0, *(hundreds + node for hundreds in (0, 100, 200) for node in (1, 2, 3))]
 BASE_PORT = next(base for base in PORTS if all(reserve(base + offset) for offset in DEMO_OFFSETS))
 PROMETHEUS = f"127.0.0.1:{free_ports(1)[0]}"
 DEADLINE_S = 180
-# What the demo has had too little time for.
+# Metrics that may have no series yet, because the demo runs only briefly.
 MAY_BE_EMPTY = ["kaiwa_service_level_ratio", "kaiwa_abandonment_ratio", "kaiwa_occupancy_ratio"]
 
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--kaiwa", type=Path, default=ROOT / "target/debug/kaiwa", help="the binary")
-    parser.add_argument("--prometheus", default="prometheus", help="Prometheus' binary")
+    parser.add_argument("--kaiwa", type=Path, default=ROOT / "target/debug/kaiwa", help="path to the kaiwa binary")
+    parser.add_argument("--prometheus", default="prometheus", help="path to the Prometheus binary")
     given = parser.parse_args()
     with tempfile.TemporaryDirectory() as folder:
         return check(given, Path(folder))
@@ -57,7 +57,7 @@ scrape_configs:
         # Series appear as the demo's conversations progress.
         while (faults := [fault for file in dashboards for fault in faults_of(file)]) and time.monotonic() < deadline:
             time.sleep(2)
-        print(*faults, f"{len(dashboards)} dashboards, {len(faults)} faults", sep="\n")
+        print(*faults, f"{len(dashboards)} dashboards, {len(faults)} problems", sep="\n")
         return 1 if faults else 0
     finally:
         for process in processes:
@@ -67,6 +67,7 @@ scrape_configs:
 
 
 def found(query):
+    """Returns the number of series that a dashboard query matches, or Prometheus's error message."""
     for name in ("$tenant", "$queue"):
         query = query.replace(name, ".*")
     asked = urllib.parse.urlencode({"query": query.replace("[5m]", "[30s]").replace("[1m]", "[30s]")})
@@ -82,7 +83,7 @@ def faults_of(file):
         if panel["type"] == "row":
             continue
         if not panel["description"] or not panel["fieldConfig"]["defaults"]["unit"]:
-            yield f"{file.name}: {panel['title']} lacks its unit or its description"
+            yield f"{file.name}: {panel['title']} has no unit or no description"
         for target in panel["targets"]:
             result = found(target["expr"])
             if result == 0 and any(name in target["expr"] for name in MAY_BE_EMPTY):

@@ -1,12 +1,13 @@
 #!/usr/bin/env python3
-"""Walks the runbooks: breaks a cluster of three until an alert of ops/prometheus/alerts.yml fires, does what docs/operators/runbooks.md says, and waits
-until it is over.
+"""Tests the alerts in ops/prometheus/alerts.yml and their runbooks in docs/operators/runbooks.md.
+
+For each alert, injects a fault into a three-node cluster, waits for the alert to fire, applies the fix and waits for the alert to resolve.
 
     cargo xtask suite ops runbooks [-- ALERT …]
 
-On ports of loopback, with a Prometheus beside it; as root, for a small disk; with a C compiler, for a bad one; by a build of the tests, which has fail points.
-Alerts fire at once here, and look back for seconds instead of minutes; what must be many or long is less so.
-Exit code 1: one did not fire, or went on after the fix.
+The cluster and Prometheus run on loopback ports. Requires root (to mount a small tmpfs), a C compiler (to inject disk faults) and a
+kaiwa build with failpoints. To save time, the rules run without `for` clauses, with 20-second ranges and with some lower thresholds.
+Exits with code 1 if an alert does not fire or does not resolve.
 """
 
 import argparse
@@ -34,7 +35,7 @@ OVER_WITHIN = 120
 FAKETIME = str(next(Path("/usr/lib").glob("*/faketime/libfaketimeMT.so.1")))
 
 
-# Between a node and its disk: each flush takes long, or fails.
+# An LD_PRELOAD library that delays or fails fdatasync while a marker file exists.
 DISK = """
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -56,11 +57,12 @@ int fdatasync(int file) {
 
 
 class Server(Node):
-    """One that can be killed, on a disk that can be slow or broken."""
+    """A node that can be killed, and whose disk can be made slow or faulty."""
 
     process = None
 
     def disk(self, how):
+        """Sets the disk fault to "slow" or "broken", or clears it if `how` is None."""
         for before in self.folder.glob(f"disk-{self.number}-*"):
             before.unlink()
         if how:
@@ -97,7 +99,7 @@ class Cluster:
         for node in self.nodes:
             node.environment["SECRET"] = "a secret for this cluster alone, of more than 32 bytes"
             node.environment |= {"LD_PRELOAD": f"{folder}/disk.so", "KAIWA_TEST_DISK": f"{folder}/disk-{node.number}"}
-            # One walk slows every flush to 300 ms, and an election needs two flushes within its timeout (docs/operators/storage.md).
+            # One scenario slows every flush to 300 ms, and an election needs two flushes within its timeout (docs/operators/storage.md).
             node.environment |= {"KAIWA_CLUSTER__ELECTION_MIN_MS": "1000", "KAIWA_CLUSTER__ELECTION_MAX_MS": "1400"}
             node.start()
         members = [word for node in self.nodes for word in ("--node", f"{node.number}=127.0.0.1:{node.cluster}")]
@@ -112,7 +114,7 @@ class Cluster:
         self.watch(prometheus)
 
     def certify(self, days):
-        """What clients are shown."""
+        """Generates a self-signed certificate for the public API that is valid for `days` days."""
         files = ["-keyout", self.folder / "page.key", "-out", self.folder / "page.pem"]
         about = ["-subj", "/CN=localhost", "-addext", "subjectAltName=DNS:localhost", "-days", str(days)]
         words = ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", *files, *about]
@@ -140,8 +142,8 @@ scrape_configs:
         log = open(self.folder / "prometheus.log", "w")
         self.watcher = subprocess.Popen([*words, f"--web.listen-address=127.0.0.1:{port}"], stdout=log, stderr=log)
         wait_for(f"{self.prometheus}/-/ready")
-        # What grows is seen against what was.
-        assert until(lambda: self.asked("sum(count_over_time(up[20s])) > 12"), 60), "Prometheus sees nothing"
+        # `rate` and `increase` need baseline samples from before the first fault.
+        assert until(lambda: self.asked("sum(count_over_time(up[20s])) > 12"), 60), "Prometheus did not scrape the nodes"
 
     def fires(self, alert):
         alerts = json.load(urllib.request.urlopen(f"{self.prometheus}/api/v1/alerts"))["data"]["alerts"]
@@ -156,7 +158,7 @@ scrape_configs:
         return self.nodes[1].run("token", "issue", *words).strip()
 
     def call(self, method, path, token, body=None, node=1):
-        """The API of clients; the status, and what is in the answer."""
+        """Sends a request to the public API. Returns the HTTP status (200 for any success) and the decoded JSON body."""
         headers = {"Authorization": f"Bearer {token}", "Content-Type": "application/json"}
         url = f"http://127.0.0.1:{self.nodes[node].api}{path}"
         request = urllib.request.Request(url, json.dumps(body).encode() if body else None, headers, method=method)
@@ -167,7 +169,7 @@ scrape_configs:
             return error.code, json.load(error)
 
     def wrong(self):
-        """What `kaiwa cluster status --check` finds."""
+        """Returns the problems that `kaiwa cluster status --check` reports, or an empty string if the cluster is healthy."""
         try:
             self.nodes[0].run("cluster", "status", "--check")
             return ""
@@ -194,9 +196,9 @@ def majority_lost(cluster):
     for node in cluster.nodes[1:]:
         node.kill()
     yield
-    # Ten seconds later it knows.
+    # The status reports a node as unreachable after ten seconds.
     named = until(lambda: all(node in cluster.wrong() for node in ("node 2", "node 3")), 20)
-    assert named is not None, f"`kaiwa cluster status --check` does not name who is silent: {cluster.wrong()}"
+    assert named is not None, f"`kaiwa cluster status --check` does not list the unreachable nodes: {cluster.wrong()}"
     for node in cluster.nodes[1:]:
         node.start()
 
@@ -222,7 +224,7 @@ def certificate_ends(cluster):
 
 
 def fill(cluster, leave):
-    """Takes the small disk's room but for so many bytes."""
+    """Fills node 3's disk until only `leave` bytes are free."""
     room = shutil.disk_usage(cluster.folder / "small").free
     with open(cluster.folder / "small/filler", "ab", buffering=0) as filler:
         os.posix_fallocate(filler.fileno(), 0, room - leave)
@@ -284,7 +286,7 @@ def fail(cluster, point, actions, nodes=(1, 2, 3)):
 
 
 def change_skills(cluster, count):
-    """Something for the log."""
+    """Updates skills `count` times to append entries to the Raft log."""
     for number in range(count):
         skill = f"/v1/admin/tenants/{cluster.tenant}/skills/of-{number % 50}"
         cluster.nodes[0].ask("PUT", skill, {"description": f"{time.monotonic()}"})
@@ -317,7 +319,7 @@ def storage_fails(cluster):
     node = cluster.nodes[2]
     node.disk("broken")
     change_skills(cluster, 5)
-    assert node.process.wait(30) == 4, "it does not stop"
+    assert node.process.wait(30) == 4, "the node did not exit with code 4 after a storage failure"
     node.disk(None)
     node.start()
     yield
@@ -353,7 +355,7 @@ def build_differs(cluster):
 
 
 def begin(cluster, customer):
-    """A conversation in the queue of agent `you`."""
+    """Starts a conversation and returns its ID. Customers named `visitor…` are routed to the queue of the agent `you`."""
     status, started = cluster.call("POST", "/v1/conversations", customer, {"message": {"text": "Hello?"}})
     assert status == 200, started
     return started["receipt"]["conversation"]
@@ -364,7 +366,7 @@ def queue_stuck(cluster):
     cluster.call("POST", "/v1/me/sign-in", agent, {})
     conversation = begin(cluster, customer)
     offered = until(lambda: cluster.call("GET", "/v1/me", agent)[1]["conversations"], 10)
-    assert offered is not None, "nobody was asked"
+    assert offered is not None, "the agent received no offer"
     epoch = cluster.call("GET", "/v1/me", agent)[1]["conversations"][0]["epoch"]
     status, answer = cluster.call("POST", f"/v1/conversations/{conversation}/offer/decline", agent, {"epoch": epoch})
     assert status == 200, answer
@@ -436,7 +438,7 @@ def requests_failing(cluster):
 
 
 def deaf(cluster, token, conversation):
-    """A WebSocket that follows a conversation and never reads."""
+    """Opens a WebSocket that follows a conversation but never reads from it, and returns the socket."""
     line = socket.socket()
     line.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
     line.connect(("127.0.0.1", cluster.nodes[1].api))
@@ -475,7 +477,7 @@ def decisions_slow(cluster):
             cluster.call("POST", f"/v1/conversations/{conversation}/close", customer, {})
 
     decide(range(10, 12))
-    time.sleep(5)  # so that Prometheus has seen some that were not slow
+    time.sleep(5)  # Let Prometheus scrape the fast decisions as a baseline.
     fail(cluster, "actors::decide", "sleep(30)")
     decide(range(12, 18))
     yield
@@ -497,8 +499,9 @@ def webhook_behind(cluster):
     cluster.nodes[0].ask("DELETE", f"{resources}/webhook/crm")
 
 
+# The scenario for each alert. A scenario is a generator that injects a fault, yields until the alert fires, and then applies the fix.
 WALKS = {
-    # First, while the log is complete. Later the node could not rebuild its rows, and would refuse to start.
+    # Must run first, while the log is complete. After compaction, the node could not rebuild its key-value store and would not start.
     "KaiwaDataCorruption": files_damaged,
     "KaiwaNodeDown": node_down,
     "KaiwaShardWithoutLeader": majority_lost,
@@ -531,7 +534,7 @@ WALKS = {
 
 
 def until(is_so, seconds):
-    """How long it took; `None`: longer."""
+    """Polls `is_so` until it is true. Returns the elapsed seconds, or None if `seconds` pass first."""
     began = time.monotonic()
     while time.monotonic() < began + seconds:
         if is_so():
@@ -541,22 +544,22 @@ def until(is_so, seconds):
 
 
 def walk(cluster, alert):
-    assert until(lambda: not cluster.fires(alert), OVER_WITHIN) is not None, f"{alert} fires before anything is broken"
+    assert until(lambda: not cluster.fires(alert), OVER_WITHIN) is not None, f"{alert} is firing before its fault was injected"
     steps = WALKS[alert](cluster)
     next(steps)
     fired = until(lambda: cluster.fires(alert), FIRES_WITHIN)
     next(steps, None)
     over = until(lambda: not cluster.fires(alert) and not cluster.wrong(), OVER_WITHIN)
-    told = [f"{seconds:.0f} s" if seconds is not None else "NOT AT ALL" for seconds in (fired, over)]
-    print(f"{alert}: fired after {told[0]}, over {told[1]} after the fix", flush=True)
+    told = [f"{seconds:.0f} s" if seconds is not None else "TIMED OUT" for seconds in (fired, over)]
+    print(f"{alert}: time to fire: {told[0]}, time to resolve: {told[1]}", flush=True)
     return fired is not None and over is not None
 
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--kaiwa", type=Path, default=ROOT / "target/debug/kaiwa", help="the binary")
-    parser.add_argument("--prometheus", default="prometheus", help="Prometheus' binary")
-    parser.add_argument("alerts", nargs="*", metavar="ALERT", help="these alone")
+    parser.add_argument("--kaiwa", type=Path, default=ROOT / "target/debug/kaiwa", help="path to the kaiwa binary")
+    parser.add_argument("--prometheus", default="prometheus", help="path to the Prometheus binary")
+    parser.add_argument("alerts", nargs="*", metavar="ALERT", help="alerts to test (default: all)")
     given = parser.parse_args()
     defined = set(re.findall(r"- alert: (\w+)", (ROOT / "ops/prometheus/alerts.yml").read_text()))
     assert defined == set(WALKS), f"each alert needs an entry in WALKS: {defined ^ set(WALKS)}"

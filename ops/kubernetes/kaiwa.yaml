@@ -1,12 +1,12 @@
-# Three servers of kaiwa on Kubernetes 1.31 or newer; docs/operators/kubernetes.md has the steps. Names, not addresses, say where a server is: pods may come
-# back anywhere.
+# A three-node kaiwa cluster for Kubernetes 1.31 or later. See docs/operators/kubernetes.md for the setup.
+# Nodes address each other by DNS name, so pods can be rescheduled anywhere.
 apiVersion: v1
 kind: Service
 metadata:
   name: kaiwa
   labels: { app: kaiwa }
 spec:
-  # A name for each server, from its first moment on: they need each other to become ready.
+  # Each pod needs a DNS name before it is ready, because it becomes ready only after reaching its peers.
   clusterIP: None
   publishNotReadyAddresses: true
   selector: { app: kaiwa }
@@ -14,7 +14,7 @@ spec:
     - { name: cluster, port: 7000 }
     - { name: admin, port: 9000 }
 ---
-# For customers and agents: put your ingress in front.
+# The public API for customers and agents. Point your ingress at this service.
 apiVersion: v1
 kind: Service
 metadata:
@@ -25,7 +25,7 @@ spec:
   ports:
     - { name: api, port: 80, targetPort: api }
 ---
-# Nodes of Kubernetes are emptied one at a time.
+# Allows only one pod to be evicted at a time, which preserves quorum.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -43,9 +43,9 @@ metadata:
 spec:
   serviceName: kaiwa
   replicas: 3
-  # kaiwa-1 to kaiwa-3, as the servers are numbered.
+  # Names the pods kaiwa-1 to kaiwa-3, to match the node IDs.
   ordinals: { start: 1 }
-  # All at once at the beginning: alone, none becomes ready. An upgrade still goes from one to the next.
+  # Starts all pods together, because none becomes ready without a quorum. Rolling updates still replace one pod at a time.
   podManagementPolicy: Parallel
   minReadySeconds: 10
   selector:
@@ -54,7 +54,7 @@ spec:
     metadata:
       labels: { app: kaiwa }
     spec:
-      # It drains first: longer than `node.drain_timeout_s`.
+      # Must exceed `node.drain_timeout_s`, so that the node can drain before it is killed.
       terminationGracePeriodSeconds: 60
       automountServiceAccountToken: false
       securityContext:
@@ -94,7 +94,7 @@ spec:
             - { name: cluster, containerPort: 7000 }
             - { name: api, containerPort: 8000 }
             - { name: admin, containerPort: 9000 }
-          # Replicas are opened first: a large disk takes its time.
+          # The node opens its replicas before it responds, which can take a while with a large data directory.
           startupProbe:
             httpGet: { path: /livez, port: admin }
             periodSeconds: 5

@@ -3,10 +3,10 @@ rule_files: [alerts.yml]
 evaluation_interval: 15s
 
 tests:
-  - name: a majority is lost, and comes back
+  - name: losing quorum fires an alert that resolves when quorum returns
     interval: 15s
     input_series:
-      # Who is cut off says 0 while the others are served; then all do.
+      # At first only the partitioned node reports no leader. Then both nodes do.
       - { series: 'kaiwa_raft_has_leader{shard="1", instance="a"}', values: '1x8 0x8 1x8' }
       - { series: 'kaiwa_raft_has_leader{shard="1", instance="b"}', values: '0x16 1x8' }
     alert_rule_test:
@@ -20,7 +20,7 @@ tests:
               runbook: docs/operators/runbooks.md#kaiwashardwithoutleader
       - { eval_time: 6m, alertname: KaiwaShardWithoutLeader }
 
-  - name: what never happened before has no series, and is heard of all the same
+  - name: a counter whose series starts with its first event fires an alert
     interval: 15s
     input_series:
       - { series: 'kaiwa_storage_errors_total{instance="a", op="append", kind="other"}', values: '_x8 1x40' }
@@ -43,7 +43,7 @@ tests:
               runbook: docs/operators/runbooks.md#kaiwaactorsrestarting
       - { eval_time: 9m, alertname: KaiwaStorageErrors }
 
-  - name: one skipped effect or repeated LLM failures alert, and a single LLM failure does not
+  - name: a skipped effect or repeated LLM failures fire an alert, but a single LLM failure does not
     interval: 1m
     input_series:
       - { series: 'kaiwa_effects_skipped_total{instance="a", kind="survey"}', values: '0x9 1x70' }
@@ -56,15 +56,15 @@ tests:
         exp_alerts:
           - exp_labels: { instance: a, kind: survey, severity: ticket }
             exp_annotations:
-              summary: a skipped survey work that failed
+              summary: a skipped failed survey tasks
               runbook: docs/operators/runbooks.md#kaiwaeffectsskipped
           - exp_labels: { instance: b, kind: assistant, severity: ticket }
             exp_annotations:
-              summary: b skipped assistant work that failed
+              summary: b skipped failed assistant tasks
               runbook: docs/operators/runbooks.md#kaiwaeffectsskipped
       - { eval_time: 75m, alertname: KaiwaEffectsSkipped }
 
-  - name: a worker keeps failing, quickly or slowly, and a single restart is no alert
+  - name: repeated worker failures fire an alert, but a single restart does not
     interval: 1m
     input_series:
       - { series: 'kaiwa_workers_failing{instance="a", worker="placement"}', values: '0x2 1x5 0x60' }
@@ -88,7 +88,7 @@ tests:
               summary: Worker imap keeps failing on a
               runbook: docs/operators/runbooks.md#kaiwaworkerfailing
 
-  - name: a queue waits beside free agents
+  - name: a long wait fires an alert only if agents have free capacity
     interval: 30s
     input_series:
       - { series: 'kaiwa_queue_oldest_wait_seconds{tenant="shop", queue="sales"}', values: '0+30x20' }
@@ -104,7 +104,7 @@ tests:
               summary: Customers are waiting in sales although agents are available
               runbook: docs/operators/runbooks.md#kaiwaqueuestuck
 
-  - name: a certificate ends in ten days, another in a year
+  - name: a certificate that expires in ten days fires an alert, but one that expires in a year does not
     interval: 1m
     input_series:
       - { series: 'kaiwa_tls_cert_not_after_timestamp_seconds{instance="a"}', values: '864000x90' }
@@ -118,7 +118,7 @@ tests:
               summary: The certificate of a expires in 9d 22h 40m 0s
               runbook: docs/operators/runbooks.md#kaiwacertificateexpiring
 
-  - name: slow decisions count when they are many and still happen
+  - name: slow routing decisions fire an alert only while they continue
     interval: 1m
     input_series:
       - { series: 'kaiwa_assign_duration_seconds_bucket{le="0.01"}', values: '0+95x70 6650+100x20' }
@@ -133,7 +133,7 @@ tests:
               runbook: docs/operators/runbooks.md#kaiwaroutinglatencyhigh
       - { eval_time: 85m, alertname: KaiwaRoutingLatencyHigh }
 
-  - name: requests that fail for an hour cost too much of the month, and for two minutes they do not
+  - name: an hour of failed requests fires a burn rate alert, but a brief spike of slow commits does not
     interval: 1m
     input_series:
       - { series: 'kaiwa_http_requests_total{status="200"}', values: '0+97x60 5820+100x30' }

@@ -1,8 +1,8 @@
-# Alerts on what `/metrics` of each server says, scraped under the job `kaiwa`. `page`: somebody is hurt now; `ticket`: by tomorrow.
-# What to do is in docs/operators/runbooks.md, under the alert's name.
+# Prometheus alerting rules for kaiwa. Scrape `/metrics` on every node under the job name `kaiwa`.
+# Severity `page` needs an immediate response, and `ticket` needs one within a day. Each alert has a runbook in docs/operators/runbooks.md.
 #
-# `increase` does not see a series that begins with its first event, or with the start of a server: what happens seldom is therefore also compared
-# with what there was before (`unless … offset`).
+# `increase` misses the first event of a series that starts at a nonzero value. Rules for rare events therefore also match series that
+# have just appeared (`unless … offset`).
 groups:
   - name: kaiwa-cluster
     rules:
@@ -147,7 +147,7 @@ groups:
         expr: 'sum by (instance, kind) (increase(kaiwa_effects_skipped_total[1h])) > 0 or label_replace(sum by (instance) (increase(kaiwa_llm_requests_total{outcome="failed"}[10m])) > 5, "kind", "assistant", "instance", ".*")'
         labels: { severity: ticket }
         annotations:
-          summary: '{{ $labels.instance }} skipped {{ $labels.kind }} work that failed'
+          summary: '{{ $labels.instance }} skipped failed {{ $labels.kind }} tasks'
           runbook: docs/operators/runbooks.md#kaiwaeffectsskipped
       - alert: KaiwaSlowConsumers
         expr: 'sum by (instance) (rate(kaiwa_slow_consumer_disconnects_total[5m])) > 1'
@@ -183,8 +183,9 @@ groups:
         annotations:
           summary: 'A webhook of {{ $labels.tenant }} is more than an hour behind'
           runbook: docs/operators/runbooks.md#kaiwawebhooklaghigh
-  # Objectives: of a month's requests 99.9 % are answered, and of what people write 99.9 % is kept within a quarter of a second. An alert comes
-  # when the month's tenth of a percent would be gone in two days (by the last hour) or in five (by the last six), and still goes (by the last minutes).
+  # Monthly service level objectives (SLOs): 99.9% of HTTP requests return no 5xx status, and 99.9% of commits finish within 250 ms.
+  # A burn rate alert fires if the last hour's rate would exhaust the budget in two days, or the last six hours' rate in five days.
+  # A shorter window confirms that the problem is ongoing.
   - name: kaiwa-objectives
     rules:
       - record: kaiwa:requests_failed:ratio_rate5m

@@ -1,8 +1,8 @@
 #!/bin/sh
-# Makes music and English announcements for `kaiwa bridge`, to begin with: `ops/telephone/sounds.sh FOLDER`. Needs espeak-ng and sox.
-# Replace any of them with a recording of your own, in any language: WAV, 8000 Hz, 16 bits, one channel.
+# Generates default hold music and English announcements for `kaiwa bridge`: `ops/telephone/sounds.sh DIRECTORY`. Requires espeak-ng and sox.
+# You can replace any file with your own recording in any language (WAV, 8000 Hz, 16-bit, mono).
 set -eu
-folder=${1:?which folder}
+folder=${1:?usage: sounds.sh DIRECTORY}
 mkdir -p "$folder"
 say() {
     espeak-ng -s 150 --stdout "$2" | sox -V1 -t wav - -r 8000 -b 16 -c 1 "$folder/$1.wav" gain -3 pad 0.2 0.2

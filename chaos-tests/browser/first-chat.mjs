@@ -35,7 +35,7 @@ let chrome;
 try {
   await until("the guide's commands have finished", 60000, () => said.includes("\ndone\n") || shell.exitCode !== null);
   if (shell.exitCode !== null) throw new Error(`a command failed:\n${said}`);
-  const [page, desk] = [/^your page: +(.*)$/m, /^Mia's desk: (.*)$/m].map((line) => line.exec(said)[1]);
+  const [page, desk] = [/^Chat page: (.*)$/m, /^Agent workspace: (.*)$/m].map((line) => line.exec(said)[1]);
   chrome = await Chrome.start(options.browser);
   const mia = await chrome.open(desk);
   const shown = (tab, text) => until(`"${text}" is shown`, 20000, () => tab.run(`document.body.innerText.includes(${JSON.stringify(text)})`));
@@ -51,7 +51,7 @@ try {
   const say = (text) => ann.run(`document.querySelector("input").value = ${JSON.stringify(text)}; document.querySelector("button").click()`);
   await until("the customer's page is ready", 10000, () => ann.run(`document.querySelector("button")?.disabled === false`));
   await say("Do you deliver on Sundays?");
-  await shown(ann, "you: Do you deliver on Sundays?");
+  await shown(ann, "You: Do you deliver on Sundays?");
   await click("Accept", "#offers li", "ann");
   const choose = `[...document.querySelectorAll("#list li")].find((one) => one.textContent.includes("ann"))?.click()`;
   await until("the chat is open", 10000, async () => {
@@ -61,7 +61,7 @@ try {
   await shown(mia, "Do you deliver on Sundays?");
   await mia.run(`document.querySelector("#text").value = "We do, until noon."`);
   await click("Send");
-  await shown(ann, "we: We do, until noon.");
+  await shown(ann, "Agent: We do, until noon.");
   await ann.look(options.shots && join(options.shots, "first-chat"));
   await mia.look(options.shots && join(options.shots, "first-desk"));
   console.log("the commands in docs/getting-started/first-chat.md produce a working chat");

@@ -65,7 +65,7 @@ fn the_first_chat_commands_work() {
     assert!(done.status.success(), "{said}\n{wrong}");
     for promised in [
         "now matches shop.toml",
-        "Mia's desk: http://127.0.0.1:",
+        "Agent workspace: http://127.0.0.1:",
         r#""customer":"bob""#,
         "How can we help",
         r#""customer":"ann""#,

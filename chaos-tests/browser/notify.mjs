@@ -125,7 +125,7 @@ try {
   await post(`${push}/expire-subscription/${given.clientHash}`, {});
   await desk.front();
   await answer("Shall we send it?");
-  await soon("the agent sees that the subscription has expired", () => desk.run(`document.querySelector("#entries").innerText.includes("want no notifications any more")`));
+  await soon("the agent sees that the subscription has expired", () => desk.run(`document.querySelector("#entries").innerText.includes("push subscription has expired or was canceled")`));
   console.log("an absent customer received a push notification, and the agent was notified when the subscription expired");
 } catch (error) {
   console.error(`FAILED  ${error.stack}\nlogs are in ${folder}`);

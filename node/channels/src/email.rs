@@ -114,7 +114,7 @@ pub fn read(raw: &[u8], sender: &str, (address, thread): (&str, Option<Conversat
         let (conversation, seq) = parse_message_id(&whole, host)?;
         let why = whole.lines().find_map(|line| line.strip_prefix("Diagnostic-Code:"));
         let why = why
-            .map_or("the mail came back", |why| why.rsplit(';').next().unwrap_or(why))
+            .map_or("the email bounced", |why| why.rsplit(';').next().unwrap_or(why))
             .trim();
         return Some(ParsedEmail::Bounce(conversation, seq, why.to_owned()));
     }
@@ -400,9 +400,12 @@ impl EmailChannel {
         message: &OutboundMessage,
         (subject, answers): (Option<String>, Option<String>),
     ) -> Result<Message, String> {
-        let (local, host) = self.address.split_once('@').ok_or("the mailbox has no address")?;
+        let (local, host) = self
+            .address
+            .split_once('@')
+            .ok_or("the mailbox's email address is invalid")?;
         let named = |address: &str, name: &str| -> Result<Mailbox, String> {
-            let address = smtp_address(address).ok_or_else(|| format!("`{address}` cannot be reached by mail"))?;
+            let address = smtp_address(address).ok_or_else(|| format!("`{address}` is not a valid email address"))?;
             Ok(Mailbox::new((!name.is_empty()).then(|| name.to_owned()), address))
         };
         let tagged = format!("{local}+{:032x}@{host}", { message.conversation.0 });
@@ -489,7 +492,7 @@ impl Channel for EmailChannel {
         // Test the connection first. A failure here is safe to retry, whereas a later one may follow a successful send.
         match self.smtp.test_connection().await {
             Ok(true) => {}
-            Ok(false) => return SendResult::Retry("the mail server does not answer".to_owned(), 0),
+            Ok(false) => return SendResult::Retry("the SMTP server is not responding".to_owned(), 0),
             Err(error) => return SendResult::Retry(error.to_string(), 0),
         }
         match self.smtp.send(mail).await {

@@ -274,7 +274,9 @@ impl HttpChannel {
     }
 
     async fn get(&self, url: &str) -> Result<Bytes, String> {
-        let url: Url = url.parse().map_err(|_| "its address is none".to_owned())?;
+        let url: Url = url
+            .parse()
+            .map_err(|_| "the download address is not a valid URL".to_owned())?;
         let host = url.host_str().unwrap_or_default();
         let is_theirs = |from: &String| match from.strip_prefix('.') {
             Some(above) => host == above || host.ends_with(from.as_str()),
@@ -358,7 +360,7 @@ impl Channel for HttpChannel {
                     text: said
                         .ok()
                         .flatten()
-                        .unwrap_or_else(|| "(a message of a kind that cannot be shown here)".to_owned()),
+                        .unwrap_or_else(|| "(unsupported message type)".to_owned()),
                     name: receives.name.as_ref().and_then(text),
                     continues_latest: true,
                     ..InboundMessage::default()

@@ -161,7 +161,7 @@ impl OutboundMessage {
         };
         let count = pieces.len();
         if is_sms && count > sms::PARTS_MAX {
-            return Err(format!("it is too long: {count} text messages"));
+            return Err(format!("the message is too long: it needs {count} SMS segments"));
         }
         let parts = (1..).zip(pieces).map(|(number, (text, sms))| Self {
             text,

@@ -392,7 +392,7 @@ impl ChannelSender {
                 SendResult::Accepted(id) => ids.extend(id),
                 // A retry would duplicate the earlier parts.
                 SendResult::Retry(why, _) if message.part.number > 1 && !self.capabilities.idempotent => {
-                    return SendResult::Rejected(format!("only a part was taken: {why}"));
+                    return SendResult::Rejected(format!("only part of the message was sent: {why}"));
                 }
                 other => return other,
             }
@@ -431,7 +431,7 @@ impl ChannelSender {
         let directory = self.leader.directory.read().clone();
         let near = (&*directory, self.leader.shards.node().0);
         let url = files::routes::signed_url(near, self.tenant, file.file, FILE_LINK_TTL_S);
-        url.ok_or_else(|| format!("{} has no address yet", file.name))
+        url.ok_or_else(|| format!("no download link is available yet for the file {}", file.name))
     }
 
     /// Marks an event's messages as failed after a crash interrupted sending, so that the outcome is unknown. A message
@@ -439,7 +439,7 @@ impl ChannelSender {
     pub async fn record_unknown_outcome(&self, event: &OutboundEvent) {
         for going in self.outbound_messages(event) {
             if going.external.is_some() || !self.is_taken(&going) {
-                let why = "it may have been sent: a server died in that moment".to_owned();
+                let why = "it may have been sent: sending was interrupted by a node failure".to_owned();
                 self.record_status(&going, DeliveryStatus::Failed(why)).await;
             }
         }

@@ -61,7 +61,7 @@ struct VapidClaims<'a> {
 }
 
 fn secret(private: &str) -> Result<SecretKey, String> {
-    let wrong = "its key is no private key as `npx web-push generate-vapid-keys` writes it";
+    let wrong = "the VAPID private key is invalid: generate one with `npx web-push generate-vapid-keys`";
     let bytes = URL_SAFE_NO_PAD.decode(private.trim().trim_end_matches('='));
     SecretKey::from_slice(&bytes.map_err(|_| wrong)?).map_err(|_| wrong.to_owned())
 }
@@ -79,7 +79,10 @@ pub fn public_key(private: &str) -> Result<String, String> {
 impl WebPushChannel {
     /// Creates the Web Push client. Fails if the VAPID key is missing or malformed.
     fn new(config: &PushService, account: &Account) -> Result<Self, String> {
-        let private = account.secrets.get(&config.key).ok_or("its key is not there")?;
+        let private = account
+            .secrets
+            .get(&config.key)
+            .ok_or("the secret with the VAPID private key does not exist")?;
         let der = secret(private)?.to_pkcs8_der().map_err(|error| error.to_string())?;
         Ok(Self {
             key: EncodingKey::from_ec_der(der.as_bytes()),
@@ -101,20 +104,23 @@ impl WebPushChannel {
     }
 
     fn request(&self, to: &PushSubscription, said: &str) -> Result<reqwest::Request, String> {
-        let wrong = |_| "their browser has given no usable address".to_owned();
+        let wrong = |_| "the customer's push subscription is invalid".to_owned();
         let decoded = |text: &str| URL_SAFE_NO_PAD.decode(text.trim_end_matches('='));
         let theirs = PublicKey::from_sec1_bytes(&decoded(&to.p256dh).map_err(wrong)?);
         let theirs = theirs.map_err(|error| error.to_string())?;
         let auth = decoded(&to.auth).map_err(wrong)?;
         let auth: [u8; 16] = auth
             .try_into()
-            .map_err(|_| "their browser has given no usable address")?;
+            .map_err(|_| "the customer's push subscription is invalid")?;
         let auth = Auth::from(auth);
-        let url: Url = to.endpoint.parse().map_err(|_| "it is no address")?;
+        let url: Url = to
+            .endpoint
+            .parse()
+            .map_err(|_| "the push endpoint is not a valid URL")?;
         let endpoint = to
             .endpoint
             .parse()
-            .map_err(|_| "their browser has given no usable address")?;
+            .map_err(|_| "the customer's push subscription is invalid")?;
         let builder = WebPushBuilder::new(endpoint, theirs, auth).with_valid_duration(NOTIFICATION_TTL);
         let request = builder.build(said.as_bytes()).map_err(|error| error.to_string())?;
         let claims = VapidClaims {
@@ -125,7 +131,9 @@ impl WebPushChannel {
         let signed = encode(&Header::new(Algorithm::ES256), &claims, &self.key).map_err(|error| error.to_string())?;
         let mut request = reqwest::Request::try_from(request).map_err(|error| short(&error))?;
         let value = format!("vapid t={signed}, k={}", self.public);
-        let value = value.parse().map_err(|_| "it cannot be signed")?;
+        let value = value
+            .parse()
+            .map_err(|_| "failed to build the VAPID authorization header")?;
         request.headers_mut().insert(reqwest::header::AUTHORIZATION, value);
         Ok(request)
     }
@@ -148,16 +156,14 @@ impl Channel for WebPushChannel {
     async fn send(&self, message: &OutboundMessage) -> SendResult {
         let page = message.attributes.get("page");
         let Some(to) = &message.push_subscription else {
-            return SendResult::AddressGone("their browser has given no address".to_owned());
+            return SendResult::AddressGone("the customer has no push subscription".to_owned());
         };
         if !to
             .endpoint
             .parse()
             .is_ok_and(|endpoint| self.is_known_push_service(&endpoint))
         {
-            return SendResult::AddressGone(
-                "their browser's notifications go to nobody who is in `allowed_endpoints`".to_owned(),
-            );
+            return SendResult::AddressGone("the customer's push service is not in `allowed_endpoints`".to_owned());
         }
         let text = match &message.file {
             Some(file) => &file.name,
@@ -181,11 +187,13 @@ impl Channel for WebPushChannel {
         };
         match answer.status().as_u16() {
             200..300 => SendResult::Accepted(None),
-            404 | 410 => SendResult::AddressGone("they want no notifications any more".to_owned()),
+            404 | 410 => {
+                SendResult::AddressGone("the customer's push subscription has expired or was canceled".to_owned())
+            }
             // The subscription may belong to a previous VAPID key. Removing it lets later replies fall back to email.
-            status @ (400 | 401 | 403) => SendResult::AddressGone(format!("the browser's maker says {status}")),
-            status @ (408 | 429 | 500..600) => SendResult::Retry(format!("the browser's maker says {status}"), 0),
-            status => SendResult::Rejected(format!("the browser's maker says {status}")),
+            status @ (400 | 401 | 403) => SendResult::AddressGone(format!("the push service returned HTTP {status}")),
+            status @ (408 | 429 | 500..600) => SendResult::Retry(format!("the push service returned HTTP {status}"), 0),
+            status => SendResult::Rejected(format!("the push service returned HTTP {status}")),
         }
     }
 }

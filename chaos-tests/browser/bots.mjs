@@ -126,7 +126,7 @@ await play("bots", async (scene) => {
   const mia = await scene.open(`${(await nodes()).find(({ id }) => id !== dead.id).api}/workspace#token=${scene.token("agent", "mia")}`);
   await mia.hits("#sign-in");
   await mia.hits("#offers .primary");
-  for (const text of ["Asks when a refund comes.", "ann@example.jp", "is angry, by stand-in", "返金の時期"]) await mia.sees(text, "#person");
+  for (const text of ["Asks when a refund comes.", "ann@example.jp", "detected by stand-in", "返金の時期"]) await mia.sees(text, "#person");
   await mia.sees(TRANSLATED[QUESTION], "#entries");
   await mia.hits("#entries summary", "Original");
   await mia.sees(QUESTION, "#entries");

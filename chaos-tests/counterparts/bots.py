@@ -194,13 +194,13 @@ def by_webhook(cluster, bots, say):
     bots.stop()
     cluster.load(bots.resources(cluster).replace('timeout = "20s"', 'timeout = "1s"'))
     chat.says("refund pls").comes_to("support")
-    assert "did not answer within 1000 ms" in chat.texts("note")[-1], chat.texts("note")
+    assert "did not respond within 1000 ms" in chat.texts("note")[-1], chat.texts("note")
     say("after a transfer back to the bot, the bot stays down and the conversation is handed off at the timeout")
 
     Chat(cluster, "puppet", json.dumps({"handoff": {"queue": "closed", "agent": "aiko"}})).comes_to("closed")
     Chat(cluster, "puppet", json.dumps({"end": True})).ends()
     wrong = [({"sey": []}, "unknown field `sey`"), ({"say": ["a"] * 17}, "exceeds the limit of 16"), ({"set": {"tag.vip": 1}}, "cannot be set")]
-    for answer, why in [*wrong, ([], "cannot be read"), ({"say": [""]}, "empty text"), ({"choices": ["a"]}, "without `say`")]:
+    for answer, why in [*wrong, ([], "cannot be parsed"), ({"say": [""]}, "empty message"), ({"choices": ["a"]}, "without `say`")]:
         chat = Chat(cluster, "puppet", json.dumps(answer))
         chat.comes_to("support")
         assert why in chat.texts("note")[0] and not chat.texts(), chat.texts("note")
@@ -259,7 +259,7 @@ def flows(cluster, say):
     forged = Chat(cluster, "order status", "Where is order 48213?").hears("email")
     cluster.ask("PATCH", f"{forged.path}/attributes", {"attributes": {"order": "all"}}, forged.token)
     forged.says("a@example.org").comes_to("support")
-    assert "changed after it had been checked" in forged.texts("note")[0] and not Shop.asked.is_set()
+    assert "modified after it was validated" in forged.texts("note")[0] and not Shop.asked.is_set()
     say("a flow restarts after a move back to its queue, and does not look up an answer that was changed after validation")
     night = Chat(cluster, "opening hours", "Hello").hears("email address").says("ann@example.org")
     assert night.comes_to("closed")["email"] == "ann@example.org" and "closed now" in night.texts()[0]

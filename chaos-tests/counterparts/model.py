@@ -163,7 +163,7 @@ def story(cluster, llama, say):
     llama.stop()
     begun = begin("refund pls")
     suggested = ask(f"/v1/conversations/{begun['conversation']}/suggestion")
-    assert begun["attributes"]["staff.labelled"].startswith("no: ") and "five working days" in suggested["text"] and suggested["error"]
+    assert begun["attributes"]["staff.labelled"].startswith("not labeled: ") and "five working days" in suggested["text"] and suggested["error"]
     say("with the model server down, conversations are still routed and articles are still suggested")
 
 

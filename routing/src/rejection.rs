@@ -40,7 +40,7 @@ pub enum Rejection {
         by: String,
     },
     /// The command is not allowed in the conversation's current phase.
-    #[error("the conversation must be {needs} for this action, but its state is {is}")]
+    #[error("the conversation must be {needs} for this action, but it is {is}")]
     WrongState {
         /// The conversation's current state, such as `closed`.
         is: String,
@@ -79,7 +79,7 @@ pub enum Rejection {
         why: String,
     },
     /// The agent cannot take or join the conversation, for example because they lack a required skill.
-    #[error("the agent is not eligible: {why}")]
+    #[error("not eligible: {why}")]
     NotEligible {
         /// A description of the condition that is not met.
         why: String,

@@ -127,7 +127,7 @@ pub async fn test_flow(
         vote: None,
     };
     let place = match requests_human(&talk) {
-        true => Err("the customer asked for a person".to_owned()),
+        true => Err("the customer requested a human agent".to_owned()),
         false => {
             flow::run(
                 &state,

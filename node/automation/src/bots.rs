@@ -196,7 +196,7 @@ impl BotHost {
                 Ok(Ok(Some(due_in))) => _ = timeout(due_in, woken.changed()).await,
                 Ok(Ok(None)) => _ = woken.changed().await,
                 Ok(Err(problem)) => {
-                    tracing::debug!(%tenant, %conversation, code = problem.code, "a bot's turn will be retried");
+                    tracing::debug!(%tenant, %conversation, code = problem.code, "a bot turn failed; will retry");
                     sleep(RETRY_AFTER).await;
                 }
                 Err(_) => sleep(failures.failed(Duration::ZERO)).await,

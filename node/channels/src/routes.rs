@@ -157,7 +157,7 @@ async fn process_payload(
                 Err(why) => {
                     tracing::warn!(%tenant, channel = name, why, "failed to download an attachment of an inbound message");
                     // Add a note, so that the agent can ask the customer to resend the file.
-                    message.text += &format!("\n(a file could not be fetched: {why})");
+                    message.text += &format!("\n(an attachment could not be downloaded: {why})");
                 }
             }
         }

@@ -35,7 +35,7 @@ pub(super) async fn play(fixture: Arc<Fixture>, name: String) {
         Err(error) => {
             return fixture
                 .ticker
-                .tell(Kind::Fault, format!("No token for {name}: {error}"));
+                .tell(Kind::Fault, format!("Cannot issue a token for {name}: {error}"));
         }
     };
     let mut desk = Desk {
@@ -151,7 +151,10 @@ impl Desk<'_> {
                 ..
             } => {
                 let name = self.fixture.queue(queue);
-                self.tell(Kind::Assigned, format!("{} has {customer} ({name})", self.name));
+                self.tell(
+                    Kind::Assigned,
+                    format!("{} is assigned to {customer} ({name})", self.name),
+                );
                 self.take(conversation, epoch, Some(queue));
                 self.later(between(500, 2_000), Todo::Reply(conversation));
             }
@@ -238,13 +241,13 @@ impl Desk<'_> {
                 self.tell(Kind::OfferEnded, format!("{} was not the first to accept", self.name));
             }
             OfferOutcome::Declined { reason } => {
-                self.tell(Kind::OfferEnded, format!("{} declines: {reason}", self.name));
+                self.tell(Kind::OfferEnded, format!("{} declines an offer: {reason}", self.name));
             }
-            OfferOutcome::Expired => self.tell(Kind::OfferEnded, format!("{} let an offer pass", self.name)),
+            OfferOutcome::Expired => self.tell(Kind::OfferEnded, format!("An offer to {} expired", self.name)),
             OfferOutcome::Withdrawn { why } => {
                 self.tell(
                     Kind::OfferEnded,
-                    format!("an offer to {} is taken back: {why}", self.name),
+                    format!("An offer to {} was withdrawn: {why}", self.name),
                 );
             }
         }
@@ -254,7 +257,10 @@ impl Desk<'_> {
         self.chats.remove(&conversation);
         match reason {
             UnassignReason::Closed | UnassignReason::Transferred => {}
-            other => self.tell(Kind::Agent, format!("{} loses a conversation: {other:?}", self.name)),
+            other => self.tell(
+                Kind::Agent,
+                format!("{} is unassigned from a conversation: {other:?}", self.name),
+            ),
         }
     }
 
@@ -265,9 +271,12 @@ impl Desk<'_> {
                 Presence::Available => self.tell(Kind::Agent, format!("{name} is available")),
                 Presence::Away(reason) if reason.is_empty() => self.tell(Kind::Agent, format!("{name} is away")),
                 Presence::Away(reason) => self.tell(Kind::Agent, format!("{name} is away: {reason}")),
-                Presence::Draining => self.tell(Kind::Agent, format!("{name} finishes, then takes a break")),
+                Presence::Draining => self.tell(
+                    Kind::Agent,
+                    format!("{name} is finishing their conversations before a break"),
+                ),
                 Presence::Offline => self.tell(Kind::Agent, format!("{name} is offline")),
-                Presence::Disconnected { .. } => self.tell(Kind::Agent, format!("{name} has no connection")),
+                Presence::Disconnected { .. } => self.tell(Kind::Agent, format!("{name} is disconnected")),
             }
         }
         let back = match &presence {
@@ -323,7 +332,7 @@ impl Desk<'_> {
         if hurry || percent(88) {
             let _ = self.fixture.done(self.client.accept(conversation, epoch)).await;
         } else if percent(66) {
-            let why = "at lunch in a minute";
+            let why = "about to go to lunch";
             let _ = self.fixture.done(self.client.decline(conversation, epoch, why)).await;
         }
     }
@@ -369,7 +378,7 @@ impl Desk<'_> {
             self.chats.remove(&conversation);
             self.tell(
                 Kind::Transferred,
-                format!("{} passes a conversation on to {name}", self.name),
+                format!("{} transfers a conversation to {name}", self.name),
             );
         }
         passed.is_ok()

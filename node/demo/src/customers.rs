@@ -64,7 +64,7 @@ async fn come(fixture: Arc<Fixture>, visitor: Visitor) {
         Err(error) => {
             return fixture
                 .ticker
-                .tell(Kind::Fault, format!("No token for a customer: {error}"));
+                .tell(Kind::Fault, format!("Cannot issue a customer token: {error}"));
         }
     };
     let mut lines: VecDeque<&'static str> = visitor.lines.iter().copied().collect();
@@ -77,14 +77,15 @@ async fn come(fixture: Arc<Fixture>, visitor: Visitor) {
     match started.await {
         Ok(Ok(ack)) => {
             let Some(conversation) = ack.conversation else {
-                return fixture
-                    .ticker
-                    .tell(Kind::Fault, "An acknowledged conversation has no id");
+                return fixture.ticker.tell(
+                    Kind::Fault,
+                    "The acknowledgment of a new conversation has no conversation ID",
+                );
             };
             fixture.tracker.started(conversation, first, sent.elapsed());
             fixture
                 .ticker
-                .tell(Kind::Started, format!("{} comes: {first}", visitor.name));
+                .tell(Kind::Started, format!("{} starts a chat: {first}", visitor.name));
             let chat = Chat {
                 fixture: &fixture,
                 client: &client,
@@ -102,10 +103,11 @@ async fn come(fixture: Arc<Fixture>, visitor: Visitor) {
         }
         Ok(Err(error)) => fixture
             .ticker
-            .tell(Kind::Fault, format!("{} could not come: {error}", visitor.name)),
-        Err(_) => fixture
-            .ticker
-            .tell(Kind::Fault, format!("{} waited 30 s to come, in vain", visitor.name)),
+            .tell(Kind::Fault, format!("{} could not start a chat: {error}", visitor.name)),
+        Err(_) => fixture.ticker.tell(
+            Kind::Fault,
+            format!("{} could not start a chat: timed out after 30 s", visitor.name),
+        ),
     }
     client.close();
 }
@@ -142,7 +144,7 @@ impl Chat<'_> {
                 },
                 () = sleep_until(speak_at.min(stay_until).into()), if self.answered || self.speak_at.is_some() => {
                     if Instant::now() >= stay_until {
-                        return self.leave("has to go").await;
+                        return self.leave("runs out of time and leaves").await;
                     }
                     if self.speak().await {
                         return;
@@ -150,7 +152,7 @@ impl Chat<'_> {
                 }
                 () = sleep_until(self.leave_at.into()), if !self.answered => {
                     self.fixture.tracker.gave_up();
-                    return self.leave("loses patience and goes").await;
+                    return self.leave("abandons the chat while waiting").await;
                 }
                 _ = nudges.changed() => {
                     self.nudge = Some(*nudges.borrow_and_update());
@@ -162,7 +164,7 @@ impl Chat<'_> {
                     self.leave_at = Instant::now() + Duration::from_secs(4);
                     self.speak_at = self.answered.then(|| Instant::now() + between(200, 1_500));
                 }
-                () = self.fixture.shutdown.cancelled() => return self.leave("is sent home").await,
+                () = self.fixture.shutdown.cancelled() => return self.leave("leaves as the demo stops").await,
             }
         }
     }
@@ -232,7 +234,7 @@ impl Chat<'_> {
         // Half of the customers let the agent close the conversation.
         let closes = percent(50) || self.fixture.draining.is_cancelled();
         if closes {
-            self.close("thanks and goes").await;
+            self.close("thanks the agent and leaves").await;
         }
         closes
     }

@@ -55,7 +55,7 @@ pub(super) struct Fixture {
 impl Fixture {
     /// Returns the queue's name, or a placeholder if the ID is unknown.
     pub(super) fn queue(&self, queue: QueueId) -> &str {
-        self.personas.queues.get(&queue).map_or("a queue", String::as_str)
+        self.personas.queues.get(&queue).map_or("unknown queue", String::as_str)
     }
 
     /// Connects a client as `subject`, with a random instance number. `signed` holds the attributes to put in its
@@ -130,9 +130,10 @@ impl Connected {
                 tracing::warn!(%conversation, have, prev, "a client detected a gap between transcript entries");
             }
             Some(ClientEvent::Refused { code, detail }) => {
-                fixture
-                    .ticker
-                    .tell(Kind::Fault, format!("A client was refused: {code}: {detail}"));
+                fixture.ticker.tell(
+                    Kind::Fault,
+                    format!("A client connection was rejected: {code}: {detail}"),
+                );
             }
             _ => {}
         }

@@ -233,7 +233,9 @@ async fn kill(State(page): State<Page>, Path(id): Path<u64>, headers: HeaderMap)
     page.fixture.tracker.outage_begins(id, now_ms());
     let killed = cluster.kill(id);
     drop(cluster);
-    page.fixture.ticker.tell(Kind::Node, format!("kill -9 to node {id}"));
+    page.fixture
+        .ticker
+        .tell(Kind::Node, format!("Node {id} was killed with kill -9"));
     answer(killed)
 }
 

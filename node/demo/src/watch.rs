@@ -196,12 +196,12 @@ impl Watch {
                     if told.is_none_or(|outage| outage.node != node.id || now_ms() > outage.at_ms + 5_000) {
                         self.fixture.tracker.outage_begins(node.id, now_ms());
                         self.fixture.nudge.send_modify(|count| *count += 1);
-                        let text = format!("The process of node {} has ended", node.id);
+                        let text = format!("Node {} has exited", node.id);
                         self.fixture.ticker.tell(Kind::Node, text);
                     }
                 }
                 Some(false) if node.alive => {
-                    let text = format!("Node {} is started again", node.id);
+                    let text = format!("Node {} was restarted", node.id);
                     self.fixture.ticker.tell(Kind::Node, text);
                 }
                 _ => {}
@@ -219,12 +219,12 @@ impl Watch {
                 continue;
             }
             let name = match shard {
-                0 => "the directory".to_owned(),
+                0 => "the metadata shard".to_owned(),
                 shard => format!("shard {shard}"),
             };
             let pause = self.fixture.tracker.elected(*shard, old);
             let pause = pause.map_or(String::new(), |ms| format!(", {ms} ms after node {old} was killed"));
-            let text = format!("Node {leader} leads {name} (term {term}){pause}");
+            let text = format!("Node {leader} is the new leader of {name} (term {term}){pause}");
             self.fixture.ticker.tell(Kind::Election, text);
         }
     }
@@ -302,8 +302,8 @@ impl Watch {
                 let (customer, phase) = told.rsplit_once(' ').unwrap_or((told, ""));
                 let (kind, text) = match phase {
                     "offered" => (Kind::Offered, format!("{customer} is offered to you")),
-                    "assigned" => (Kind::Assigned, format!("You have {customer}")),
-                    "wrap_up" => (Kind::Closed, format!("{customer} is closed; you wrap up")),
+                    "assigned" => (Kind::Assigned, format!("You are assigned to {customer}")),
+                    "wrap_up" => (Kind::Closed, format!("Your conversation with {customer} is in wrap-up")),
                     other => (Kind::Agent, format!("Your conversation with {customer}: {other}")),
                 };
                 self.fixture.ticker.tell(kind, text);

@@ -135,7 +135,7 @@ fn arrival(people: &People, of: &HistoryConversation, classification: Classifica
     };
     // Replay each recorded failed offer as a decline.
     let failed = of.offers_failed.min(OFFERS_FAILED_MAX) as usize;
-    let mut replies = vec![reply(Some("as it was")); failed];
+    let mut replies = vec![reply(Some("failed in the recorded history")); failed];
     replies.resize(failed + if accept_ms > 0 { 8 } else { 0 }, reply(None));
     Arrival {
         customer: CustomerId(of.conversation.to_string()),

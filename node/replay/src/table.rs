@@ -40,7 +40,7 @@ pub fn table(runs: &[RunMetrics]) -> String {
     let fairness = |run: &RunMetrics| run.fairness.map_or_else(|| "-".to_owned(), |jain| format!("{jain:.3}"));
     lines.push(row("fairness among agents (Jain)", runs.iter().map(fairness)));
     let beyond = |run: &RunMetrics| run.beyond_known_patience.to_string();
-    lines.push(row("beyond known patience", runs.iter().map(beyond)));
+    lines.push(row("waits beyond observed patience", runs.iter().map(beyond)));
     let mut queues: Vec<&String> = runs.iter().flat_map(|run| run.queues.keys()).collect();
     queues.sort();
     queues.dedup();

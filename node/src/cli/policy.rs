@@ -339,7 +339,7 @@ async fn rollback(args: &RollbackArgs) -> Result<(), CliError> {
     let saving = [
         (
             "note",
-            note.unwrap_or_else(|| format!("back to version {}", args.version_number)),
+            note.unwrap_or_else(|| format!("rollback to version {}", args.version_number)),
         ),
         ("force", args.force.to_string()),
     ];

@@ -339,7 +339,7 @@ impl CommandExecutor for InMemoryBackend {
         let explanation = |_: &query::Explain| RoutingExplanation {
             position: Some(1),
             removed: vec![("presence".to_owned(), 2)],
-            summary: "nobody is here".to_owned(),
+            summary: "no agent is available".to_owned(),
             ..RoutingExplanation::default()
         };
         let canned = query
@@ -581,7 +581,7 @@ impl TestNode {
             metrics: Arc::new(|| "kaiwa_ready 1\n".to_owned()),
             reload: Arc::new(|dry_run| match dry_run {
                 true => Ok(Vec::new()),
-                false => Err("node.toml: 1 mistake".to_owned()),
+                false => Err("node.toml: 1 configuration error".to_owned()),
             }),
             drain: Arc::new(move || switch.store(true, Ordering::Relaxed)),
             shard_count: 6,

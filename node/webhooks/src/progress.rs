@@ -267,12 +267,15 @@ impl DeliveryQueue {
                 down.next_ms = down.next_ms.max(now_ms + retry_after_ms);
                 let trouble = next_failure(trouble, answer, now_ms, OUTAGE_BACKOFF_MAX_MS);
                 if down.since_ms + WEBHOOK_RETRY_WINDOW_MS <= now_ms {
-                    self.stop(format!("no answer for three days: {}", down.answer), now_ms);
+                    self.stop(
+                        format!("the destination was unavailable for three days: {}", down.answer),
+                        now_ms,
+                    );
                 }
                 self.kept.down = Some(down);
                 self.schedule_retry(number, trouble, now_ms);
             }
-            DeliveryOutcome::Gone => self.stop("410 Gone: the receiver wants no more".to_owned(), now_ms),
+            DeliveryOutcome::Gone => self.stop("the destination returned HTTP 410 Gone".to_owned(), now_ms),
         }
     }
 

@@ -110,7 +110,7 @@ fn classify_response(status: StatusCode, retry_after: Option<&header::HeaderValu
 /// Returns the message of the innermost cause. The outer errors only repeat the URL.
 fn root_cause(error: &reqwest::Error) -> String {
     if error.is_timeout() {
-        return format!("no answer within {} s", WEBHOOK_RESPONSE_TIMEOUT.as_secs());
+        return format!("no response within {} s", WEBHOOK_RESPONSE_TIMEOUT.as_secs());
     }
     let mut cause: &dyn std::error::Error = error;
     while let Some(source) = cause.source() {

@@ -128,7 +128,11 @@ pub(crate) fn customer(customer: &CustomerId) -> Result<(), Rejection> {
     if customer.0.is_empty() {
         return Err(invalid("customer", "must not be empty"));
     }
-    at_most("customer", customer.0.len(), limits::CUSTOMER_MAX_BYTES)
+    at_most(
+        "length of the customer ID",
+        customer.0.len(),
+        limits::CUSTOMER_MAX_BYTES,
+    )
 }
 
 pub(crate) fn channel(channel: &Channel) -> Result<(), Rejection> {
@@ -137,7 +141,7 @@ pub(crate) fn channel(channel: &Channel) -> Result<(), Rejection> {
 
 pub(crate) fn body(body: &Body) -> Result<(), Rejection> {
     name("media type", &body.media_type)?;
-    at_most("body", body.text.len(), limits::BODY_MAX_BYTES)
+    at_most("message size in bytes", body.text.len(), limits::BODY_MAX_BYTES)
 }
 
 /// Checks the limits on the number and size of a conversation's attributes, regardless of their source.
@@ -147,7 +151,11 @@ pub(crate) fn attributes(attributes: &BTreeMap<String, Value>) -> Result<(), Rej
         .iter()
         .try_for_each(|(key, value)| attribute(key, Some(value)))?;
     let bytes: usize = attributes.iter().map(attribute_bytes).sum();
-    at_most("size of all attributes", bytes, limits::ALL_ATTRIBUTES_MAX_BYTES)
+    at_most(
+        "size of all attributes in bytes",
+        bytes,
+        limits::ALL_ATTRIBUTES_MAX_BYTES,
+    )
 }
 
 /// Checks a change that may come from a customer against the customer's budget and the limits on all attributes.
@@ -166,7 +174,7 @@ pub(crate) fn supplied_attributes(
     let bytes_before: usize = customer_attributes(before).map(attribute_bytes).sum();
     let bytes: usize = customer_attributes(after).map(attribute_bytes).sum();
     let bytes_max = limits::CUSTOMER_ATTRIBUTES_MAX_BYTES.max(bytes_before);
-    at_most("size of the customer's attributes", bytes, bytes_max)
+    at_most("size of the customer's attributes in bytes", bytes, bytes_max)
 }
 
 fn customer_attributes(all: &BTreeMap<String, Value>) -> impl Iterator<Item = (&String, &Value)> {
@@ -195,7 +203,11 @@ pub(crate) fn explanation(why: &Explanation) -> Result<(), Rejection> {
     for (predicate, _) in &why.removed {
         at_most("predicate", predicate.len(), 2 * limits::NAME_MAX_BYTES)?;
     }
-    at_most("tie-break", why.tie_break.len(), limits::EXPLANATION_TEXT_MAX_BYTES)
+    at_most(
+        "length of the tie-break description",
+        why.tie_break.len(),
+        limits::EXPLANATION_TEXT_MAX_BYTES,
+    )
 }
 
 /// Validates a classification's priority, skills, selectors and limits. The caller checks that its queues exist.

@@ -223,13 +223,9 @@ pub(crate) async fn build_report(
             body.add(heard, &wanted);
         }
         let lines = body.lines.len().max(body.trend.len());
-        within(
-            "number of report rows (request a shorter time range)",
-            lines,
-            REPORT_LINES_MAX,
-        )?;
+        within("number of report rows for this time range", lines, REPORT_LINES_MAX)?;
         Ok(within(
-            "number of records to scan (request a shorter time range)",
+            "number of records to scan for this time range",
             read,
             REPORT_ROWS_READ_MAX,
         )?)

@@ -77,11 +77,7 @@ impl<'a> HistoryRange<'a> {
             let is_last = !is_full(&page, PAGE_MAX) || after >= Some(self.ids().1);
             let page = page.into_iter().filter(|view| self.has(view.started_at_ms));
             all.extend(page.filter_map(|view| Some((view.conversation, wanted(view)?))));
-            within(
-                "number of conversations (request a shorter time range)",
-                all.len(),
-                most,
-            )?;
+            within("number of conversations in this time range", all.len(), most)?;
             if is_last {
                 return Ok(all);
             }
@@ -109,7 +105,7 @@ impl<'a> HistoryRange<'a> {
                 }
             }
             within(
-                "number of presence changes (request a shorter time range)",
+                "number of presence changes in this time range",
                 during.len(),
                 REPORT_ROWS_READ_MAX,
             )?;

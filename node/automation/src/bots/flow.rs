@@ -89,7 +89,7 @@ pub(crate) async fn run(
             answers: run.answers(),
             ..run.place
         })),
-        Err(FlowStop::Flow(why)) => Ok(Err(format!("step {} of the flow: {why}", run.place.step + 1))),
+        Err(FlowStop::Flow(why)) => Ok(Err(format!("flow step {} failed: {why}", run.place.step + 1))),
         Err(FlowStop::Cluster(problem)) => Err(problem),
     }
 }
@@ -120,7 +120,7 @@ impl FlowRun<'_> {
 
     async fn steps(&mut self, mut waited: bool) -> Result<(), FlowStop> {
         if waited && self.place.answers != self.answers() {
-            return Err("an answer was changed after it had been checked".to_owned().into());
+            return Err("a saved answer was modified after it was validated".to_owned().into());
         }
         for _ in 0..=STEPS_MAX {
             let Some(step) = self.flow.steps.get(self.place.step) else {
@@ -143,7 +143,7 @@ impl FlowRun<'_> {
             tokio::task::yield_now().await;
         }
         self.talk.moves.messages.clear();
-        Err(format!("more than {STEPS_MAX} steps or {MESSAGES_MAX} messages without a question").into())
+        Err(format!("the flow exceeded {STEPS_MAX} steps or {MESSAGES_MAX} messages without asking a question").into())
     }
 
     fn to(&self, name: Option<&String>) -> Option<usize> {
@@ -239,7 +239,7 @@ impl FlowRun<'_> {
         if let Some(call) = &step.http_request {
             self.lookups += 1;
             if self.lookups > LOOKUPS_MAX {
-                return Err(format!("more than {LOOKUPS_MAX} look-ups without a question").into());
+                return Err(format!("the flow exceeded {LOOKUPS_MAX} HTTP requests without asking a question").into());
             }
             return match self.look_up(call).await {
                 Err(FlowStop::Flow(_)) if call.on_failure.is_some() => Ok(self.to(call.on_failure.as_ref())),
@@ -258,7 +258,7 @@ impl FlowRun<'_> {
                     .as_u64()
                     .filter(|stars| (1..=5).contains(stars));
                 self.talk.moves.rating =
-                    Some(rating.ok_or_else(|| format!("`{text}` gives no number from 1 to 5"))? as u8);
+                    Some(rating.ok_or_else(|| format!("the rating `{text}` is not an integer from 1 to 5"))? as u8);
             }
             self.talk.moves.then = BotOutcome::Close {
                 resolved: !end.unresolved,
@@ -349,11 +349,11 @@ impl FlowRun<'_> {
         let request = Request::new((&call.url, call.body.as_ref()), &call.headers, call.encoding, &names)?;
         let answer = timeout_at(self.deadline, request.call(&over)).await;
         let answer = answer
-            .map_err(|_| "the look-up was not answered in time".to_owned())?
+            .map_err(|_| "the HTTP request timed out".to_owned())?
             .map_err(RequestError::why)?;
         match answer.status {
             200..300 => Ok(self.set(&call.set, &answer.said)?),
-            status => Err(format!("the look-up was answered with status {status}").into()),
+            status => Err(format!("the HTTP request returned status {status}").into()),
         }
     }
 }

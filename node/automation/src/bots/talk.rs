@@ -45,8 +45,8 @@ impl BotTurn {
 
     /// Sets the attribute `name`, or removes it if `value` is `null`.
     pub(crate) fn set(&mut self, name: String, value: Value) -> Result<(), String> {
-        let value: Option<Attribute> =
-            serde_json::from_value(value).map_err(|_| format!("`{name}` is given no text, number or truth value"))?;
+        let value: Option<Attribute> = serde_json::from_value(value)
+            .map_err(|_| format!("attribute `{name}` must be a string, a number or a boolean"))?;
         match value.map(Kept::from) {
             Some(Kept::Text(text)) => self.attributes.insert(name, attribute(&text)),
             Some(other) => self.attributes.insert(name, other),
@@ -75,7 +75,7 @@ impl BotTurn {
 }
 
 pub(crate) fn given_up(queue: QueueId, why: &str) -> BotActions {
-    let note = format!("Handed over: {why:.500}.");
+    let note = format!("Handed off by the bot: {why:.500}.");
     BotActions {
         note: Some(Text::plain(&note).into()),
         then: BotOutcome::Handoff { queue, agent: None },

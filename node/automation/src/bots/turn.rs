@@ -165,7 +165,7 @@ async fn answer(
         }
         talk.moves.then = BotOutcome::Close { resolved: false };
     } else if requests_human(&talk) {
-        talk.hand_off_with_error("the customer asked for a person");
+        talk.hand_off_with_error("the customer requested a human agent");
     } else if bot.url.is_some() {
         failed = webhook::request_turn(state, &bot, (view, &entries), &mut talk)
             .await?
@@ -214,7 +214,7 @@ async fn follow(
     let people = state.query(talk.tenant, question).await?;
     let read = found.and_then(|one| Some((one.version, serde_json::from_str::<Flow>(one.body.as_deref()?).ok()?)));
     let Some((version, flow)) = read else {
-        return Ok(Err(format!("the flow `{name}` is gone")));
+        return Ok(Err(format!("the flow `{name}` no longer exists or is invalid")));
     };
     // A closed queue may redirect new conversations to another queue that is open.
     let open = people.prospect.open && people.prospect.queue.is_none_or(|queue| queue == bot.handoff_queue);
@@ -263,7 +263,7 @@ async fn propose(
         // New messages arrived in the meantime. The next turn answers all of them together.
         Err(EngineError::Rejected(Rejection::StaleVersion { .. })) => return Ok(()),
         Err(EngineError::Rejected(why)) => {
-            let moves = given_up(talk.people, &format!("the bot's answer was refused: {why}"));
+            let moves = given_up(talk.people, &format!("the bot's response was rejected: {why}"));
             take(None, BTreeMap::new(), moves).await?;
             outcome = "failed";
         }

@@ -71,7 +71,7 @@ pub(super) async fn request_turn(
     };
     if reply.say.iter().any(|text| text.trim().is_empty()) || (reply.say.is_empty() && !reply.choices.is_empty()) {
         return Ok(Err(
-            "the bot says an empty text, or has `choices` without `say`".to_owned()
+            "the bot's response has an empty message, or `choices` without `say`".to_owned(),
         ));
     }
     for (at, text) in reply.say.iter().enumerate() {
@@ -93,7 +93,7 @@ pub(super) async fn request_turn(
         let all = state.query(tenant, query::Queues).await?;
         match all.iter().find(|one| one.settings.name == name) {
             Some(found) => queue = found.queue,
-            None => return Ok(Err(format!("the bot names a queue `{name}`, and there is none"))),
+            None => return Ok(Err(format!("the handoff queue `{name}` does not exist"))),
         }
     }
     if let Some(name) = to.agent {
@@ -115,7 +115,7 @@ enum BotCallError {
 /// Calls the webhook and retries transient failures until the bot's timeout, so that customers do not notice a restart
 /// of the bot.
 async fn call(bot: &Bot, secret: Option<&Secret>, id: &str, body: &str) -> Result<BotReply, String> {
-    let mut why = "it is too slow".to_owned();
+    let mut why = "the request timed out".to_owned();
     let backoff = ExponentialBuilder::new()
         .with_min_delay(INITIAL_BACKOFF)
         .without_max_times();
@@ -132,7 +132,7 @@ async fn call(bot: &Bot, secret: Option<&Secret>, id: &str, body: &str) -> Resul
     match result {
         Ok(Ok(reply)) => Ok(reply),
         Ok(Err(BotCallError::Permanent(reason))) => Err(reason),
-        _ => Err(format!("the bot did not answer within {} ms: {why}", bot.timeout_ms)),
+        _ => Err(format!("the bot did not respond within {} ms: {why}", bot.timeout_ms)),
     }
 }
 
@@ -144,8 +144,9 @@ async fn call_once(bot: &Bot, secret: Option<&Secret>, id: &str, body: &str) -> 
         .timeout(Duration::from_millis(bot.timeout_ms))
         .header(CONTENT_TYPE, "application/json");
     let request = secret.and_then(|secret| signed(request, secret, id, body));
-    let request =
-        request.ok_or_else(|| BotCallError::Permanent("the bot's secret is not written `whsec_…`".to_owned()))?;
+    let request = request.ok_or_else(|| {
+        BotCallError::Permanent("the bot's secret is missing or not in the `whsec_…` format".to_owned())
+    })?;
     let response = request.send().await.map_err(|error| match error.is_timeout() {
         true => BotCallError::TimedOut,
         false => BotCallError::Transient(short(&error)),
@@ -155,7 +156,7 @@ async fn call_once(bot: &Bot, secret: Option<&Secret>, id: &str, body: &str) -> 
         return Err(BotCallError::Transient(status.to_string()));
     }
     if !status.is_success() {
-        return Err(BotCallError::Permanent(format!("the bot answered {status}")));
+        return Err(BotCallError::Permanent(format!("the bot returned HTTP {status}")));
     }
     let bytes = read_limited(response, RESPONSE_MAX_BYTES)
         .await
@@ -164,7 +165,7 @@ async fn call_once(bot: &Bot, secret: Option<&Secret>, id: &str, body: &str) -> 
         .map(Value::Object)
         .and_then(serde_json::from_value);
     reply.map_err(|error| match error.is_eof() {
-        true => BotCallError::Transient("its answer broke off".to_owned()),
-        false => BotCallError::Permanent(format!("the bot's answer cannot be read: {error}")),
+        true => BotCallError::Transient("the response was truncated".to_owned()),
+        false => BotCallError::Permanent(format!("the bot's response cannot be parsed: {error}")),
     })
 }

@@ -180,12 +180,15 @@ impl LlmClient<'_> {
                     .attributes
                     .extend(known.map(|(name, value)| (format!("staff.{name}"), attribute(value))));
                 let all: Vec<_> = labels.into_values().collect();
-                format!("{}: by {by}", all.join(", "))
+                format!("{}: labeled by {by}", all.join(", "))
             }
-            Ok(Err(problem)) => format!("no: {}", problem.detail),
+            Ok(Err(problem)) => format!("not labeled: {}", problem.detail),
             Err(_) => {
                 metrics::model_call("failed");
-                format!("no: there was no answer within {} ms", set.classification_timeout_ms)
+                format!(
+                    "not labeled: the model did not respond within {} ms",
+                    set.classification_timeout_ms
+                )
             }
         };
         start.attributes.insert(LABELED.to_owned(), attribute(&record));
@@ -200,7 +203,10 @@ impl LlmClient<'_> {
             .negative_sentiment_priority
             .filter(|priority| is_angry && *priority > given.priority)
         {
-            let why = format!("from {} to {priority}: the first message is angry", given.priority);
+            let why = format!(
+                "from {} to {priority}: negative sentiment in the first message",
+                given.priority
+            );
             start.attributes.insert(RAISED.to_owned(), attribute(&why));
             given.priority = priority;
         }

@@ -251,7 +251,7 @@ impl LlmClient<'_> {
         let (labels, by) = self.labels(&view.customer, text, &[sentiment()]).await?;
         if labels.values().any(|label| label == ANGRY) {
             let why = format!(
-                "from {} to {priority}: entry {} is angry, by {by}",
+                "from {} to {priority}: negative sentiment in entry {}, detected by {by}",
                 view.priority, last.seq
             );
             let found = [
@@ -312,7 +312,10 @@ impl LlmClient<'_> {
         labels.retain(|_, said| said == "yes");
         let names: Vec<_> = labels.into_keys().collect();
         if !names.is_empty() {
-            let source = (TAGGED.to_owned(), attribute(&format!("{}: by {by}", names.join(", "))));
+            let source = (
+                TAGGED.to_owned(),
+                attribute(&format!("{}: tagged by {by}", names.join(", "))),
+            );
             // Use two commands, so that the tags are added even if the attribute limit has been reached.
             self.record(view, vec![source], BTreeSet::new(), None).await;
             self.record(view, Vec::new(), names.into_iter().map(str::to_owned).collect(), None)

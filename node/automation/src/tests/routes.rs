@@ -166,7 +166,7 @@ async fn hanging_model_does_not_block_a_new_conversation() {
     let begun = begin(&rig, "ann", "Hello").await;
     assert_eq!(
         begun["attributes"]["staff.labelled"],
-        "no: there was no answer within 100 ms"
+        "not labeled: the model did not respond within 100 ms"
     );
 }
 
@@ -251,16 +251,16 @@ async fn flow_hands_off_when_stuck_and_does_not_expand_customer_input() {
     );
     for (steps, said, why) in [
         (ask("number"), &["", "a", "b", "c"][..], "did not understand"),
-        (ask("text"), &["", "オペレーター！"], "asked for a person"),
+        (ask("text"), &["", "オペレーター！"], "requested a human agent"),
         (
             json!([{ "name": "a", "say": { "en": "Hi" }, "next": "a" }]),
             &[""],
-            "without a question",
+            "messages without asking a question",
         ),
         (
             json!([{ "name": "a", "http_request": { "url": "'nowhere'", "on_failure": "a" } }]),
             &[""],
-            "look-ups",
+            "HTTP requests without asking a question",
         ),
         (json!([{ "set": { "y": "attributes.missing" } }]), &[""], "step 1"),
         (

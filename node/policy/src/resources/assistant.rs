@@ -50,7 +50,7 @@ pub struct Assistant {
     /// The names of tags that the LLM may apply, based on their descriptions, when a conversation is handed off and
     /// when it ends.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schema(max_items = 16, example = json!(["may leave"]))]
+    #[schema(max_items = 16, example = json!(["churn risk"]))]
     pub tags: Vec<String>,
     /// Whether staff can use the LLM to translate messages and knowledge base articles.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]

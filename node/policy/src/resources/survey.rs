@@ -66,7 +66,7 @@ pub struct SurveyDelay {
     pub after_ms: u64,
     /// The name of the campaign that sends the link. Its text can use `{{ link }}` and `{{ name }}`. Its consent field,
     /// sending hours and rate limits apply.
-    #[schema(min_length = 1, max_length = 64, example = "how was it")]
+    #[schema(min_length = 1, max_length = 64, example = "satisfaction survey")]
     pub campaign: String,
     /// The public base URL for survey links. Defaults to the first node's `api_advertise`.
     #[serde(default, skip_serializing_if = "Option::is_none")]

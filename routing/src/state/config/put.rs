@@ -227,7 +227,11 @@ fn agent_settings(d: &Draft<'_>, id: AgentId, s: &AgentSettings) -> Result<(), R
                 "the maximum and the window must both be greater than 0; omit the rate to disable the limit",
             ));
         }
-        validate::at_most("rate", usize::from(rate.max), usize::from(limits::RATE_MAX))?;
+        validate::at_most(
+            "number of offers per rate limit window",
+            usize::from(rate.max),
+            usize::from(limits::RATE_MAX),
+        )?;
         validate::duration("window_ms", rate.window_ms)?;
     }
     validate::duration("warm_up_ms", s.warm_up_ms)?;
@@ -300,7 +304,7 @@ pub(crate) fn rules(
 /// Validates a command that only adds a record to the audit log.
 pub(crate) fn note_change(d: &Draft<'_>, did: &str, to: &str, by: &Principal) -> Result<Receipt, Rejection> {
     validate::supervisor(d, by)?;
-    validate::name("did", did)?;
-    validate::at_most("to", to.len(), limits::REMARK_MAX_BYTES)?;
+    validate::name("audit action", did)?;
+    validate::at_most("length of the audit target", to.len(), limits::REMARK_MAX_BYTES)?;
     Ok(d.receipt())
 }

@@ -78,7 +78,7 @@ fn waiting<'d>(d: &'d Draft<'_>, id: ConversationId) -> Result<(&'d Conversation
     let row = d.conversation(id)?;
     match (row.stage, row.queue) {
         (Stage::Waiting, Some(queue)) => Ok((row, d.queue(queue)?)),
-        (Stage::Waiting, None) => Err(validate::wrong_state(row, "in a queue")),
+        (Stage::Waiting, None) => Err(validate::wrong_state(row, "admitted to a queue")),
         _ => Err(validate::wrong_state(row, "waiting")),
     }
 }
@@ -199,7 +199,7 @@ fn may_be_assigned(
         return no("the conversation arrived outside business hours and must wait until the queue opens");
     }
     if row.excludes(agent) {
-        return no("they are temporarily excluded from this conversation");
+        return no("the agent is temporarily excluded from this conversation");
     }
     match row.offers.only {
         Some(only) if only != agent => return no("the conversation is reserved for another agent"),
@@ -218,11 +218,11 @@ fn may_be_assigned(
 pub(crate) fn must_qualify(who: &Agent, row: &Conversation, queue: &Queue) -> Result<(), Rejection> {
     let no = |why: &str| Err(Rejection::NotEligible { why: why.to_owned() });
     let Some(membership) = row.queue.and_then(|queue| who.settings.queues.get(&queue)) else {
-        return no("they are not a member of the queue");
+        return no("the agent is not a member of the queue");
     };
     if !queue.rings_serving(row.rings).serve(membership.tier) {
         return no(&format!(
-            "their tier (ring {}) is not open for this conversation",
+            "the agent's tier (ring {}) is not open for this conversation",
             membership.tier
         ));
     }
@@ -235,13 +235,13 @@ pub(crate) fn must_qualify(who: &Agent, row: &Conversation, queue: &Queue) -> Re
     let attributes = &who.settings.attributes;
     if let Some(failed) = row.needs.selectors.iter().find(|selector| !selector.holds(attributes)) {
         return no(&format!(
-            "they do not match the selector on attribute `{}`",
+            "the agent does not match the selector on attribute `{}`",
             failed.attribute
         ));
     }
     if let Some(lacking) = row.needs.required.iter().find(|asked| !able(asked)) {
         return no(&format!(
-            "they do not have skill `{}` at level {} or higher",
+            "the agent does not have skill `{}` at level {} or higher",
             lacking.skill.0, lacking.level
         ));
     }
@@ -562,7 +562,7 @@ pub(crate) fn pull(d: &mut Draft<'_>, id: ConversationId, agent: AgentId) -> Res
     }
     if row.queue.is_none_or(|queue| !who.settings.queues.contains_key(&queue)) && !who.settings.supervisor {
         return Err(Rejection::NotEligible {
-            why: "they are not a member of the queue".to_owned(),
+            why: "the agent is not a member of the queue".to_owned(),
         });
     }
     must_have_capacity(who, agent, &row.channel)?;
@@ -589,7 +589,10 @@ pub(crate) fn assign_manually(
     }
     let stage = row.stage;
     if matches!(stage, Stage::Assigned { agent: owner, .. } | Stage::Paused { agent: owner, .. } if owner == agent) {
-        return Err(validate::wrong_state(row, "with another agent"));
+        return Err(Rejection::WrongState {
+            is: "already assigned to this agent".to_owned(),
+            needs: "unassigned or assigned to another agent".to_owned(),
+        });
     }
     must_be_connected(d.agent(agent)?)?;
     let stays = participants::is_in_conference(d, id, agent)?;

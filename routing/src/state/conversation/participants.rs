@@ -84,7 +84,7 @@ pub(crate) fn invite(
     }
     validate::owner(d, id, by, epoch)?;
     if agent == by {
-        return Err(not_eligible("they are already the assignee"));
+        return Err(not_eligible("the agent is already the assignee"));
     }
     let who = d.agent(agent)?;
     must_be_connected(who)?;
@@ -92,7 +92,7 @@ pub(crate) fn invite(
     let deadline_ms = match (row.role_of(agent), row.invitation_of(agent)) {
         (Some(is), _) if is == role || is.supervises() => {
             return Err(not_eligible(format!(
-                "they are already a participant with the role `{}`",
+                "the agent is already a participant with the role `{}`",
                 is.as_str()
             )));
         }
@@ -105,7 +105,7 @@ pub(crate) fn invite(
         }
         (None, Some((is, until_ms))) => {
             let why = format!(
-                "they already have an invitation for the role `{}`, which expires at {until_ms}",
+                "the agent already has an invitation for the role `{}`, which expires at {until_ms}",
                 is.as_str()
             );
             return Err(not_eligible(why));
@@ -223,7 +223,7 @@ pub(crate) fn complete_transfer(
         None => return Err(Rejection::NotAParticipant),
         Some(role) if role.supervises() => {
             let why = format!(
-                "they joined with the supervisor role `{}`, and a warm transfer requires an invited agent",
+                "the agent joined with the supervisor role `{}`, and a warm transfer requires an invited agent",
                 role.as_str()
             );
             return Err(not_eligible(why));
@@ -277,18 +277,18 @@ pub(crate) fn join_as(d: &mut Draft<'_>, id: ConversationId, agent: AgentId, rol
         return Err(validate::wrong_state(row, "open"));
     }
     if row.owner() == Some(agent) {
-        return Err(not_eligible("they are already the assignee"));
+        return Err(not_eligible("the agent is already the assignee"));
     }
     if row.invitation_of(agent).is_some() {
         return Err(not_eligible(
-            "they must first accept or decline their pending invitation",
+            "the agent must first accept or decline their pending invitation",
         ));
     }
     match row.role_of(agent) {
         Some(is) if is == role => return Ok(d.receipt_for(id)),
         Some(is) if !is.supervises() => {
             let why = format!(
-                "they are a participant with the role `{}` and must leave the conversation first",
+                "the agent is a participant with the role `{}` and must leave the conversation first",
                 is.as_str()
             );
             return Err(not_eligible(why));

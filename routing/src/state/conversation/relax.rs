@@ -170,7 +170,7 @@ pub(crate) fn share_ring(
     shared: bool,
     why: &str,
 ) -> Result<Receipt, Rejection> {
-    validate::at_most("why", why.len(), limits::REMARK_MAX_BYTES)?;
+    validate::at_most("length of the reason", why.len(), limits::REMARK_MAX_BYTES)?;
     let row = d.queue(id)?;
     match rings(&row.settings).find(|(tier, _)| *tier == ring) {
         Some((_, RingOpens::While(_))) => {}

@@ -264,7 +264,11 @@ pub(crate) fn valid_contact(contact: &str) -> Result<(), Rejection> {
             "a callback requires a phone number or an address",
         ));
     }
-    validate::at_most("contact", contact.len(), limits::REMARK_MAX_BYTES)
+    validate::at_most(
+        "length of the callback number or address",
+        contact.len(),
+        limits::REMARK_MAX_BYTES,
+    )
 }
 
 pub(crate) fn request_callback(

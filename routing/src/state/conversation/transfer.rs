@@ -86,7 +86,7 @@ pub(crate) fn transfer(
             validate::duration("wait_ms", wait_ms)?;
             if agent == from {
                 return Err(Rejection::NotEligible {
-                    why: "they are already the assignee".to_owned(),
+                    why: "the agent is already the assignee".to_owned(),
                 });
             }
             start::unassign(d, id, UnassignReason::Transferred)?;

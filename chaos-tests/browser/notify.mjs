@@ -56,6 +56,8 @@ try {
   const account = { key: "vapid", contact: "mailto:web@mugs.example", title: "Mugs", allowed_endpoints: [`${push}/notify/`] };
   await putResource("channel", "push", { channel: "web_chat", push: account });
   await putResource("widget", "mugs", { origins: [origin], push_channel: "push" });
+  // This account sends nothing here. It only enables the workspace's button for emailing a transcript.
+  await putResource("channel", "support", { channel: "email", email: { address: "support@mugs.example", smtp: "smtp://127.0.0.1:25" } });
 
   chrome = await Chrome.start(options.browser);
   const registrations = [];
@@ -79,6 +81,7 @@ try {
   await page.click(inside("#start-form .primary"));
   await desk.front();
   await desk.click(button("Accept", "#offers li"));
+  await soon("the agent can email the transcript", () => desk.run(`Boolean(${button("Mail the transcript", "#actions")})`));
   // The vendor's push service is unreachable in tests, so stub `subscribe` to return a test subscription.
   await page.front();
   await page.run(`PushManager.prototype.subscribe = ({ applicationServerKey }) => new Promise((done) => {

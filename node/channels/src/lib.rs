@@ -90,7 +90,7 @@ pub async fn receive(
     (account, channel): (&str, &str),
     message: InboundMessage,
 ) -> Result<ConversationId, Problem> {
-    files::routes::require_public_url(state, tenant).await?;
+    files::routes::ensure_link_key(state, tenant).await?;
     let channel = Channel(channel.to_owned());
     let address = message.from.clone();
     let question = query::ContactsByAddress {

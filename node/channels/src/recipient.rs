@@ -110,7 +110,7 @@ impl ChannelDrivers for RegisteredDrivers {
         start: &Start,
         recipient: Recipient,
     ) -> Result<ChannelAddress, Problem> {
-        files::routes::require_public_url(state, by.tenant).await?;
+        files::routes::ensure_link_key(state, by.tenant).await?;
         if recipient.is_new {
             let known = ContactUpdate::Address {
                 channel: start.channel.clone(),

@@ -141,7 +141,7 @@ pub(crate) async fn send_to_recipient(
     let room = state.query(tenant, query::QueueCapacity(campaign.queue)).await?;
     let room = room.ok_or_else(Problem::internal)?;
     let pace_ms = pace_ms(&campaign, &room)?;
-    files::routes::require_public_url(state, tenant).await?;
+    files::routes::ensure_link_key(state, tenant).await?;
     let customer = known.map_or_else(|| generated_customer_id(&channel.0, &address), |known| known.customer);
     let attributes: Attributes = to
         .values

@@ -4,6 +4,8 @@ use std::sync::Arc;
 
 use axum::http::Extensions;
 use engine::actors::sink::Sink;
+use engine::feature::Dependency;
+use engine::service::addresses::ChannelDrivers;
 use engine::{AppState, Feature};
 use utoipa_axum::router::OpenApiRouter;
 
@@ -18,6 +20,11 @@ pub struct EngagementFeature;
 impl Feature for EngagementFeature {
     fn install(&self, extensions: &mut Extensions) {
         extensions.insert(Integrations::default());
+    }
+
+    fn dependencies(&self) -> Vec<Dependency> {
+        // The channels feature installs the drivers, and delivers the messages that this feature sends.
+        vec![Dependency::on::<Arc<dyn ChannelDrivers>>()]
     }
 
     fn public_routes(&self) -> OpenApiRouter<AppState> {

@@ -134,7 +134,7 @@ pub async fn set_external_participant(
     let contact = match at {
         None => None,
         Some(ExternalAddress { account, address }) => {
-            files::routes::require_public_url(&state, tenant).await?;
+            files::routes::ensure_link_key(&state, tenant).await?;
             let said: Option<ChannelAccount> = state.resource(tenant, &account).await?;
             let said = said.filter(|said| !registry::capabilities(said).is_notification_only());
             let said = said.ok_or_else(|| {

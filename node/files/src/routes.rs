@@ -510,7 +510,7 @@ pub async fn link(
 /// # Errors
 ///
 /// Returns an error if the key cannot be stored in the cluster metadata.
-pub async fn require_public_url(state: &AppState, tenant: TenantId) -> Result<(), Problem> {
+pub async fn ensure_link_key(state: &AppState, tenant: TenantId) -> Result<(), Problem> {
     state.signing_key(tenant, link_key(tenant)).await.map(drop)
 }
 

@@ -10,7 +10,7 @@ export class Beside {
   /** `tell(text)` says what went wrong. */
   constructor(api, say, tell) {
     Object.assign(this, { api, say, tell });
-    this.accounts = []; // [{ name, channel, sms, state, answer }]
+    this.accounts = []; // [{ name, channel, email, sms, state, answer }]
     this.known = new Map(); // conversation and system → its pane
     this.dialog = make("dialog", { id: "bring-in" });
     document.body.append(this.dialog);

@@ -678,7 +678,7 @@ function actions(known) {
     [open, say.consult, asks(say.whom, colleagues((agent) => about("invite", { agent, role: "consult" })), findTargets)],
     [open, say.confer, asks(say.whom, colleagues((agent) => about("invite", { agent, role: "conference" })), findTargets)],
     [open && beside.accounts.length, say.bring_in, () => beside.bringIn(chosen)],
-    [!guest && beside.accounts.some(({ mail }) => mail), say.mail_transcript, () => beside.mailTranscript(chosen)],
+    [!guest && beside.accounts.some(({ email }) => email), say.mail_transcript, () => beside.mailTranscript(chosen)],
     [open, say.put_off, asks(say.until_when, times)],
     [open && tags.length, say.tag, asks(say.which_tag, tagged)],
     [assigned, say.pause, () => about("pause")],

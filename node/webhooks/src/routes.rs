@@ -158,7 +158,8 @@ pub struct DeliveryListParams {
 #[derive(Debug, Default, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields, default)]
 pub struct RedeliveryRequest {
-    /// A feed cursor after which all events are delivered again. If omitted, only dead-lettered events are requeued.
+    /// A feed cursor after which all events are delivered again, except those from before the webhook or channel
+    /// account was created. If omitted, only dead-lettered events are requeued.
     pub after: Option<String>,
 }
 
@@ -434,7 +435,8 @@ async fn redeliver<T: Resource>(
             mut progress,
             ..
         } = DestinationState::named::<T>(state, tenant, name).await?;
-        progress.requeue(after);
+        // Events from before the resource was created were never meant for it.
+        progress.requeue(after.map(|after| after.max(checkpoint.begins_after)));
         let command = Command::Checkpoint {
             resource: id_of::<T>(name),
             expected: checkpoint.revision,

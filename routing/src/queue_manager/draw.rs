@@ -1,6 +1,6 @@
 //! Weighted random selection of agents, reproducible from the log.
 //!
-//! [`SplitMix64`] is seeded with the conversation's ID and its number of previous offers. Candidates are sorted by ID,
+//! [`SplitMix64`] is seeded with the conversation's ID and epoch. Candidates are sorted by ID,
 //! and each covers an interval as wide as its weight. A number below the sum of the weights, drawn by rejection
 //! sampling to avoid bias, selects one of them. Further candidates are drawn without replacement. The result depends
 //! only on replicated state, so every queue manager draws the same agents.

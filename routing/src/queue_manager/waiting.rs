@@ -26,7 +26,7 @@ pub(super) struct Waiting {
     pub(super) since_ms: Millis,
     pub(super) arrival: u64,
     pub(super) class: u32,
-    /// The number of times that the conversation has been offered.
+    /// The conversation's epoch, which seeds weighted random assignment.
     pub(super) offers: u32,
     pub(super) priority: u8,
     pub(super) expedited: bool,

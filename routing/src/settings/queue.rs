@@ -62,7 +62,7 @@ pub enum AssignmentMethod {
     /// idle.
     FixedOrder,
     /// Selects an agent at random, in proportion to their `weight` in the queue. The choice is reproducible from the
-    /// conversation's ID and offer count.
+    /// conversation's ID and epoch.
     WeightedRandom,
     /// Selects the agent with the fewest assignments today, in the tenant's time zone. Ties go to the longest idle.
     FewestHandledToday,

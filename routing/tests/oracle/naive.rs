@@ -288,7 +288,7 @@ fn split_mix(state: &mut u64) -> u64 {
     z ^ (z >> 31)
 }
 
-/// Derives the seed for weighted random assignment from the conversation's ID and offer count.
+/// Derives the seed for weighted random assignment from the conversation's ID and epoch.
 fn seed(demand: &Demand) -> u64 {
     let seed = split_mix(&mut (demand.conversation.0 as u64));
     let seed = split_mix(&mut (seed ^ (demand.conversation.0 >> 64) as u64));

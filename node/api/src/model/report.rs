@@ -55,12 +55,12 @@ pub struct ReportRow {
     /// The average handling time adjusted for concurrency, in milliseconds. For example, 30 minutes spent on three
     /// simultaneous chats counts as 10 minutes for each.
     pub attention_time_ms: Option<u64>,
-    /// The mean time from a customer's arrival or return to the first human reply, in milliseconds. Snoozed time is
-    /// excluded.
+    /// The mean time from a customer's arrival or return to the first reply by an agent or bot, in milliseconds.
+    /// Snoozed time is excluded.
     pub first_reply_ms: Option<u64>,
-    /// The median time to the first human reply, in milliseconds. It can be up to 12.5% too high.
+    /// The median time to the first reply, in milliseconds. It can be up to 12.5% too high.
     pub first_reply_p50_ms: Option<u64>,
-    /// The 90th-percentile time to the first human reply, in milliseconds. It can be up to 12.5% too high.
+    /// The 90th-percentile time to the first reply, in milliseconds. It can be up to 12.5% too high.
     pub first_reply_p90_ms: Option<u64>,
     /// The mean time from a conversation's start to its resolution, in milliseconds. Time spent snoozed or closed is
     /// excluded.
@@ -183,9 +183,9 @@ pub struct ReportRow {
     pub relaxed: u64,
     /// The number of times that a waiting conversation was opened to a further tier (ring) of agents.
     pub rings_opened: u64,
-    /// The number of first replies by human agents.
+    /// The number of first replies by agents, including bots.
     pub replied: u64,
-    /// The total time from customers' arrival or return to the first human reply, in milliseconds. Snoozed time is
+    /// The total time from customers' arrival or return to the first reply, in milliseconds. Snoozed time is
     /// excluded.
     pub first_reply_sum_ms: u64,
     /// The number of conversations that were closed with any outcome. A reopened conversation counts each time that it

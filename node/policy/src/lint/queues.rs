@@ -45,7 +45,8 @@ impl Linter<'_> {
             self.warning("silent_abandon_after_idle_pause", at("silent_abandon"), why);
         }
         if s.short_abandon_ms > s.sla_threshold_ms && s.sla_threshold_ms > 0 {
-            let why = "`short_abandon` exceeds the SLA threshold, so late abandons count as short and inflate the service level";
+            let why = "`short_abandon` exceeds the SLA threshold, so late abandons count as short and are \
+                left out of `abandonment_without_short`";
             self.warning("short_abandon_beyond_target", at("short_abandon"), why);
         }
     }

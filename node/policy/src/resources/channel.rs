@@ -363,7 +363,8 @@ pub struct Dkim {
     /// The DKIM selector. The public key is published in DNS at `SELECTOR._domainkey.DOMAIN`.
     #[schema(min_length = 1, max_length = 64)]
     pub selector: String,
-    /// The name of the `secret` resource with the Ed25519 private key, as 32 bytes in Base64.
+    /// The name of the `secret` resource with the private key: an Ed25519 key as 32 bytes in Base64, or an RSA key in
+    /// PKCS #1 PEM format (`BEGIN RSA PRIVATE KEY`).
     pub secret: String,
 }
 

@@ -107,11 +107,20 @@ async fn replay_requeues_dead_letters_and_rewinds_to_a_cursor() {
         .ok();
     assert_eq!(deliveries().await[0]["state"], "waiting");
     assert_eq!(status().await["state"], "running");
-    let first = events[0]["id"].clone();
-    rig.admin("POST", &path("webhooks/crm/replay"), Some(json!({ "after": first })))
-        .await
-        .ok();
-    assert_eq!(status().await["read"], first);
+    let rewind = async |after: &str| {
+        rig.admin("POST", &path("webhooks/crm/replay"), Some(json!({ "after": after })))
+            .await
+            .ok();
+        status().await["read"].clone()
+    };
+    let created = events.iter().rfind(|event| event["type"] == "resource.changed");
+    let created = created.unwrap()["id"].as_str().unwrap();
+    assert_eq!(rewind(created).await, created);
+    // The secret's event precedes the webhook's creation, so a replay from the start of the feed skips it.
+    let (incarnation, _) = created.split_once('-').unwrap();
+    let feed_start = format!("{incarnation}-0");
+    assert_ne!(before["read"], feed_start);
+    assert_eq!(rewind(&feed_start).await, before["read"]);
     let wrong = rig
         .admin("POST", &path("webhooks/crm/replay"), Some(json!({ "after": "x-1" })))
         .await;

@@ -1,7 +1,8 @@
-//! The workload for invariants P and Q: customers who write while no agent can take them, and replies that cannot be sent.
+//! The workload for invariants P and Q: customers who write while no agent is available, and replies that cannot be
+//! sent.
 //!
-//! It runs in the messaging provider's tenant, which has no agent while faults are injected. [`Backlog::serve`] then adds one, and
-//! every message that was accepted meanwhile must reach that agent's client.
+//! It runs in the messaging provider's tenant, which has no agent while faults are injected. An agent is added after
+//! the last fault, and every message that was accepted in the meantime must reach that agent's client.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -89,11 +90,11 @@ enum Arrival {
     Ends,
     /// A visitor writes to a queue whose rule closes the conversation.
     MeetsClosingRule,
-    /// The provider passes on a message for a queue that is outside its business hours.
+    /// The provider forwards a message for a queue that is outside its business hours.
     AfterHours,
-    /// The provider passes on a message from a customer to whom it refuses all replies.
+    /// The provider forwards a message from a customer, and rejects all replies to that customer.
     Blocked,
-    /// The provider passes on a message through an account that is deleted before the agent replies.
+    /// The provider forwards a message through an account that is deleted before the agent replies.
     RetiredAccount,
     /// The supervisor starts a conversation with a customer who has no address.
     NoRoute,
@@ -110,13 +111,13 @@ const ARRIVALS: [Arrival; 8] = [
     Arrival::NoRoute,
 ];
 
-/// Makes the arrivals, and remembers what [`Backlog::serve`] needs of them.
+/// Generates incoming conversations, and records what [`Backlog::serve`] needs to check them.
 struct Arrivals {
     api: Api,
     deliveries: SharedDeliveries,
-    /// Chat visitors who come back in the end to read their reply.
+    /// The names of the chat visitors who reconnect at the end of the run to read their reply.
     visitors: Vec<String>,
-    /// Conversations that no agent may get, which the supervisor follows instead.
+    /// Conversations that may never be offered to an agent. The supervisor follows them instead.
     observed: Vec<ConversationId>,
 }
 
@@ -189,7 +190,8 @@ impl Arrivals {
         Ok(())
     }
 
-    /// A refusal is a correct outcome. An acknowledgement obliges the cluster to show the failure.
+    /// Starts a conversation with a customer who has no address. The cluster may reject it. If it accepts the message,
+    /// it must mark it as failed.
     async fn without_route(&mut self, name: String, number: usize) -> Result<()> {
         let text = format!("the supervisor writes to {name}, who has no address");
         let to = json!({ "account": provider::ACCOUNTS[0] });
@@ -213,17 +215,18 @@ impl Arrivals {
 
 fn position(ack: &Ack) -> Result<Position> {
     let position = ack.conversation.zip(ack.seq);
-    position.with_context(|| format!("the acknowledgement names no entry: {ack:?}"))
+    position.with_context(|| format!("the acknowledgment has no conversation or sequence number: {ack:?}"))
 }
 
 fn receipt(started: &Value) -> Result<Position> {
     let receipt = &started["receipt"];
     let position = receipt["conversation"].as_str().zip(receipt["seq"].as_u64());
-    let (conversation, seq) = position.with_context(|| format!("the receipt names no entry: {started}"))?;
+    let (conversation, seq) =
+        position.with_context(|| format!("the receipt has no conversation or sequence number: {started}"))?;
     Ok((conversation.parse()?, seq))
 }
 
-/// The running workload. Dropping it disconnects its clients.
+/// A running workload of conversations that no agent can handle yet. Dropping it disconnects its clients.
 pub struct Backlog {
     stop: Arc<AtomicBool>,
     arrivals: Option<JoinHandle<Arrivals>>,
@@ -231,10 +234,11 @@ pub struct Backlog {
 }
 
 impl Backlog {
-    /// Makes one arrival of each kind, then continues in the background.
+    /// Starts one conversation of each kind, and then keeps starting more in the background.
     ///
     /// # Errors
-    /// The cluster, which has no fault yet, did not accept one of the first arrivals.
+    /// Returns an error if the cluster does not accept one of the first conversations. No fault is active at that
+    /// point.
     pub(crate) async fn start(api: Api, deliveries: SharedDeliveries) -> Result<Self> {
         let mut arrivals = Arrivals {
             api,
@@ -250,7 +254,7 @@ impl Backlog {
         let stopped = stop.clone();
         let arrivals = tokio::spawn(async move {
             for number in (ARRIVALS.len()..ARRIVALS_MAX).take_while(|_| !stopped.load(Ordering::Relaxed)) {
-                // A node with a wrong clock may refuse a fresh token. Nothing is owed for a refused message.
+                // A node with a wrong clock may reject a new token. Rejected messages need not be delivered.
                 if let Err(error) = arrivals.arrive(number).await {
                     tracing::info!("{error:#}");
                 }
@@ -265,16 +269,17 @@ impl Backlog {
         })
     }
 
-    /// Stops the arrivals, awaits `staff` (which loads the staffed settings) and signs in the agent, who accepts and answers every
-    /// conversation. Once the agent has every message, the chat visitors come back for their replies.
+    /// Stops starting conversations, awaits `staff` (which adds an agent to the tenant) and signs in that agent, who
+    /// accepts and answers every conversation. Once the agent has every message, the chat visitors reconnect to read
+    /// their replies.
     ///
     /// # Errors
-    /// `staff` failed, or the last arrival or the agent's sign-in did not complete in time.
+    /// Returns an error if `staff` fails, or if the last conversation or the agent's sign-in does not complete in time.
     pub(crate) async fn serve(&mut self, staff: impl Future<Output = Result<()>>) -> Result<()> {
         self.stop.store(true, Ordering::Relaxed);
-        let arrivals = self.arrivals.take().context("the backlog is served once")?;
+        let arrivals = self.arrivals.take().context("the backlog has already been served")?;
         let arrivals = tokio::time::timeout(WAIT_TIMEOUT, arrivals).await;
-        let arrivals = arrivals.context("the last arrival was not answered")??;
+        let arrivals = arrivals.context("timed out waiting for the last conversation to be accepted")??;
         staff.await?;
         let (urls, deliveries) = (&arrivals.api.urls, &arrivals.deliveries);
         let mut connect = |role, name: &str| {
@@ -294,8 +299,9 @@ impl Backlog {
         let (agent, events) = connect(Role::Agent, AGENT);
         tokio::spawn(work(agent.clone(), events, deliveries.clone()));
         let signed_in = tokio::time::timeout(WAIT_TIMEOUT, agent.sign_in()).await;
-        signed_in.context("the agent's sign-in was not answered")??;
-        // Visitors who came back earlier would hide a conversation that is only offered while its customer is connected.
+        signed_in.context("timed out waiting for the agent to sign in")??;
+        // Reconnecting the visitors earlier would hide a bug where a conversation is offered only while its customer is
+        // connected.
         deliveries::wait_until(deliveries, |all| all.unshown().is_empty()).await;
         for visitor in &arrivals.visitors {
             let (_, events) = connect(Role::Customer, visitor);

@@ -1,4 +1,4 @@
-//! What people write down: everything that they are told, and everything that they ask for.
+//! A shared record of everything that the simulated clients send and receive during a run.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -14,69 +14,73 @@ use tokio::sync::Mutex as AsyncMutex;
 use crate::deliveries::{Position, SharedDeliveries};
 use crate::history::Recorder;
 
-/// What one reader saw of one conversation: (seq, prev, text of a message).
+/// The transcript entries that one client received for one conversation, as (sequence number, previous sequence number,
+/// text). The text is `None` if the entry is not a message.
 pub type Seen = Vec<(Seq, Seq, Option<String>)>;
 
-/// An offer, as its agent was told.
+/// An offer of a conversation, as reported to the agent's client.
 #[derive(Clone, Debug)]
 pub struct OfferNote {
-    /// When it was made.
+    /// The time at which the offer was made, in Unix milliseconds.
     pub at_ms: Millis,
-    /// When it should expire.
+    /// The time at which the offer expires, in Unix milliseconds.
     pub deadline_ms: Millis,
-    /// How it ended, and when.
+    /// The time at which the offer ended (in Unix milliseconds) and its outcome, or `None` if it is still open.
     pub ended: Option<(Millis, OfferOutcome)>,
 }
 
-/// Everything that people were told.
+/// A record of everything that the simulated customers and agents sent and received during a run.
 #[derive(Default)]
 pub struct ClientLog {
     /// Sent, acknowledged and rejected messages, identified by their text.
     pub ledger: Ledger<String, Position>,
-    /// Conversations, by their customer's number.
+    /// The conversations that customers started, each with the number that identifies its customer.
     pub conversations: BTreeMap<ConversationId, usize>,
-    /// What customers saw.
+    /// The entries that the customer of each conversation received.
     pub customers: BTreeMap<ConversationId, Seen>,
-    /// What agents saw.
+    /// The entries that agents received, by agent name and conversation.
     pub agents: BTreeMap<(String, ConversationId), Seen>,
-    /// Offers, by agent, conversation and epoch: several agents may be asked under one epoch.
+    /// Offers by agent name, conversation and epoch. Parallel offers to several agents share an epoch.
     pub offers: BTreeMap<(String, ConversationId, Epoch), OfferNote>,
-    /// Customers who went for good: what they were given is only the beginning of what there is to see.
+    /// The conversations whose customer disconnected permanently, and may therefore have received only a prefix of the
+    /// transcript.
     pub gone: BTreeSet<ConversationId>,
-    /// What each agent owns, by what they were told.
+    /// The conversations and epochs that each agent's client believes are assigned to it, by agent name.
     pub owned: BTreeMap<String, BTreeMap<ConversationId, Epoch>>,
-    /// Gaps that a client saw: a fault of ours, even though the client mends it.
+    /// Descriptions of the gaps that clients detected in a transcript. A gap is a server bug, even though the client
+    /// recovers from it.
     pub gaps: Vec<String>,
-    /// What an agent's stream said twice, and whose token was refused.
+    /// Descriptions of events that no client should receive: duplicate offer notifications and permanently rejected
+    /// connections.
     pub muddles: Vec<String>,
-    /// When the last acknowledgement came.
+    /// The time of the latest acknowledgment, or of the latest call to [`ClientLog::watch_pause`] if that is later.
     pub last_acknowledged: Option<Instant>,
-    /// The longest time without any acknowledgement since [`ClientLog::watch_pause`].
+    /// The longest time without an acknowledgment since the last call to [`ClientLog::watch_pause`].
     pub longest_pause: Duration,
-    /// The longest time between two acknowledgements in the whole run, including stalls that no fault caused.
+    /// The longest time between two acknowledgments in the whole run, including stalls that no fault caused.
     pub longest_outage: Duration,
     pub(crate) previous_acknowledgement: Option<Instant>,
-    /// Wrap-ups that ended.
+    /// The number of wrap-up periods that have ended.
     pub wrap_ups: u64,
-    /// Wrap-ups that did not end yet, by agent.
+    /// The conversations that are still in wrap-up, by agent name.
     pub wrapping_up: BTreeMap<String, BTreeSet<ConversationId>>,
-    /// The most offers and conversations that each agent had at a time, by their stream.
+    /// The peak number of open offers plus assigned conversations that each agent's client observed, by agent name.
     pub highest_loads: BTreeMap<String, usize>,
     pub(crate) open_offers: BTreeMap<String, BTreeSet<(ConversationId, Epoch)>>,
-    /// What people asked for, and when it was answered.
+    /// The history of client operations, for the linearizability check.
     pub recorder: Recorder,
-    /// The record for invariants P and Q.
+    /// The record of acknowledged and delivered messages, for invariants P and Q.
     pub deliveries: SharedDeliveries,
 }
 
 impl ClientLog {
-    /// Begins to measure the longest pause anew.
+    /// Restarts the measurement of the longest time without an acknowledgment.
     pub fn watch_pause(&mut self) {
         self.last_acknowledged = Some(Instant::now());
         self.longest_pause = Duration::ZERO;
     }
 
-    /// What became of a message.
+    /// Records whether a message was acknowledged or rejected. Records nothing if the outcome is unknown.
     pub(crate) fn answered(&mut self, text: String, conversation: ConversationId, answer: Result<Ack, ClientError>) {
         match answer {
             Ok(ack) => {
@@ -89,7 +93,7 @@ impl ClientLog {
         }
     }
 
-    /// Records the acknowledgement of a customer's message.
+    /// Records the acknowledgment of a customer's message.
     pub(crate) fn customer_message_acknowledged(&mut self, text: String, position: Position) {
         self.acknowledged_now();
         self.deliveries.lock().messages.insert(text.clone(), Some(position));
@@ -108,7 +112,7 @@ impl ClientLog {
 }
 
 impl ClientLog {
-    /// What a customer was told.
+    /// Records an event that a customer's client received.
     pub(crate) fn customer_told(&mut self, customer: &str, event: &ClientEvent) {
         match event {
             ClientEvent::Frame(ServerFrame::Entry(entry)) => {
@@ -120,24 +124,24 @@ impl ClientLog {
         }
     }
 
-    /// What nobody should be told.
+    /// Records an event that indicates a server bug: a gap in a transcript, or a permanently rejected connection.
     fn trouble_told(&mut self, name: &str, event: &ClientEvent) {
         match event {
             ClientEvent::Gap {
                 conversation,
                 have,
                 prev,
-            } => self
-                .gaps
-                .push(format!("{name}: {conversation}: have {have}, prev {prev}")),
-            ClientEvent::Refused { code, detail } => self
-                .muddles
-                .push(format!("{name} was sent away for good: {code}: {detail}")),
+            } => self.gaps.push(format!(
+                "{name}: gap in {conversation}: the client has entry {have}, but the next entry follows {prev}"
+            )),
+            ClientEvent::Refused { code, detail } => self.muddles.push(format!(
+                "the connection of {name} was permanently rejected: {code}: {detail}"
+            )),
             _ => {}
         }
     }
 
-    /// What an agent was told; `subject`: their id, as the welcome has it.
+    /// Records an event that an agent's client received. `subject` is the agent's ID from the welcome frame.
     pub(crate) fn agent_told(&mut self, name: &str, subject: &str, event: &ClientEvent) {
         match event {
             ClientEvent::Frame(ServerFrame::Entry(entry)) => {
@@ -154,7 +158,7 @@ impl ClientLog {
         }
     }
 
-    /// Offers and what is owned, together: what the capacity must hold.
+    /// Tracks the agent's peak load, which counts both open offers and assigned conversations.
     fn load_told(&mut self, name: &str, frame: &ServerFrame) {
         let open = self.open_offers.entry(name.to_owned()).or_default();
         match frame {
@@ -210,12 +214,12 @@ impl ClientLog {
             } => {
                 let key = (name.to_owned(), *conversation, *epoch);
                 let ended = match self.offers.get_mut(&key) {
-                    // A desk stood in the place of the items.
+                    // The client received a snapshot instead of the offer's frame.
                     None => return,
                     Some(offer) => offer.ended.replace((*at_ms, outcome.clone())),
                 };
                 if let Some(before) = ended {
-                    let muddle = format!("{name}: the offer of {conversation}, {epoch:?}, ended before: {before:?}");
+                    let muddle = format!("{name}: the offer of {conversation} under {epoch:?} ended twice: {before:?}");
                     self.muddles.push(muddle);
                 }
             }
@@ -254,7 +258,7 @@ impl ClientLog {
                 *owned = conversations
                     .iter()
                     .filter(|c| matches!(c.phase, Phase::Assigned | Phase::Paused))
-                    // In some of the desk's conversations they only take part.
+                    // The snapshot also lists conversations in which the agent is only a participant.
                     .filter(|c| c.agent.is_some_and(|owner| owner.to_string() == subject))
                     .map(|c| (c.conversation, c.epoch.unwrap_or_default()))
                     .collect();
@@ -264,7 +268,7 @@ impl ClientLog {
     }
 }
 
-/// A client log that all share.
+/// A [`ClientLog`] that is shared by all clients of a run.
 pub type SharedClientLog = Arc<AsyncMutex<ClientLog>>;
 
 fn text_of(frame: &TranscriptEntry) -> Option<String> {

@@ -1,5 +1,8 @@
-//! Customers and agents. Each has a connection that moves from node to node, and writes everything into one [`ClientLog`]. Among them go
-//! readers, who ask any node for what is there, and strangers to the protocol, who post by REST and wait for no second answer.
+//! The simulated clients that generate load during a run.
+//!
+//! Customers and agents use WebSocket connections that fail over between nodes, and record everything in one
+//! [`ClientLog`]. Readers query random nodes over REST. Customers also send some messages over REST without retrying,
+//! which produces operations with an unknown outcome.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -29,19 +32,20 @@ use agent::Agent;
 use customer::Customer;
 use reader::Reader;
 
-/// How busy everybody is.
+/// The rate and mix of the traffic that the simulated clients generate.
 #[derive(Clone, Copy, Debug)]
 pub struct Pace {
-    /// Between two messages of a customer, at least; up to twice as much.
+    /// The minimum interval between two messages of a customer. The actual interval is up to twice as long.
     pub between: Duration,
-    /// Readers.
+    /// The number of clients that continuously read conversations and agents over REST.
     pub readers: usize,
-    /// One message in so many is posted by REST and given up on when it takes long; 0: none.
+    /// How often customers use REST instead of their WebSocket: one in this many messages, or never if 0. REST requests
+    /// are not retried after a timeout.
     pub rest_one_in: u64,
 }
 
 impl Pace {
-    /// As people chat, and nobody reads beside them.
+    /// WebSocket chat traffic only, without readers or REST messages.
     const CHAT: Self = Self {
         between: Duration::from_millis(700),
         readers: 0,
@@ -50,7 +54,7 @@ impl Pace {
 }
 
 impl Default for Pace {
-    /// With readers, and with some who post by REST.
+    /// Returns a mix of WebSocket chats, readers and REST messages.
     fn default() -> Self {
         Self {
             between: Duration::from_millis(700),
@@ -60,27 +64,29 @@ impl Default for Pace {
     }
 }
 
-/// All people of a run.
+/// The simulated customers, agents and readers of a run. Dropping this value disconnects them.
 pub struct Clients {
-    /// What they were told.
+    /// The record of everything that the clients sent and received.
     pub client_log: SharedClientLog,
     writing: Arc<AtomicBool>,
     flapping: Arc<AtomicBool>,
     agents: Vec<(String, Client)>,
     subjects: Subjects,
-    /// What people asked for, and when it was answered.
+    /// The history of the clients' operations, for the linearizability check.
     pub recorder: Recorder,
     clients: Vec<Client>,
     tasks: Vec<JoinHandle<()>>,
 }
 
 impl Clients {
-    /// Signs the agents in and lets the customers come. They write until [`Clients::fall_silent`].
+    /// Connects the tenant's agents and `customers` customers, who chat over WebSockets until [`Clients::fall_silent`]
+    /// is called.
     pub fn start(world: &World, customers: usize) -> Self {
         Self::start_at(world, customers, Pace::CHAT, SharedDeliveries::default())
     }
 
-    /// The same, at a pace, recording acknowledgements and receptions in `deliveries`.
+    /// Connects the tenant's agents and `customers` customers, who generate the traffic that `pace` describes.
+    /// Acknowledged and received messages are recorded in `deliveries`.
     pub fn start_at(world: &World, customers: usize, pace: Pace, deliveries: SharedDeliveries) -> Self {
         let client_log = SharedClientLog::new(
             ClientLog {
@@ -89,7 +95,11 @@ impl Clients {
             }
             .into(),
         );
-        let recorder = client_log.try_lock().expect("nobody else has it yet").recorder.clone();
+        let recorder = client_log
+            .try_lock()
+            .expect("the log is not shared yet")
+            .recorder
+            .clone();
         let writing = Arc::new(AtomicBool::new(true));
         let subjects = Subjects::default();
         let mut clients = Self {
@@ -142,7 +152,10 @@ impl Clients {
         clients
     }
 
-    /// Waits until so many conversations have their agent.
+    /// Waits until at least `conversations` conversations are assigned to agents.
+    ///
+    /// # Errors
+    /// Returns an error if that takes more than 60 seconds.
     pub async fn wait_until_owned(&self, conversations: usize) -> Result<()> {
         let owned = async {
             loop {
@@ -156,10 +169,13 @@ impl Clients {
         let within = Duration::from_secs(60);
         tokio::time::timeout(within, owned)
             .await
-            .context("conversations did not get going")
+            .context("timed out waiting for conversations to be assigned to agents")
     }
 
-    /// Silent people accept what is offered or let it run out: waits until no offer is open.
+    /// Waits until every offer has ended, for example by being accepted or by expiring.
+    ///
+    /// # Errors
+    /// Returns an error if an offer is still open after 60 seconds.
     pub async fn wait_until_offers_ended(&self) -> Result<()> {
         let until = Instant::now() + Duration::from_secs(60);
         loop {
@@ -168,10 +184,10 @@ impl Clients {
             let Some(((name, conversation, epoch), _)) = open else {
                 return Ok(());
             };
-            // Who was sent away does not hear of an end.
+            // An agent whose connection was rejected never sees their offers end, so the message lists such events.
             ensure!(
                 Instant::now() < until,
-                "an offer never ended, {conversation} under {epoch:?} to {name}; {:?}",
+                "the offer of {conversation} under {epoch:?} to {name} never ended (unexpected client events: {:?})",
                 client_log.muddles
             );
             drop(client_log);
@@ -179,7 +195,8 @@ impl Clients {
         }
     }
 
-    /// Nobody writes any more; everybody stays and reads. Waits until every command is settled.
+    /// Stops all clients from sending messages, but keeps them connected. Returns whether every pending command got a
+    /// response before the timeout `within`.
     pub async fn fall_silent(&self, within: Duration) -> bool {
         self.writing.store(false, Ordering::Relaxed);
         self.stop_flapping();
@@ -198,7 +215,7 @@ impl Clients {
         }
     }
 
-    /// Signs the agents in one at a time, `interval` apart. Returns their number.
+    /// Signs the agents in one at a time, `interval` apart. Returns the number of agents.
     pub async fn sign_agents_in_gradually(&self, interval: Duration) -> u64 {
         let agents = self.connected_agents();
         for (agent, client) in &agents {
@@ -215,7 +232,7 @@ impl Clients {
         }
     }
 
-    /// Returns the id and the client of each agent that has connected at least once.
+    /// Returns the ID and the client of each agent that has connected at least once.
     fn connected_agents(&self) -> Vec<(Name, &Client)> {
         let subjects = self.subjects.lock();
         let agents = self.agents.iter();
@@ -224,25 +241,26 @@ impl Clients {
             .collect()
     }
 
-    /// Acknowledgements so far.
+    /// Returns the number of messages that have been acknowledged so far.
     pub async fn acknowledged(&self) -> usize {
         self.client_log.lock().await.ledger.acknowledgements()
     }
 
-    /// The latest conversations, as their ids are written.
+    /// Returns the IDs of up to `most` conversations, newest first.
     pub async fn newest_conversations(&self, most: usize) -> Vec<String> {
         let client_log = self.client_log.lock().await;
         let newest = client_log.conversations.keys().rev().take(most);
         newest.map(ToString::to_string).collect()
     }
 
-    /// Breaks every client's connection; each comes back by itself. How many there are.
+    /// Drops every client's connection, and returns the number of clients. Each client reconnects automatically.
     pub fn break_all(&self) -> u64 {
         self.clients.iter().for_each(Client::break_connection);
         self.clients.len() as u64
     }
 
-    /// Lets a share (of 100) of the agents sign out and in, and lose their connections, until [`Clients::stop_flapping`]; the task tells how often.
+    /// Makes `share` percent of the agents repeatedly sign out, sign in and drop their connections, until
+    /// [`Clients::stop_flapping`] is called. The returned task yields the number of disruptions.
     pub fn let_agents_flap(&self, share: usize, seed: u64) -> JoinHandle<u64> {
         self.flapping.store(true, Ordering::Relaxed);
         let flapping = self.flapping.clone();
@@ -256,7 +274,7 @@ impl Clients {
                 let (name, client) = &agents[dice.random_range(0..agents.len())];
                 let subject = subjects.lock().get(name).cloned();
                 match (dice.random_range(0..3), subject) {
-                    // Whether it is done may not be known before the next fault ends.
+                    // Do not wait for the result, which a concurrent fault may delay.
                     (1.., Some(agent)) => come_and_go(&recorder, client, &agent),
                     _ => client.break_connection(),
                 }
@@ -267,7 +285,7 @@ impl Clients {
         })
     }
 
-    /// Agents stay from now on.
+    /// Stops the agents from repeatedly signing out and disconnecting. See [`Clients::let_agents_flap`].
     pub fn stop_flapping(&self) {
         self.flapping.store(false, Ordering::Relaxed);
     }
@@ -280,7 +298,7 @@ impl Drop for Clients {
     }
 }
 
-/// Signs an agent out and in again, and writes it down.
+/// Signs an agent out and in again, and records both operations.
 fn come_and_go(recorder: &Recorder, client: &Client, agent: &str) {
     let name = Name::from(agent);
     tokio::spawn(record(sign_out(recorder, name.clone()), client.sign_out()));
@@ -296,10 +314,11 @@ fn sign_in(recorder: &Recorder, agent: Name) -> Pending {
     recorder.call(agent.clone(), Input::SignIn { agent, presence })
 }
 
-/// Ids of the agents, by their names: histories tell of ids, as the API does.
+/// Agent IDs by agent name. Histories refer to agents by ID, as the API does.
 type Subjects = Arc<Mutex<BTreeMap<String, String>>>;
 
-/// Asks the first of these nodes that listens; `None` when nobody was reached, and so nothing asked.
+/// Sends a request to the first node that accepts a connection. Returns `None` if no node does, in which case nothing
+/// was sent.
 async fn ask<'a>(
     urls: impl Iterator<Item = &'a String>,
     request: impl Fn(&str) -> reqwest::RequestBuilder,
@@ -313,7 +332,7 @@ async fn ask<'a>(
     None
 }
 
-/// The nodes in another order for each, so that all nodes have sockets.
+/// Returns `urls` rotated left by `by` positions, which spreads clients over all nodes.
 pub(crate) fn turned(urls: &[String], by: usize) -> Vec<String> {
     let mut urls = urls.to_vec();
     let by = by % urls.len();
@@ -321,13 +340,13 @@ pub(crate) fn turned(urls: &[String], by: usize) -> Vec<String> {
     urls
 }
 
-/// Writes down what becomes of a message.
+/// Waits for the response to a message and records it in the client log.
 pub(crate) async fn note(client_log: &SharedClientLog, text: String, conversation: ConversationId, ack: PendingAck) {
     let answer = ack.await;
     client_log.lock().await.answered(text, conversation, answer);
 }
 
-/// Follows a command to its end, for the history. One that is never answered stays unknown.
+/// Waits for the response to a command and records it in the history. Without a response, the outcome stays unknown.
 async fn record(pending: Pending, ack: PendingAck) -> Result<Ack, ClientError> {
     let result = ack.await;
     match &result {
@@ -336,7 +355,7 @@ async fn record(pending: Pending, ack: PendingAck) -> Result<Ack, ClientError> {
             epoch: ack.epoch.map(|epoch| epoch.0),
         }),
         Err(ClientError::Refused { code, .. }) => pending.refused(code.clone()),
-        // It was not sent at all.
+        // The command was never sent.
         Err(ClientError::TooMany) => pending.refused("not_sent"),
         Err(ClientError::Ended) => pending.unknown(),
     }

@@ -1,7 +1,7 @@
-//! The record that invariants P and Q are judged by: acknowledged messages and replies, and which of them reached a client.
+//! The record that invariants P and Q check: acknowledged messages and replies, and which of them reached a client.
 //!
-//! Only acknowledgements, frames that clients received and calls that the messaging provider accepted go in. Nothing is read
-//! from the nodes' state. Messages are identified by their text, which is unique within a run.
+//! It contains only acknowledgments, frames that clients received and requests that the messaging provider accepted.
+//! Nothing is read from the nodes' state. Messages are identified by their text, which is unique within a run.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -11,30 +11,31 @@ use parking_lot::Mutex;
 use protocol::frames::{EntryContent, Party, TranscriptEntry};
 use routing::ids::{ConversationId, Seq};
 
-/// The text that the tenant's own closing rule sends before it closes a conversation.
+/// The message that the test tenant's escalation rule sends before it closes a conversation.
 pub const CLOSING_RULE_TEXT: &str = "Closed by the tenant's rule.";
 
-/// A position in a transcript.
+/// The position of a transcript entry, as (conversation, sequence number).
 pub type Position = (ConversationId, Seq);
 
-/// Acknowledgements and receptions of one run.
+/// The messages that were acknowledged during a run, and the messages that reached their recipients.
 #[derive(Clone, Debug, Default)]
 pub struct Deliveries {
-    /// Acknowledged customer messages. The position is `None` for the provider, whose acknowledgement names none.
+    /// The acknowledged customer messages, by text. The position is `None` for messages from the messaging provider,
+    /// whose acknowledgment does not include it.
     pub messages: BTreeMap<String, Option<Position>>,
-    /// Messages that an agent's client received.
+    /// The texts of the messages that an agent's client received.
     pub shown: BTreeSet<String>,
     /// Positions at which the customer or the tenant's closing rule ended a conversation.
     pub ended: BTreeSet<Position>,
-    /// Acknowledged replies of agents and supervisors.
+    /// The transcript positions of the acknowledged replies from agents and supervisors, by text.
     pub replies: BTreeMap<String, Position>,
-    /// Messages that a customer's client received or that the provider accepted.
+    /// The texts of the messages that a customer's client received or that the messaging provider accepted.
     pub delivered: BTreeSet<String>,
-    /// Replies that a staff client was shown as undelivered.
+    /// The transcript positions of the replies that were reported to an agent or supervisor as undelivered.
     pub failed: BTreeSet<Position>,
 }
 
-/// The record as all clients of a run share it.
+/// A [`Deliveries`] record that is shared by all clients of a run.
 pub type SharedDeliveries = Arc<Mutex<Deliveries>>;
 
 impl Deliveries {
@@ -70,7 +71,8 @@ impl Deliveries {
         }
     }
 
-    /// Returns the acknowledged customer messages that no agent received and that no later permitted ending excuses.
+    /// Returns the acknowledged customer messages that no agent received. Messages are excluded if the customer or the
+    /// tenant's rule later ended the conversation.
     pub fn unshown(&self) -> Vec<(&String, &Option<Position>)> {
         let is_excused = |(id, seq): Position| self.ended.range((id, seq)..=(id, Seq::MAX)).next().is_some();
         let unshown = self.messages.iter().filter(|(text, _)| !self.shown.contains(*text));
@@ -88,7 +90,8 @@ impl Deliveries {
     }
 }
 
-/// Waits until `is_done` holds, for at most 60 s. Invariants P and Q report whatever is still missing after that.
+/// Waits until `is_done` returns `true`, for at most 60 seconds. Invariants P and Q report any messages that are still
+/// missing after that.
 pub async fn wait_until(deliveries: &SharedDeliveries, is_done: impl Fn(&Deliveries) -> bool) {
     let deadline = Instant::now() + Duration::from_secs(60);
     while !is_done(&deliveries.lock()) && Instant::now() < deadline {

@@ -1,5 +1,7 @@
-//! What is done to a cluster, one file for each kind of fault. A fault strikes, lasts, and is healed; healing tells whether it
-//! met anything: a fault that met nothing has tested nothing.
+//! The faults that can be injected into a cluster, with one module per family.
+//!
+//! A fault is injected, stays active for a while, and is then healed. Healing reports the fault's effect, because a
+//! fault that affected nothing has tested nothing.
 
 use anyhow::Result;
 use async_trait::async_trait;
@@ -30,15 +32,15 @@ mod transfer;
 
 pub use operations::BACKUP;
 
-/// Where the choices come from.
+/// The seeded random number generator that selects faults, their targets and their parameters.
 pub type FaultRng = ChaCha8Rng;
 
-/// What a fault met.
+/// The measured effect of an injected fault, such as the number of packets that it dropped.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FaultEffect {
-    /// Processes, packets, calls; 0: nothing.
+    /// The number of affected items, such as processes, packets or system calls. 0 means that the fault had no effect.
     pub count: u64,
-    /// Of what, in words.
+    /// The text that follows the count in the fault log, such as `packets dropped`.
     pub what: String,
 }
 
@@ -51,45 +53,52 @@ impl FaultEffect {
     }
 }
 
-/// A fault that can be put in and taken away.
+/// A fault that can be injected into a running cluster and later healed.
 #[async_trait(?Send)]
 pub trait Fault {
-    /// Breaks something; says what, or `None` when there is nothing of the kind to break now.
+    /// Injects the fault and returns a description of it, or `None` if there is currently no suitable target.
+    ///
+    /// # Errors
+    /// Returns an error if the fault cannot be injected, or if the cluster does not respond to it as required.
     async fn strike(&mut self, testbed: &mut Testbed, dice: &mut FaultRng) -> Result<Option<String>>;
-    /// Mends it, and waits for nothing: the run looks for how long the cluster needs.
+    /// Removes the fault and returns its effect. The caller then measures how long the cluster takes to serve clients
+    /// again.
+    ///
+    /// # Errors
+    /// Returns an error if the fault cannot be removed, or if the affected node does not recover as required.
     async fn heal(&mut self, testbed: &mut Testbed, dice: &mut FaultRng) -> Result<FaultEffect>;
 }
 
-/// What a fault takes away while it lasts.
+/// How much of the cluster a fault makes unavailable while it is active.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Impact {
-    /// Nothing: the cluster goes on serving.
+    /// The cluster keeps serving clients, so the fault can be combined with another one.
     Nothing,
-    /// A node, so that nothing else may be taken if service is to go on.
+    /// One node is unavailable, so a second failure could cost the cluster its quorum.
     Node,
-    /// Service, until it is healed.
+    /// The whole cluster is unavailable until the fault is healed.
     Service,
 }
 
-/// A kind of fault.
+/// The definition of a fault that scenarios can inject, such as `kill-leader`.
 pub struct Kind {
-    /// Its name, in scenarios, logs and tables.
+    /// The name that identifies the fault in scenarios, logs and reports.
     pub name: &'static str,
-    /// What it does.
+    /// A one-line description of the fault, which `kaiwa-chaos list` prints.
     pub about: &'static str,
-    /// The invariants that the table of faults asks for.
+    /// The letters of the invariants that the fault is meant to test, such as `"AHK"`.
     pub holds: &'static str,
-    /// What it takes away.
+    /// How much of the cluster is unavailable while the fault is active.
     pub takes: Impact,
-    /// How long it lasts, in milliseconds: from, to.
+    /// The range from which the fault's duration is drawn, as (minimum, maximum) in milliseconds.
     pub lasts_ms: (u64, u64),
-    /// Nothing else is broken meanwhile: it ends with something being replaced.
+    /// Whether the fault needs a healthy cluster and must not overlap with another fault.
     pub alone: bool,
-    /// Makes one.
+    /// Creates an instance of the fault that has not been injected yet.
     pub make: fn() -> Box<dyn Fault>,
 }
 
-/// All of them.
+/// The definitions of all faults, grouped by family.
 pub const ALL: &[&[Kind]] = &[
     kill::KINDS,
     power::KINDS,
@@ -111,17 +120,17 @@ pub const ALL: &[&[Kind]] = &[
     panics::KINDS,
 ];
 
-/// All kinds, in the order of the table.
+/// Returns the definitions of all faults, in the order in which reports list them.
 pub fn all() -> impl Iterator<Item = &'static Kind> {
     ALL.iter().copied().flatten()
 }
 
-/// The kind of this name.
+/// Returns the definition of the fault called `name`, or `None` if there is no such fault.
 pub fn named(name: &str) -> Option<&'static Kind> {
     all().find(|kind| kind.name == name)
 }
 
-/// The leader more often than not, else any node that is awake.
+/// Picks the node to inject a fault into: the leader with a probability of 60%, otherwise a random running node.
 async fn victim(testbed: &mut Testbed, dice: &mut FaultRng) -> Option<u64> {
     // Drawn even if there is no leader, so that timing does not change the faults that follow.
     let wants_leader = dice.random_bool(0.6);
@@ -131,7 +140,7 @@ async fn victim(testbed: &mut Testbed, dice: &mut FaultRng) -> Option<u64> {
     leader.filter(|leader| awake.contains(leader)).or(other)
 }
 
-/// One of these.
+/// Picks a random node, or returns `None` if the list is empty.
 fn any(of: &[u64], dice: &mut FaultRng) -> Option<u64> {
     of.choose(dice).copied()
 }

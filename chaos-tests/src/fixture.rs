@@ -1,5 +1,5 @@
-//! A tenant in which every capability that works with time or with several people has a queue and agents of its own, so
-//! that situations can be in flight side by side and be told apart.
+//! A test tenant with a separate queue and separate agents for each timed or multiparty routing feature, so that the
+//! cases in [`crate::situations`] can run concurrently without interfering.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -18,14 +18,14 @@ use crate::rest::Rest;
 use crate::scripted::{ArrivalOptions, ScriptedAgent, Visitor, WAIT_TIMEOUT, until};
 use crate::world::World;
 
-/// The first deadline of every situation comes so long after it began.
+/// The time from the start of a routing test case to its first deadline, in milliseconds.
 pub const STEP_MS: u64 = 10_000;
-/// A second step.
+/// The time from the start of a routing test case to its second deadline, in milliseconds.
 pub const SECOND_STEP_MS: u64 = 11_000;
-/// What a deadline calls for is done so long after it at the latest, once the cluster takes commands.
+/// The time within which an expired timer must fire once the cluster accepts commands, in milliseconds.
 pub const GRACE_MS: u64 = 2_000;
 
-/// Queues and rules; durations as [`STEP_MS`] and [`SECOND_STEP_MS`] say.
+/// The tenant's skills and queues. The durations match [`STEP_MS`] and [`SECOND_STEP_MS`].
 const QUEUES: &str = r#"
 [[skill]]
 name = "gold"
@@ -117,7 +117,8 @@ name = "pulse"
 queues = ["pulse"]
 "#;
 
-/// Names of rules, which are what customers say they come for; the queue; whether gold is asked for.
+/// The routing rules, as (name, queue, whether the `gold` skill is required). A rule matches conversations whose `kind`
+/// attribute equals its name.
 const KINDS: [(&str, &str, bool); 17] = [
     ("relaxed", "relaxed", true),
     ("placed_gold", "placed", true),
@@ -179,7 +180,7 @@ const fn supervisor(name: &'static str) -> Part {
     }
 }
 
-/// Everybody who works here.
+/// The tenant's agents and supervisors.
 const CAST: [Part; 26] = [
     golden("silver", "relaxed = {}", 4),
     agent("bronze", "relaxed = {}", 8),
@@ -209,10 +210,10 @@ const CAST: [Part; 26] = [
     supervisor("closer"),
 ];
 
-/// The tenant file.
+/// Returns the test tenant's calendar, queues, routing rules and agents in the tenant file format.
 pub fn tenant_file() -> String {
-    // Open for an hour, three days from now: closed whenever this runs.
-    const DAYS: [&str; 7] = ["thu", "fri", "sat", "sun", "mon", "tue", "wed"]; // the epoch began on a Thursday
+    // The calendar is open for one hour three days from now, so it is always closed during the test.
+    const DAYS: [&str; 7] = ["thu", "fri", "sat", "sun", "mon", "tue", "wed"]; // The Unix epoch was a Thursday.
     let day = DAYS[(unix_now_s() as usize / 86_400 + 3) % 7];
     let mut file = format!(
         "[[calendar]]\nname = \"another_day\"\ntime_zone = \"UTC\"\nweekly = {{ {day} = \"10:00-11:00\" }}\n{QUEUES}"
@@ -238,23 +239,26 @@ pub fn tenant_file() -> String {
     file
 }
 
-/// The tenant, the people in it, and what a situation needs beside them.
+/// A three-node cluster with the test tenant and its signed-in agents, for testing routing features across a failover.
 pub struct Fixture {
-    /// The cluster.
+    /// The running cluster and its tenant.
     pub world: World,
-    /// What everybody was told.
+    /// The record of everything that the agents and customers sent and received.
     pub client_log: SharedClientLog,
-    /// The supervisor's REST API.
+    /// A REST client that is authenticated as the tenant's supervisor.
     pub rest: Rest,
-    /// When commands were taken.
+    /// A background client that records when the cluster accepts commands.
     pub pulse: Heartbeat,
-    /// Which round this is.
+    /// The number of the current test round, starting at 1. It keeps customer names unique.
     pub round: u32,
     desks: BTreeMap<&'static str, ScriptedAgent>,
 }
 
 impl Fixture {
-    /// Three nodes, the tenant, everybody signed in.
+    /// Starts three nodes, loads the test tenant and signs in all of its agents.
+    ///
+    /// # Errors
+    /// Returns an error if the cluster does not start, the tenant cannot be loaded, or an agent cannot sign in.
     pub async fn open() -> Result<Self> {
         let world = World::with_tenant(3, Vec::new(), &tenant_file()).await?;
         let client_log = SharedClientLog::default();
@@ -276,17 +280,23 @@ impl Fixture {
         })
     }
 
-    /// Somebody of the cast.
+    /// Returns the agent or supervisor called `name`. Panics if the tenant has no such agent.
     pub fn desk(&self, name: &str) -> &ScriptedAgent {
         &self.desks[name]
     }
 
-    /// So many customers who come for the same, all at once.
+    /// Starts `many` conversations concurrently, each from a new customer. `kind` selects the routing rule.
+    ///
+    /// # Errors
+    /// Returns an error if the cluster does not accept one of the conversations.
     pub async fn visitors(&self, kind: &'static str, many: usize) -> Result<Vec<Visitor>> {
         futures::future::try_join_all((0..many).map(|n| self.visitor(kind, n))).await
     }
 
-    /// Starts `many` conversations at once, each without a message.
+    /// Starts `many` conversations concurrently, each without a first message. `kind` selects the routing rule.
+    ///
+    /// # Errors
+    /// Returns an error if the cluster does not accept one of the conversations.
     pub async fn silent_visitors(&self, kind: &'static str, many: usize) -> Result<Vec<Visitor>> {
         let visitor = |number| {
             let coming = ArrivalOptions {
@@ -299,7 +309,11 @@ impl Fixture {
         futures::future::try_join_all((0..many).map(visitor)).await
     }
 
-    /// One customer.
+    /// Starts one conversation from a new customer. `kind` selects the routing rule, and `number` makes the customer's
+    /// name unique.
+    ///
+    /// # Errors
+    /// Returns an error if the cluster does not accept the conversation.
     pub async fn visitor(&self, kind: &'static str, number: usize) -> Result<Visitor> {
         let coming = ArrivalOptions {
             kind,
@@ -309,17 +323,27 @@ impl Fixture {
             .await
     }
 
-    /// One customer, as told.
+    /// Starts a conversation from the customer called `name`, with the given options.
+    ///
+    /// # Errors
+    /// Returns an error if the cluster does not accept the conversation.
     pub async fn visitor_who(&self, name: String, coming: ArrivalOptions) -> Result<Visitor> {
         Visitor::come(&self.world, &self.client_log, name, coming).await
     }
 
-    /// A conversation, as the supervisor sees it.
+    /// Fetches a conversation as JSON, with the supervisor's token.
+    ///
+    /// # Errors
+    /// Returns an error if the request fails.
     pub async fn view(&self, of: ConversationId) -> Result<Value> {
         self.rest.get(&format!("/v1/conversations/{of}")).await
     }
 
-    /// Waits until a conversation is so.
+    /// Polls a conversation until its JSON satisfies `is`, and returns that JSON. `what` names the expected state for
+    /// the error message, such as `closed`.
+    ///
+    /// # Errors
+    /// Returns an error if a request fails, or if the condition is not met within [`WAIT_TIMEOUT`].
     pub async fn until_view(&self, of: ConversationId, what: &str, is: impl Fn(&Value) -> bool) -> Result<Value> {
         let until = std::time::Instant::now() + WAIT_TIMEOUT;
         loop {
@@ -329,54 +353,71 @@ impl Fixture {
             }
             ensure!(
                 std::time::Instant::now() < until,
-                "{of}: not within {WAIT_TIMEOUT:?}: {what}; it is {view}"
+                "{of} was not {what} within {WAIT_TIMEOUT:?}: {view}"
             );
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     }
 
-    /// The transcript, as the supervisor sees it.
+    /// Fetches a conversation's full transcript with the supervisor's token.
+    ///
+    /// # Errors
+    /// Returns an error if a request fails or a response is malformed.
     pub async fn transcript(&self, of: ConversationId) -> Result<Transcript> {
         oracle::transcript(&self.rest, of).await
     }
 
-    /// The one entry of a kind: when, and what.
+    /// Returns the timestamp and content of the conversation's only transcript entry of type `kind`.
+    ///
+    /// # Errors
+    /// Returns an error if the transcript cannot be fetched, or if it does not have exactly one such entry.
     pub async fn once(&self, of: ConversationId, kind: &str) -> Result<(Millis, Value)> {
         let transcript = self.transcript(of).await?;
         let all: Vec<_> = transcript.iter().filter(|line| line.is(kind)).collect();
         let [one] = all[..] else {
-            anyhow::bail!("{of}: `{kind}` should be there once: {transcript:?}");
+            anyhow::bail!("{of}: expected exactly one `{kind}` entry: {transcript:?}");
         };
         Ok((one.at_ms, one.content.clone()))
     }
 
-    /// What was due at `due_ms` was done at `at_ms`: not before, and not later than the cluster's absence excuses.
+    /// Checks that an action that was due at `due_ms` and performed at `at_ms` was on time, allowing for a cluster
+    /// outage. `what` names the action in error messages.
+    ///
+    /// # Errors
+    /// Returns an error if the action was early, or if it came more than [`GRACE_MS`] after the first command that the
+    /// cluster accepted from `due_ms` on. Also fails if the cluster accepts no such command within [`WAIT_TIMEOUT`].
     pub async fn in_time(&self, what: &str, due_ms: Millis, at_ms: Millis) -> Result<()> {
         ensure!(
             at_ms >= due_ms,
-            "{what}: due at {due_ms}, done {} ms too early",
+            "{what} was due at {due_ms}, but happened {} ms early",
             due_ms - at_ms
         );
-        // The pulse may still pause between two tries when the cluster is back.
-        let back_ms = until("the pulse is back", || self.pulse.first_from(due_ms)).await?;
+        // The heartbeat may still be between two retries when the cluster recovers.
+        let back_ms = until("the cluster accepts a heartbeat", || self.pulse.first_from(due_ms)).await?;
         ensure!(
             at_ms <= back_ms + GRACE_MS,
-            "{what}: due at {due_ms}, done at {at_ms}; the cluster took commands from {back_ms} on"
+            "{what} was due at {due_ms}, but happened at {at_ms}, although the cluster was available from {back_ms}"
         );
         Ok(())
     }
 
-    /// Why it went where it went, or still waits: there is an answer after a failover too.
+    /// Fetches a conversation's routing explanation, which must also be available after a failover.
+    ///
+    /// # Errors
+    /// Returns an error if the request fails or the explanation has no summary.
     pub async fn why(&self, of: ConversationId) -> Result<Value> {
         let why = self.rest.get(&format!("/v1/conversations/{of}/explanation")).await?;
         ensure!(
             why["summary"].as_str().is_some_and(|summary| !summary.is_empty()),
-            "{of}: {why}"
+            "{of}: the routing explanation has no summary: {why}"
         );
         Ok(why)
     }
 
-    /// Sums of the reports, all that has been, by the queue's name and the figure's.
+    /// Fetches each queue's report totals for the last 30 minutes.
+    ///
+    /// # Errors
+    /// Returns an error if the request fails or the response is malformed.
     pub async fn figures(&self) -> Result<QueueMetrics> {
         let now_ms = now_ms();
         let path = format!(
@@ -385,14 +426,17 @@ impl Fixture {
             now_ms + 60_000
         );
         let report = self.rest.get(&path).await?;
-        let rows = report["rows"].as_array().context("a report has rows")?;
+        let rows = report["rows"].as_array().context("the report has no `rows`")?;
         let named = rows.iter().filter_map(|row| Some((row["name"].as_str()?, row)));
         Ok(QueueMetrics(
             named.map(|(name, row)| (name.to_owned(), row.clone())).collect(),
         ))
     }
 
-    /// Ends everything that is still open.
+    /// Closes every conversation in the client log that is still open.
+    ///
+    /// # Errors
+    /// Returns an error if a request fails for any reason other than the conversation being closed already.
     pub async fn close_all(&self) -> Result<()> {
         let conversations: Vec<_> = self.client_log.lock().await.conversations.keys().copied().collect();
         for chunk in conversations.chunks(16) {
@@ -409,23 +453,24 @@ impl Fixture {
     }
 }
 
-/// Reports, by queue.
+/// The totals from the reports API, by queue name.
 pub struct QueueMetrics(BTreeMap<String, Value>);
 
 impl QueueMetrics {
-    /// A figure of a queue; 0 where there is nothing to tell of.
+    /// Returns the value of the metric `figure` for `queue`, or 0 if the report does not include it.
     pub fn of(&self, queue: &str, figure: &str) -> u64 {
         self.0.get(queue).and_then(|row| row[figure].as_u64()).unwrap_or(0)
     }
 }
 
-/// Milliseconds since the Unix epoch.
+/// Returns the current time in milliseconds since the Unix epoch.
 pub fn now_ms() -> Millis {
     let since = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
     since.map_or(0, |since| since.as_millis() as Millis)
 }
 
-/// Writes all the time: the stamps of what was acknowledged tell when the cluster took commands.
+/// A background client that sends messages continuously. The timestamps of their acknowledgments show when the cluster
+/// was accepting commands.
 pub struct Heartbeat {
     stamps: Arc<Mutex<Vec<Millis>>>,
     task: JoinHandle<()>,
@@ -435,7 +480,9 @@ impl Heartbeat {
     async fn begin(world: &World) -> Result<Self> {
         let rest = Rest::new(world, world.cluster.api_urls(), Role::Customer, "pulse");
         let started = rest.post("/v1/conversations", &json!({"channel": "web_chat"})).await?;
-        let id = started["receipt"]["conversation"].as_str().context("a start")?;
+        let id = started["receipt"]["conversation"]
+            .as_str()
+            .context("the response has no conversation ID")?;
         let path = format!("/v1/conversations/{id}/messages");
         let stamps = Arc::new(Mutex::new(Vec::new()));
         let theirs = Arc::clone(&stamps);
@@ -444,7 +491,7 @@ impl Heartbeat {
                 if let Ok(receipt) = rest.post(&path, &json!({"body": {"text": "·"}})).await
                     && let Some(at_ms) = receipt["at_ms"].as_u64()
                 {
-                    theirs.lock().expect("nobody panicked").push(at_ms);
+                    theirs.lock().expect("the lock is poisoned").push(at_ms);
                 }
                 tokio::time::sleep(Duration::from_millis(25)).await;
             }
@@ -452,20 +499,21 @@ impl Heartbeat {
         Ok(Self { stamps, task })
     }
 
-    /// Says no more.
+    /// Stops sending heartbeat messages.
     pub fn stop(&self) {
         self.task.abort();
     }
 
-    /// When, from then on, the cluster took a command first.
+    /// Returns the timestamp of the first heartbeat message that the cluster accepted at or after `from_ms`, or `None`
+    /// if there is none yet.
     pub fn first_from(&self, from_ms: Millis) -> Option<Millis> {
-        let stamps = self.stamps.lock().expect("nobody panicked");
+        let stamps = self.stamps.lock().expect("the lock is poisoned");
         stamps.iter().copied().find(|at_ms| *at_ms >= from_ms)
     }
 
-    /// The longest time without any.
+    /// Returns the longest interval between two accepted heartbeat messages.
     pub fn longest_pause(&self) -> Duration {
-        let stamps = self.stamps.lock().expect("nobody panicked");
+        let stamps = self.stamps.lock().expect("the lock is poisoned");
         let pauses = stamps.windows(2).map(|pair| pair[1].saturating_sub(pair[0]));
         Duration::from_millis(pauses.max().unwrap_or(0))
     }

@@ -1,10 +1,15 @@
-//! What clients asked for and what they were told, each with the moments of call and return: what [`crate::linearizability`]
-//! judges. Written as JSON lines, one operation a line, in the order of the calls, so that the history of a run that failed
-//! can be read, cut down by hand, and judged again.
+//! The history of client operations that [`crate::linearizability`] checks.
 //!
-//! Three things can become of an operation. *Done*: it was acknowledged or answered, and took effect between call and return.
-//! *Refused*: nothing has changed. *Unknown* (no answer ever came): it took effect at some time after the call, however late,
-//! or never. What has not returned yet stands here as unknown already, so a recorder can be looked at in the middle of a run.
+//! Each operation has an input, an outcome, and the times of its call and return. A history is stored as JSON Lines in
+//! call order, so the history of a failed run can be inspected, reduced by hand and checked again.
+//!
+//! An operation has one of three outcomes:
+//!
+//! - *Done*: it took effect between its call and its return.
+//! - *Refused*: it had no effect.
+//! - *Unknown*: no response arrived. It may take effect at any time after the call, or never.
+//!
+//! Operations that are still in flight are recorded as unknown, so a history is also valid in the middle of a run.
 
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, BufWriter, Write};
@@ -18,50 +23,52 @@ mod request;
 
 pub use request::{AssignedConversation, By, Input, Name, ObservedEntry, Output, Phase, Presence};
 
-/// What became of an operation.
+/// The outcome of a client operation, as the client observed it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Outcome<O> {
-    /// It was done, or answered.
+    /// The operation succeeded with this response.
     Done(O),
-    /// It was refused with this code: certainly not done.
+    /// The operation was rejected with this error code and had no effect.
     Refused(String),
-    /// No answer: done at any time after the call, or never.
+    /// No response arrived. The operation may take effect at any time after the call, or never.
     Unknown,
 }
 
-/// One operation of one client.
+/// A client request with its timing and outcome, as recorded for the linearizability check.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Operation<I = Input, O = Output> {
-    /// Who called.
+    /// The name of the client that made the request.
     pub client: Name,
-    /// When, since the start of the run.
+    /// The time at which the request was sent, relative to the start of the run.
     #[serde(rename = "call_ns", with = "nanoseconds")]
     pub call: Duration,
-    /// When the answer was there. Of an unknown one: when the client gave up, or nothing at all; it does not count.
+    /// The time at which the response arrived or the client gave up, relative to the start of the run. `None` while the
+    /// request is in flight. Ignored if the outcome is unknown.
     #[serde(rename = "return_ns", with = "maybe_nanoseconds", default)]
     pub returned: Option<Duration>,
-    /// What was asked for.
+    /// The request that the client sent.
     pub input: I,
-    /// What became of it.
+    /// Whether the request succeeded, was rejected or got no response.
     pub outcome: Outcome<O>,
 }
 
 impl<I, O> Operation<I, O> {
-    /// When it is over: never, as long as its outcome is unknown.
+    /// Returns the latest time at which the operation can have taken effect, or `None` if there is no bound because its
+    /// outcome or return time is unknown.
     pub fn ends(&self) -> Option<Duration> {
         match self.outcome {
             Outcome::Unknown => None,
-            // Without the moment of return nothing is known of when, and any time after the call is right.
+            // Without a return time, the operation may have taken effect at any time after the call.
             _ => self.returned,
         }
     }
 }
 
-/// Operations in the order of their calls.
+/// The client operations of a run, ordered by call time.
 pub type History = Vec<Operation>;
 
-/// Writes operations down. A cheap clone that many tasks share.
+/// A thread-safe recorder of client operations. Clones are cheap and share the same history.
 #[derive(Clone, Debug)]
 pub struct Recorder {
     start: Instant,
@@ -75,12 +82,12 @@ impl Default for Recorder {
 }
 
 impl Recorder {
-    /// Begins; the run starts now.
+    /// Creates an empty recorder that measures times from now.
     pub fn new() -> Self {
         Self::default()
     }
 
-    /// The run started then: for several recorders of one run.
+    /// Creates an empty recorder that measures times from `start`, so that several recorders can share a time base.
     pub fn since(start: Instant) -> Self {
         Self {
             start,
@@ -88,12 +95,13 @@ impl Recorder {
         }
     }
 
-    /// How old the run is.
+    /// Returns the time that has elapsed since the start of the run.
     pub fn now(&self) -> Duration {
         self.start.elapsed()
     }
 
-    /// A call goes out now. Dropping what this gives leaves the outcome unknown.
+    /// Records that `client` is sending a request now, and returns a handle for recording the outcome. Dropping the
+    /// handle leaves the outcome unknown.
     pub fn call(&self, client: impl Into<Name>, input: Input) -> Pending {
         let (client, call) = (client.into(), self.now());
         let mut operations = self.lock();
@@ -110,22 +118,23 @@ impl Recorder {
         }
     }
 
-    /// An operation that is over, whose input was not known before its answer (a start, which makes the conversation's id).
+    /// Records a completed operation. Use this when the input depends on the response, such as the ID of a new
+    /// conversation.
     pub fn record(&self, operation: Operation) {
         self.lock().push(operation);
     }
 
-    /// Number of operations.
+    /// Returns the number of recorded operations, including those still in flight.
     pub fn len(&self) -> usize {
         self.lock().len()
     }
 
-    /// Whether nothing was called.
+    /// Returns whether no operation has been recorded.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
-    /// All of them as they are now, in the order of their calls.
+    /// Returns a copy of the operations recorded so far, ordered by call time.
     pub fn history(&self) -> History {
         let mut history = self.lock().clone();
         history.sort_by_key(|operation| operation.call);
@@ -133,7 +142,7 @@ impl Recorder {
     }
 
     fn lock(&self) -> MutexGuard<'_, History> {
-        // A task that panicked has not left half an operation behind.
+        // A panic cannot leave a partially written operation, so poisoning is ignored.
         self.operations.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -145,32 +154,36 @@ impl Recorder {
     }
 }
 
-/// A call that is out.
+/// A handle for recording the outcome of an operation that is in flight.
 #[derive(Debug)]
-#[must_use = "dropped, its outcome stays unknown"]
+#[must_use = "dropping the handle leaves the operation's outcome unknown"]
 pub struct Pending {
     recorder: Recorder,
     index: usize,
 }
 
 impl Pending {
-    /// It was done, or answered.
+    /// Records that the operation succeeded with the response `output`.
     pub fn done(self, output: Output) {
         self.recorder.settle(self.index, Outcome::Done(output));
     }
 
-    /// It was refused, for good: a refusal that says `outcome_unknown` is none.
+    /// Records that the operation was rejected and had no effect. For the error code `outcome_unknown`, call
+    /// [`Pending::unknown`] instead.
     pub fn refused(self, code: impl Into<String>) {
         self.recorder.settle(self.index, Outcome::Refused(code.into()));
     }
 
-    /// Nobody knows.
+    /// Records that the client gave up without learning whether the operation took effect.
     pub fn unknown(self) {
         self.recorder.settle(self.index, Outcome::Unknown);
     }
 }
 
-/// Writes a history as JSON lines.
+/// Writes a history to `path` as JSON Lines, with one operation per line.
+///
+/// # Errors
+/// Returns an error if the file cannot be created or written.
 pub fn write(history: &[Operation], path: &Path) -> io::Result<()> {
     let mut file = BufWriter::new(File::create(path)?);
     for operation in history {
@@ -180,7 +193,11 @@ pub fn write(history: &[Operation], path: &Path) -> io::Result<()> {
     file.flush()
 }
 
-/// Reads it again. Empty lines are passed over.
+/// Reads a history from a JSON Lines file and sorts it by call time. Empty lines are skipped.
+///
+/// # Errors
+/// Returns an error if the file cannot be read, or if a line is not a valid operation. The message gives the line
+/// number.
 pub fn read(path: &Path) -> io::Result<History> {
     let lines = BufReader::new(File::open(path)?).lines();
     let mut history = History::new();

@@ -1,8 +1,11 @@
-//! What must hold, one file for each letter. Each looks at the [`Evidence`] of a run, and says how much of it there was to
-//! look at: an invariant whose subject is absent from a scenario is *not applicable*.
+//! The invariants A to Q that every run is checked against, with one module per letter.
 //!
-//! Those that a state alone can show (C, D, E, H, I, J, L of single rows) are in `routing::invariants`, which the simulation calls
-//! after every command and every running leader samples; what the samplers of a run's nodes found is part of the evidence.
+//! Each check inspects the [`Evidence`] of a run and reports how many items it examined. An invariant that a scenario
+//! does not exercise is *not applicable*.
+//!
+//! Properties that can be checked on a single state (parts of C, D, E, H, I, J and L) are in `routing::invariants`. The
+//! simulation checks them after every command, and running leaders sample them. Violations that a run's nodes report
+//! are part of the evidence.
 
 use std::collections::BTreeMap;
 
@@ -33,30 +36,30 @@ mod q_replies_delivered;
 #[cfg(test)]
 mod tests;
 
-/// One of A–Q.
+/// A correctness property that must hold in every chaos run.
 pub struct Invariant {
-    /// Its letter.
+    /// The letter from A to Q that identifies the invariant in reports.
     pub letter: char,
-    /// In a few words.
+    /// A one-line statement of the invariant, for reports.
     pub name: &'static str,
     check: fn(&Evidence) -> Result<Coverage>,
 }
 
-/// How much there was to look at, of an invariant that holds.
+/// How much data was checked for an invariant that was not violated.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Coverage {
-    /// So many: messages, operations, samples.
+    /// The invariant was checked against this many items, such as messages, operations or samples.
     At(u64),
-    /// The run lacks the invariant's subject by design, for this reason.
+    /// The run does not exercise the invariant, for the given reason.
     NotApplicable(String),
 }
 
 /// The violation that is reported when a run produced no input for an invariant.
-pub const NOTHING_TO_CHECK: &str = "the run gave it nothing to check";
+pub const NOTHING_TO_CHECK: &str = "the run produced no data to check for this invariant";
 /// Part of the violation that is reported when the linearizability search ends without a result.
 pub const OUT_OF_BUDGET: &str = "the search ran out of its budget";
 
-/// All of them.
+/// All invariants, in order from A to Q.
 pub const ALL: &[Invariant] = &[
     Invariant {
         letter: 'A',
@@ -75,42 +78,42 @@ pub const ALL: &[Invariant] = &[
     },
     Invariant {
         letter: 'D',
-        name: "no agent above capacity",
+        name: "no agent exceeds their capacity",
         check: d_capacity::check,
     },
     Invariant {
         letter: 'E',
-        name: "one order of messages for all, without gap or duplicate",
+        name: "all nodes and clients see the same message order, without gaps or duplicates",
         check: e_order::check,
     },
     Invariant {
         letter: 'F',
-        name: "nothing appears that nobody sent",
+        name: "every stored message was sent by a client and not rejected",
         check: f_no_phantoms::check,
     },
     Invariant {
         letter: 'G',
-        name: "Raft: one leader per term; terms, commits and what is applied never go back",
+        name: "Raft has one leader per term, and terms, commit indexes and applied indexes never decrease",
         check: g_raft::check,
     },
     Invariant {
         letter: 'H',
-        name: "equal digests at equal index",
+        name: "replicas have equal digests at equal log indexes",
         check: h_digests::check,
     },
     Invariant {
         letter: 'I',
-        name: "nobody waits while a slot is free; deadlines are kept; service comes back",
+        name: "no conversation waits while an agent is free, timers fire on time, and service recovers",
         check: i_service::check,
     },
     Invariant {
         letter: 'J',
-        name: "the queue's order holds",
+        name: "conversations are offered in queue order",
         check: j_queue::check,
     },
     Invariant {
         letter: 'K',
-        name: "a disk that failed is never trusted again",
+        name: "a node stops using a disk that has failed",
         check: k_fail_stop::check,
     },
     Invariant {
@@ -120,17 +123,17 @@ pub const ALL: &[Invariant] = &[
     },
     Invariant {
         letter: 'M',
-        name: "a webhook is told everything at least once, each conversation in order",
+        name: "webhooks receive every event at least once, in order per conversation",
         check: m_webhooks::check,
     },
     Invariant {
         letter: 'N',
-        name: "a file that was acknowledged can be had from every node",
+        name: "every acknowledged file can be downloaded from every node",
         check: n_files::check,
     },
     Invariant {
         letter: 'O',
-        name: "by a channel, each message and each answer comes once and in order, or somebody is told",
+        name: "channel messages and replies arrive once and in order, or the failure is reported",
         check: o_channels::check,
     },
     Invariant {
@@ -155,7 +158,8 @@ fn messages(transcripts: &BTreeMap<ConversationId, Transcript>, include: fn(&Lin
     messages
 }
 
-/// Of what was found by reading it in the end.
+/// Converts the findings of an end-of-run check into a result. `None` means that the run does not use the feature named
+/// `of`.
 fn none_wrong(found: Option<&Found>, of: &str) -> Result<Coverage> {
     match found {
         None => Ok(Coverage::NotApplicable(format!("the run uses no {of}"))),
@@ -166,25 +170,28 @@ fn none_wrong(found: Option<&Found>, of: &str) -> Result<Coverage> {
     }
 }
 
-/// What came of each invariant.
+/// The result of checking a run against all invariants.
 #[derive(Debug, Default)]
 pub struct Verdict {
-    /// Those that hold.
+    /// The invariants that were not violated, by letter, with the amount of data that was checked.
     pub held: BTreeMap<char, Coverage>,
-    /// Those that do not, and how.
+    /// The violated invariants, by letter, with a description of the violation.
     pub violated: BTreeMap<char, String>,
-    /// Conversations of the run.
+    /// The number of conversations that customers started during the run.
     pub conversations: usize,
-    /// Acknowledged messages.
+    /// The number of messages that the cluster acknowledged.
     pub messages: usize,
-    /// Offers that were made, and of these expired.
+    /// The number of offers to agents, as (total, expired).
     pub offers: (usize, usize),
-    /// Wrap-ups that ended.
+    /// The number of wrap-up periods that ended.
     pub wrap_ups: u64,
 }
 
 impl Verdict {
-    /// The first violation as an error.
+    /// Returns the verdict unchanged if no invariant was violated.
+    ///
+    /// # Errors
+    /// Returns an error that describes the first violated invariant in alphabetical order.
     pub fn into_result(self) -> Result<Self> {
         if let Some((letter, how)) = self.violated.first_key_value() {
             bail!("invariant {letter} is violated: {how}");
@@ -193,7 +200,7 @@ impl Verdict {
     }
 }
 
-/// Judges a run by all invariants.
+/// Checks the data collected from a run against all invariants.
 pub fn judge(evidence: &Evidence) -> Verdict {
     let mut verdict = Verdict {
         conversations: evidence.client_log.conversations.len(),

@@ -1,31 +1,34 @@
-//! Bugs that are known, put back in by failpoints: the suite must find each. Those of single steps are looked for by the simulations
-//! (`routing/tests/known_bugs.rs`, `cluster/tests/known_bugs.rs`), which have more of them and are quicker; these are looked for in
-//! real processes. Some are only for the simulations: a queue manager that never overfills an agent hides a state that would let it.
+//! Known bugs that failpoints can inject into real nodes, to prove that the chaos suite detects them.
+//!
+//! The simulations (`routing/tests/known_bugs.rs` and `cluster/tests/known_bugs.rs`) cover more bugs and run faster.
+//! Some bugs can be detected only there. For example, a correct queue manager never overloads an agent, which hides a
+//! missing capacity check in the state machine.
 
 use crate::invariants::{NOTHING_TO_CHECK, OUT_OF_BUDGET};
 
-/// A bug, and where it should be found.
+/// A bug that a failpoint can inject, and the scenario that must detect it.
 pub struct Bug {
-    /// Its failpoint.
+    /// The name of the failpoint that enables the bug.
     pub name: &'static str,
-    /// The scenario that should find it.
+    /// The name of the scenario that must detect the bug.
     pub scenario: &'static str,
-    /// Only with these faults, separated by commas; empty: with all of the scenario.
+    /// A comma-separated list of the faults to inject. If empty, all of the scenario's faults are injected.
     pub only: &'static str,
-    /// Within so many seeds.
+    /// The number of seeds to try, starting at 1, before the bug counts as undetected.
     pub seeds: u64,
     /// The letters of the invariants that this bug can violate.
     pub invariants: &'static str,
 }
 
 impl Bug {
-    /// Returns whether a violation of invariant `letter` shows this bug. A check that could not decide shows nothing.
+    /// Returns whether a violation of invariant `letter` counts as detecting this bug. Inconclusive checks do not
+    /// count.
     pub fn is_shown_by(&self, letter: char, violation: &str) -> bool {
         self.invariants.contains(letter) && !violation.contains(NOTHING_TO_CHECK) && !violation.contains(OUT_OF_BUDGET)
     }
 }
 
-/// All that are looked for in real processes.
+/// All bugs that `kaiwa-chaos bugs` injects into real nodes.
 pub const ALL: &[Bug] = &[
     Bug {
         name: "cluster::ack_before_fsync",
@@ -118,7 +121,7 @@ mod tests {
     use crate::{faults, scenarios};
 
     #[test]
-    fn bugs_are_looked_for_where_there_is_something() {
+    fn each_bug_uses_faults_of_its_scenario() {
         for bug in super::ALL {
             let scenario = scenarios::named(bug.scenario).expect(bug.scenario);
             for only in bug.only.split(',') {

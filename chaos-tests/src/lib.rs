@@ -1,23 +1,41 @@
-//! Clusters of real processes, faults, and what must hold under them.
+//! Fault injection tests for clusters of real kaiwa processes.
 //!
 //! ```text
-//!   seed ─► scenario ─► faults ──────► testbed: nodes in namespaces, on disks and clocks of their own
-//!                                        ▲            │ views, metrics
-//!                          people ───────┘            ▼
-//!                            │ client log, history       watch
+//!   seed ─► scenario ─► faults ──────► testbed: nodes with their own network namespaces, disks and clocks
+//!                                        ▲            │ status, metrics
+//!                         clients ───────┘            ▼
+//!                            │ client log, history  watch
 //!                            └──────► oracle ◄────────┘
 //!                                       │ evidence
 //!                                       ▼
 //!                                   invariants A–Q ─► report
 //! ```
 //!
-//! A run has people ([`people`]: customers and agents with real WebSocket connections, readers and posters by REST), who write
-//! down what they ask for and what they are told ([`client log`], [`history`]); faults ([`faults`]), drawn from a seed and composed by a
-//! scenario ([`scenarios`]); a watch that looks at every node all the time ([`watch`]); and an oracle that gathers all of it
-//! ([`oracle`]) for the invariants ([`invariants`]) to judge. A command whose acknowledgement never came may or may not have been
-//! done; one that was acknowledged has been done, once.
+//! In a run, simulated customers, agents and readers ([`clients`]) record their requests and the responses
+//! ([`client_log`], [`history`]). A seed selects [`faults`] from one of the [`scenarios`], while [`watch`] monitors
+//! every node. At the end, [`oracle`] collects the data and [`invariants`] checks it. An acknowledged command must have
+//! been applied exactly once. A command without a response may or may not have been applied.
 //!
-//! [`lab`] is the machinery: namespaces that vanish with the run, a router of bad lines, disks that lose power, clocks that lie.
+//! [`lab`] provides the infrastructure: temporary namespaces, an unreliable network, failing disks and skewed clocks.
+//!
+//! # Example
+//!
+//! The `kaiwa-chaos` binary runs the scenarios, which requires root. Listing a scenario's faults does not:
+//!
+//! ```
+//! use chaos_tests::{faults, scenarios};
+//!
+//! let smoke = scenarios::named(scenarios::SMOKE).unwrap();
+//! for (name, weight) in smoke.faults {
+//!     let fault = faults::named(name).unwrap();
+//!     println!("{name} (weight {weight}): {}", fault.about);
+//! }
+//! ```
+//!
+//! # Out of scope
+//!
+//! Runs use real schedulers, disks and clocks, so a seed reproduces the faults but not the exact execution. The
+//! deterministic simulations are in the tests of the `routing` and `cluster` crates, and load tests are in `benches`.
 
 pub mod backlog;
 pub mod client_log;

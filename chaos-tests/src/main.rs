@@ -1,4 +1,4 @@
-//! `kaiwa-chaos`: breaks clusters of real processes on purpose, and judges what they did.
+//! `kaiwa-chaos` injects faults into clusters of real kaiwa processes and checks that the invariants hold.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
@@ -11,11 +11,11 @@ use chaos_tests::scenarios::Scenario;
 use chaos_tests::{faults, known_bugs, lab, scenarios, world};
 use clap::{Args, Parser, Subcommand};
 
-/// The seed of `smoke`. It is fixed so that every run of the gate injects the same faults.
+/// The seed of the `smoke` command. It is fixed so that every CI run injects the same faults.
 const SMOKE_SEED: u64 = 1;
 
 #[derive(Parser)]
-#[command(about = "Breaks clusters of real processes on purpose, and judges what they did")]
+#[command(about = "Inject faults into a cluster of real kaiwa processes and check its invariants")]
 struct Cli {
     #[command(subcommand)]
     what: ChaosCommand,
@@ -23,50 +23,50 @@ struct Cli {
 
 #[derive(Subcommand)]
 enum ChaosCommand {
-    /// Lists scenarios and faults.
+    /// List the available scenarios and faults.
     List,
-    /// Runs one scenario.
+    /// Run one fault scenario.
     Run {
-        /// Which.
+        /// The name of the scenario, as printed by `kaiwa-chaos list`.
         scenario: String,
-        /// Names the run: the same seed puts in the same faults.
+        /// The random seed. The same seed injects the same faults.
         #[arg(long, default_value_t = 1)]
         seed: u64,
-        /// Only these faults.
+        /// Inject only these faults of the scenario (comma-separated).
         #[arg(long, value_delimiter = ',')]
         only: Vec<String>,
-        /// `FAILPOINTS` of every node: puts a known bug in.
+        /// The value of the `FAILPOINTS` environment variable on every node, for example to enable a known bug.
         #[arg(long)]
         failpoints: Option<String>,
         #[command(flatten)]
         common: CommonArgs,
     },
-    /// Runs the CI gate's scenario with a fixed seed: kill -9 of the leader and of all nodes, a partition and a power cut.
+    /// Run the CI scenario with a fixed seed: kill -9 of the leader and of all nodes, a partition and a power cut.
     Smoke {
         #[command(flatten)]
         common: CommonArgs,
     },
-    /// Runs every scenario of the suite, one after the other.
+    /// Run each scenario of the chaos suite in turn.
     Suite {
-        /// Of the first; each has its own.
+        /// The random seed of the first scenario. It is incremented for each further scenario.
         #[arg(long, default_value_t = 1)]
         seed: u64,
         #[command(flatten)]
         common: CommonArgs,
     },
-    /// Runs the scenarios that have everything, with one seed after another, for hours.
+    /// Run the combined `everything` scenarios repeatedly, with a new seed each time.
     Soak {
-        /// How long: `0.5` is half an hour.
+        /// The duration of the soak test in hours, such as `0.5`.
         hours: f64,
-        /// Of the first.
+        /// The random seed of the first run. It is incremented for each further run.
         #[arg(long, default_value_t = 1)]
         seed: u64,
         #[command(flatten)]
         common: CommonArgs,
     },
-    /// Puts known bugs in, one after the other; each must be found.
+    /// Enable each known bug in turn and check that it is detected.
     Bugs {
-        /// Only these.
+        /// Test only these bugs (comma-separated failpoint names).
         #[arg(long, value_delimiter = ',')]
         only: Vec<String>,
         #[command(flatten)]
@@ -76,11 +76,11 @@ enum ChaosCommand {
 
 #[derive(Args, Clone)]
 struct CommonArgs {
-    /// How long faults are injected, in seconds; longer until each has had an effect. Default: 0 for `smoke`, 12 for `suite`,
-    /// 100 for `soak`, otherwise 20.
+    /// How long to inject faults, in seconds. The run continues until each fault has had an effect. Defaults to 0 for
+    /// `smoke`, 12 for `suite`, 100 for `soak` and 20 otherwise.
     #[arg(long = "for")]
     seconds: Option<u64>,
-    /// Where logs, histories and reports go.
+    /// The output directory for logs, histories and reports.
     #[arg(long, default_value = "target/chaos")]
     out: PathBuf,
 }
@@ -145,19 +145,20 @@ fn list() {
     }
 }
 
-/// The binaries lie beside each other.
+/// Returns the path of the binary called `name` in the directory of the current executable.
 fn beside(name: &str) -> Result<PathBuf> {
     let path = std::env::current_exe()?.with_file_name(name);
     ensure!(
         path.is_file(),
-        "{} is not there: build the workspace first",
+        "{} does not exist; build the workspace first",
         path.display()
     );
     Ok(path)
 }
 
 fn scenario(name: &str) -> Result<&'static Scenario> {
-    scenarios::named(name).with_context(|| format!("there is no scenario `{name}`; `kaiwa-chaos list` names them"))
+    scenarios::named(name)
+        .with_context(|| format!("unknown scenario `{name}`; run `kaiwa-chaos list` to see the scenarios"))
 }
 
 fn one(
@@ -171,7 +172,7 @@ fn one(
     for name in &only {
         ensure!(
             faults::named(name).is_some(),
-            "there is no fault `{name}`; `kaiwa-chaos list` names them"
+            "unknown fault `{name}`; run `kaiwa-chaos list` to see the faults"
         );
     }
     found.check_prerequisites()?;
@@ -219,11 +220,11 @@ fn one(
         again.push_str(&format!(" --failpoints '{failpoints}'"));
     }
     eprintln!("  logs, history and faults: {}", folder.display());
-    eprintln!("  the same faults again: {again}");
+    eprintln!("  to inject the same faults again: {again}");
     Ok(ExitCode::FAILURE)
 }
 
-/// A run in a process, and a lab, of its own.
+/// Runs a scenario in a child process, which gets its own namespaces. Returns `None` if the child wrote no outcome.
 fn child(scenario: &str, seed: u64, common: &CommonArgs, more: &[&str]) -> Result<Option<Outcome>> {
     let mut command = Command::new(std::env::current_exe()?);
     command.args([
@@ -244,7 +245,7 @@ fn child(scenario: &str, seed: u64, common: &CommonArgs, more: &[&str]) -> Resul
     match Outcome::read(&path) {
         Ok(outcome) => Ok(Some(outcome)),
         Err(error) => {
-            eprintln!("{scenario}, seed {seed}: the run ended with {status} and left no outcome: {error:#}");
+            eprintln!("{scenario}, seed {seed}: the run ended with {status} and wrote no outcome: {error:#}");
             Ok(None)
         }
     }
@@ -273,7 +274,7 @@ fn suite(all: &[&Scenario], seed: u64, common: &CommonArgs) -> Result<ExitCode> 
     Ok(ExitCode::SUCCESS)
 }
 
-/// Of a run in which all was well only what it says is kept.
+/// Deletes the data directories and disk images of a successful run, and keeps its logs and reports.
 fn keep_little(outcome: &Outcome, common: &CommonArgs) -> Result<()> {
     if !outcome.is_good() {
         return Ok(());
@@ -321,12 +322,12 @@ fn soak(hours: f64, seed: u64, common: &CommonArgs) -> Result<ExitCode> {
             break;
         }
         let scenario = all[round % all.len()];
-        let outcome = child(scenario.name, seed, common, &[])?.context("a run that leaves no outcome has failed")?;
+        let outcome = child(scenario.name, seed, common, &[])?.context("a run failed without writing an outcome")?;
         let good = outcome.is_good();
         keep_little(&outcome, common)?;
         outcomes.push(outcome);
         conclude(&outcomes, &common.out)?;
-        ensure!(good, "a run of the soak failed after {} runs", outcomes.len());
+        ensure!(good, "the soak test failed in run {}", outcomes.len());
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -336,7 +337,7 @@ fn bugs(only: &[String], common: &CommonArgs) -> Result<ExitCode> {
     for name in only {
         ensure!(
             known_bugs::ALL.iter().any(|bug| bug.name == name),
-            "there is no known bug `{name}`"
+            "`{name}` is not the name of a known bug"
         );
     }
     let mut missed = Vec::new();
@@ -363,7 +364,7 @@ fn bugs(only: &[String], common: &CommonArgs) -> Result<ExitCode> {
             }
         }
     }
-    ensure!(missed.is_empty(), "known bugs that were not found: {missed:?}");
+    ensure!(missed.is_empty(), "these known bugs were not detected: {missed:?}");
     Ok(ExitCode::SUCCESS)
 }
 

@@ -1,5 +1,5 @@
-//! Gathers what there is to judge by: what the people were told, every node's transcripts, and what was watched meanwhile.
-//! The judging is in [`crate::invariants`].
+//! Collects the data that [`crate::invariants`] checks: the client log, every node's transcripts and event feed, and
+//! the observations made during the run.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -19,28 +19,31 @@ use crate::rest::{self, Rest};
 use crate::watch::Observations;
 use crate::world::{TENANT, World};
 
-/// One entry of a transcript, as a supervisor is told.
+/// A transcript entry, parsed from the REST API's JSON.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Line {
-    /// From 1.
+    /// The entry's position in the transcript, starting at 1.
     pub seq: Seq,
-    /// When.
+    /// The entry's timestamp, in Unix milliseconds.
     pub at_ms: Millis,
-    /// Whether customers may see it.
+    /// Whether the entry should be visible to the customer.
     pub for_customer: bool,
-    /// Text of a message.
+    /// The message text, or `None` if the entry is not a message.
     pub text: Option<String>,
-    /// What it is, by `kind`.
+    /// The entry's content as JSON. Its `kind` field gives the entry type.
     pub content: Value,
 }
 
 impl Line {
-    /// Reads an entry as the API writes it.
+    /// Parses a transcript entry from the JSON that the API returns.
+    ///
+    /// # Errors
+    /// Returns an error if `seq` or `at_ms` is missing or is not an unsigned integer.
     pub fn read(entry: &Value) -> Result<Self> {
         let content = entry["content"].clone();
         Ok(Self {
-            seq: entry["seq"].as_u64().context("an entry has a seq")?,
-            at_ms: entry["at_ms"].as_u64().context("an entry has its time")?,
+            seq: entry["seq"].as_u64().context("the transcript entry has no `seq`")?,
+            at_ms: entry["at_ms"].as_u64().context("the transcript entry has no `at_ms`")?,
             for_customer: for_customer(&content),
             text: (content["kind"] == "message")
                 .then(|| content["body"]["text"].as_str().map(str::to_owned))
@@ -49,19 +52,21 @@ impl Line {
         })
     }
 
-    /// Whether it is of this kind.
+    /// Returns whether the entry has the type `kind`, such as `message` or `closed`.
     pub fn is(&self, kind: &str) -> bool {
         self.content["kind"] == kind
     }
 
-    /// Whether nobody wrote it.
+    /// Returns whether the entry's author is the system instead of a person.
     pub fn of_the_system(&self) -> bool {
         self.content["author"]["role"] == "system"
     }
 }
 
-/// What customers may see: not what staff says among themselves, not the ways through queues, not who listens unseen, and
-/// not their own rating. Said here once more, so that a mistake there is not repeated here.
+/// Returns whether customers may see an entry. Notes, whispers, queue moves, takeovers, ratings and silent participants
+/// are hidden.
+///
+/// This deliberately duplicates the server's rule, so that a bug there is detected.
 fn for_customer(content: &Value) -> bool {
     match content["kind"].as_str() {
         Some("participant_joined" | "participant_left") => {
@@ -71,10 +76,13 @@ fn for_customer(content: &Value) -> bool {
     }
 }
 
-/// The entries of a conversation.
+/// The entries of one conversation, in order.
 pub type Transcript = Vec<Line>;
 
-/// Reads every transcript from a node.
+/// Fetches the transcripts of `conversations` from one node, with the supervisor's token.
+///
+/// # Errors
+/// Returns an error if the node is unknown, a request fails or a response is malformed.
 pub async fn transcripts(
     world: &World,
     node: u64,
@@ -89,7 +97,10 @@ pub async fn transcripts(
     Ok(all)
 }
 
-/// Reads one transcript, as far as the reader may see it.
+/// Fetches all entries of a conversation that `reader` is allowed to see.
+///
+/// # Errors
+/// Returns an error if a request fails or a response is malformed.
 pub async fn transcript(reader: &Rest, conversation: ConversationId) -> Result<Transcript> {
     let (mut transcript, mut after) = (Transcript::new(), 0);
     loop {
@@ -98,7 +109,9 @@ pub async fn transcript(reader: &Rest, conversation: ConversationId) -> Result<T
                 "/v1/conversations/{conversation}/entries?after={after}&limit=500"
             ))
             .await?;
-        let entries = page["entries"].as_array().context("a page has entries")?;
+        let entries = page["entries"]
+            .as_array()
+            .context("the transcript page has no `entries`")?;
         for entry in entries {
             transcript.push(Line::read(entry)?);
         }
@@ -109,19 +122,22 @@ pub async fn transcript(reader: &Rest, conversation: ConversationId) -> Result<T
     }
 }
 
-/// Who owns what, as the server says: assigned and paused ones.
+/// Fetches the assignee's ID for every assigned or paused conversation.
 async fn owned(reader: &Rest) -> Result<BTreeMap<ConversationId, String>> {
     let (mut owners, mut cursor) = (BTreeMap::new(), String::new());
     loop {
         let page = reader.get(&format!("/v1/conversations?limit=500{cursor}")).await?;
-        for conversation in page["conversations"].as_array().context("a page has conversations")? {
+        for conversation in page["conversations"]
+            .as_array()
+            .context("the response has no `conversations`")?
+        {
             if matches!(conversation["phase"].as_str(), Some("assigned" | "paused")) {
                 let id = conversation["conversation"]
                     .as_str()
-                    .context("a conversation has an id")?;
+                    .context("a listed conversation has no ID")?;
                 let agent = conversation["agent"]
                     .as_str()
-                    .context("an assigned conversation has its agent")?;
+                    .context("an assigned conversation has no `agent`")?;
                 owners.insert(id.parse()?, agent.to_owned());
             }
         }
@@ -132,16 +148,17 @@ async fn owned(reader: &Rest) -> Result<BTreeMap<ConversationId, String>> {
     }
 }
 
-/// An item of the tenant's feed.
+/// An event from the tenant's event feed.
 #[derive(Clone, Debug, PartialEq)]
 pub struct FeedLine {
-    /// From 1.
+    /// The event's position in the feed, starting at 1.
     pub number: u64,
-    /// The entry that it tells of: its conversation, its place there, and when.
+    /// The transcript entry that the event reports, as (conversation, sequence number, timestamp). `None` for other
+    /// events.
     pub entry: Option<(ConversationId, Seq, Millis)>,
 }
 
-/// Reads the whole feed from a node.
+/// Fetches the tenant's event feed from one node, up to the last event that reports a transcript entry.
 async fn feed(world: &World, node: u64) -> Result<Vec<FeedLine>> {
     let http = reqwest::Client::builder().timeout(Duration::from_secs(30)).build()?;
     let url = world.cluster.admin_url(node)?;
@@ -150,81 +167,95 @@ async fn feed(world: &World, node: u64) -> Result<Vec<FeedLine>> {
         let request = http.get(format!("{url}/v1/admin/tenants/{TENANT}/feed?limit=500{after}"));
         let response = rest::read(request.bearer_auth(world.cluster.admin_key())).await?;
         let page: Value = response.error_for_status()?.json().await?;
-        let events = page["events"].as_array().context("a page has events")?;
+        let events = page["events"].as_array().context("the feed page has no `events`")?;
         for event in events {
             let number = event["id"].as_str().and_then(|id| id.rsplit('-').next());
             let data = &event["data"];
             let entry = match data["seq"].as_u64() {
                 Some(seq) => {
-                    let conversation = data["conversation"].as_str().context("an entry has a conversation")?;
-                    let at_ms = data["at_ms"].as_u64().context("an entry has its time")?;
+                    let conversation = data["conversation"]
+                        .as_str()
+                        .context("a feed event has no `conversation`")?;
+                    let at_ms = data["at_ms"].as_u64().context("a feed event has no `at_ms`")?;
                     Some((conversation.parse()?, seq, at_ms))
                 }
                 None => None,
             };
             feed.push(FeedLine {
-                number: number.context("an event has an id")?.parse()?,
+                number: number.context("a feed event has no `id`")?.parse()?,
                 entry,
             });
         }
         if events.is_empty() {
-            // People are silent, and agents may still be found to have gone.
+            // Clients have stopped writing, but agent presence events may still be appended. Ignore them.
             let said = feed.iter().rposition(|line| line.entry.is_some());
             feed.truncate(said.map_or(0, |last| last + 1));
             return Ok(feed);
         }
-        after = format!("&after={}", page["next"].as_str().context("a page has a next")?);
+        after = format!(
+            "&after={}",
+            page["next"].as_str().context("the feed page has no `next` cursor")?
+        );
     }
 }
 
-/// What a run leaves behind to be judged by.
+/// The data collected from a run, against which the invariants are checked.
 pub struct Evidence {
-    /// What people were told.
+    /// The record of everything that the clients sent and received.
     pub client_log: ClientLog,
-    /// What they did, with the times of call and return.
+    /// The clients' operations, with their call and return times.
     pub history: History,
-    /// Every transcript, as every node tells it.
+    /// The transcripts that each node returned, by node ID and conversation.
     pub transcripts: BTreeMap<u64, BTreeMap<ConversationId, Transcript>>,
-    /// The tenant's feed, as every node tells it.
+    /// The tenant's event feed as each node returned it, by node ID.
     pub feeds: BTreeMap<u64, Vec<FeedLine>>,
-    /// Numbers of the events that a webhook's receiver has taken, as they came; `None`: there was no webhook.
+    /// The numbers of the feed events that the webhook receiver accepted, in arrival order. `None` if the run has no
+    /// webhook.
     pub received: Option<Vec<u64>>,
-    /// What was found of files; `None`: there were none.
+    /// The result of verifying the uploaded files, or `None` if the run uploads no files.
     pub files: Option<Found>,
-    /// What was found of messages by channels; `None`: there were none.
+    /// The result of verifying the messaging channel's traffic, or `None` if the run uses no such channel.
     pub channels: Option<Found>,
-    /// Acknowledgements and receptions; `None` in runs that leave conversations waiting on purpose.
+    /// The acknowledged and delivered messages, or `None` if the run deliberately leaves conversations waiting.
     pub deliveries: Option<Deliveries>,
-    /// Who owns what in the end, as the nodes say.
+    /// The assignee's ID for each assigned or paused conversation at the end of the run, according to the cluster.
     pub owners: BTreeMap<ConversationId, String>,
-    /// The longest that deadlines could not fire.
+    /// The longest period during which the cluster was unavailable and timers could not fire.
     pub outage: Duration,
-    /// What was seen of the nodes meanwhile; `None` in runs that only look at the end.
+    /// The results of monitoring the nodes during the run, or `None` if the run only checks the final state.
     pub watched: Option<Observations>,
-    /// Capacity of an agent: how many conversations at a time.
+    /// The maximum number of concurrent conversations per agent.
     pub capacity: usize,
-    /// What faults saw of disks that failed.
+    /// How nodes responded to injected disk failures.
     pub distrust: DiskFailureResponses,
-    /// Where what is found is written in full, if anywhere.
+    /// The directory for detailed reports of linearizability violations, or `None` to write no reports.
     pub folder: Option<PathBuf>,
 }
 
-/// What nodes did with disks that failed (invariant K).
+/// How nodes responded to injected disk failures, for invariant K.
 #[derive(Clone, Debug, Default)]
 pub struct DiskFailureResponses {
-    /// Failures that were looked at.
+    /// The number of disk failures for which the node's response was checked.
     pub looked: u64,
-    /// Disks that were trusted again.
+    /// Descriptions of the cases in which a node kept using a failed disk or a corrupt file.
     pub violations: Vec<String>,
 }
 
 impl Evidence {
-    /// One node's transcripts; when they are equal, those of all.
+    /// Returns the transcripts from the node with the lowest ID. Invariant E checks that the other nodes agree. Panics
+    /// if there is no node.
     pub fn first(&self) -> &BTreeMap<ConversationId, Transcript> {
-        self.transcripts.values().next().expect("a run has nodes")
+        self.transcripts
+            .values()
+            .next()
+            .expect("no node's transcripts were collected")
     }
 
-    /// Reads every transcript from every running node, once people are silent and the replicas equal.
+    /// Collects the transcripts and the event feed from every running node, and takes the contents of `client_log`.
+    /// Call this after the clients have stopped writing and the replicas have converged.
+    ///
+    /// # Errors
+    /// Returns an error if no node is running, a request fails or a response is malformed.
     pub async fn gather(world: &mut World, client_log: &Mutex<ClientLog>, outage: Duration) -> Result<Self> {
         let conversations: Vec<ConversationId> = client_log.lock().await.conversations.keys().copied().collect();
         let nodes = world.cluster.running();
@@ -233,7 +264,7 @@ impl Evidence {
             all.insert(*node, transcripts(world, *node, &conversations).await?);
             feeds.insert(*node, feed(world, *node).await?);
         }
-        let first = nodes.first().context("no node runs")?;
+        let first = nodes.first().context("no node is running")?;
         everybody_has_read(client_log, &all[first]).await;
         let owners = owned(&Rest::supervisor(world, vec![world.cluster.api_url(*first)?])).await?;
         let mut client_log = client_log.lock().await;
@@ -257,12 +288,17 @@ impl Evidence {
     }
 }
 
-/// Gathers the evidence and judges it; the first violation is an error. `outage`: the longest that offers could not expire.
+/// Collects the data of a finished run and checks it against all invariants. `outage` is the longest period during
+/// which timers could not fire.
+///
+/// # Errors
+/// Returns an error if the data cannot be collected or an invariant is violated.
 pub async fn check(world: &mut World, client_log: &Mutex<ClientLog>, outage: Duration) -> Result<Verdict> {
     invariants::judge(&Evidence::gather(world, client_log, outage).await?).into_result()
 }
 
-/// Waits until customers have been given the last entry that they may see, for a while: who was not is for invariant E to say.
+/// Waits up to 20 seconds for each customer to receive the last entry that is visible to them. Invariant E reports any
+/// that are still missing.
 async fn everybody_has_read(client_log: &Mutex<ClientLog>, transcripts: &BTreeMap<ConversationId, Transcript>) {
     let until = Instant::now() + Duration::from_secs(20);
     loop {
@@ -280,7 +316,7 @@ async fn everybody_has_read(client_log: &Mutex<ClientLog>, transcripts: &BTreeMa
                     .get(id)
                     .and_then(|seen| seen.last())
                     .map(|entry| entry.0);
-                (seen != last).then(|| format!("{id}: the customer has {seen:?}, the transcript {last:?}"))
+                (seen != last).then(|| format!("{id}: the customer's last entry is {seen:?} instead of {last:?}"))
             })
         };
         match missing {

@@ -1,5 +1,5 @@
-//! Who lives off the cluster beside people: a webhook's receiver that is not always in the mood, and somebody who sends files and never
-//! begins one anew.
+//! Simulated integrations: an unreliable webhook receiver (invariant M), and a client that uploads files and resumes
+//! interrupted uploads (invariant N).
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -23,12 +23,12 @@ use crate::oracle::FeedLine;
 use crate::rest::{self, Rest};
 use crate::world::{SUPERVISOR, TENANT, World};
 
-/// Between two files.
+/// The pause between two uploads.
 const FILE_PAUSE: Duration = Duration::from_millis(1_500);
-/// What people have said must have come to the receiver within this after they fell silent.
+/// The time within which the webhook must receive all events after the clients stop writing.
 const ALL_WITHIN: Duration = Duration::from_secs(60);
 
-/// A file whose upload was acknowledged.
+/// A file whose upload was acknowledged. Its content can be regenerated from the seed and the length.
 #[derive(Clone, Debug)]
 struct Sent {
     path: String,
@@ -36,23 +36,23 @@ struct Sent {
     bytes: usize,
 }
 
-/// What is found in the end, of files (invariant N) or of what went by channels (O).
+/// The result of verifying uploaded files (invariant N) or channel messages (invariant O) at the end of a run.
 #[derive(Clone, Debug, Default)]
 pub struct Found {
-    /// How much there was to look at.
+    /// The number of files or messages that were verified.
     pub read: u64,
-    /// What was not as it was sent.
+    /// Descriptions of the files or messages that were lost, altered, duplicated or out of order.
     pub wrong: Vec<String>,
 }
 
-/// Both of them, until this is dropped.
+/// A running webhook receiver and file uploader. Dropping this value stops both.
 pub struct Platform {
     received: Arc<Received>,
     sent: Arc<Mutex<Vec<Sent>>>,
     tasks: Vec<JoinHandle<()>>,
 }
 
-/// Numbers of events, as they came.
+/// The webhook receiver's state, including the numbers of the accepted events in arrival order.
 #[derive(Default)]
 struct Received {
     taken: Mutex<Vec<u64>>,
@@ -61,7 +61,7 @@ struct Received {
 }
 
 async fn receive(State(received): State<Arc<Received>>, body: String) -> StatusCode {
-    // In the end it is well: what has failed several times is tried again only after minutes.
+    // Stop failing at the end of the run, because an event that has failed repeatedly is retried only after minutes.
     let request = match received.is_well.load(Ordering::Relaxed) {
         true => 0,
         false => received.requests.fetch_add(1, Ordering::Relaxed) % 50,
@@ -75,7 +75,7 @@ async fn receive(State(received): State<Arc<Received>>, body: String) -> StatusC
     let event: Value = serde_json::from_str(&body).unwrap_or_default();
     let number: Option<u64> = event["id"].as_str().and_then(|id| id.rsplit('-').next()?.parse().ok());
     received.taken.lock().extend(number);
-    // Some answers get lost, though what they answer was taken.
+    // Simulate a lost response to a request that was processed.
     match request {
         41 => StatusCode::GATEWAY_TIMEOUT,
         _ => StatusCode::NO_CONTENT,
@@ -83,7 +83,12 @@ async fn receive(State(received): State<Arc<Received>>, body: String) -> StatusC
 }
 
 impl Platform {
-    /// Inside a lab only.
+    /// Starts the webhook receiver, registers it with the tenant, and starts uploading files. Must be called inside the
+    /// namespaces that [`crate::lab::enter`] creates.
+    ///
+    /// # Errors
+    /// Returns an error if the receiver cannot listen, or if the webhook or the conversation for the uploads cannot be
+    /// created.
     pub async fn start(world: &World) -> Result<Self> {
         let received = Arc::new(Received::default());
         let listener = TcpListener::bind((Host::Clients.address(), 0)).await?;
@@ -101,7 +106,7 @@ impl Platform {
             .with_state(received.clone());
         let serving = tokio::spawn(async move {
             if let Err(error) = axum::serve(listener, router).await {
-                tracing::error!(%error, "the receiver has ended");
+                tracing::error!(%error, "the webhook receiver failed");
             }
         });
         let sent = Arc::default();
@@ -113,13 +118,15 @@ impl Platform {
         })
     }
 
-    /// No more files. What is on its way is forgotten: nobody was told that it is there.
+    /// Stops uploading files and makes the webhook receiver reliable. An upload in progress is ignored, because it was
+    /// never acknowledged.
     pub fn fall_silent(&self) {
         self.tasks.iter().skip(1).for_each(JoinHandle::abort);
         self.received.is_well.store(true, Ordering::Relaxed);
     }
 
-    /// What the receiver has taken, once it has everything that this feed says, or after a while.
+    /// Waits up to 60 seconds for the webhook to receive every transcript event in `feed`. Returns the numbers of the
+    /// accepted events in arrival order.
     pub async fn received(&self, world: &mut World, feed: &[FeedLine]) -> Vec<u64> {
         let until = Instant::now() + ALL_WITHIN;
         loop {
@@ -138,14 +145,20 @@ impl Platform {
                 let node = world.cluster.running().first().copied().unwrap_or(1);
                 let status = world.cluster.admin(node, Method::GET, &path, None).await;
                 let first: Vec<_> = missing.iter().take(20).collect();
-                tracing::warn!("{} events have not come, {first:?} first; {status:?}", missing.len());
+                tracing::warn!(
+                    "the webhook is missing {} events, starting with {first:?}; status: {status:?}",
+                    missing.len()
+                );
                 return taken;
             }
             tokio::time::sleep(Duration::from_millis(200)).await;
         }
     }
 
-    /// Reads every file that was acknowledged from every node.
+    /// Downloads every acknowledged file from every running node and compares it with the uploaded content.
+    ///
+    /// # Errors
+    /// Returns an error if a node cannot be reached. Missing or altered files are reported in the result instead.
     pub async fn read_files(&self, world: &mut World) -> Result<Found> {
         let (sent, token) = (self.sent.lock().clone(), world.token(Role::Supervisor, SUPERVISOR));
         let (http, mut found) = (reqwest::Client::new(), Found::default());
@@ -158,7 +171,7 @@ impl Platform {
                 found.read += 1;
                 if bytes != content(file.seed, file.bytes) {
                     let wrong = format!(
-                        "{} of {} bytes: node {node} has {} ({status})",
+                        "{} differs from the upload of {} bytes: node {node} returned {} bytes ({status})",
                         file.path,
                         file.bytes,
                         bytes.len()
@@ -182,7 +195,7 @@ fn content(seed: u32, bytes: usize) -> Vec<u8> {
     words.flatten().take(bytes).collect()
 }
 
-/// Sends files in parts, to whichever node takes the next one.
+/// A client that uploads files with the resumable tus protocol, failing over between nodes.
 struct Sender {
     http: reqwest::Client,
     urls: Vec<String>,
@@ -192,7 +205,8 @@ struct Sender {
 }
 
 impl Sender {
-    /// In a conversation that is put off, so that it is nobody's work.
+    /// Creates the conversation that receives the files. It is snoozed until tomorrow so that it is not offered to an
+    /// agent.
     async fn begin(world: &World, sent: Arc<Mutex<Vec<Sent>>>) -> Result<Self> {
         let tomorrow_ms = 1_000 * (unix_now_s() + 86_400);
         let start = json!({ "customer": "sends files", "schedule": { "at_ms": tomorrow_ms } });
@@ -200,7 +214,7 @@ impl Sender {
         let started = boss.post("/v1/conversations", &start).await?;
         let conversation = started["receipt"]["conversation"]
             .as_str()
-            .context("a conversation began")?;
+            .context("the response has no conversation ID")?;
         Ok(Self {
             http: reqwest::Client::builder().timeout(Duration::from_secs(10)).build()?,
             urls: world.urls.clone(),
@@ -219,7 +233,8 @@ impl Sender {
         }
     }
 
-    /// One request by tus to each node in turn, until one has said what is wanted of its answer.
+    /// Sends a tus request to each node in turn, and returns the first value that `wanted` extracts from a successful
+    /// response.
     async fn ask<T>(
         &self,
         method: Method,
@@ -245,7 +260,7 @@ impl Sender {
         None
     }
 
-    /// Where it is, once all of it is there.
+    /// Uploads a file, resuming after each failure, and returns its URL path.
     async fn send(&self, file: &[u8]) -> String {
         let text = |answer: &reqwest::Response, name| Some(answer.headers().get(name)?.to_str().ok()?.to_owned());
         let path = format!("/v1/conversations/{}/files", self.conversation);

@@ -1,6 +1,8 @@
-//! A messaging service as such services are: it tells of messages twice, is slow or away for a while, and says now and then that it has failed when it has
-//! taken something. One account of it knows a repeat, the other does not. Its customers have a tenant of their own, whose supervisor answers them.
-//! The same tenant carries the [`crate::backlog`] workload.
+//! A simulated, unreliable messaging provider, for invariant O.
+//!
+//! It delivers some messages twice, is sometimes slow or unavailable, and sometimes returns an error for a request that
+//! it has processed. One of its accounts deduplicates requests by idempotency key and another does not. Its customers
+//! write to a separate tenant, whose supervisor replies. That tenant also carries the [`crate::backlog`] workload.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -29,19 +31,19 @@ use crate::world::{SUPERVISOR, World, token_of};
 
 const TENANT: TenantId = TenantId(0xca11);
 const KID: &str = "pigeons";
-/// By name; the second does not know a repeat.
+/// The names of the provider's two main accounts. Only the first deduplicates requests by idempotency key.
 pub(crate) const ACCOUNTS: [&str; 2] = ["knows", "forgets"];
-/// A third account, and its channel. Its queue is outside business hours until the end of the run.
+/// The name of a third account and of its channel. Its queue is outside business hours until the end of the run.
 pub(crate) const AFTER_HOURS: &str = "owl";
-/// A fourth account, which is deleted at the end of the run. Replies to its customers have no route.
+/// The name of a fourth account, which is deleted at the end of the run. Replies to its customers then have no route.
 pub(crate) const RETIRED: &str = "retired";
-/// The provider refuses every reply to an address with this prefix.
+/// The provider rejects every reply to an address with this prefix.
 pub(crate) const BLOCKED: &str = "blocked-";
 const CUSTOMERS: usize = 6;
 const PAUSE: Duration = Duration::from_millis(400);
-/// All answers must have come, or be told not to have, within this after people fell silent.
+/// The time within which every reply must be delivered or marked as failed after the clients stop writing.
 const ALL_WITHIN: Duration = Duration::from_secs(60);
-/// How it begins when an agent is told that nobody knows whether an answer has left.
+/// The prefix of the failure reason that a node reports when it does not know whether a reply was sent.
 const IN_DOUBT: &str = "it may have been sent";
 
 fn resource(address: &str, staffed: bool) -> String {
@@ -92,17 +94,17 @@ value = "ours"
     tenant + &backlog::settings(staffed) + &accounts + &retired
 }
 
-/// In each of these rounds the service is away for the first seconds.
+/// The period of the provider's outages. It is unavailable for [`AWAY`] at the start of each period.
 const ROUND: Duration = Duration::from_secs(12);
 const AWAY: Duration = Duration::from_secs(2);
 
-/// What customers were told, as the service has it.
+/// The provider's state, including the replies that it has accepted.
 #[derive(Default)]
 struct AcceptedReplies {
     calls: u64,
-    /// In the end it is well.
+    /// Whether the provider has stopped injecting failures, as it does at the end of the run.
     is_well: bool,
-    /// By account and customer, with the key of each.
+    /// The accepted replies by (account, customer), each as (idempotency key, text).
     texts: BTreeMap<(String, String), Vec<(String, String)>>,
     deliveries: SharedDeliveries,
 }
@@ -139,23 +141,23 @@ async fn take(
     };
     match call {
         12 | 13 => tokio::time::sleep(Duration::from_secs(1)).await,
-        // It has it, and says that it has not.
+        // Return an error although the reply was accepted.
         21 | 30 => return StatusCode::INTERNAL_SERVER_ERROR,
         _ => {}
     }
     StatusCode::OK
 }
 
-/// What one customer and the supervisor have said to each other, as far as both were told that it was taken.
+/// The acknowledged messages between one customer and the supervisor.
 #[derive(Clone, Debug, Default)]
 struct MessageLog {
     conversation: String,
     said: usize,
-    /// With their places.
+    /// The supervisor's replies, as (sequence number, text).
     answers: Vec<(Seq, String)>,
 }
 
-/// The service and its customers, until this is dropped.
+/// A running simulated messaging provider and its customers. Dropping this value stops them.
 pub struct Provider {
     taken: Arc<Mutex<AcceptedReplies>>,
     talks: Arc<Vec<Mutex<MessageLog>>>,
@@ -167,7 +169,12 @@ pub struct Provider {
 }
 
 impl Provider {
-    /// Inside a lab only.
+    /// Loads the provider's tenant, and starts the provider, its customers and the backlog workload. Must be called
+    /// inside the namespaces that [`crate::lab::enter`] creates.
+    ///
+    /// # Errors
+    /// Returns an error if the provider cannot listen, the tenant cannot be loaded, or the cluster does not accept the
+    /// first backlog conversations.
     pub async fn start(world: &World, deliveries: SharedDeliveries) -> Result<Self> {
         let taken = Arc::new(Mutex::new(AcceptedReplies {
             deliveries: deliveries.clone(),
@@ -185,7 +192,7 @@ impl Provider {
             .with_state((taken.clone(), Instant::now()));
         let serving = tokio::spawn(async move {
             if let Err(error) = axum::serve(listener, router).await {
-                tracing::error!(%error, "the messaging service has ended");
+                tracing::error!(%error, "the simulated messaging provider failed");
             }
         });
         let api = Api {
@@ -213,18 +220,19 @@ impl Provider {
         })
     }
 
-    /// Nobody says anything more.
+    /// Stops the simulated conversations and makes the provider reliable.
     pub fn fall_silent(&self) {
         self.tasks.iter().skip(1).for_each(JoinHandle::abort);
         self.taken.lock().is_well = true;
     }
 
-    /// Deletes an account, adds an agent to the tenant, opens its queues, and waits until the agent has been shown the backlog.
+    /// Deletes an account, adds an agent to the tenant, opens its queues, and waits until the agent has received the
+    /// backlog.
     ///
     /// # Errors
-    /// The settings were not loaded, or the agent could not sign in.
+    /// Returns an error if the tenant's configuration cannot be changed, or if the agent cannot sign in.
     pub async fn serve_backlog(&mut self, world: &mut World) -> Result<()> {
-        let node = *world.cluster.running().first().context("a node runs")?;
+        let node = *world.cluster.running().first().context("no node is running")?;
         let (file, tenant) = (self.staffed.display().to_string(), TENANT.to_string());
         let staff = async {
             let retired = format!("/v1/admin/tenants/{TENANT}/resources/channel/{RETIRED}");
@@ -235,7 +243,11 @@ impl Provider {
         self.backlog.serve(staff).await
     }
 
-    /// Once each answer has come or is told not to have, or after a while: what is not as it was said (invariant O).
+    /// Verifies that each customer's messages and replies arrived once and in order (invariant O). Waits up to 60
+    /// seconds for pending replies to be delivered or marked as failed.
+    ///
+    /// # Errors
+    /// Returns an error if no node is running or a transcript cannot be fetched.
     pub async fn found(&self, world: &mut World) -> Result<Found> {
         let until = Instant::now() + ALL_WITHIN;
         loop {
@@ -244,7 +256,7 @@ impl Provider {
                 let talk = talk.lock().clone();
                 if !talk.conversation.is_empty() {
                     found.read += (talk.said + talk.answers.len()) as u64;
-                    let node = *world.cluster.running().first().context("a node runs")?;
+                    let node = *world.cluster.running().first().context("no node is running")?;
                     let url = world.cluster.api_url(node)?;
                     let path = format!("{url}/v1/conversations/{}/entries?limit=500", talk.conversation);
                     let entries = self.entries(&path).await?;
@@ -267,7 +279,7 @@ impl Provider {
             all.extend(
                 page["entries"]
                     .as_array()
-                    .context("a page has entries")?
+                    .context("the transcript page has no `entries`")?
                     .iter()
                     .cloned(),
             );
@@ -282,11 +294,11 @@ impl Provider {
             .clone()
             .filter(|content| content["author"]["role"] == "customer");
         let heard: Vec<_> = theirs.filter_map(|content| content["body"]["text"].as_str()).collect();
-        // What was on its way when they fell silent may be there, too.
+        // A message that was in flight when the clients stopped may also be stored.
         let right: Vec<_> = (0..heard.len()).map(|number| message(customer, number)).collect();
         if heard.len() < talk.said || heard != right {
             return Some(format!(
-                "customer {customer} said 0 to {}, and {heard:?} is there",
+                "customer {customer} had {} messages acknowledged, but the transcript has {heard:?}",
                 talk.said
             ));
         }
@@ -303,7 +315,7 @@ impl Provider {
             .find(|(seq, text)| !had.contains(&text) && !told.contains_key(seq));
         if let Some((seq, text)) = lost {
             return Some(format!(
-                "{account}: answer {text} ({seq}) has not come, and nobody was told"
+                "{account}: reply {text} (entry {seq}) was neither delivered nor marked as failed"
             ));
         }
         let numbers: Vec<usize> = had.iter().filter_map(|text| number_of_reply(text)).collect();
@@ -311,13 +323,18 @@ impl Provider {
             .filter(|(seq, _)| told.get(seq).is_some_and(|why| why.starts_with(IN_DOUBT)))
             .filter_map(|(_, text)| number_of_reply(text))
             .collect();
-        (!is_once_and_in_order(&numbers, &in_doubt))
-            .then(|| format!("{account}: customer {customer} has had {numbers:?}, with {in_doubt:?} in doubt"))
+        (!is_once_and_in_order(&numbers, &in_doubt)).then(|| {
+            format!(
+                "{account}: customer {customer} got repeated or reordered replies {numbers:?} (in doubt: {in_doubt:?})"
+            )
+        })
     }
 }
 
-/// An answer that the agent was told to be in doubt may come late: the kernel of a node that was cut off still has it, and sends it when the line is
-/// back, whoever leads by then. It may not come early, or twice.
+/// Returns whether the replies in `had` arrived once and in order.
+///
+/// A reply in `in_doubt`, whose outcome was reported as unknown, may arrive late. The kernel of a partitioned node can
+/// still hold it and send it when the partition heals, even after a failover.
 fn is_once_and_in_order(had: &[usize], in_doubt: &[usize]) -> bool {
     had.iter().enumerate().all(|(place, number)| {
         let before = &had[..place];
@@ -332,7 +349,7 @@ impl Drop for Provider {
     }
 }
 
-/// Returns a token of the provider's tenant.
+/// Returns an access token for the provider's tenant.
 pub(crate) fn token(role: Role, subject: &str) -> String {
     token_of(TENANT, KID, role, subject)
 }
@@ -350,7 +367,7 @@ fn number_of_reply(text: &str) -> Option<usize> {
     text.split_once(" is told ")?.1.parse().ok()
 }
 
-/// The cluster's public API, called on one node after another.
+/// A client for the cluster's public API that retries on each node in turn.
 #[derive(Clone)]
 pub(crate) struct Api {
     http: reqwest::Client,
@@ -358,7 +375,7 @@ pub(crate) struct Api {
 }
 
 impl Api {
-    /// Passes a customer's message on to the cluster, and repeats it until a node accepts it, as providers do.
+    /// Forwards a customer's message to the cluster, and retries until a node accepts it, as real providers do.
     pub(crate) async fn pass_on(&self, account: &str, from: &str, number: usize, text: &str) {
         let said = json!({ "id": format!("{from}-{number}"), "from": from, "text": text });
         for url in self.urls.iter().cycle().skip(number % self.urls.len()) {
@@ -399,7 +416,7 @@ impl Api {
     }
 }
 
-/// A customer and who answers them.
+/// One simulated conversation between a provider's customer and the supervisor.
 struct CustomerSession {
     api: Api,
     deliveries: SharedDeliveries,
@@ -428,7 +445,7 @@ impl CustomerSession {
             let key = format!("{}-{}", self.customer + 1, number + 1);
             let sent = self.ask(Method::POST, &path, Some((&body, &key))).await;
             if let Some(seq) = sent["seq"].as_u64() {
-                let id = conversation.parse().expect("the API gave this conversation id");
+                let id = conversation.parse().expect("invalid conversation ID from the API");
                 self.deliveries.lock().replies.insert(text.clone(), (id, seq));
                 talk.lock().answers.push((seq, text));
             }
@@ -446,7 +463,7 @@ impl CustomerSession {
         }
     }
 
-    /// The first answer of a node that says that it is done.
+    /// Sends a request as the supervisor until it succeeds, and returns the response body.
     async fn ask(&self, method: Method, path: &str, command: Option<(&Value, &str)>) -> Value {
         loop {
             let token = token(Role::Supervisor, SUPERVISOR);
@@ -464,7 +481,7 @@ mod tests {
     use super::is_once_and_in_order;
 
     #[test]
-    fn only_an_answer_in_doubt_may_be_late_and_none_comes_twice() {
+    fn only_replies_with_unknown_outcome_may_be_late_and_none_may_repeat() {
         for (had, in_doubt, is_right) in [
             (&[7, 8, 10][..], &[][..], true),
             (&[7, 9, 10, 8, 11], &[8], true),

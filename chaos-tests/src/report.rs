@@ -1,4 +1,4 @@
-//! What came of runs: one outcome each, and tables over many.
+//! The outcome of a run, and Markdown tables that summarize several runs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
@@ -11,64 +11,70 @@ use serde::{Deserialize, Serialize};
 use crate::faults;
 use crate::invariants;
 
-/// A fault that struck and was healed.
+/// A record of one fault that was injected and healed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Fired {
-    /// Its kind.
+    /// The fault's name, such as `kill-leader`.
     pub fault: String,
-    /// What it did.
+    /// A description of what the fault did, such as which node it killed.
     pub what: String,
-    /// How much it met; 0: it tested nothing.
+    /// The number of processes, packets or other items that the fault affected. 0 means that it had no effect.
     pub met: u64,
-    /// From strike to healing.
+    /// The time from injection to healing, in milliseconds.
     pub lasted_ms: u64,
-    /// From healing to the next acknowledgement.
+    /// The time from healing to the next acknowledged message, in milliseconds.
     pub back_ms: u64,
-    /// The longest time without any acknowledgement while it was on, and until service was back.
+    /// The longest time without an acknowledged message between injection and recovery, in milliseconds.
     pub stood_still_ms: u64,
 }
 
-/// What came of a run.
+/// The result of one chaos run, which is saved as `outcome.json`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Outcome {
-    /// Of which scenario.
+    /// The name of the scenario that was run.
     pub scenario: String,
-    /// Of which seed.
+    /// The random seed that selected the run's faults.
     pub seed: u64,
-    /// Invariants that hold, and how much was looked at.
+    /// The invariants that held, by letter, with the number of items that were checked.
     pub held: BTreeMap<char, u64>,
-    /// Invariants that do not apply to this run, and why.
+    /// The invariants that do not apply to this run, by letter, with the reason.
     pub not_looked_at: BTreeMap<char, String>,
-    /// Invariants that do not hold, and how.
+    /// The violated invariants, by letter, with a description of the violation.
     pub violations: BTreeMap<char, String>,
-    /// Faults that struck.
+    /// The faults that were injected, in the order in which they were healed.
     pub fired: Vec<Fired>,
     /// Faults of the scenario that had no effect in any attempt. The run fails unless this is empty.
     pub ineffective: BTreeSet<String>,
-    /// Conversations.
+    /// The number of conversations that customers started.
     pub conversations: usize,
-    /// Acknowledged messages.
+    /// The number of messages that the cluster acknowledged.
     pub messages: usize,
-    /// Operations in the history.
+    /// The number of client operations in the history.
     pub operations: usize,
-    /// Offers.
+    /// The number of offers that agents received.
     pub offers: usize,
-    /// Terms that had a leader.
+    /// The number of Raft terms in which a leader was observed, summed over all shards.
     pub terms: u64,
-    /// Views of nodes.
+    /// The number of node status samples that were collected.
     pub samples: u64,
-    /// Wall time.
+    /// The wall-clock duration of the run, in seconds.
     pub took_s: u64,
 }
 
 impl Outcome {
-    /// Reads one that was written.
+    /// Reads a run's outcome from a JSON file.
+    ///
+    /// # Errors
+    /// Returns an error if the file cannot be read or parsed.
     pub fn read(path: &Path) -> Result<Self> {
         let text = fs::read_to_string(path).with_context(|| path.display().to_string())?;
         Ok(serde_json::from_str(&text)?)
     }
 
-    /// Writes it.
+    /// Writes the outcome to `path` as JSON.
+    ///
+    /// # Errors
+    /// Returns an error if the file cannot be written.
     pub fn write(&self, path: &Path) -> Result<()> {
         Ok(fs::write(path, serde_json::to_string_pretty(self)?)?)
     }
@@ -78,7 +84,7 @@ impl Outcome {
         self.violations.is_empty() && self.ineffective.is_empty() && self.messages > 0
     }
 
-    /// For people.
+    /// Returns a human-readable summary of the run, with one line per invariant.
     pub fn text(&self) -> String {
         let mut text = String::new();
         let _ = writeln!(
@@ -104,22 +110,23 @@ impl Outcome {
                 (Some(how), ..) => writeln!(text, "  {letter} VIOLATED: {how}"),
                 (None, Some(count), _) => writeln!(text, "  {letter} holds ({count}): {}", invariant.name),
                 (None, None, Some(why)) => writeln!(text, "  {letter} not applicable: {why}"),
-                (None, None, None) => writeln!(text, "  {letter} not judged"),
+                (None, None, None) => writeln!(text, "  {letter} not checked"),
             };
         }
         for fault in &self.ineffective {
             let _ = writeln!(text, "  FAILED: the fault {fault} had no effect in any attempt");
         }
         for fired in self.fired.iter().filter(|fired| fired.met == 0) {
-            let _ = writeln!(text, "  met nothing: {} ({})", fired.fault, fired.what);
+            let _ = writeln!(text, "  no effect: {} ({})", fired.fault, fired.what);
         }
         text
     }
 }
 
-/// Faults × invariants over many outcomes, as a Markdown table. There is one row per fault that had an effect. A cell names the
-/// scenarios in which the invariant held, or reads `VIOLATED`, `–` (the fault does not test it), `n/a` (not applicable)
-/// or `not judged` (the run ended early).
+/// Returns a Markdown table of faults and invariants over several runs, with one row per fault that had an effect.
+///
+/// A cell names the scenarios in which the invariant held. Otherwise it reads `VIOLATED`, `–` (the fault does not test
+/// the invariant), `n/a` (not applicable) or `not checked` (the run ended early).
 pub fn matrix(outcomes: &[Outcome]) -> String {
     let mut table = String::from("| fault |");
     for invariant in invariants::ALL {
@@ -160,14 +167,15 @@ fn cell(runs: &[&Outcome], kind: &faults::Kind, letter: char) -> String {
     } else if runs.iter().any(|run| run.not_looked_at.contains_key(&letter)) {
         "n/a".to_owned()
     } else {
-        "not judged".to_owned()
+        "not checked".to_owned()
     }
 }
 
-/// Figures of each fault over many outcomes: how often it struck, the longest that service stood still and took to come back.
+/// Returns a Markdown table with statistics for each fault over several runs: the number of injections and affected
+/// items, the service stalls and the recovery time.
 pub fn figures(outcomes: &[Outcome]) -> String {
     let mut table = String::from(
-        "| fault | struck | met | median stood still | worst stood still | worst back after healing |\n|---|---|---|---|---|---|\n",
+        "| fault | injections | items affected | median stall | longest stall | longest recovery |\n|---|---|---|---|---|---|\n",
     );
     for kind in faults::all() {
         let all = outcomes.iter().flat_map(|outcome| &outcome.fired);
@@ -238,7 +246,7 @@ mod tests {
     }
 
     #[test]
-    fn cells_say_what_ran_and_what_did_not() {
+    fn matrix_cells_show_each_invariant_status() {
         let violated = Outcome {
             violations: BTreeMap::from([('D', "over capacity".into())]),
             ..outcome(1)
@@ -246,7 +254,7 @@ mod tests {
         let table = matrix(&[outcome(1), violated]);
         assert_eq!(
             row(&table, "pause")[2..7],
-            ["–", "time", "n/a", "VIOLATED", "not judged"],
+            ["–", "time", "n/a", "VIOLATED", "not checked"],
             "{table}"
         );
         assert!(!table.contains("kill-all"), "{table}");
@@ -265,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn figures_are_of_all_runs() {
+    fn statistics_aggregate_all_runs() {
         let table = figures(&[outcome(1), outcome(2)]);
         assert_eq!(
             row(&table, "pause")[2..7],

@@ -1,4 +1,4 @@
-//! The REST API, as one person has it.
+//! A REST client that acts as one user and fails over between nodes.
 
 use std::time::{Duration, Instant};
 
@@ -9,14 +9,19 @@ use serde_json::Value;
 
 use crate::world::{SUPERVISOR, World};
 
-/// Sends a read request, and repeats it for at most 20 s while the node answers 503. A busy machine can cause an election at any time.
+/// Sends a read request, and retries for at most 20 seconds while the node responds with 503. A busy machine can cause
+/// an election at any time.
 ///
 /// # Errors
-/// The node was not reached.
+/// Returns an error if the node cannot be reached.
 pub(crate) async fn read(request: reqwest::RequestBuilder) -> Result<reqwest::Response> {
     let deadline = Instant::now() + Duration::from_secs(20);
     loop {
-        let response = request.try_clone().context("a read has no body")?.send().await?;
+        let response = request
+            .try_clone()
+            .context("cannot retry a request with a streaming body")?
+            .send()
+            .await?;
         if response.status() != StatusCode::SERVICE_UNAVAILABLE || Instant::now() > deadline {
             return Ok(response);
         }
@@ -24,7 +29,7 @@ pub(crate) async fn read(request: reqwest::RequestBuilder) -> Result<reqwest::Re
     }
 }
 
-/// Who calls, and where.
+/// A REST client that is authenticated as one user and fails over between nodes.
 #[derive(Clone)]
 pub struct Rest {
     http: reqwest::Client,
@@ -33,22 +38,26 @@ pub struct Rest {
 }
 
 impl Rest {
-    /// Calls of somebody, to the first of these nodes that answers.
+    /// Creates a client that authenticates as `subject` with `role`, and tries the nodes at `urls` in order.
     pub fn new(world: &World, urls: Vec<String>, role: Role, subject: &str) -> Self {
         let http = reqwest::Client::builder().timeout(Duration::from_secs(15));
         Self {
-            http: http.build().expect("a client can be made"),
+            http: http.build().expect("failed to build the HTTP client"),
             urls,
             token: world.token(role, subject),
         }
     }
 
-    /// The tenant's supervisor.
+    /// Creates a client that authenticates as the test tenant's supervisor.
     pub fn supervisor(world: &World, urls: Vec<String>) -> Self {
         Self::new(world, urls, Role::Supervisor, SUPERVISOR)
     }
 
-    /// One call, to each node in turn until one answers; status and body.
+    /// Sends a request and returns the response's status and body. Network errors and 503 responses are retried on the
+    /// next node. A body that is not JSON is returned as a JSON string.
+    ///
+    /// # Errors
+    /// Returns an error if no node is available within 20 seconds, or if the response body cannot be read.
     pub async fn call(&self, method: Method, path: &str, body: Option<&Value>) -> Result<(StatusCode, Value)> {
         let until = Instant::now() + Duration::from_secs(20);
         for url in self.urls.iter().cycle() {
@@ -70,17 +79,23 @@ impl Rest {
                 Err(error) => return Err(error).with_context(|| format!("{method} {path}")),
             }
         }
-        anyhow::bail!("no node to call")
+        anyhow::bail!("the REST client has no node URLs")
     }
 
-    /// Reads something.
+    /// Sends a GET request and returns the response body.
+    ///
+    /// # Errors
+    /// Returns an error if no node is available or the response status is not 2xx.
     pub async fn get(&self, path: &str) -> Result<Value> {
         let (status, body) = self.call(Method::GET, path, None).await?;
         ensure!(status.is_success(), "GET {path}: {status}: {body}");
         Ok(body)
     }
 
-    /// Does something.
+    /// Sends a POST request with a JSON body and returns the response body.
+    ///
+    /// # Errors
+    /// Returns an error if no node is available or the response status is not 2xx.
     pub async fn post(&self, path: &str, body: &Value) -> Result<Value> {
         let (status, answer) = self.call(Method::POST, path, Some(body)).await?;
         ensure!(status.is_success(), "POST {path}: {status}: {answer}");

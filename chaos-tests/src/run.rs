@@ -1,8 +1,8 @@
-//! One run: a safety phase with faults, a healing phase without; then everything is judged.
+//! Runs one scenario: a safety phase with faults, a healing phase without faults, and then the invariant checks.
 //!
 //! ```text
-//!   people chat ──────────────────────────────────────────────► silence ─► judged
-//!     │ quiet │ fault (and another) │ quiet │ fault │ …  │ all healed: serve, converge │ killed once more: scan
+//!   clients send traffic ──────────────────────────────────────────► clients stop ─► restart all ─► check
+//!     │ pause │ one or two faults │ pause │ fault │ … │ all healed │   converge    │ durability scan │
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,35 +25,40 @@ use crate::scenarios::Scenario;
 use crate::testbed::{Testbed, TestbedOptions, WAIT_TIMEOUT};
 use crate::world::World;
 
-/// After the faults: how long people go on before all must have gone well.
+/// How long traffic continues after the last fault. During this time, no conversation may keep waiting while an agent
+/// is free.
 const CALM: Duration = Duration::from_secs(6);
-/// Service must be back within this once a fault is healed.
+/// The time within which the cluster must acknowledge a message after a fault is healed.
 const BACK_WITHIN: Duration = Duration::from_secs(30);
-/// A fault can miss, for example when the actor that should panic gets no message. It is injected until it has had an effect,
-/// at most this often.
+/// The maximum number of attempts to inject a fault until it has an effect. A fault can miss, for example when the
+/// actor that should panic receives no message.
 const ATTEMPTS_MAX: u32 = 8;
 
-/// What to run.
+/// The options for one run of a chaos scenario.
 #[derive(Clone, Debug)]
 pub struct RunOptions {
-    /// Decides which faults strike what, and when.
+    /// The random seed that determines the faults, their targets and their timing.
     pub seed: u64,
-    /// How long faults are put in; longer if some have not had their turn.
+    /// How long to inject faults. The run continues beyond this until each fault has had an effect.
     pub faults_for: Duration,
-    /// Where everything is kept.
+    /// The directory for the run's node data, logs and history.
     pub folder: PathBuf,
-    /// `FAILPOINTS` of every node.
+    /// The value of the `FAILPOINTS` environment variable on every node, or `None` to leave it unset.
     pub failpoints: Option<String>,
-    /// Only these faults.
+    /// The names of the faults to inject. If empty, all of the scenario's faults are injected.
     pub only: Vec<String>,
 }
 
-/// Runs a scenario. What goes wrong is in the outcome; an error is a run that could not be made.
+/// Runs a scenario and returns its outcome, including any invariant violations.
+///
+/// # Errors
+/// Returns an error if the cluster or its workload cannot be started, `options.only` selects none of the scenario's
+/// faults, or an output file cannot be written.
 pub async fn run(scenario: &Scenario, options: &RunOptions) -> Result<Outcome> {
     let began = Instant::now();
     let mut testbed = Testbed::start(arena_options(scenario, options))
         .await
-        .context("the testbed was not made")?;
+        .context("failed to start the test cluster")?;
     let mut play = RunState::new(scenario, options)?;
     let recorder = testbed.clients.recorder.clone();
     testbed.clients.wait_until_owned(testbed.options.customers / 2).await?;
@@ -109,7 +114,7 @@ fn arena_options(scenario: &Scenario, options: &RunOptions) -> TestbedOptions {
     }
 }
 
-/// Faults of one family would heal what the other broke.
+/// Returns the fault's family. Faults of the same family never overlap, because healing one would also heal the other.
 fn family(kind: &Kind) -> &'static str {
     match kind.name.split('-').next() {
         Some("partition" | "reset") => "net",
@@ -118,7 +123,7 @@ fn family(kind: &Kind) -> &'static str {
     }
 }
 
-/// A fault that is on.
+/// A fault that has been injected and not yet healed.
 struct ActiveFault {
     kind: &'static Kind,
     fault: Box<dyn Fault>,
@@ -131,7 +136,7 @@ struct RunState {
     end: Instant,
     began: Instant,
     weights: Vec<(&'static Kind, u32)>,
-    /// Those that have not had their turn yet.
+    /// The faults that still have to be injected at least once.
     first: Vec<&'static Kind>,
     fired: Vec<Fired>,
     attempts: BTreeMap<&'static str, u32>,
@@ -149,12 +154,16 @@ impl RunState {
             .filter(|(name, _)| wanted(name))
             .map(|(name, weight)| {
                 Ok((
-                    faults::named(name).context("scenarios name faults that there are")?,
+                    faults::named(name).context("the scenario refers to an unknown fault")?,
                     *weight,
                 ))
             })
             .collect::<Result<_>>()?;
-        ensure!(!weights.is_empty(), "{} has none of these faults", scenario.name);
+        ensure!(
+            !weights.is_empty(),
+            "the scenario {} includes none of the selected faults",
+            scenario.name
+        );
         let mut first: Vec<_> = weights.iter().map(|(kind, _)| *kind).collect();
         first.shuffle(&mut dice);
         // Bit rot comes last: it replaces nodes, and with them the disks and clocks that other faults need.
@@ -186,7 +195,7 @@ impl RunState {
     fn next_kind(&mut self) -> &'static Kind {
         self.first.pop().unwrap_or_else(|| {
             let kind = self.weights.choose_weighted(&mut self.dice, |(_, weight)| *weight);
-            kind.expect("weights are above zero").0
+            kind.expect("fault weights must be positive").0
         })
     }
 
@@ -195,7 +204,7 @@ impl RunState {
         self.healing(testbed).await
     }
 
-    /// Faults, one or two at a time, with quiet between.
+    /// Runs the safety phase, which injects one or two faults at a time with pauses in between.
     async fn safety(&mut self, testbed: &mut Testbed) -> Result<()> {
         self.end = Instant::now() + (self.end - self.began);
         self.began = Instant::now();
@@ -212,7 +221,7 @@ impl RunState {
                 continue;
             };
             let mut on = vec![first];
-            // Another that takes nothing away, at the same time.
+            // Sometimes add a concurrent fault that does not reduce availability.
             if !kind.alone && self.dice.random_bool(0.4) {
                 let beside = self.beside(kind);
                 self.pause(0..800).await;
@@ -228,7 +237,7 @@ impl RunState {
         Ok(())
     }
 
-    /// Schedules `kind` again if it has had no effect yet. After [`ATTEMPTS_MAX`] attempts that fails the run.
+    /// Schedules `kind` again if it has had no effect yet. After [`ATTEMPTS_MAX`] attempts, the run fails instead.
     fn require_effect(&mut self, kind: &'static Kind) {
         if self.fired.iter().any(|fired| fired.fault == kind.name && fired.met > 0) {
             return;
@@ -259,9 +268,9 @@ impl RunState {
         let what = fault
             .strike(testbed, &mut self.dice)
             .await
-            .with_context(|| format!("{} could not strike", kind.name))?;
+            .with_context(|| format!("failed to inject the fault {}", kind.name))?;
         let Some(what) = what else {
-            self.note(&format!("{}: nothing to strike now", kind.name))?;
+            self.note(&format!("{}: no suitable target", kind.name))?;
             return Ok(None);
         };
         self.note(&format!("{}: {what}", kind.name))?;
@@ -273,24 +282,28 @@ impl RunState {
         }))
     }
 
-    /// Heals what is on, the latest first, and waits until there is service.
+    /// Heals the active faults in reverse order, and waits until the cluster acknowledges a message.
     async fn heal(&mut self, testbed: &mut Testbed, on: Vec<ActiveFault>) -> Result<()> {
         let mut healed = Vec::new();
         for mut on in on.into_iter().rev() {
             let met = on.fault.heal(testbed, &mut self.dice).await;
-            let met = met.with_context(|| format!("{} ({}) was not healed", on.kind.name, on.what))?;
+            let met = met.with_context(|| format!("failed to heal the fault {} ({})", on.kind.name, on.what))?;
             healed.push((on, met, Instant::now()));
         }
         let names: Vec<&str> = healed.iter().map(|(on, _, _)| on.kind.name).collect();
         let (whole, before) = (Instant::now(), testbed.clients.acknowledged().await);
         let served = async |testbed: &mut Testbed| testbed.clients.acknowledged().await > before;
         testbed
-            .until(&format!("service after {}", names.join(" and ")), BACK_WITHIN, served)
+            .until(
+                &format!("service recovers from {}", names.join(" and ")),
+                BACK_WITHIN,
+                served,
+            )
             .await?;
         let back = whole.elapsed();
         let stood_still = testbed.clients.client_log.lock().await.longest_pause;
         for (on, met, at) in healed {
-            self.note(&format!("{}: healed, met {} {}", on.kind.name, met.count, met.what))?;
+            self.note(&format!("{}: healed, effect: {} {}", on.kind.name, met.count, met.what))?;
             self.fired.push(Fired {
                 fault: on.kind.name.to_owned(),
                 what: on.what,
@@ -300,29 +313,34 @@ impl RunState {
                 stood_still_ms: stood_still.as_millis() as u64,
             });
         }
-        self.note(&format!("served again after {back:?}, stood still for {stood_still:?}"))
+        self.note(&format!(
+            "service recovered after {back:?}; the longest stall was {stood_still:?}"
+        ))
     }
 
-    /// All faults end; the cluster must serve, converge, and still have everything after it was killed once more.
+    /// Runs the healing phase. With all faults removed, the cluster must serve clients, converge, and retain all data
+    /// when every node is killed and restarted.
     async fn healing(&mut self, testbed: &mut Testbed) -> Result<Evidence> {
-        self.note("all faults end")?;
+        self.note("healing all faults")?;
         testbed.make_whole().await?;
         let before = testbed.clients.acknowledged().await;
         testbed.watch.set_calm(true);
         tokio::time::sleep(CALM).await;
         testbed.watch.set_calm(false);
         let served = async |testbed: &mut Testbed| testbed.clients.acknowledged().await > before;
-        testbed.until("service after all faults", BACK_WITHIN, served).await?;
-        self.note("clients fall silent")?;
+        testbed
+            .until("service recovers from all faults", BACK_WITHIN, served)
+            .await?;
+        self.note("stopping client traffic")?;
         testbed.clients.sign_agents_in();
         ensure!(
             testbed.clients.fall_silent(WAIT_TIMEOUT).await,
-            "commands were not settled within {WAIT_TIMEOUT:?}"
+            "some commands got no response within {WAIT_TIMEOUT:?}"
         );
         testbed.clients.wait_until_offers_ended().await?;
         testbed.platform.fall_silent();
         testbed.provider.fall_silent();
-        self.note("an agent serves the backlog")?;
+        self.note("adding an agent to handle the backlog")?;
         testbed.provider.serve_backlog(&mut testbed.world).await?;
         testbed.world.wait_quiet(WAIT_TIMEOUT).await?;
         testbed.clients.wait_until_offers_ended().await?;
@@ -335,17 +353,17 @@ impl RunState {
         deliveries::wait_until(&deliveries, |all| all.lost_replies().is_empty()).await;
         let mut evidence = Evidence::gather(&mut testbed.world, &client_log, outage).await?;
         evidence.deliveries = Some(deliveries.lock().clone());
-        let feed = evidence.feeds.values().next().context("no node runs")?;
+        let feed = evidence.feeds.values().next().context("no node is running")?;
         evidence.received = Some(testbed.platform.received(&mut testbed.world, feed).await);
         evidence.channels = Some(testbed.provider.found(&mut testbed.world).await?);
         let is_lost = self.weights.iter().any(|(kind, _)| kind.name == faults::BACKUP);
         if is_lost {
             testbed.back_up().await?;
         }
-        self.note("all are killed once more, for the durability scan")?;
+        self.note("killing all nodes for the durability scan")?;
         testbed.world.cluster.kill_all()?;
         if is_lost {
-            self.note("all disks are lost, and everything comes back from the backup")?;
+            self.note("deleting all data and restoring from the backup")?;
             testbed.restore_all().await?;
         }
         for node in testbed.members() {
@@ -361,7 +379,7 @@ impl RunState {
     }
 }
 
-/// What there was before a restart of all nodes is there after it.
+/// Checks that every transcript entry that existed before all nodes were killed still exists on every node.
 async fn scan(world: &mut World, evidence: &Evidence) -> Result<()> {
     let conversations: Vec<_> = evidence.first().keys().copied().collect();
     for node in world.cluster.running() {
@@ -369,7 +387,7 @@ async fn scan(world: &mut World, evidence: &Evidence) -> Result<()> {
         for (id, before) in evidence.first() {
             ensure!(
                 now.get(id).is_some_and(|now| now.starts_with(before)),
-                "A: {id} has lost entries on node {node} when all nodes were killed: before {before:?}, after {:?}",
+                "A: {id} lost entries on node {node} when all nodes were killed: before {before:?}, after {:?}",
                 now.get(id)
             );
         }

@@ -1,5 +1,7 @@
-//! Which faults meet which nodes, disks and people. A run draws from a scenario's faults by its seed: each of them once first, then
-//! by weight, often two at a time.
+//! The chaos scenarios, each of which combines a cluster layout with a set of faults.
+//!
+//! A run first injects each of the scenario's faults once, and then picks faults at random by weight, often two at a
+//! time.
 
 use anyhow::{Result, bail};
 
@@ -8,17 +10,17 @@ use crate::lab::disk::{faulty_fs, throttle};
 use crate::testbed::DiskKind;
 use crate::{faults, lab};
 
-/// What a run is made of.
+/// A cluster layout and the faults to inject into it.
 pub struct Scenario {
-    /// Its name.
+    /// The name that selects the scenario on the command line.
     pub name: &'static str,
-    /// What it is for.
+    /// A one-line description of the scenario, which `kaiwa-chaos list` prints.
     pub about: &'static str,
-    /// One node for each.
+    /// The disk type of each node. The length is the size of the cluster.
     pub disks: &'static [DiskKind],
-    /// Nodes whose clock can be set.
+    /// The IDs of the nodes whose wall clock can be manipulated.
     pub clocks: &'static [u64],
-    /// Names of faults, with weights.
+    /// The faults to inject, as (name, relative weight).
     pub faults: &'static [(&'static str, u32)],
 }
 
@@ -26,7 +28,7 @@ impl Scenario {
     /// Checks that this machine can run the scenario.
     ///
     /// # Errors
-    /// Root, namespaces, a device or a tool is missing. The message names it.
+    /// Returns an error that names the missing prerequisite, such as root privileges, namespaces, a device or a tool.
     pub fn check_prerequisites(&self) -> Result<()> {
         let disk = |disk: &DiskKind| match disk {
             DiskKind::Plain => None,
@@ -45,7 +47,7 @@ impl Scenario {
     }
 }
 
-/// The name of the scenario that the CI gate runs.
+/// The name of the short scenario that runs in CI.
 pub const SMOKE: &str = "smoke";
 
 const PLAIN: DiskKind = DiskKind::Plain;
@@ -53,11 +55,11 @@ const EXT4: DiskKind = DiskKind::Loop(FileSystem::Ext4);
 const XFS: DiskKind = DiskKind::Loop(FileSystem::Xfs);
 const FAULTY: DiskKind = DiskKind::Faulty;
 
-/// All of them, in the order of the suite.
+/// All scenarios, in the order in which the suite runs them.
 pub const ALL: &[Scenario] = &[
     Scenario {
         name: "kills",
-        about: "processes that are killed, torn writes, leaders that are moved",
+        about: "killed processes, torn writes and leadership transfers",
         disks: &[PLAIN, PLAIN, PLAIN],
         clocks: &[],
         faults: &[
@@ -71,7 +73,7 @@ pub const ALL: &[Scenario] = &[
     },
     Scenario {
         name: "partitions",
-        about: "five nodes that do not all see each other",
+        about: "network partitions in a five-node cluster",
         disks: &[PLAIN, PLAIN, PLAIN, PLAIN, PLAIN],
         clocks: &[],
         faults: &[
@@ -87,7 +89,7 @@ pub const ALL: &[Scenario] = &[
     },
     Scenario {
         name: "lines",
-        about: "packets lost, late, overtaken and repeated; connections reset",
+        about: "packet loss, delay, reordering and duplication, and connection resets",
         disks: &[PLAIN, PLAIN, PLAIN],
         clocks: &[],
         faults: &[
@@ -102,7 +104,7 @@ pub const ALL: &[Scenario] = &[
     },
     Scenario {
         name: "time",
-        about: "processes that stand still, clocks that lie",
+        about: "process pauses, clock jumps and clock drift",
         disks: &[PLAIN, PLAIN, PLAIN],
         clocks: &[2, 3],
         faults: &[
@@ -114,21 +116,21 @@ pub const ALL: &[Scenario] = &[
     },
     Scenario {
         name: "power",
-        about: "power lost on one node or on all, on ext4 and xfs",
+        about: "power loss on one node or all nodes, with ext4 and XFS",
         disks: &[EXT4, XFS, EXT4],
         clocks: &[],
         faults: &[("power-one", 4), ("power-all", 2), ("kill-one", 1)],
     },
     Scenario {
         name: "torn-power",
-        about: "power lost on slow disks that keep nothing, or some pages, of what was not synced",
+        about: "power loss on slow disks that lose some or all unsynced data",
         disks: &[FAULTY, FAULTY, FAULTY],
         clocks: &[],
         faults: &[("power-one", 2), ("power-all", 3), ("slow-disk", 1)],
     },
     Scenario {
         name: "disks",
-        about: "disks that are full, slow, or fail to sync",
+        about: "full disks, slow disks and fsync failures",
         disks: &[EXT4, FAULTY, FAULTY],
         clocks: &[],
         faults: &[
@@ -141,14 +143,14 @@ pub const ALL: &[Scenario] = &[
     },
     Scenario {
         name: "rot",
-        about: "flipped bits in logs, snapshots and rows of a stopped node",
+        about: "bit flips in the log, snapshots and row store of a stopped node",
         disks: &[PLAIN, PLAIN, PLAIN],
         clocks: &[],
         faults: &[("rot-log", 1), ("rot-snapshot", 1), ("rot-rows", 1)],
     },
     Scenario {
         name: "members",
-        about: "nodes that join, leave, catch up by snapshot, and are drained",
+        about: "membership changes, interrupted snapshot transfers and rolling restarts",
         disks: &[PLAIN, PLAIN, PLAIN],
         clocks: &[],
         faults: &[
@@ -167,8 +169,8 @@ pub const ALL: &[Scenario] = &[
     },
     Scenario {
         name: "operations",
-        about: "what operators do: backups, new certificates, other addresses, restarts, a newer build and back; in the end all disks are \
-                lost, and the cluster comes back from its backup",
+        about: "backups, certificate rotation, address changes, rolling restarts, an upgrade and a rollback, \
+                followed by a full restore from backup",
         disks: &[PLAIN, PLAIN, PLAIN],
         clocks: &[],
         faults: &[
@@ -182,7 +184,7 @@ pub const ALL: &[Scenario] = &[
     },
     Scenario {
         name: "clients",
-        about: "agents who come and go, clients that do not read or never finish, actors that panic",
+        about: "flapping agents, stalled and slow clients, and actor panics",
         disks: &[PLAIN, PLAIN, PLAIN],
         clocks: &[],
         faults: &[
@@ -197,7 +199,7 @@ pub const ALL: &[Scenario] = &[
     },
     Scenario {
         name: SMOKE,
-        about: "the most important faults, for the CI gate",
+        about: "the most important faults, for CI",
         disks: &[EXT4, XFS, FAULTY],
         clocks: &[],
         faults: &[
@@ -209,7 +211,7 @@ pub const ALL: &[Scenario] = &[
     },
     Scenario {
         name: "everything",
-        about: "all of it together",
+        about: "most fault types combined, on three nodes",
         disks: &[EXT4, XFS, FAULTY],
         clocks: &[2],
         faults: &[
@@ -254,7 +256,7 @@ pub const ALL: &[Scenario] = &[
     },
     Scenario {
         name: "everything-of-five",
-        about: "all that five nodes can suffer together",
+        about: "many fault types combined, on five nodes",
         disks: &[EXT4, FAULTY, PLAIN, PLAIN, PLAIN],
         clocks: &[3],
         faults: &[
@@ -286,14 +288,14 @@ pub const ALL: &[Scenario] = &[
 /// The scenarios that `cargo xtask suite upgrade` runs by name.
 const UPGRADE_SUITE: [&str; 2] = ["upgrade", "operations"];
 
-/// Returns the scenarios of `kaiwa-chaos suite`: all except those of the CI gate, the upgrade suite and soak tests.
+/// Returns the scenarios that `kaiwa-chaos suite` runs: all except the smoke, upgrade, operations and soak scenarios.
 pub fn suite() -> impl Iterator<Item = &'static Scenario> {
     ALL.iter().filter(|Scenario { name, .. }| {
         *name != SMOKE && !UPGRADE_SUITE.contains(name) && !name.starts_with("everything")
     })
 }
 
-/// The scenario of this name.
+/// Returns the scenario called `name`, or `None` if there is no such scenario.
 pub fn named(name: &str) -> Option<&'static Scenario> {
     ALL.iter().find(|scenario| scenario.name == name)
 }
@@ -305,7 +307,7 @@ mod tests {
     use super::faults;
 
     #[test]
-    fn scenarios_name_faults_that_there_are_and_every_fault_is_in_the_suite() {
+    fn scenario_faults_exist_and_every_fault_is_in_a_suite() {
         let mut used = BTreeSet::new();
         for scenario in super::ALL {
             for (name, weight) in scenario.faults {
@@ -317,7 +319,11 @@ mod tests {
             used.extend(scenario.faults.iter().map(|(name, _)| *name));
         }
         for kind in faults::all() {
-            assert!(used.contains(kind.name), "no scenario of the suite has {}", kind.name);
+            assert!(
+                used.contains(kind.name),
+                "no suite scenario includes the fault {}",
+                kind.name
+            );
         }
     }
 }

@@ -1,5 +1,7 @@
-//! People who do as they are told: agents and customers of a staged situation. What they are told goes into the client log that
-//! the oracle reads, and is kept frame by frame, so that a test can wait for it and count it.
+//! Agents and customers that a test controls step by step.
+//!
+//! Their events go into the shared client log for the invariant checks. Agents also store each frame that they receive,
+//! so that a test can wait for frames and count them.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -18,10 +20,13 @@ use crate::client_log::SharedClientLog;
 use crate::clients::{note, turned};
 use crate::world::World;
 
-/// How long anything that must come may take to come.
+/// The maximum time that a scripted test waits for an expected event.
 pub const WAIT_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Waits until this gives something.
+/// Polls `found` until it returns a value. `what` describes the awaited condition for the error message.
+///
+/// # Errors
+/// Returns an error if `found` returns no value within [`WAIT_TIMEOUT`].
 pub async fn until<T>(what: &str, mut found: impl FnMut() -> Option<T>) -> Result<T> {
     let until = Instant::now() + WAIT_TIMEOUT;
     loop {
@@ -29,17 +34,17 @@ pub async fn until<T>(what: &str, mut found: impl FnMut() -> Option<T>) -> Resul
             return Ok(found);
         }
         if Instant::now() > until {
-            bail!("not within {WAIT_TIMEOUT:?}: {what}");
+            bail!("timed out after {WAIT_TIMEOUT:?} waiting until {what}");
         }
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
 }
 
-/// An agent or a supervisor.
+/// An agent or supervisor client that a test controls step by step.
 pub struct ScriptedAgent {
-    /// Their name.
+    /// The agent's name in the tenant's configuration.
     pub name: String,
-    /// Their connection.
+    /// The agent's WebSocket client.
     pub client: Client,
     heard: Arc<ReceivedEvents>,
     client_log: SharedClientLog,
@@ -55,7 +60,8 @@ struct ReceivedEvents {
 }
 
 impl ScriptedAgent {
-    /// Connects and signs in. `accepts`: whether they take whatever is offered.
+    /// Connects an agent without signing them in. `number` selects the first node to try, and `accepts` sets whether
+    /// offers are accepted automatically.
     pub fn open(
         world: &World,
         client_log: &SharedClientLog,
@@ -84,22 +90,28 @@ impl ScriptedAgent {
         }
     }
 
-    /// Signs in.
+    /// Signs the agent in, and waits until their ID is known.
+    ///
+    /// # Errors
+    /// Returns an error if the sign-in is rejected or no welcome frame arrives in time.
     pub async fn sign_in(&self) -> Result<()> {
         self.client
             .sign_in()
             .await
-            .with_context(|| format!("{} signs in", self.name))?;
-        until("a welcome", || self.heard.id.get().copied()).await?;
+            .with_context(|| format!("{} failed to sign in", self.name))?;
+        until("the welcome frame arrives", || self.heard.id.get().copied()).await?;
         Ok(())
     }
 
-    /// Their id, once they have signed in.
+    /// Returns the agent's ID. Panics if the agent has not connected yet.
     pub fn id(&self) -> AgentId {
-        *self.heard.id.get().expect("they have signed in")
+        *self.heard.id.get().expect("the agent has not signed in")
     }
 
-    /// Available, or away.
+    /// Sets the agent's status to available, or to away if `available` is `false`.
+    ///
+    /// # Errors
+    /// Returns an error if the command is rejected or the client is closed.
     pub async fn is(&self, available: bool) -> Result<()> {
         let presence = match available {
             true => RequestedPresence::Available,
@@ -108,11 +120,14 @@ impl ScriptedAgent {
             },
         };
         let change = self.client.command(ClientFrame::Presence { number: 0, presence });
-        change.await.with_context(|| format!("{}: presence", self.name))?;
+        change
+            .await
+            .with_context(|| format!("{} failed to change their status", self.name))?;
         Ok(())
     }
 
-    /// From now on takes every offer, those that are open too; or none.
+    /// Sets whether the agent accepts offers automatically. Enabling this also accepts the offers that are currently
+    /// open.
     pub fn accepts(&self, every: bool) {
         self.heard.accepts.store(every, Ordering::Relaxed);
         if every {
@@ -124,13 +139,13 @@ impl ScriptedAgent {
         }
     }
 
-    /// What this gives of all that they were told.
+    /// Applies `of` to every frame that the agent has received, in order, and returns the results that are not `None`.
     pub fn heard<T>(&self, of: impl FnMut(&ServerFrame) -> Option<T>) -> Vec<T> {
-        let frames = self.heard.frames.lock().expect("nobody panicked");
+        let frames = self.heard.frames.lock().expect("the lock is poisoned");
         frames.iter().filter_map(of).collect()
     }
 
-    /// All offers, in order.
+    /// Returns all offers that the agent has received, in order.
     pub fn all_offers(&self) -> Vec<(ConversationId, Offer)> {
         self.heard(|frame| match frame {
             ServerFrame::Offered {
@@ -151,13 +166,14 @@ impl ScriptedAgent {
         })
     }
 
-    /// Offers of a conversation.
+    /// Returns the offers that the agent has received for one conversation, in order.
     pub fn offers(&self, of: ConversationId) -> Vec<Offer> {
         let all = self.all_offers().into_iter().filter(|(id, _)| *id == of);
         all.map(|(_, offer)| offer).collect()
     }
 
-    /// How an offer ended: once, if all is well.
+    /// Returns the timestamp and outcome of each notification that the given offer ended. A correct cluster sends at
+    /// most one.
     pub fn offer_ends(&self, of: ConversationId, under: Epoch) -> Vec<(Millis, OfferOutcome)> {
         self.heard(|frame| match frame {
             ServerFrame::OfferEnded {
@@ -171,7 +187,7 @@ impl ScriptedAgent {
         })
     }
 
-    /// When they were given a conversation, and under which epochs.
+    /// Returns the timestamp and epoch of each assignment of the conversation to this agent.
     pub fn assignments(&self, of: ConversationId) -> Vec<(Millis, Epoch)> {
         self.heard(|frame| match frame {
             ServerFrame::Assigned {
@@ -184,13 +200,17 @@ impl ScriptedAgent {
         })
     }
 
-    /// Waits until they are given a conversation.
+    /// Waits until the conversation is assigned to this agent, and returns the timestamp and epoch of the first
+    /// assignment.
+    ///
+    /// # Errors
+    /// Returns an error if that does not happen within [`WAIT_TIMEOUT`].
     pub async fn until_assigned(&self, of: ConversationId) -> Result<(Millis, Epoch)> {
-        let what = format!("{} is given {of}", self.name);
+        let what = format!("{} is assigned {of}", self.name);
         until(&what, || self.assignments(of).first().copied()).await
     }
 
-    /// Says something, and writes down what becomes of it.
+    /// Sends a message as this agent, and records the outcome in the client log.
     pub async fn say(&self, conversation: ConversationId, text: String) {
         self.client_log.lock().await.ledger.sent(text.clone());
         let ack = self.client.message(conversation, text.clone());
@@ -205,14 +225,14 @@ impl Drop for ScriptedAgent {
     }
 }
 
-/// An offer.
+/// An offer of a conversation that a scripted agent received.
 #[derive(Clone, Copy, Debug)]
 pub struct Offer {
-    /// Under which epoch.
+    /// The epoch that identifies the offer. The agent needs it to accept or decline.
     pub epoch: Epoch,
-    /// When.
+    /// The time at which the offer was made, in Unix milliseconds.
     pub at_ms: Millis,
-    /// Until when.
+    /// The time at which the offer expires, in Unix milliseconds.
     pub deadline_ms: Millis,
 }
 
@@ -240,36 +260,39 @@ async fn listen(
         {
             drop(client.accept(*conversation, *epoch));
         }
-        heard.frames.lock().expect("nobody panicked").push(frame);
+        heard.frames.lock().expect("the lock is poisoned").push(frame);
     }
 }
 
-/// A customer with one conversation.
+/// A customer client with one conversation. A test controls it step by step.
 pub struct Visitor {
-    /// Their name.
+    /// The customer's name, which is the subject of their access token.
     pub name: String,
-    /// The conversation.
+    /// The ID of the conversation that the customer started.
     pub conversation: ConversationId,
-    /// When it began.
+    /// The time at which the conversation started, in Unix milliseconds.
     pub started_ms: Millis,
-    /// Their connection.
+    /// The customer's WebSocket client.
     pub client: Client,
     client_log: SharedClientLog,
 }
 
-/// How a customer comes.
+/// The options with which a scripted customer starts a conversation.
 #[derive(Default)]
 pub struct ArrivalOptions {
-    /// What the rules look at.
+    /// The value of the conversation's `kind` attribute, which selects the routing rule.
     pub kind: &'static str,
-    /// Begins to wait later.
+    /// The time at which the conversation enters its queue, or `None` to queue it immediately.
     pub schedule: Option<ScheduledFor>,
-    /// Starts the conversation without a message.
+    /// Whether to start the conversation without a first message.
     pub silent: bool,
 }
 
 impl Visitor {
-    /// Starts a conversation, with a first message unless `coming.silent`.
+    /// Connects a customer and starts a conversation, with a first message unless `coming.silent` is set.
+    ///
+    /// # Errors
+    /// Returns an error if the cluster rejects the conversation or its acknowledgment is incomplete.
     pub async fn come(
         world: &World,
         client_log: &SharedClientLog,
@@ -280,7 +303,7 @@ impl Visitor {
         let urls = turned(&world.cluster.api_urls(), number);
         let (client, mut events) = Client::connect(urls, world.token(Role::Customer, &name), 1);
         let (theirs, who, stays) = (client_log.clone(), name.clone(), client.clone());
-        // Holds on to the connection: who has come stays to the end of the run, unless they go.
+        // The task holds a client handle, so the customer stays connected until the run ends or `go` is called.
         tokio::spawn(async move {
             let _stays = stays;
             while let Some(event) = events.recv().await {
@@ -298,13 +321,15 @@ impl Visitor {
             schedule: coming.schedule,
             callback: None,
         });
-        let ack = ack.await.with_context(|| format!("{name} comes"))?;
-        let conversation = ack.conversation.context("a start names its conversation")?;
+        let ack = ack
+            .await
+            .with_context(|| format!("{name} failed to start a conversation"))?;
+        let conversation = ack.conversation.context("the acknowledgment has no conversation ID")?;
         let mut noted = client_log.lock().await;
         noted.conversations.insert(conversation, number);
         if !coming.silent {
-            // Moved by a closed queue, say, it has entries before the first word.
-            let seq = ack.seq.context("a first word has its seq")?;
+            // Other entries, such as a move out of a closed queue, can precede the first message.
+            let seq = ack.seq.context("the acknowledgment has no sequence number")?;
             noted.ledger.acknowledged(text, Some((conversation, seq)));
         }
         drop(noted);
@@ -317,17 +342,25 @@ impl Visitor {
         })
     }
 
-    /// Says something; when the log has it, if it has.
+    /// Sends a message as this customer, and returns its timestamp in Unix milliseconds.
+    ///
+    /// # Errors
+    /// Returns an error if the message is rejected or the client is closed.
     pub async fn say(&self, text: String) -> Result<Millis> {
         self.client_log.lock().await.ledger.sent(text.clone());
         let ack = self.client.message(self.conversation, text.clone());
-        let ack = ack.await.with_context(|| format!("{} says {text}", self.name))?;
-        let at = (self.conversation, ack.seq.context("a message has its seq")?);
+        let ack = ack
+            .await
+            .with_context(|| format!("{} failed to send `{text}`", self.name))?;
+        let at = (
+            self.conversation,
+            ack.seq.context("the acknowledgment has no sequence number")?,
+        );
         self.client_log.lock().await.ledger.acknowledged(text, Some(at));
         Ok(ack.at_ms)
     }
 
-    /// Goes for good.
+    /// Disconnects the customer permanently, without closing the conversation.
     pub async fn go(&self) {
         self.client_log.lock().await.gone.insert(self.conversation);
         self.client.close();

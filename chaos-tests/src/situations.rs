@@ -1,5 +1,7 @@
-//! Situations that are in flight when nodes die. Each is begun, is left alone while its deadline passes, and then tells
-//! whether what should have happened did, once and in time.
+//! Routing test cases that are in progress while nodes are killed.
+//!
+//! Each case is set up with `begin` and left alone while its deadline passes. Its `check` method then verifies that the
+//! expected action happened exactly once and on time.
 
 pub mod idle;
 pub mod multiparty;
@@ -10,17 +12,17 @@ pub mod waiting;
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// How many of each situation came out as they should.
+/// The number of conversations or events that passed each routing test case, by label.
 #[derive(Debug, Default)]
 pub struct SituationCounts(BTreeMap<&'static str, usize>);
 
 impl SituationCounts {
-    /// So many more.
+    /// Adds `many` to the count for the label `what`.
     pub fn add(&mut self, what: &'static str, many: usize) {
         *self.0.entry(what).or_default() += many;
     }
 
-    /// What and how many.
+    /// Returns each label with its count, in alphabetical order.
     pub fn all(&self) -> impl Iterator<Item = (&'static str, usize)> + '_ {
         self.0.iter().map(|(what, many)| (*what, *many))
     }

@@ -1,11 +1,11 @@
-//! Where faults happen: nodes in namespaces and on disks of their own, people, and a watch over all of it.
+//! The environment of a chaos run: nodes with their own network namespaces and disks, simulated clients, and a monitor.
 //!
 //! ```text
-//!   lab (namespaces of its own: network, mounts, processes)
-//!   ├─ clients 10.77.0.254 ── people, watch, probes
+//!   lab (private network, mount and PID namespaces)
+//!   ├─ clients 10.77.0.254 ── simulated clients, monitor, probes
 //!   ├─ n1 10.77.0.1 ── kaiwa, data on a loop device with ext4
-//!   ├─ n2 10.77.0.2 ── kaiwa, data on a loop device with xfs
-//!   └─ n3 10.77.0.3 ── kaiwa, data behind a file system that can fail
+//!   ├─ n2 10.77.0.2 ── kaiwa, data on a loop device with XFS
+//!   └─ n3 10.77.0.3 ── kaiwa, data on a fault-injecting file system
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -30,39 +30,40 @@ use crate::provider::Provider;
 use crate::watch::{Target, Watch};
 use crate::world::{self, World};
 
-/// The tenant's shard: with one tenant and one shard beside the directory, all conversations are there.
+/// The shard that holds all conversations of a chaos run. The only other shard is shard 0, which holds the cluster
+/// metadata.
 pub const SHARD: u32 = 1;
-/// Size of a loop device.
+/// The size of each loop device, in bytes.
 const DISK_BYTES: u64 = 384 << 20;
-/// Hosts without a node, for those that join. Clients know of them from the beginning, as they would of a name that stands for
-/// all nodes; nobody listens there yet.
+/// The number of spare hosts for nodes that join later. Clients know their addresses from the start, as they would with
+/// a DNS name that covers all nodes.
 const SPARES: u8 = 8;
-/// How long anything about a node may take that has nothing against it.
+/// The maximum time to wait for a node operation, such as becoming ready, when no fault prevents it.
 pub const WAIT_TIMEOUT: Duration = Duration::from_secs(90);
 
-/// What a node's data folder is on.
+/// The type of storage that holds a node's data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DiskKind {
-    /// A folder like any other.
+    /// An ordinary directory on the host's file system.
     Plain,
-    /// A small file system of its own on a loop device.
+    /// A small dedicated file system on a loop device.
     Loop(FileSystem),
-    /// A layer that fails on demand.
+    /// A FUSE file system that can inject I/O errors, delays and data loss.
     Faulty,
 }
 
-/// A disk, ready.
+/// The mounted storage that holds a node's data directory.
 pub enum Disk {
-    /// A folder like any other.
+    /// An ordinary directory on the host's file system.
     Plain,
-    /// On a loop device.
+    /// A dedicated file system on a loop device.
     Loop(LoopDisk),
-    /// Behind a layer that fails on demand.
+    /// A FUSE file system that can inject I/O errors, delays and data loss.
     Faulty(FaultyFs),
 }
 
 impl Disk {
-    /// The data folder of a node that has it on a disk of its own.
+    /// Returns the path of the node's data directory on this disk, or `None` for an ordinary directory.
     fn data(&self) -> Option<PathBuf> {
         let folder = match self {
             Self::Plain => return None,
@@ -73,62 +74,67 @@ impl Disk {
     }
 }
 
-/// How to make an testbed.
+/// The cluster layout and workload of a [`Testbed`].
 #[derive(Clone, Debug)]
 pub struct TestbedOptions {
-    /// Where everything is kept: logs, data, history.
+    /// The directory for the run's node data, logs and history.
     pub folder: PathBuf,
-    /// What each of the first nodes has its data on.
+    /// The storage type of each initial node. The length is the size of the cluster.
     pub disks: Vec<DiskKind>,
-    /// Which nodes live by a clock that can be set.
+    /// The IDs of the nodes whose wall clock can be manipulated.
     pub clocks: BTreeSet<u64>,
-    /// Customers.
+    /// The number of simulated customers who chat concurrently.
     pub customers: usize,
-    /// Agents.
+    /// The number of simulated agents.
     pub agents: usize,
-    /// Conversations that an agent has room for.
+    /// The maximum number of concurrent conversations per agent.
     pub concurrent: u16,
-    /// Names the choices of the lines.
+    /// The random seed that determines which packets are affected by network faults.
     pub seed: u64,
-    /// What `FAILPOINTS` says to every node.
+    /// The value of the `FAILPOINTS` environment variable on every node, or `None` to leave it unset.
     pub failpoints: Option<String>,
 }
 
-/// Nodes, people, and everything that can be broken.
+/// A running cluster with simulated clients, and the network, disks and clocks that faults can manipulate.
 pub struct Testbed {
-    /// Processes and tenant.
+    /// The node processes and the test tenant.
     pub world: World,
-    /// The network.
+    /// The virtual network, which can inject partitions and connection resets.
     pub net: Net,
-    /// Lines that lose, delay, reorder and repeat.
+    /// The user-space router, which can drop, delay, reorder and duplicate packets.
     pub router: Router,
-    /// Customers and agents.
+    /// The simulated customers, agents and readers.
     pub clients: Clients,
-    /// A webhook's receiver, and somebody who sends files.
+    /// The simulated webhook receiver and file uploader.
     pub platform: Platform,
-    /// A messaging service with customers of its own.
+    /// The simulated messaging provider and its customers.
     pub provider: Provider,
-    /// What is seen of the nodes.
+    /// The monitor that samples the nodes' status and metrics.
     pub watch: Watch,
-    /// What it was made with.
+    /// The options that the testbed was started with.
     pub options: TestbedOptions,
     disks: BTreeMap<u64, Disk>,
     clocks: BTreeMap<u64, Clock>,
     lives: BTreeMap<u64, u32>,
-    /// What faults saw of disks that failed.
+    /// How nodes have responded to injected disk failures.
     pub distrust: DiskFailureResponses,
     paused: BTreeSet<u64>,
-    /// Nodes that left, or whose disk is lost: their numbers are never used again.
+    /// The IDs of the nodes that were removed from the cluster. They are never reused.
     gone: BTreeSet<u64>,
 }
 
-/// A node as a host of the network.
+/// Returns the network host of the node with the given ID. Panics if the ID exceeds 255.
 pub fn host(node: u64) -> Host {
-    Host::Node(u8::try_from(node).expect("nodes have small numbers"))
+    Host::Node(u8::try_from(node).expect("node IDs must not exceed 255"))
 }
 
 impl Testbed {
-    /// Makes the network, the disks and the cluster, and lets the people come. Inside a lab only.
+    /// Creates the network and disks, and starts the cluster and the simulated clients. Must be called inside the
+    /// namespaces that [`crate::lab::enter`] creates.
+    ///
+    /// # Errors
+    /// Returns an error if the network, a disk or a clock cannot be set up, or if the cluster or a workload fails to
+    /// start.
     pub async fn start(options: TestbedOptions) -> Result<Self> {
         let nodes = u8::try_from(options.disks.len())?;
         let net = Net::make(nodes + SPARES)?;
@@ -183,28 +189,29 @@ impl Testbed {
         Ok(testbed)
     }
 
-    /// Members of the cluster, whether their processes run or not.
+    /// Returns the IDs of the cluster's members, including those whose process is not running.
     pub fn members(&self) -> Vec<u64> {
         let mut ids = self.world.cluster.ids();
         ids.retain(|id| !self.gone.contains(id));
         ids
     }
 
-    /// Members whose process runs and is not stopped by a signal.
+    /// Returns the IDs of the members whose process is running and not suspended.
     pub fn awake(&mut self) -> Vec<u64> {
         let mut running = self.world.cluster.running();
         running.retain(|id| !self.paused.contains(id) && !self.gone.contains(id));
         running
     }
 
-    /// Those of these nodes that are awake.
+    /// Returns the nodes in `nodes` whose process is running and not suspended.
     pub fn awake_among(&mut self, mut nodes: Vec<u64>) -> Vec<u64> {
         let awake = self.awake();
         nodes.retain(|node| awake.contains(node));
         nodes
     }
 
-    /// The leader of the tenant's shard, as a node says that is awake.
+    /// Returns the leader of the tenant's shard according to the first running node that knows one, or `None` if no
+    /// node does.
     pub async fn leader(&mut self) -> Option<u64> {
         for id in self.awake() {
             let status = tokio::time::timeout(Duration::from_secs(1), self.world.cluster.status(id)).await;
@@ -216,30 +223,30 @@ impl Testbed {
         None
     }
 
-    /// A node's disk.
+    /// Returns the storage that holds a node's data directory.
     pub fn disk(&mut self, node: u64) -> &mut Disk {
         self.disks.entry(node).or_insert(Disk::Plain)
     }
 
-    /// Nodes with a disk that this is true of.
+    /// Returns the IDs of the members whose disk satisfies `wanted`.
     pub fn with_disk(&self, wanted: impl Fn(&Disk) -> bool) -> Vec<u64> {
         let disks = self.disks.iter().filter(|(id, _)| !self.gone.contains(id));
         disks.filter(|(_, disk)| wanted(disk)).map(|(id, _)| *id).collect()
     }
 
-    /// Members whose data folder is one like any other.
+    /// Returns the IDs of the members whose data is in an ordinary directory.
     pub fn with_plain_disk(&self) -> Vec<u64> {
         let mut members = self.members();
         members.retain(|id| matches!(self.disks.get(id), None | Some(Disk::Plain)));
         members
     }
 
-    /// A node's clock, if it can be set.
+    /// Returns a node's wall clock, or `None` if it cannot be manipulated or the node was removed.
     pub fn clock(&mut self, node: u64) -> Option<&mut Clock> {
         self.clocks.get_mut(&node).filter(|_| !self.gone.contains(&node))
     }
 
-    /// A metric of all nodes that are awake and answer, together.
+    /// Returns the sum of a Prometheus metric over all running nodes that respond.
     pub async fn metric(&mut self, name: &str) -> f64 {
         let mut sum = 0.0;
         for node in self.awake() {
@@ -250,7 +257,7 @@ impl Testbed {
         sum
     }
 
-    /// Nodes whose clock can be set.
+    /// Returns the IDs of the members whose wall clock can be manipulated.
     pub fn with_clock(&self) -> Vec<u64> {
         self.clocks
             .keys()
@@ -259,13 +266,16 @@ impl Testbed {
             .collect()
     }
 
-    /// Where a node keeps its data.
+    /// Returns the path of a node's data directory.
     pub fn data(&self, node: u64) -> PathBuf {
         let own = self.disks.get(&node).and_then(Disk::data);
         own.unwrap_or_else(|| self.options.folder.join(format!("node-{node}")))
     }
 
-    /// kill -9.
+    /// Kills a node's process with SIGKILL.
+    ///
+    /// # Errors
+    /// Returns an error if the process cannot be killed.
     pub fn kill(&mut self, node: u64) -> Result<()> {
         self.world.cluster.kill(node)?;
         self.paused.remove(&node);
@@ -273,7 +283,10 @@ impl Testbed {
         Ok(())
     }
 
-    /// Starts a node's process.
+    /// Starts a node's process unless it is already running. Does not wait until the node is ready.
+    ///
+    /// # Errors
+    /// Returns an error if the node is unknown, or if its clock or process cannot be set up.
     pub fn start_node(&mut self, node: u64) -> Result<()> {
         if self.world.cluster.running().contains(&node) {
             return Ok(());
@@ -288,14 +301,20 @@ impl Testbed {
         Ok(())
     }
 
-    /// An orderly stop.
+    /// Shuts a node down gracefully and waits for its process to exit.
+    ///
+    /// # Errors
+    /// Returns an error if the node cannot be stopped.
     pub async fn stop(&mut self, node: u64) -> Result<()> {
         self.world.cluster.stop(node).await?;
         self.look_around();
         Ok(())
     }
 
-    /// SIGSTOP.
+    /// Suspends a node's process with SIGSTOP.
+    ///
+    /// # Errors
+    /// Returns an error if the node is not running or the signal cannot be sent.
     pub fn pause(&mut self, node: u64) -> Result<()> {
         self.signal(node, Signal::STOP)?;
         self.paused.insert(node);
@@ -303,7 +322,10 @@ impl Testbed {
         Ok(())
     }
 
-    /// SIGCONT.
+    /// Resumes a suspended node with SIGCONT. Does nothing if the node is not suspended.
+    ///
+    /// # Errors
+    /// Returns an error if the node is no longer running or the signal cannot be sent.
     pub fn resume(&mut self, node: u64) -> Result<()> {
         if self.paused.remove(&node) {
             self.signal(node, Signal::CONT)?;
@@ -313,15 +335,15 @@ impl Testbed {
     }
 
     fn signal(&self, node: u64, signal: Signal) -> Result<()> {
-        let pid = self.world.cluster.pid(node).context("the node does not run")?;
+        let pid = self.world.cluster.pid(node).context("the node is not running")?;
         let pid = i32::try_from(pid)
             .ok()
             .and_then(Pid::from_raw)
-            .context("a process id")?;
+            .context("the node's process ID is invalid")?;
         Ok(kill_process(pid, signal)?)
     }
 
-    /// The watch looks at who can be seen.
+    /// Updates the monitor's targets to the nodes that are currently running and not suspended.
     pub fn look_around(&mut self) {
         let targets = self.awake().into_iter().filter_map(|node| {
             Some(Target {
@@ -333,35 +355,46 @@ impl Testbed {
         self.watch.set_targets(targets.collect());
     }
 
-    /// A new node with an empty disk joins; its number.
+    /// Starts a new node with an empty data directory, adds it to the cluster, and returns its ID.
+    ///
+    /// # Errors
+    /// Returns an error if the node does not start or the cluster does not accept it within [`WAIT_TIMEOUT`].
     pub async fn add_node(&mut self) -> Result<u64> {
         let id = self.world.cluster.ids().last().map_or(1, |last| last + 1);
         if !self.net.nodes().contains(&host(id)) {
             let added = self.net.add()?;
-            ensure!(added == host(id), "the network gave {added}, not {}", host(id));
+            ensure!(
+                added == host(id),
+                "the network added the host {added} instead of {}",
+                host(id)
+            );
             self.router.add(&self.net, added)?;
         }
         let place = place(&self.net, &self.options, id, &Disk::Plain);
         self.world.cluster.set_place(id, place);
         self.world.cluster.prepare(id)?;
         self.start_node(id)?;
-        self.until("the new node lives", WAIT_TIMEOUT, async |testbed| {
+        self.until("the new node is live", WAIT_TIMEOUT, async |testbed| {
             testbed.answers(id, "/livez").await
         })
         .await?;
         let body = json!({"id": id, "address": self.world.cluster.cluster_address(id)?.to_string()});
         self.operate(reqwest::Method::POST, "/v1/admin/cluster/nodes", Some(body), &[id])
             .await
-            .with_context(|| format!("node {id} was not added"))?;
+            .with_context(|| format!("failed to add node {id}"))?;
         Ok(id)
     }
 
-    /// A node leaves for good: out of the membership, and its process ends.
+    /// Removes a node from the cluster permanently and kills its process.
+    ///
+    /// # Errors
+    /// Returns an error if the cluster does not remove the node within [`WAIT_TIMEOUT`], or if the process cannot be
+    /// killed.
     pub async fn remove_node(&mut self, node: u64) -> Result<()> {
         let path = format!("/v1/admin/cluster/nodes/{node}");
         self.operate(reqwest::Method::DELETE, &path, None, &[node])
             .await
-            .with_context(|| format!("node {node} was not removed"))?;
+            .with_context(|| format!("failed to remove node {node}"))?;
         self.kill(node)?;
         self.gone.insert(node);
         self.watch.forget(node);
@@ -369,7 +402,8 @@ impl Testbed {
         Ok(())
     }
 
-    /// Does something of an operator's by a node that is awake and none of `but`, again until it is done, as one would.
+    /// Runs `act` against each running node that is not in `but`, and retries until it succeeds or [`WAIT_TIMEOUT`]
+    /// passes.
     async fn by_anybody<T>(&mut self, but: &[u64], act: impl AsyncFn(&LocalCluster, u64) -> Result<T>) -> Result<T> {
         let until = Instant::now() + WAIT_TIMEOUT;
         loop {
@@ -380,13 +414,19 @@ impl Testbed {
                     Err(error) => last = Some(error),
                 }
             }
-            let last = last.unwrap_or_else(|| anyhow::anyhow!("no node is awake"));
-            ensure!(Instant::now() < until, "not within {WAIT_TIMEOUT:?}: {last:#}");
+            let last = last.unwrap_or_else(|| anyhow::anyhow!("no node is running"));
+            ensure!(
+                Instant::now() < until,
+                "the operation did not succeed within {WAIT_TIMEOUT:?}: {last:#}"
+            );
             tokio::time::sleep(Duration::from_millis(200)).await;
         }
     }
 
-    /// A call of the admin API, by whichever node but these.
+    /// Sends an admin API request to any running node that is not in `but`, and retries until it succeeds.
+    ///
+    /// # Errors
+    /// Returns an error if the request does not succeed within [`WAIT_TIMEOUT`].
     pub async fn operate(
         &mut self,
         method: reqwest::Method,
@@ -398,7 +438,10 @@ impl Testbed {
         self.by_anybody(but, call).await.map(drop)
     }
 
-    /// Takes a backup; what the command said.
+    /// Runs `kaiwa backup create` and returns its output.
+    ///
+    /// # Errors
+    /// Returns an error if the backup does not succeed on any node within [`WAIT_TIMEOUT`].
     pub async fn back_up(&mut self) -> Result<String> {
         let folder = self.backup();
         let take = async |cluster: &LocalCluster, id| cluster.kaiwa(id, &["backup", "create", &folder]).await;
@@ -409,7 +452,10 @@ impl Testbed {
         self.options.folder.join("backup").display().to_string()
     }
 
-    /// All members lose their disks, and are made again from the backup. None of them runs.
+    /// Deletes every member's data directory and restores it from the backup. All nodes must be stopped.
+    ///
+    /// # Errors
+    /// Returns an error if a directory cannot be deleted or `kaiwa restore` fails.
     pub async fn restore_all(&mut self) -> Result<()> {
         let members = self.members();
         let at = |id: &u64| Ok(format!("--node={id}={}", self.world.cluster.cluster_address(*id)?));
@@ -425,18 +471,22 @@ impl Testbed {
         Ok(())
     }
 
-    /// Whether a node's admin API gives this path.
+    /// Returns whether a GET request for `path` on a node's admin API succeeds within one second.
     pub async fn answers(&self, node: u64, path: &str) -> bool {
         let call = self.world.cluster.admin(node, reqwest::Method::GET, path, None);
         matches!(tokio::time::timeout(Duration::from_secs(1), call).await, Ok(Ok(_)))
     }
 
-    /// Whether a node says that it is ready.
+    /// Returns whether a node's `/readyz` probe succeeds.
     pub async fn is_ready(&self, node: u64) -> bool {
         self.answers(node, "/readyz").await
     }
 
-    /// Waits for something, with a deadline.
+    /// Polls `is_so` until it returns `true`, and returns the time that this took. `what` describes the condition for
+    /// the error message.
+    ///
+    /// # Errors
+    /// Returns an error if the condition is not met before the timeout `within`.
     pub async fn until(
         &mut self,
         what: &str,
@@ -445,13 +495,20 @@ impl Testbed {
     ) -> Result<Duration> {
         let began = Instant::now();
         while !is_so(self).await {
-            ensure!(began.elapsed() < within, "{what}: not within {within:?}");
+            ensure!(
+                began.elapsed() < within,
+                "timed out after {within:?} waiting until {what}"
+            );
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
         Ok(began.elapsed())
     }
 
-    /// Every fault ends: all members run, awake, ready, with whole lines; whatever a fault forgot is noticed here.
+    /// Heals the network, resumes or starts every member, and waits until all of them are ready.
+    ///
+    /// # Errors
+    /// Returns an error if the network cannot be healed, or if a node fails to start, exits, or is not ready within
+    /// [`WAIT_TIMEOUT`].
     pub async fn make_whole(&mut self) -> Result<()> {
         self.net.heal()?;
         self.router.heal_all()?;
@@ -469,7 +526,7 @@ impl Testbed {
                 .await?;
             ensure!(
                 self.world.cluster.running().contains(&node),
-                "node {node} ended by itself; its log ends:\n{}",
+                "node {node} exited unexpectedly; its log ends with:\n{}",
                 self.world.cluster.log_tail(node)
             );
         }
@@ -477,7 +534,7 @@ impl Testbed {
     }
 }
 
-/// What a process must have in its environment to live by this clock.
+/// Returns the environment variables that make a process use `clock`.
 fn dressed(clock: &mut Clock) -> Result<BTreeMap<String, OsString>> {
     let mut command = std::process::Command::new("env");
     clock.dress(&mut command)?;
@@ -507,7 +564,7 @@ fn place(net: &Net, options: &TestbedOptions, id: u64, disk: &Disk) -> NodeSetup
     launcher.arg("--");
     let words = std::iter::once(launcher.get_program()).chain(launcher.get_args());
     let mut environment: BTreeMap<String, OsString> = BTreeMap::new();
-    // So that snapshots are taken, purged up to and sent within minutes.
+    // Use low thresholds, so that a short run takes snapshots, purges logs and transfers snapshots.
     for (setting, value) in [("SNAPSHOT_ENTRIES", "300"), ("RETAINED_LOG_ENTRIES", "100")] {
         environment.insert(format!("KAIWA_CLUSTER__{setting}"), value.into());
     }

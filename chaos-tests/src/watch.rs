@@ -1,5 +1,8 @@
-//! What is seen of the nodes while a run goes on: every node's view of its shards some times a second, its metrics now and then.
-//! Folded as it comes; what does not fit together is a violation at once, with the time and the two views.
+//! Monitors the nodes during a run by polling their shard status several times per second, and their metrics less
+//! often.
+//!
+//! Each sample is compared with earlier ones as it arrives, and inconsistencies are logged and recorded as invariant
+//! violations.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -11,51 +14,52 @@ use parking_lot::Mutex;
 use protocol::status::{ShardBody, StatusBody};
 use tokio::task::JoinHandle;
 
-/// Between two looks at the nodes.
+/// The interval between two status polls.
 const EVERY: Duration = Duration::from_millis(200);
-/// Each so many looks the metrics are read as well.
+/// The number of status polls per metrics scrape.
 const SCRAPE_EVERY: u32 = 4;
-/// A node that does not answer within this is not waited for.
+/// The timeout for each request to a node.
 const REQUEST_TIMEOUT: Duration = Duration::from_millis(900);
-/// Digests that are remembered for each shard.
+/// The number of state digests that are retained per shard.
 const DIGESTS_KEPT: usize = 4_096;
-/// The promise is a second; a look comes only every so often, and the gauges are a little old.
+/// How long conversations may wait while an agent is free. The guarantee is one second, and the rest allows for the
+/// polling interval and stale gauges.
 const WAITING_MAX: Duration = Duration::from_millis(3_000);
 
-/// Where a node is asked, and which of its lives this is.
+/// A node process that the monitor polls.
 #[derive(Clone, Debug)]
 pub struct Target {
-    /// Its number.
+    /// The node's ID in the cluster.
     pub node: u64,
-    /// How often it was started.
+    /// The number of times that the node has been started, which lets the monitor recognize a restart.
     pub life: u32,
-    /// URL of its admin API.
+    /// The base URL of the node's admin API.
     pub url: String,
 }
 
-/// Everything that was seen, folded.
+/// The aggregated results of monitoring the nodes during a run.
 #[derive(Clone, Debug, Default)]
 pub struct Observations {
-    /// Views of nodes.
+    /// The number of node status samples that were collected.
     pub samples: u64,
-    /// Readings of metrics.
+    /// The number of metrics scrapes that were collected.
     pub scrapes: u64,
-    /// Digests that were compared with another node's.
+    /// The number of state digests that were compared with another node's digest at the same log index.
     pub digests_compared: u64,
-    /// Highest resident memory of each node.
+    /// The peak resident memory of each node in MiB, by node ID.
     pub resident_max_mib: BTreeMap<u64, u64>,
-    /// Terms that had a leader.
+    /// The number of Raft terms in which a leader was observed, summed over all shards.
     pub terms_led: u64,
     leaders: BTreeMap<(u32, u64), u64>,
     digests: BTreeMap<u32, BTreeMap<u64, (String, BTreeSet<u64>)>>,
     progress: BTreeMap<(u64, u32), Progress>,
     sampled: BTreeMap<char, String>,
     violations: BTreeMap<char, Vec<String>>,
-    /// Since when work waits beside a free slot.
+    /// The time since which conversations have been waiting although agents have free capacity.
     idle_beside_work: Option<Instant>,
-    /// The longest that it did.
+    /// The longest fault-free period during which conversations waited although agents had free capacity.
     pub longest_idle_beside_work: Duration,
-    /// While faults are on, waiting is no violation.
+    /// Whether all faults are healed. While faults are active, waiting conversations are not a violation.
     calm: bool,
 }
 
@@ -69,7 +73,10 @@ struct Progress {
 }
 
 impl Observations {
-    /// An error if something of this letter was seen, by the watch or by a leader's own sampler.
+    /// Checks that neither the monitor nor a node's own checks found a violation of invariant `letter`.
+    ///
+    /// # Errors
+    /// Returns an error that describes the first such violation.
     pub fn no_violation(&self, letter: char) -> Result<()> {
         let seen = self.violations.get(&letter).and_then(|all| all.first());
         match seen.or(self.sampled.get(&letter)) {
@@ -79,7 +86,7 @@ impl Observations {
     }
 
     fn violated(&mut self, letter: char, what: String) {
-        tracing::error!(%letter, what, "violation");
+        tracing::error!(%letter, what, "invariant violated");
         self.violations.entry(letter).or_default().push(what);
     }
 
@@ -104,7 +111,7 @@ impl Observations {
             }
             Some(other) if *other != node => {
                 let what = format!(
-                    "shard {}, term {}: nodes {other} and {node} both say that they lead",
+                    "shard {}, term {}: nodes {other} and {node} both claim to be the leader",
                     shard.shard, shard.term
                 );
                 self.violated('G', what);
@@ -119,7 +126,7 @@ impl Observations {
             return;
         }
         if shard.role == "stopped" {
-            // Opened again, as after a crash, it reads its log again.
+            // A reopened replica replays its log as it does after a crash, so its indexes may decrease.
             before.was_closed = true;
             return;
         }
@@ -137,7 +144,7 @@ impl Observations {
         }
         for (what, before, now) in back {
             let what = format!(
-                "node {}, shard {}: the {what} went from {before} back to {now}",
+                "node {}, shard {}: the {what} decreased from {before} to {now}",
                 target.node, shard.shard
             );
             self.violated('G', what);
@@ -182,13 +189,16 @@ impl Observations {
         for letter in 'A'..='L' {
             let count = scrape.sum("kaiwa_invariant_violations_total", &format!("invariant=\"{letter}\""));
             if count > 0.0 {
-                let what = format!("node {} found {count} violations itself, see its log", target.node);
+                let what = format!(
+                    "node {} reported {count} invariant violations; see its log",
+                    target.node
+                );
                 self.sampled.entry(letter).or_insert(what);
             }
         }
     }
 
-    /// Of all nodes at one time: whether somebody waits beside a free slot.
+    /// Checks one scrape of all nodes for conversations that wait although agents have free capacity.
     fn queues(&mut self, scrapes: &[Scrape]) {
         let waiting: f64 = scrapes.iter().map(|scrape| scrape.sum("kaiwa_queue_depth", "")).sum();
         let free: f64 = scrapes
@@ -203,7 +213,7 @@ impl Observations {
         self.longest_idle_beside_work = self.longest_idle_beside_work.max(since.elapsed());
         if since.elapsed() > WAITING_MAX {
             let what = format!(
-                "{waiting} conversations wait beside {free} free slots, for {:.1} s already",
+                "{waiting} conversations have been waiting for {:.1} s although agents have {free} free slots",
                 since.elapsed().as_secs_f64()
             );
             self.violated('I', what);
@@ -212,7 +222,7 @@ impl Observations {
     }
 }
 
-/// A watch that goes on until it is dropped.
+/// A background monitor that polls the nodes' status and metrics until it is dropped.
 pub struct Watch {
     watched: Arc<Mutex<Observations>>,
     targets: Arc<Mutex<Vec<Target>>>,
@@ -220,7 +230,7 @@ pub struct Watch {
 }
 
 impl Watch {
-    /// Begins, with nobody to look at. `key`: that of the admin APIs.
+    /// Starts a monitor with no targets. `key` is the nodes' admin API key.
     pub fn start(key: &str) -> Self {
         let (watched, targets) = (
             Arc::<Mutex<Observations>>::default(),
@@ -228,7 +238,7 @@ impl Watch {
         );
         let http = reqwest::Client::builder().timeout(REQUEST_TIMEOUT);
         let eyes = Observer {
-            http: http.build().expect("a client can be made"),
+            http: http.build().expect("failed to build the HTTP client"),
             key: key.to_owned(),
             watched: watched.clone(),
             targets: targets.clone(),
@@ -237,24 +247,25 @@ impl Watch {
         Self { watched, targets, task }
     }
 
-    /// Who is looked at from now on: nodes that run.
+    /// Replaces the list of nodes that the monitor polls.
     pub fn set_targets(&self, targets: Vec<Target>) {
         *self.targets.lock() = targets;
     }
 
-    /// A node that was replaced or whose disk is another now: what it was before does not bind it.
+    /// Discards the recorded Raft term and indexes of a node that was removed or whose disk was replaced.
     pub fn forget(&self, node: u64) {
         self.watched.lock().progress.retain(|(of, _), _| *of != node);
     }
 
-    /// Whether all is well: then nobody may wait beside a free slot.
+    /// Sets whether all faults are healed. Only then is it a violation for conversations to wait while agents have free
+    /// capacity.
     pub fn set_calm(&self, calm: bool) {
         let mut watched = self.watched.lock();
         watched.calm = calm;
         watched.idle_beside_work = None;
     }
 
-    /// What was seen so far.
+    /// Returns a copy of the observations made so far.
     pub fn watched(&self) -> Observations {
         self.watched.lock().clone()
     }
@@ -367,7 +378,7 @@ mod tests {
     }
 
     #[test]
-    fn two_leaders_of_one_term_are_noticed() {
+    fn two_leaders_in_one_term_are_detected() {
         let mut watched = Observations::default();
         seen(&mut watched, 1, 1, |shard| shard.role = "leader".into());
         seen(&mut watched, 1, 2, |shard| shard.role = "leader".into());
@@ -377,15 +388,15 @@ mod tests {
     }
 
     #[test]
-    fn what_goes_back_is_noticed() {
+    fn decreasing_term_or_index_is_detected() {
         let mut watched = Observations::default();
         seen(&mut watched, 1, 1, |_| {});
-        // After a restart the log is read again; the term is kept.
+        // A restarted node replays its log, but keeps its term.
         seen(&mut watched, 1, 2, |shard| {
             (shard.commit_index, shard.applied_index) = (3, 3)
         });
         assert!(watched.no_violation('G').is_ok());
-        // So it is when a replica was closed and opened again.
+        // The same applies when a replica is closed and reopened.
         seen(&mut watched, 1, 2, |shard| shard.role = "stopped".into());
         seen(&mut watched, 1, 2, |shard| {
             (shard.commit_index, shard.applied_index) = (2, 2)
@@ -413,7 +424,7 @@ mod tests {
     }
 
     #[test]
-    fn what_leaders_found_themselves_is_noticed() {
+    fn violation_reported_by_a_node_is_detected() {
         let mut watched = Observations::default();
         let target = Target {
             node: 1,

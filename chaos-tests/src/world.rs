@@ -1,4 +1,4 @@
-//! A cluster of real processes with a tenant in it.
+//! A cluster of real node processes with a test tenant.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -12,36 +12,38 @@ use protocol::token::{Grant, Role, SigningKey, issue_token, unix_now_s};
 use routing::ids::TenantId;
 use tempfile::TempDir;
 
-/// The tenant of all runs.
+/// The ID of the test tenant.
 pub const TENANT: TenantId = TenantId(0x0193_0000_0000_7000_8000_0000_0000_0001);
-/// Name of the tenant's supervisor.
+/// The name of the test tenant's supervisor.
 pub const SUPERVISOR: &str = "boss";
-/// For the nodes' configuration: at the end one supervisor reads all that was promised, as fast as it goes.
+/// Node configuration that raises the rate limits, so that one supervisor can read all transcripts quickly at the end
+/// of a run.
 pub const READS_ALL: &str = "
 [limits]
 rate_per_principal = 100000
 burst_per_principal = 100000
 ";
-/// Of the keys that tokens are signed with.
+/// The HS256 secret that signs the access tokens of the test tenants.
 pub const SECRET: &str = "a secret for tests only, of more than 32 bytes";
 const KID: &str = "chaos-1";
 
 static BINARY: OnceLock<PathBuf> = OnceLock::new();
 
-/// Takes this binary as [`kaiwa`], before anybody has asked for it.
+/// Sets the path of the node binary that [`kaiwa`] returns. Has no effect once that path has been set or used.
 pub fn use_kaiwa(binary: PathBuf) {
-    // A second wish would come too late: the first nodes run.
+    // Ignore later calls, because nodes may already be running the first binary.
     let _ = BINARY.set(binary);
 }
 
-/// The `kaiwa` binary of this build.
+/// Returns the path of the `kaiwa` binary. Unless [`use_kaiwa`] has set it, the first call builds the workspace, and
+/// panics if that fails.
 pub fn kaiwa() -> &'static PathBuf {
     BINARY.get_or_init(|| {
-        // Built here, so that a test of this package alone does not try yesterday's binary. The whole workspace with its
-        // tests, because then cargo unifies features as `cargo test --workspace` does and has nothing to build again.
+        // Build here so that testing only this package does not use a stale binary. Building the whole workspace with
+        // its tests unifies features as `cargo test --workspace` does, which avoids a rebuild.
         let mut build = Command::new(env!("CARGO"));
         build.args(["build", "--quiet", "--workspace", "--bins", "--tests"]);
-        // What cargo says of this package to its tests would make some build scripts run again.
+        // The variables that Cargo sets for this package's tests would make some build scripts run again.
         for (name, _) in std::env::vars_os() {
             if name
                 .to_str()
@@ -54,21 +56,22 @@ pub fn kaiwa() -> &'static PathBuf {
             build.arg("--release");
         }
         assert!(
-            build.status().expect("cargo starts").success(),
-            "the binary was not built"
+            build.status().expect("failed to run cargo").success(),
+            "failed to build the kaiwa binary"
         );
-        let mut path = std::env::current_exe().expect("a test knows its own path");
+        let mut path = std::env::current_exe().expect("failed to find the test executable");
         while path
             .file_name()
             .is_some_and(|name| name != "debug" && name != "release")
         {
-            assert!(path.pop(), "the test does not lie in a target folder");
+            assert!(path.pop(), "the test executable is not in a Cargo target directory");
         }
         path.join("kaiwa")
     })
 }
 
-/// A token of a tenant, by a key with the secret of all tests.
+/// Returns an access token for `subject` in `tenant` that is valid for one hour. It is signed with [`SECRET`] under the
+/// key ID `kid`.
 pub fn token_of(tenant: TenantId, kid: &str, role: Role, subject: &str) -> String {
     let grant = Grant {
         tenant,
@@ -81,24 +84,24 @@ pub fn token_of(tenant: TenantId, kid: &str, role: Role, subject: &str) -> Strin
         not_before_s: unix_now_s() - 60,
         expires_at_s: unix_now_s() + 3_600,
     };
-    issue_token(kid, &SigningKey::Hs256(SECRET.to_owned()), &grant).expect("a token can be signed")
+    issue_token(kid, &SigningKey::Hs256(SECRET.to_owned()), &grant).expect("failed to sign the token")
 }
 
-/// A running cluster with the tenant loaded; ended when dropped.
+/// A running cluster with the test tenant loaded. Dropping it stops the nodes.
 pub struct World {
-    /// The processes.
+    /// The cluster's node processes.
     pub cluster: LocalCluster,
-    /// Names of the agents.
+    /// The names of the tenant's agents.
     pub agents: Vec<String>,
-    /// Conversations that each has room for.
+    /// The maximum number of concurrent conversations per agent.
     pub concurrent: usize,
-    /// Where clients may find a node; unless it is set, at those that there were in the beginning.
+    /// The API URLs that clients connect to. Defaults to those of the initial nodes.
     pub urls: Vec<String>,
-    /// Removed when dropped, if it is only for this run.
+    /// The temporary directory that holds the cluster's files, if any. It is deleted on drop.
     _folder: Option<TempDir>,
 }
 
-/// A queue that everybody serves.
+/// Returns the tenant configuration for one queue that is served by all of `agents`.
 fn one_queue(agents: &[String], concurrent: u16) -> String {
     let queue = r#"
 [[queue]]
@@ -126,7 +129,7 @@ channels = {{ web_chat = {{ concurrent_max = {concurrent} }} }}
     queue.to_owned() + &agents.iter().map(agent).collect::<String>()
 }
 
-/// The tenant's file, with its name, its key and its supervisor.
+/// Adds the tenant's name, signing key and supervisor to a partial tenant file.
 fn tenant_with_keys(tenant: &str) -> String {
     format!(
         r#"
@@ -147,9 +150,9 @@ channels = {{ web_chat = {{ concurrent_max = 1 }} }}
     )
 }
 
-/// So many nodes on loopback, with everything in a folder of their own.
+/// Returns the options for a cluster of `nodes` nodes on loopback, with all files in `folder`.
 fn local(folder: &TempDir, nodes: u64) -> LocalOptions {
-    // So that snapshots are taken and logs purged within such a run.
+    // Use a low threshold, so that a short run takes snapshots and purges logs.
     let environment = BTreeMap::from([("KAIWA_CLUSTER__SNAPSHOT_ENTRIES".to_owned(), "250".into())]);
     let place = |id| {
         let environment = environment.clone();
@@ -170,7 +173,11 @@ fn local(folder: &TempDir, nodes: u64) -> LocalOptions {
 }
 
 impl World {
-    /// `nodes` nodes and a tenant with one queue and so many agents, each with room for `concurrent` chats.
+    /// Starts `nodes` nodes on loopback, and loads a tenant with one queue and `agents` agents who can each handle
+    /// `concurrent` chats.
+    ///
+    /// # Errors
+    /// Returns an error if the cluster does not start or the tenant cannot be loaded.
     pub async fn start(nodes: u64, agents: usize, concurrent: u16) -> Result<Self> {
         let folder = tempfile::tempdir()?;
         let mut world = Self::start_as(local(&folder, nodes), agents, concurrent).await?;
@@ -178,14 +185,22 @@ impl World {
         Ok(world)
     }
 
-    /// The same, with nodes where and how these options say; the folder stays.
+    /// Starts the cluster that `options` describes, and loads a tenant with one queue and `agents` agents who can each
+    /// handle `concurrent` chats. The cluster's directory is not deleted on drop.
+    ///
+    /// # Errors
+    /// Returns an error if the cluster does not start or the tenant cannot be loaded.
     pub async fn start_as(options: LocalOptions, agents: usize, concurrent: u16) -> Result<Self> {
         let agents: Vec<String> = (0..agents).map(|n| format!("agent-{n:03}")).collect();
         let tenant = one_queue(&agents, concurrent);
         Self::open(options, agents, concurrent.into(), &tenant).await
     }
 
-    /// `nodes` nodes and the queues, rules and agents of this file. Its name, its key and its supervisor are added.
+    /// Starts `nodes` nodes on loopback, and loads the queues, rules and agents from the TOML text `tenant`. The
+    /// tenant's name, signing key and supervisor are added automatically.
+    ///
+    /// # Errors
+    /// Returns an error if the cluster does not start or the tenant cannot be loaded.
     pub async fn with_tenant(nodes: u64, agents: Vec<String>, tenant: &str) -> Result<Self> {
         let folder = tempfile::tempdir()?;
         let mut world = Self::open(local(&folder, nodes), agents, usize::MAX, tenant).await?;
@@ -207,12 +222,15 @@ impl World {
         })
     }
 
-    /// A token of the tenant.
+    /// Returns an access token for `subject` in the test tenant.
     pub fn token(&self, role: Role, subject: &str) -> String {
         token_of(TENANT, KID, role, subject)
     }
 
-    /// The shard of the tenant, and the node that leads it, as a running node knows.
+    /// Waits until shard 1 has a running leader, and returns that node's ID.
+    ///
+    /// # Errors
+    /// Returns an error if there is no such leader within 20 seconds.
     pub async fn leader(&mut self) -> Result<u64> {
         let until = Instant::now() + Duration::from_secs(20);
         loop {
@@ -227,13 +245,17 @@ impl World {
                 }
             }
             if Instant::now() > until {
-                bail!("shard 1 has no leader within 20 s");
+                bail!("shard 1 did not elect a leader within 20 s");
             }
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
     }
 
-    /// Waits until nothing is added to the log any more: offers, wrap-ups and returns of silent people have come to their end.
+    /// Waits until no Raft log has grown for three seconds, which indicates that pending offers, wrap-ups and other
+    /// timers have finished.
+    ///
+    /// # Errors
+    /// Returns an error if a node's status cannot be read, or if the logs are still growing after the timeout `within`.
     pub async fn wait_quiet(&mut self, within: Duration) -> Result<()> {
         const QUIET: Duration = Duration::from_secs(3);
         let until = Instant::now() + within;
@@ -248,14 +270,18 @@ impl World {
                 (last, since) = (Some(indexes), Instant::now());
             }
             if Instant::now() > until {
-                bail!("the logs still grow after {within:?}");
+                bail!("the Raft logs are still growing after {within:?}");
             }
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
         Ok(())
     }
 
-    /// Waits until the digests of every shard agree at an equal index on all running nodes that hold it.
+    /// Waits until all running replicas of each shard report the same state digest at the same log index.
+    ///
+    /// # Errors
+    /// Returns an error if a node's status cannot be read, two digests differ at the same index, or the replicas do not
+    /// converge before the timeout `within`.
     pub async fn wait_equal(&mut self, within: Duration) -> Result<()> {
         let until = Instant::now() + within;
         loop {
@@ -271,13 +297,13 @@ impl World {
                 .flat_map(BTreeMap::values)
                 .any(|digests| digests.len() > 1)
             {
-                bail!("replicas differ at an equal index: {seen:?}");
+                bail!("replicas have different digests at the same log index: {seen:?}");
             }
             if !seen.is_empty() && seen.values().all(|indexes| indexes.len() == 1) {
                 return Ok(());
             }
             if Instant::now() > until {
-                bail!("the replicas did not come to an equal index within {within:?}: {seen:?}");
+                bail!("the replicas did not reach the same log index within {within:?}: {seen:?}");
             }
             tokio::time::sleep(Duration::from_millis(50)).await;
         }

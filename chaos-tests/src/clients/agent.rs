@@ -1,4 +1,4 @@
-//! An agent: accepts most of what is offered, answers every second message of a customer.
+//! A simulated agent that accepts most offers and replies to about half of the customer's messages.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -45,7 +45,8 @@ impl Agent {
         }
     }
 
-    /// Most are accepted, some declined, some left to their deadline.
+    /// Accepts an offer after a short delay. About 1 in 20 offers is declined instead, and another 1 in 20 is left to
+    /// expire.
     fn offered(&self, conversation: ConversationId, epoch: Epoch, subject: &str) {
         let (client, recorder) = (self.client.clone(), self.recorder.clone());
         let (agent, of): (Name, Name) = (subject.into(), conversation.to_string().into());
@@ -81,7 +82,7 @@ impl Agent {
         });
     }
 
-    /// Answers every second message of a customer.
+    /// Replies to a customer's message if it has an odd sequence number and the conversation is assigned to this agent.
     async fn entry(&self, entry: TranscriptEntry, subject: &str, replies: &mut u64) {
         let mut client_log = self.client_log.lock().await;
         let of_customer = matches!(

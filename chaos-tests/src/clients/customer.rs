@@ -1,4 +1,4 @@
-//! A customer: one conversation after another, twelve messages each.
+//! A simulated customer that repeatedly starts a conversation, sends twelve more messages and closes it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use super::{Pace, ask, post, record};
 use crate::client_log::SharedClientLog;
 use crate::history::{By, Input, Operation, Outcome, Output, Recorder};
 
-/// A post by REST is given up on after so long: whether it was done is then not known.
+/// The timeout for sending a message over REST. After a timeout, the outcome is unknown.
 const POST_TIMEOUT: Duration = Duration::from_millis(1_500);
 const TURNS: u64 = 12;
 
@@ -91,7 +91,7 @@ impl Customer {
             by: By::Customer,
         };
         let pending = self.recorder.call(subject(self.number), close);
-        // An agent may have closed it before.
+        // The conversation may already be closed.
         if let Ok(Ack { seq: Some(seq), .. }) = record(pending, self.client.close_conversation(conversation)).await {
             let client_log = self.client_log.lock().await;
             client_log.deliveries.lock().ended.insert((conversation, seq));
@@ -141,14 +141,14 @@ impl Customer {
     }
 }
 
-/// What came of a post.
+/// The outcome of sending a message over REST.
 enum PostOutcome {
     At(u64),
     Refused(String),
     Unknown,
 }
 
-/// A caller of the REST API who asks once.
+/// A REST client that does not retry a request once it has been sent.
 pub(super) struct Rest {
     http: reqwest::Client,
     urls: Vec<String>,
@@ -159,7 +159,7 @@ impl Rest {
     pub(super) fn new(urls: Vec<String>, token: String) -> Self {
         let http = reqwest::Client::builder().timeout(POST_TIMEOUT);
         Self {
-            http: http.build().expect("a client can be made"),
+            http: http.build().expect("failed to build the HTTP client"),
             urls,
             token,
         }

@@ -1,5 +1,8 @@
-//! A reader: asks any node for transcripts, conversations and agents, and writes down what it is told, for the history: a reading
-//! that misses what was acknowledged before it was asked for is a stale one.
+//! A simulated client that reads transcripts, conversations and agents from random nodes and records the results in the
+//! history.
+//!
+//! This lets the linearizability check detect stale reads, which miss a write that was acknowledged before the read
+//! began.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -17,11 +20,11 @@ use crate::history::{AssignedConversation, Input, Name, ObservedEntry, Output, P
 use crate::oracle::Line;
 use crate::world::{SUPERVISOR, World};
 
-/// Between two readings.
+/// The interval between two reads.
 const EVERY: Duration = Duration::from_millis(60);
-/// A node that does not answer within this is given up on: nothing was read.
+/// The request timeout. A read that times out is recorded as rejected.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
-/// Readings are of one of the latest conversations.
+/// The number of most recent conversations from which a reader picks one to read.
 const LATEST: usize = 60;
 
 pub(super) struct Reader {
@@ -48,7 +51,7 @@ impl Reader {
         let agents = world.agents.iter();
         Self {
             name: format!("reader {number}"),
-            http: http.build().expect("a client can be made"),
+            http: http.build().expect("failed to build the HTTP client"),
             urls: world.urls.clone(),
             token: world.token(Role::Supervisor, SUPERVISOR),
             agents: agents
@@ -64,7 +67,7 @@ impl Reader {
     pub(super) async fn look(mut self, goes_on: Arc<AtomicBool>) {
         while goes_on.load(Ordering::Relaxed) {
             tokio::time::sleep(EVERY).await;
-            // Another node each time; where nobody listens, the next.
+            // Try the nodes in a different order each time.
             self.urls.shuffle(&mut self.dice);
             let what = self.dice.random_range(0..10);
             if what == 9 {
@@ -103,7 +106,7 @@ impl Reader {
         let page = self
             .get(&format!("/v1/conversations/{id}/entries?limit=500"), &self.token)
             .await;
-        // Who read nothing knows nothing.
+        // A failed read has no effect and constrains nothing.
         let Some(page) = page else {
             return pending.refused("not_read");
         };
@@ -142,7 +145,7 @@ impl Reader {
         }
     }
 
-    /// An agent's record and desk, as the agent's own.
+    /// Reads a random agent's status and conversations with that agent's token.
     async fn agent(&mut self) {
         let Some((name, token)) = self.agents.choose(&mut self.dice).cloned() else {
             return;

@@ -1,5 +1,5 @@
-//! Clients that misbehave: agents who come and go all the time, everybody reconnecting at once, clients that do not read, and clients
-//! that never finish what they began to say.
+//! Misbehaving clients: flapping agents, shift changes, reconnect storms, clients that never read, and requests that
+//! never complete.
 
 use std::time::Duration;
 
@@ -21,7 +21,7 @@ use protocol::token::Role;
 pub(super) const KINDS: &[Kind] = &[
     Kind {
         name: "agents-flap",
-        about: "agents sign out and in, and their connections break, all the time",
+        about: "agents repeatedly sign out, sign in and drop their connections",
         holds: "CDEIL",
         takes: Impact::Nothing,
         lasts_ms: (3000, 8000),
@@ -40,7 +40,7 @@ pub(super) const KINDS: &[Kind] = &[
     },
     Kind {
         name: "reconnect-storm",
-        about: "all connections of clients break at once, several times",
+        about: "all client connections drop at once, several times",
         holds: "CDEIL",
         takes: Impact::Nothing,
         lasts_ms: (200, 1500),
@@ -49,7 +49,7 @@ pub(super) const KINDS: &[Kind] = &[
     },
     Kind {
         name: "clients-stall",
-        about: "connections that follow everything and read nothing",
+        about: "clients subscribe to many conversations and never read from their sockets",
         holds: "LI",
         takes: Impact::Nothing,
         lasts_ms: (4000, 9000),
@@ -58,7 +58,7 @@ pub(super) const KINDS: &[Kind] = &[
     },
     Kind {
         name: "slow-loris",
-        about: "connections that never finish their request",
+        about: "clients send HTTP requests slowly and never complete them",
         holds: "LI",
         takes: Impact::Nothing,
         lasts_ms: (3000, 9000),
@@ -77,7 +77,9 @@ impl Fault for Flap {
     async fn strike(&mut self, testbed: &mut Testbed, dice: &mut FaultRng) -> Result<Option<String>> {
         let share = dice.random_range(20..60);
         self.stop = Some(testbed.clients.let_agents_flap(share, dice.random()));
-        Ok(Some(format!("{share} % of the agents come and go")))
+        Ok(Some(format!(
+            "{share}% of the agents repeatedly sign out and disconnect"
+        )))
     }
 
     async fn heal(&mut self, testbed: &mut Testbed, _: &mut FaultRng) -> Result<FaultEffect> {
@@ -85,7 +87,7 @@ impl Fault for Flap {
         if let Some(task) = self.stop.take() {
             self.flaps = task.await?;
         }
-        Ok(FaultEffect::new(self.flaps, "comings and goings"))
+        Ok(FaultEffect::new(self.flaps, "sign-outs and disconnections"))
     }
 }
 
@@ -104,7 +106,7 @@ impl Fault for ShiftChange {
             .clients
             .sign_agents_in_gradually(Duration::from_millis(600))
             .await;
-        Ok(FaultEffect::new(agents, "agents who signed in again"))
+        Ok(FaultEffect::new(agents, "agents signed in again"))
     }
 }
 
@@ -117,17 +119,17 @@ impl Fault for Storm {
             self.0 += testbed.clients.break_all();
             tokio::time::sleep(Duration::from_millis(dice.random_range(50..800))).await;
         }
-        Ok(Some(format!("{} connections broken", self.0)))
+        Ok(Some(format!("dropped {} connections", self.0)))
     }
 
     async fn heal(&mut self, _: &mut Testbed, _: &mut FaultRng) -> Result<FaultEffect> {
-        Ok(FaultEffect::new(self.0, "connections"))
+        Ok(FaultEffect::new(self.0, "connections dropped"))
     }
 }
 
 type Socket = WebSocketStream<MaybeTlsStream<TcpStream>>;
 
-/// Supervisors who follow all conversations on every node and then read nothing.
+/// Supervisor connections on every node that subscribe to recent conversations and never read.
 struct Stalled(Vec<Socket>);
 
 #[async_trait(?Send)]
@@ -139,19 +141,19 @@ impl Fault for Stalled {
             let url = testbed.world.cluster.api_url(node)?.replacen("http", "ws", 1) + "/v1/ws";
             for instance in 0..4 {
                 let greeting = stall(&url, &token, node * 10 + instance, &conversations);
-                // A node that goes away just now takes no greeting.
+                // The node may be unreachable because of a concurrent fault.
                 if let Ok(Ok(socket)) = tokio::time::timeout(Duration::from_secs(3), greeting).await {
                     self.0.push(socket);
                 }
             }
         }
-        Ok((!self.0.is_empty()).then(|| format!("{} sockets follow and do not read", self.0.len())))
+        Ok((!self.0.is_empty()).then(|| format!("{} sockets are subscribed and do not read", self.0.len())))
     }
 
     async fn heal(&mut self, _: &mut Testbed, _: &mut FaultRng) -> Result<FaultEffect> {
         let sockets = self.0.len() as u64;
         self.0.clear();
-        Ok(FaultEffect::new(sockets, "sockets that did not read"))
+        Ok(FaultEffect::new(sockets, "stalled sockets"))
     }
 }
 
@@ -166,7 +168,7 @@ async fn stall(url: &str, token: &str, instance: u64, follow: &[String]) -> Resu
     Ok(socket)
 }
 
-/// Requests that say a byte now and then.
+/// A Slowloris attack: HTTP requests that send one byte every 200 ms and never complete.
 struct Slowloris(Vec<JoinHandle<bool>>);
 
 #[async_trait(?Send)]
@@ -174,12 +176,15 @@ impl Fault for Slowloris {
     async fn strike(&mut self, testbed: &mut Testbed, _: &mut FaultRng) -> Result<Option<String>> {
         for node in testbed.awake() {
             let url = testbed.world.cluster.api_url(node)?;
-            let address = url.strip_prefix("http://").context("an URL without TLS")?.to_owned();
+            let address = url
+                .strip_prefix("http://")
+                .context("the node's API URL is not plain HTTP")?
+                .to_owned();
             for _ in 0..30 {
                 self.0.push(tokio::spawn(whisper(address.clone())));
             }
         }
-        Ok(Some(format!("{} requests that do not end", self.0.len())))
+        Ok(Some(format!("started {} requests that never complete", self.0.len())))
     }
 
     async fn heal(&mut self, testbed: &mut Testbed, _: &mut FaultRng) -> Result<FaultEffect> {
@@ -190,12 +195,13 @@ impl Fault for Slowloris {
         let connections = testbed.metric("kaiwa_connections").await;
         Ok(FaultEffect::new(
             all as u64,
-            format!("requests; {connections} real connections meanwhile"),
+            format!("slow requests, alongside {connections} regular connections"),
         ))
     }
 }
 
-/// Says a request's head a byte at a time; whether it was cut off.
+/// Sends an endless HTTP header one byte at a time. Returns `true` when the server closes the connection, or `false` if
+/// connecting fails.
 async fn whisper(address: String) -> bool {
     let Ok(mut stream) = TcpStream::connect(address).await else {
         return false;

@@ -1,4 +1,4 @@
-//! A node whose wall clock jumps, or goes too fast or too slow. Its monotonic clock goes on.
+//! Jumps and drift of a node's wall clock. The monotonic clock is not affected.
 
 use anyhow::Result;
 use async_trait::async_trait;
@@ -11,7 +11,7 @@ use crate::testbed::Testbed;
 pub(super) const KINDS: &[Kind] = &[
     Kind {
         name: "clock-jump",
-        about: "the wall clock of one node jumps by up to two minutes, there and back",
+        about: "one node's wall clock jumps forward or backward by up to two minutes",
         holds: "BCI",
         takes: Impact::Nothing,
         lasts_ms: (1500, 6000),
@@ -20,7 +20,7 @@ pub(super) const KINDS: &[Kind] = &[
     },
     Kind {
         name: "clock-drift",
-        about: "the wall clock of one node goes up to ten percent too fast or too slow",
+        about: "one node's wall clock runs up to 10% too fast or too slow",
         holds: "BCI",
         takes: Impact::Nothing,
         lasts_ms: (3000, 8000),
@@ -61,15 +61,15 @@ impl Fault for ClockFault {
                 format!("jumps by {by_ms} ms")
             }
         };
-        Ok(Some(format!("the clock of {:?} {what}", self.node)))
+        Ok(Some(format!("the clock of node {:?} {what}", self.node)))
     }
 
     async fn heal(&mut self, testbed: &mut Testbed, _: &mut FaultRng) -> Result<FaultEffect> {
         let Some(clock) = self.node.and_then(|node| testbed.clock(node)) else {
-            return Ok(FaultEffect::new(0, "nothing"));
+            return Ok(FaultEffect::new(0, "nodes affected"));
         };
         let off_ms = clock.error_ms();
         clock.heal()?;
-        Ok(FaultEffect::new(off_ms.unsigned_abs(), "ms off in the end"))
+        Ok(FaultEffect::new(off_ms.unsigned_abs(), "ms of clock error"))
     }
 }

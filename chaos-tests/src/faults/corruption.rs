@@ -1,5 +1,7 @@
-//! Bits that flip in the files of a stopped node. It must notice and stop, or set the file aside and fill it again; a node whose log is
-//! damaged is replaced by a new one.
+//! Bit flips in the files of a stopped node.
+//!
+//! The node must either detect the corruption and exit, or quarantine the file and rebuild it. A node that exits is
+//! replaced with a new one. A corrupt log always requires that.
 
 use std::time::Duration;
 
@@ -14,7 +16,7 @@ use crate::testbed::{Disk, SHARD, Testbed, WAIT_TIMEOUT};
 pub(super) const KINDS: &[Kind] = &[
     Kind {
         name: "rot-log",
-        about: "a bit flips inside the log of a stopped node, which is then replaced",
+        about: "a bit flips in the Raft log of a stopped node, which is then replaced",
         holds: "AHK",
         takes: Impact::Node,
         lasts_ms: (200, 1500),
@@ -32,7 +34,7 @@ pub(super) const KINDS: &[Kind] = &[
     },
     Kind {
         name: "rot-rows",
-        about: "a bit flips in the rows of a stopped node",
+        about: "a bit flips in the row store of a stopped node",
         holds: "AHK",
         takes: Impact::Node,
         lasts_ms: (200, 1500),
@@ -41,7 +43,7 @@ pub(super) const KINDS: &[Kind] = &[
     },
 ];
 
-/// A node that must notice is given so long to stop, or to be ready.
+/// The time within which a node with a corrupt file must either exit or become ready.
 const NOTICES_WITHIN: Duration = Duration::from_secs(60);
 
 struct Corruption {
@@ -76,14 +78,14 @@ impl Fault for Corruption {
         self.node = Some(node);
         match damage::flip_bit(&testbed.data(node), self.target, dice.random()) {
             Ok(done) => Ok(Some(format!(
-                "{node}: {}, byte {}: {:02x?} became {:02x?}",
+                "node {node}: {}, byte {}: {:02x?} became {:02x?}",
                 done.path.display(),
                 done.offset,
                 done.before,
                 done.after
             ))),
             Err(error) => {
-                tracing::info!("nothing to damage: {error:#}");
+                tracing::info!("found no file to corrupt: {error:#}");
                 testbed.start_node(node)?;
                 self.node = None;
                 Ok(None)
@@ -93,13 +95,13 @@ impl Fault for Corruption {
 
     async fn heal(&mut self, testbed: &mut Testbed, _: &mut FaultRng) -> Result<FaultEffect> {
         let Some(node) = self.node else {
-            return Ok(FaultEffect::new(0, "nothing"));
+            return Ok(FaultEffect::new(0, "nodes affected"));
         };
         testbed.start_node(node)?;
-        // It says so and ends, or it is ready: nothing between.
+        // The node must either report the corruption and exit, or become ready.
         let decided = async |testbed: &mut Testbed| testbed.is_ready(node).await || !testbed.awake().contains(&node);
         testbed
-            .until("a node with a damaged file stops or is ready", NOTICES_WITHIN, decided)
+            .until("the corrupted node exits or is ready", NOTICES_WITHIN, decided)
             .await?;
         testbed.distrust.looked += 1;
         if testbed.awake().contains(&node) {
@@ -108,16 +110,19 @@ impl Fault for Corruption {
                 testbed
                     .distrust
                     .violations
-                    .push(format!("node {node} runs with a log of which a bit was flipped"));
+                    .push(format!("node {node} is running with a corrupt log"));
             }
-            return Ok(FaultEffect::new(1, "file; the node set it aside, or read around it"));
+            return Ok(FaultEffect::new(
+                1,
+                "file corrupted; the node quarantined it or was not affected",
+            ));
         }
         let said = testbed.world.cluster.log_tail(node);
         ensure!(
             said.contains("damaged") || said.contains("remove this node"),
-            "node {node} ended, and does not say that its files are damaged:\n{said}"
+            "node {node} exited without reporting corrupt files; its log ends with:\n{said}"
         );
-        // Replaced: under a new number, by an empty disk.
+        // Replace the node with one that has a new ID and an empty disk.
         let added = testbed.add_node().await?;
         testbed.remove_node(node).await?;
         *testbed.disk(node) = Disk::Plain;
@@ -125,7 +130,7 @@ impl Fault for Corruption {
         testbed.until("the new node is ready", WAIT_TIMEOUT, ready).await?;
         Ok(FaultEffect::new(
             1,
-            format!("file; {node} stopped and was replaced by {added}"),
+            format!("file corrupted; node {node} exited and was replaced by node {added}"),
         ))
     }
 }

@@ -1,4 +1,5 @@
-//! A disk without room. The node stops taking what it cannot keep, and goes on by itself when there is room again.
+//! A full disk. The node must stop accepting writes that it cannot store, and recover without a restart once space is
+//! available.
 
 use std::time::Duration;
 
@@ -13,7 +14,7 @@ use crate::testbed::{Disk, Testbed, WAIT_TIMEOUT};
 
 pub(super) const KINDS: &[Kind] = &[Kind {
     name: "disk-full",
-    about: "the disk of one node has no room; later it has",
+    about: "one node's disk fills up, and space is freed later",
     holds: "AKL",
     takes: Impact::Node,
     lasts_ms: (2000, 8000),
@@ -21,7 +22,8 @@ pub(super) const KINDS: &[Kind] = &[Kind {
     make: || Box::new(DiskFull::default()),
 }];
 
-/// A closed replica looks for room at growing intervals.
+/// The time within which a node must be ready after space is freed. A closed replica checks for free space with
+/// backoff.
 const BACK_WITHIN: Duration = Duration::from_secs(60);
 
 #[derive(Default)]
@@ -55,41 +57,44 @@ impl Fault for DiskFull {
             Disk::Plain => return Ok(None),
         }
         Ok(Some(format!(
-            "no room on {node}, beyond {leave} bytes where it is a real disk"
+            "the disk of node {node} is full (a loop device keeps {leave} bytes free)"
         )))
     }
 
     async fn heal(&mut self, testbed: &mut Testbed, _: &mut FaultRng) -> Result<FaultEffect> {
         let Some(node) = self.node else {
-            return Ok(FaultEffect::new(0, "nothing"));
+            return Ok(FaultEffect::new(0, "nodes affected"));
         };
         let armed = self.armed;
         let met = match testbed.disk(node) {
             Disk::Loop(disk) => {
                 let free = disk.free_bytes()?;
                 disk.make_room()?;
-                FaultEffect::new(u64::from(free < 1 << 20), format!("disk with {free} bytes left"))
+                FaultEffect::new(
+                    u64::from(free < 1 << 20),
+                    format!("disk filled, with {free} bytes left"),
+                )
             }
             Disk::Faulty(layer) => {
                 let faults = layer.faults();
                 let fired = armed.map_or(0, |armed| faults.fired(armed));
                 faults.disarm_all();
-                FaultEffect::new(fired, "writes refused")
+                FaultEffect::new(fired, "writes rejected")
             }
-            Disk::Plain => FaultEffect::new(0, "nothing"),
+            Disk::Plain => FaultEffect::new(0, "nodes affected"),
         };
-        // Without help: the same process takes part again.
+        // The same process must recover without intervention.
         let ready = async |testbed: &mut Testbed| testbed.is_ready(node).await;
         let back = testbed
-            .until("a node that has room again is ready", BACK_WITHIN, ready)
+            .until("the node is ready after disk space was freed", BACK_WITHIN, ready)
             .await?;
         ensure!(
             testbed.world.cluster.pid(node) == self.pid,
-            "node {node} did not live through a full disk"
+            "node {node} did not survive a full disk"
         );
         Ok(FaultEffect::new(
             met.count,
-            format!("{}; ready again {back:?} after there was room", met.what),
+            format!("{}; ready {back:?} after space was freed", met.what),
         ))
     }
 }

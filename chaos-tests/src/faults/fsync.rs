@@ -1,5 +1,7 @@
-//! A sync that fails, and with it the bytes that it should have kept. The node acknowledges nothing more by that log, and syncs it never
-//! again; somebody looks after the disk and starts it anew.
+//! A failed fsync that loses the unsynced data.
+//!
+//! The node must not retry the fsync or acknowledge further writes to that log. Healing repairs the disk and restarts
+//! the node, as an operator would.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -15,7 +17,7 @@ use crate::testbed::{Disk, SHARD, Testbed};
 pub(super) const KINDS: &[Kind] = &[
     Kind {
         name: "fsync-fails-log",
-        about: "a sync of the log fails with EIO, and its bytes are gone",
+        about: "an fsync of the Raft log fails with EIO, and the unsynced data is lost",
         holds: "AHK",
         takes: Impact::Node,
         lasts_ms: (1500, 5000),
@@ -24,7 +26,7 @@ pub(super) const KINDS: &[Kind] = &[
     },
     Kind {
         name: "fsync-fails-rows",
-        about: "a sync of the rows fails with EIO, and its bytes are gone",
+        about: "an fsync of the row store fails with EIO, and the unsynced data is lost",
         holds: "AHK",
         takes: Impact::Node,
         lasts_ms: (8_000, 14_000),
@@ -77,22 +79,22 @@ impl Fault for FsyncFailure {
         let armed = faults.arm(faulty_fs::Fault::SyncFails, times, paths);
         self.armed = Some((node, armed, faults.now()));
         Ok(Some(format!(
-            "syncs of {node} under {} fail: {times:?}",
+            "fsyncs of node {node} under {} fail: {times:?}",
             folder.display()
         )))
     }
 
     async fn heal(&mut self, testbed: &mut Testbed, _: &mut FaultRng) -> Result<FaultEffect> {
         let Some((node, armed, since)) = self.armed.take() else {
-            return Ok(FaultEffect::new(0, "nothing"));
+            return Ok(FaultEffect::new(0, "nodes affected"));
         };
         let (folder, _) = self.paths();
         let Disk::Faulty(layer) = testbed.disk(node) else {
-            return Ok(FaultEffect::new(0, "nothing"));
+            return Ok(FaultEffect::new(0, "nodes affected"));
         };
         let faults = layer.faults();
         let fired = faults.fired(armed);
-        // A failed sync is never tried again: by a log that was told so there is no later one that succeeds.
+        // A failed fsync must never be retried, so no successful fsync may follow it in this directory.
         let syncs = faults.syncs();
         let of_this = syncs
             .iter()
@@ -106,21 +108,21 @@ impl Fault for FsyncFailure {
                 _ => {}
             }
         }
-        // What a process started anew does with its disk is another matter.
+        // The rule applies only to this process. A restarted node may sync the files again.
         testbed.kill(node)?;
         let Disk::Faulty(layer) = testbed.disk(node) else {
-            return Ok(FaultEffect::new(0, "nothing"));
+            return Ok(FaultEffect::new(0, "nodes affected"));
         };
         layer.faults().disarm(armed);
         testbed.distrust.looked += u64::from(fired > 0);
         if let Some(retried) = retried {
             testbed.distrust.violations.push(format!(
-                "node {node} synced {} again at {:?}, after a sync of it had failed",
+                "node {node} synced {} again at {:?} after an fsync had failed",
                 retried.path.display(),
                 retried.at
             ));
         }
         testbed.start_node(node)?;
-        Ok(FaultEffect::new(fired, "syncs failed"))
+        Ok(FaultEffect::new(fired, "fsyncs failed"))
     }
 }

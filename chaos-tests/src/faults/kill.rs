@@ -1,4 +1,4 @@
-//! kill -9: of one, of the leader, of one after the other, of all; with a torn write at the end of the log.
+//! `kill -9` of one node, of the leader, of each node in turn or of all nodes, and torn writes at the end of the log.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use crate::testbed::{SHARD, Testbed, WAIT_TIMEOUT};
 pub(super) const KINDS: &[Kind] = &[
     Kind {
         name: "kill-one",
-        about: "kill -9 of one node, the leader more often than not",
+        about: "kill -9 of one node, usually the leader",
         holds: "ABCDEFGHIJMN",
         takes: Impact::Node,
         lasts_ms: (300, 5000),
@@ -32,7 +32,7 @@ pub(super) const KINDS: &[Kind] = &[
     },
     Kind {
         name: "kill-rolling",
-        about: "kill -9 of every node, one soon after the other",
+        about: "kill -9 of each node in quick succession",
         holds: "ABCDEFGHIJMN",
         takes: Impact::Service,
         lasts_ms: (50, 400),
@@ -50,7 +50,7 @@ pub(super) const KINDS: &[Kind] = &[
     },
     Kind {
         name: "torn-write",
-        about: "kill -9, and half a record at the end of the log",
+        about: "kill -9 of one node, leaving a partial record at the end of its log",
         holds: "AGKN",
         takes: Impact::Node,
         lasts_ms: (300, 3000),
@@ -63,9 +63,9 @@ pub(super) const KINDS: &[Kind] = &[
 enum KillTarget {
     One,
     Leader,
-    /// One, and its log ends with half a record.
+    /// One node, whose log is left with a partial record at the end.
     Torn,
-    /// All, one soon after the other.
+    /// Every node, in quick succession.
     Rolling,
     All,
 }
@@ -103,7 +103,7 @@ impl Fault for Kill {
                 testbed.world.cluster.kill_all()?;
                 testbed.look_around();
             }
-            // Each is back before the next goes, but nobody waits until it has caught up.
+            // Each node is restarted before the next is killed, without waiting for it to catch up.
             KillTarget::Rolling => {
                 for node in self.killed.clone() {
                     testbed.kill(node)?;
@@ -113,7 +113,7 @@ impl Fault for Kill {
                 }
             }
         }
-        let mut what = format!("killed {:?}", self.killed);
+        let mut what = format!("killed nodes {:?}", self.killed);
         if self.which == KillTarget::Torn {
             let data = testbed.data(node);
             let torn = match dice.random_bool(0.7) {
@@ -121,7 +121,7 @@ impl Fault for Kill {
                 false => damage::torn_zeros(&data, SHARD, dice.random())?,
             };
             what.push_str(&format!(
-                "; {} bytes behind the end of {}",
+                "; appended {} bytes to {}",
                 torn.after.len(),
                 torn.path.display()
             ));
@@ -132,14 +132,15 @@ impl Fault for Kill {
     async fn heal(&mut self, testbed: &mut Testbed, _: &mut FaultRng) -> Result<FaultEffect> {
         self.killed.iter().try_for_each(|node| testbed.start_node(*node))?;
         if self.which == KillTarget::Torn {
-            // It cuts the torn end off and takes part; what it must not have lost is A.
+            // The node must truncate the partial record and rejoin. Invariant A checks that nothing acknowledged is
+            // lost.
             let node = self.killed[0];
             let ready = async |testbed: &mut Testbed| testbed.is_ready(node).await;
             testbed
-                .until("a node with a torn log is ready", WAIT_TIMEOUT, ready)
+                .until("the node with a torn write in its log is ready", WAIT_TIMEOUT, ready)
                 .await?;
             testbed.distrust.looked += 1;
         }
-        Ok(FaultEffect::new(self.killed.len() as u64, "processes"))
+        Ok(FaultEffect::new(self.killed.len() as u64, "processes killed"))
     }
 }

@@ -1,4 +1,4 @@
-//! Nodes that join and leave while everybody works, and replicas that move between them.
+//! Membership changes and replica moves under load.
 
 use anyhow::Result;
 use async_trait::async_trait;
@@ -10,7 +10,7 @@ use crate::testbed::Testbed;
 pub(super) const KINDS: &[Kind] = &[
     Kind {
         name: "membership",
-        about: "a new node joins, catches up and votes; an old one, the leader perhaps, leaves for good",
+        about: "a new node joins and becomes a voter, then a node (possibly the leader) is removed",
         holds: "AEFGHIMN",
         takes: Impact::Nothing,
         lasts_ms: (500, 3000),
@@ -19,7 +19,7 @@ pub(super) const KINDS: &[Kind] = &[
     },
     Kind {
         name: "placement",
-        about: "each shard is to be held by three nodes, and then by all again: replicas move meanwhile",
+        about: "replicas move because each shard is limited to three replicas, and the limit is then removed",
         holds: "AEFGHIMN",
         takes: Impact::Nothing,
         lasts_ms: (3000, 8000),
@@ -41,12 +41,12 @@ impl Placement {
 impl Fault for Placement {
     async fn strike(&mut self, testbed: &mut Testbed, _: &mut FaultRng) -> Result<Option<String>> {
         Self::held_by(testbed, Some(3)).await?;
-        Ok(Some("three nodes are to hold each shard".to_owned()))
+        Ok(Some("limited each shard to three replicas".to_owned()))
     }
 
     async fn heal(&mut self, testbed: &mut Testbed, _: &mut FaultRng) -> Result<FaultEffect> {
         Self::held_by(testbed, None).await?;
-        Ok(FaultEffect::new(1, "time: all are to hold them again"))
+        Ok(FaultEffect::new(1, "replica limit set and removed"))
     }
 }
 
@@ -60,17 +60,20 @@ impl Fault for Change {
     async fn strike(&mut self, testbed: &mut Testbed, _: &mut FaultRng) -> Result<Option<String>> {
         let added = testbed.add_node().await?;
         self.changed += 1;
-        Ok(Some(format!("{added} joined")))
+        Ok(Some(format!("node {added} joined")))
     }
 
     async fn heal(&mut self, testbed: &mut Testbed, dice: &mut FaultRng) -> Result<FaultEffect> {
-        // Those that can be hurt otherwise stay, so that later faults find them.
+        // Keep the nodes with special disks, which later faults need.
         let plain = testbed.with_plain_disk();
         let leaving = any(&plain, dice);
         if let Some(node) = leaving {
             testbed.remove_node(node).await?;
             self.changed += 1;
         }
-        Ok(FaultEffect::new(self.changed, format!("changes; {leaving:?} left")))
+        Ok(FaultEffect::new(
+            self.changed,
+            format!("membership changes; removed node {leaving:?}"),
+        ))
     }
 }

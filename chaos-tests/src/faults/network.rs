@@ -1,4 +1,4 @@
-//! Lines that lose, delay, reorder or repeat packets, by a router in user space.
+//! Packet loss, delay, reordering and duplication, injected by a user-space router.
 
 use anyhow::Result;
 use async_trait::async_trait;
@@ -12,7 +12,7 @@ use crate::testbed::{Testbed, host};
 pub(super) const KINDS: &[Kind] = &[
     Kind {
         name: "line-loss",
-        about: "a share of the packets of a node is lost",
+        about: "some packets to and from one node are lost",
         holds: "BEFG",
         takes: Impact::Nothing,
         lasts_ms: (1500, 7000),
@@ -21,7 +21,7 @@ pub(super) const KINDS: &[Kind] = &[
     },
     Kind {
         name: "line-delay",
-        about: "packets of a node take long, some longer",
+        about: "packets to and from one node are delayed, with jitter",
         holds: "BEFG",
         takes: Impact::Nothing,
         lasts_ms: (1500, 7000),
@@ -30,7 +30,7 @@ pub(super) const KINDS: &[Kind] = &[
     },
     Kind {
         name: "line-reorder",
-        about: "packets of a node overtake each other",
+        about: "packets to and from one node are reordered",
         holds: "BEFG",
         takes: Impact::Nothing,
         lasts_ms: (1500, 7000),
@@ -39,7 +39,7 @@ pub(super) const KINDS: &[Kind] = &[
     },
     Kind {
         name: "line-duplicate",
-        about: "packets of a node arrive twice",
+        about: "packets to and from one node are duplicated",
         holds: "BEFG",
         takes: Impact::Nothing,
         lasts_ms: (1500, 7000),
@@ -52,7 +52,7 @@ struct NetworkFault {
     how: fn(&mut FaultRng) -> Disturbance,
     count: fn(&LineCounters) -> u64,
     lines: Vec<Line>,
-    /// What the lines had met before.
+    /// The number of packets that had been affected on these links before the fault was injected.
     before: u64,
 }
 
@@ -74,7 +74,8 @@ impl NetworkFault {
     }
 }
 
-/// How a line is disturbed, and what of its tally that shows.
+/// A pair of functions: the first draws the parameters of a network fault, and the second reads the number of affected
+/// packets.
 type DisturbanceKind = (fn(&mut FaultRng) -> Disturbance, fn(&LineCounters) -> u64);
 
 const LOSS: DisturbanceKind = (
@@ -130,12 +131,12 @@ impl Fault for NetworkFault {
         for other in others {
             testbed.router.disturb_between(host(node), other, &how)?;
         }
-        Ok(Some(format!("all lines of {node}: {how:?}")))
+        Ok(Some(format!("all links of node {node}: {how:?}")))
     }
 
     async fn heal(&mut self, testbed: &mut Testbed, _: &mut FaultRng) -> Result<FaultEffect> {
         let met = self.met(testbed) - self.before;
         testbed.router.heal_all()?;
-        Ok(FaultEffect::new(met, "packets"))
+        Ok(FaultEffect::new(met, "packets affected"))
     }
 }

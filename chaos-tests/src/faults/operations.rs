@@ -1,4 +1,4 @@
-//! What operators do while everybody works: backups, new certificates, nodes that move.
+//! Routine operations under load: backups, certificate rotation and address changes.
 
 use anyhow::Result;
 use async_trait::async_trait;
@@ -7,13 +7,14 @@ use reqwest::Method;
 use super::{Fault, FaultEffect, FaultRng, Impact, Kind, any, victim};
 use crate::testbed::{Testbed, host};
 
-/// Its name is known to `run.rs`: where it strikes, the run ends with the loss of all disks.
+/// The name of the backup fault. A run that includes it ends by deleting every node's data and restoring the cluster
+/// from the backup.
 pub const BACKUP: &str = "backup";
 
 pub(super) const KINDS: &[Kind] = &[
     Kind {
         name: BACKUP,
-        about: "a backup is taken, of what has come since the last; in the end all disks are lost, and everything comes back from it",
+        about: "an incremental backup is taken; the run ends by deleting all data and restoring it from the backup",
         holds: "ABCDEFGHIMN",
         takes: Impact::Nothing,
         lasts_ms: (50, 500),
@@ -22,7 +23,7 @@ pub(super) const KINDS: &[Kind] = &[
     },
     Kind {
         name: "new-certificates",
-        about: "every node gets a new certificate while it runs, and the links between two are made anew with them",
+        about: "every running node reloads a new certificate, and two nodes reconnect with theirs",
         holds: "AEFGHIMN",
         takes: Impact::Nothing,
         lasts_ms: (50, 500),
@@ -31,7 +32,7 @@ pub(super) const KINDS: &[Kind] = &[
     },
     Kind {
         name: "other-address",
-        about: "kill -9 of a node, which comes back under an address that nobody knows",
+        about: "kill -9 of a node, which restarts at an address that its peers do not know",
         holds: "AEFGHIMN",
         takes: Impact::Node,
         lasts_ms: (300, 3000),
@@ -83,7 +84,7 @@ impl Fault for Certificates {
             return Ok(None);
         }
         Ok(Some(format!(
-            "{} new certificates; {severed} connections between {one} and {other} ended",
+            "renewed {} certificates and closed {severed} connections between nodes {one} and {other}",
             self.renewed
         )))
     }
@@ -107,7 +108,7 @@ impl Fault for AddressChange {
         let before = testbed.world.cluster.cluster_address(node)?;
         let now = testbed.world.cluster.move_node(node)?;
         self.node = Some(node);
-        Ok(Some(format!("{node} was at {before}, and comes back at {now}")))
+        Ok(Some(format!("node {node} moves from {before} to {now}")))
     }
 
     async fn heal(&mut self, testbed: &mut Testbed, _: &mut FaultRng) -> Result<FaultEffect> {

@@ -1,4 +1,4 @@
-//! Actors that panic in the middle of a message, by failpoints.
+//! Actor panics, injected through failpoints.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use crate::testbed::Testbed;
 
 pub(super) const KINDS: &[Kind] = &[Kind {
     name: "actor-panic",
-    about: "actors of the leader panic while they handle a message",
+    about: "the leader's actors panic while handling a message",
     holds: "ACI",
     takes: Impact::Nothing,
     lasts_ms: (500, 4000),
@@ -22,10 +22,10 @@ pub(super) const KINDS: &[Kind] = &[Kind {
     make: || Box::new(Panics::default()),
 }];
 
-/// The actors that have a failpoint where they take a message.
+/// The actor types that have a failpoint in their message handler.
 const ACTORS: [&str; 4] = ["queue_manager", "conversation", "agent", "supervisor"];
 
-/// For a node to hear of it.
+/// The timeout for setting or clearing a failpoint on one node.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Default)]
@@ -34,7 +34,7 @@ struct Panics {
     restarts_before: u64,
 }
 
-/// Restarts of actors that the nodes counted so far.
+/// Returns the total number of actor restarts that the running nodes report.
 async fn restarts(testbed: &mut Testbed) -> u64 {
     testbed.metric("kaiwa_actor_restarts_total").await as u64
 }
@@ -54,19 +54,20 @@ impl Fault for Panics {
                 .world
                 .cluster
                 .admin(node, reqwest::Method::PUT, &path, Some(&body));
-            // Another fault may keep it from hearing.
+            // A concurrent fault may make the node unreachable.
             if let Ok(Ok(_)) = tokio::time::timeout(WAIT_TIMEOUT, call).await {
                 self.armed.push((node, path));
             }
         }
         let nodes: Vec<u64> = self.armed.iter().map(|(node, _)| *node).collect();
-        Ok((!nodes.is_empty()).then(|| format!("the next {times} messages to a {actor} panic, on {nodes:?}")))
+        Ok((!nodes.is_empty())
+            .then(|| format!("{actor} actors panic on the next {times} messages, on nodes {nodes:?}")))
     }
 
     async fn heal(&mut self, testbed: &mut Testbed, _: &mut FaultRng) -> Result<FaultEffect> {
         for (node, path) in &self.armed {
             let body = json!({ "actions": "off" });
-            // A node that ended meanwhile has forgotten it.
+            // Errors are ignored, because a node that has exited no longer has the failpoint.
             let call = testbed
                 .world
                 .cluster

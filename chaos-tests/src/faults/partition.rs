@@ -1,4 +1,4 @@
-//! Nodes that do not see each other, or not all, or not both ways; nodes that clients do not see.
+//! Complete, partial and one-way network partitions between nodes, and between clients and a node.
 
 use anyhow::Result;
 use async_trait::async_trait;
@@ -12,7 +12,7 @@ use crate::testbed::{Testbed, host};
 pub(super) const KINDS: &[Kind] = &[
     Kind {
         name: "partition-lonely",
-        about: "one node is cut off from the others, and clients still see it",
+        about: "one node is isolated from the other nodes, but clients can still reach it",
         holds: "ABCDEFGHIJMN",
         takes: Impact::Node,
         lasts_ms: (800, 6000),
@@ -21,7 +21,7 @@ pub(super) const KINDS: &[Kind] = &[
     },
     Kind {
         name: "partition-gone",
-        about: "one node is cut off from everybody",
+        about: "one node is isolated from the other nodes and from clients",
         holds: "ABCDEFGHIJMN",
         takes: Impact::Node,
         lasts_ms: (800, 6000),
@@ -30,7 +30,7 @@ pub(super) const KINDS: &[Kind] = &[
     },
     Kind {
         name: "partition-one-way",
-        about: "one node hears the others and is not heard, or the other way round",
+        about: "one node can only send to its peers, or only receive from them",
         holds: "ABCDEFGHIJMN",
         takes: Impact::Node,
         lasts_ms: (800, 6000),
@@ -39,7 +39,7 @@ pub(super) const KINDS: &[Kind] = &[
     },
     Kind {
         name: "partition-bridge",
-        about: "one node sees the others, who do not see each other",
+        about: "the cluster splits in two, and only one node can reach both halves",
         holds: "ABCDEFGHIJMN",
         takes: Impact::Nothing,
         lasts_ms: (800, 6000),
@@ -48,7 +48,7 @@ pub(super) const KINDS: &[Kind] = &[
     },
     Kind {
         name: "partition-ring",
-        about: "each node sees its two neighbours (from four nodes on)",
+        about: "each node can reach only its two neighbors (needs at least four nodes)",
         holds: "ABCDEFGHIJMN",
         takes: Impact::Nothing,
         lasts_ms: (800, 6000),
@@ -57,7 +57,7 @@ pub(super) const KINDS: &[Kind] = &[
     },
     Kind {
         name: "partition-clients",
-        about: "clients do not see one node",
+        about: "clients cannot reach one node",
         holds: "ABCDEFGHIJMN",
         takes: Impact::Nothing,
         lasts_ms: (800, 6000),
@@ -123,6 +123,6 @@ impl Fault for Cut {
     async fn heal(&mut self, testbed: &mut Testbed, _: &mut FaultRng) -> Result<FaultEffect> {
         let met = testbed.net.met()?.since(&self.before);
         testbed.net.heal()?;
-        Ok(FaultEffect::new(met.total(), "packets thrown away"))
+        Ok(FaultEffect::new(met.total(), "packets dropped"))
     }
 }

@@ -1,4 +1,5 @@
-//! SIGSTOP for longer than a lease, then SIGCONT: the node goes on as if no time had passed.
+//! A process pause: SIGSTOP, which can outlast the leader's lease, followed by SIGCONT. The node resumes with stale
+//! state.
 
 use anyhow::Result;
 use async_trait::async_trait;
@@ -8,7 +9,7 @@ use crate::testbed::Testbed;
 
 pub(super) const KINDS: &[Kind] = &[Kind {
     name: "pause",
-    about: "SIGSTOP of one node past the lease, then SIGCONT",
+    about: "one node is suspended with SIGSTOP, possibly past its lease, and then resumed",
     holds: "BCDEFGHI",
     takes: Impact::Node,
     lasts_ms: (500, 6000),
@@ -25,13 +26,13 @@ impl Fault for Pause {
         self.0 = victim(testbed, dice).await;
         let Some(node) = self.0 else { return Ok(None) };
         testbed.pause(node)?;
-        Ok(Some(format!("stopped {node}")))
+        Ok(Some(format!("suspended node {node}")))
     }
 
     async fn heal(&mut self, testbed: &mut Testbed, _: &mut FaultRng) -> Result<FaultEffect> {
         if let Some(node) = self.0 {
             testbed.resume(node)?;
         }
-        Ok(FaultEffect::new(1, "process"))
+        Ok(FaultEffect::new(1, "process suspended"))
     }
 }

@@ -1,5 +1,7 @@
-//! Power loss: what was not synced is gone. On a loop device whose file system is shut down without flushing, or behind a layer that
-//! forgets what was not synced, all of it or some pages.
+//! Power loss, which discards unsynced data.
+//!
+//! On a loop device, the file system is shut down without flushing. The fault-injecting file system discards either all
+//! unsynced data or a random subset of its pages.
 
 use std::time::Duration;
 
@@ -14,7 +16,7 @@ use crate::testbed::{Disk, Testbed};
 pub(super) const KINDS: &[Kind] = &[
     Kind {
         name: "power-one",
-        about: "one node loses power: unsynced bytes are gone, or some of their pages",
+        about: "one node loses power, and some or all of its unsynced data is lost",
         holds: "ACEGHMN",
         takes: Impact::Node,
         lasts_ms: (300, 4000),
@@ -44,13 +46,13 @@ pub(super) const KINDS: &[Kind] = &[
     },
 ];
 
-/// How slow syncs are, and for how long, before the power goes.
+/// The delay that is added to each fsync before the power is cut, and also the length of that period.
 const BEFORE_THE_CUT: Duration = Duration::from_millis(150);
 
 struct PowerLoss {
     all: bool,
     off: Vec<u64>,
-    /// Bytes, where they can be counted.
+    /// The number of unsynced bytes at the time of the cut. Only the fault-injecting file system reports it.
     lost: u64,
 }
 
@@ -67,7 +69,7 @@ impl Fault for PowerLoss {
         if hit.is_empty() {
             return Ok(None);
         }
-        // A disk that is about to fail is slow where it can be: what was acknowledged too early shows itself.
+        // Slow down fsync first where possible, to expose writes that are acknowledged before they are durable.
         for node in &hit {
             if let Disk::Faulty(layer) = testbed.disk(*node) {
                 let slow = faulty_fs::Fault::SlowSync(BEFORE_THE_CUT);
@@ -76,7 +78,7 @@ impl Fault for PowerLoss {
         }
         tokio::time::sleep(BEFORE_THE_CUT).await;
         let mut how = Vec::new();
-        // See `LoopDisk::lose_power`.
+        // Nodes on loop devices are killed first. See `LoopDisk::lose_power`.
         let (mounted, layered): (Vec<u64>, Vec<u64>) = hit
             .iter()
             .copied()
@@ -84,12 +86,12 @@ impl Fault for PowerLoss {
         for node in mounted {
             testbed.kill(node)?;
         }
-        // Elsewhere the disks go first, all at once: a process must not be able to sync what it still wanted to.
+        // Other nodes lose their disks first, all at once, so that no process can complete a pending fsync.
         for node in &hit {
             match testbed.disk(*node) {
                 Disk::Loop(disk) => {
                     disk.lose_power()?;
-                    how.push(format!("{node}: device shut down"));
+                    how.push(format!("node {node}: device shut down"));
                 }
                 Disk::Faulty(layer) => {
                     self.lost += layer.unsynced_bytes();
@@ -98,7 +100,10 @@ impl Fault for PowerLoss {
                         false => Survivors::Some { seed: dice.random() },
                     };
                     layer.lose_power(survivors)?;
-                    how.push(format!("{node}: {survivors:?} of {} bytes survive", self.lost));
+                    how.push(format!(
+                        "node {node}: survivors: {survivors:?}, unsynced bytes: {}",
+                        self.lost
+                    ));
                 }
                 Disk::Plain => {}
             }
@@ -114,7 +119,7 @@ impl Fault for PowerLoss {
         for node in self.off.clone() {
             ensure!(
                 !testbed.world.cluster.running().contains(&node),
-                "node {node} came back without power"
+                "node {node} is running although it has no power"
             );
             match testbed.disk(node) {
                 Disk::Loop(disk) => {
@@ -131,7 +136,7 @@ impl Fault for PowerLoss {
         }
         Ok(FaultEffect::new(
             self.off.len() as u64,
-            format!("disks; {} bytes counted as lost", self.lost),
+            format!("disks lost power, with {} unsynced bytes counted", self.lost),
         ))
     }
 }

@@ -1,4 +1,4 @@
-//! TCP connections that are reset in the middle of what they carry: between nodes, and of clients.
+//! TCP resets on active connections, between two nodes or between clients and a node.
 
 use anyhow::Result;
 use async_trait::async_trait;
@@ -12,7 +12,7 @@ use crate::testbed::{Testbed, host};
 pub(super) const KINDS: &[Kind] = &[
     Kind {
         name: "reset-links",
-        about: "segments between two nodes are answered with resets now and then",
+        about: "TCP connections between two nodes are reset at random",
         holds: "BEFGHI",
         takes: Impact::Nothing,
         lasts_ms: (800, 5000),
@@ -21,7 +21,7 @@ pub(super) const KINDS: &[Kind] = &[
     },
     Kind {
         name: "reset-clients",
-        about: "segments between clients and a node are answered with resets now and then",
+        about: "TCP connections between clients and one node are reset at random",
         holds: "BEFI",
         takes: Impact::Nothing,
         lasts_ms: (800, 5000),
@@ -66,7 +66,7 @@ impl Fault for Reset {
         testbed.net.reset(host(node), peer, Resets::OneIn(one_in))?;
         testbed.net.reset(peer, host(node), Resets::OneIn(one_in))?;
         Ok(Some(format!(
-            "ended {} connections between {node} and {peer}, and one segment in {one_in} from then on",
+            "closed {} connections between node {node} and {peer}; one in {one_in} segments now causes a reset",
             self.severed
         )))
     }

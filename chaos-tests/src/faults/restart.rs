@@ -1,4 +1,4 @@
-//! Orderly restarts of every node in turn, by the same build or by another.
+//! Rolling restarts and rolling upgrades.
 
 use anyhow::{Context, Result, ensure};
 use async_trait::async_trait;
@@ -9,7 +9,7 @@ use serde_json::json;
 use super::{Fault, FaultEffect, FaultRng, Impact, Kind, any};
 use crate::testbed::{Testbed, WAIT_TIMEOUT};
 
-/// The fail point that makes a node run as the next build (`node/runtime/src/next_format.rs`).
+/// The failpoint that makes a node run as the next build (`node/runtime/src/next_format.rs`).
 const NEXT_BUILD: &str = "format::next_build=return";
 /// The log version that only the next build reads.
 const NEXT_VERSION: u16 = VERSION + 1;
@@ -18,7 +18,7 @@ const VERSION_PATH: &str = "/v1/admin/cluster/version";
 pub(super) const KINDS: &[Kind] = &[
     Kind {
         name: "restart-rolling",
-        about: "every node is drained, stopped and started again, one after the other",
+        about: "each node in turn is drained, stopped and restarted",
         holds: "ACDEFGHIMN",
         takes: Impact::Nothing,
         lasts_ms: (50, 200),
@@ -27,7 +27,7 @@ pub(super) const KINDS: &[Kind] = &[
     },
     Kind {
         name: "upgrade-rolling",
-        about: "every node is upgraded to the next build, rolled back and upgraded again; the next version is switched on; \
+        about: "every node is upgraded to the next build, rolled back and upgraded again; the next version is enabled; \
                 then one node runs the previous build, stops, and resumes with the next build",
         holds: "ABCDEFGHMN",
         takes: Impact::Nothing,
@@ -48,7 +48,7 @@ impl Fault for Rolling {
             restart(testbed, node).await?;
             self.restarted += 1;
         }
-        Ok(Some(format!("{} nodes restarted, by the same build", self.restarted)))
+        Ok(Some(format!("restarted {} nodes with the same build", self.restarted)))
     }
 
     async fn heal(&mut self, _: &mut Testbed, _: &mut FaultRng) -> Result<FaultEffect> {
@@ -81,7 +81,7 @@ impl Fault for Upgrade {
     async fn strike(&mut self, testbed: &mut Testbed, dice: &mut FaultRng) -> Result<Option<String>> {
         let members = testbed.members();
         let mut report = String::new();
-        // Finalization cannot be undone, so later strikes only repeat the last step.
+        // Finalization cannot be undone, so later injections only repeat the last step.
         if !is_finalized(testbed).await {
             for build in [Build::Next, Build::Current, Build::Next] {
                 for (done, &node) in members.iter().enumerate() {
@@ -94,9 +94,11 @@ impl Fault for Upgrade {
             let to = Some(json!({"to": NEXT_VERSION}));
             testbed.operate(Method::POST, VERSION_PATH, to, &[]).await?;
             let finalized = async |testbed: &mut Testbed| is_finalized(testbed).await;
-            testbed.until("the next version is on", WAIT_TIMEOUT, finalized).await?;
+            testbed
+                .until("the next version is enabled", WAIT_TIMEOUT, finalized)
+                .await?;
             serves(testbed).await?;
-            report = format!("upgraded, rolled back, upgraded again, and switched version {NEXT_VERSION} on; ");
+            report = format!("upgraded, rolled back, upgraded again, and enabled version {NEXT_VERSION}; ");
         }
         let node = any(&members, dice).context("the cluster has no members")?;
         outdated_node_stops(testbed, node).await?;
@@ -121,7 +123,7 @@ impl Upgrade {
     }
 }
 
-/// Selects the build for the node's next start, and keeps the fail points of the run.
+/// Selects the build for the node's next start, and keeps the run's other failpoints.
 fn select_build(testbed: &mut Testbed, node: u64, build: Build) -> Result<()> {
     let mut failpoints: Vec<&str> = testbed.options.failpoints.as_deref().into_iter().collect();
     if build == Build::Next {
@@ -133,7 +135,7 @@ fn select_build(testbed: &mut Testbed, node: u64, build: Build) -> Result<()> {
     Ok(())
 }
 
-/// Waits until clients get another acknowledgment.
+/// Waits until clients receive another acknowledgment.
 async fn serves(testbed: &mut Testbed) -> Result<()> {
     let before = testbed.clients.acknowledged().await;
     let served = async |testbed: &mut Testbed| testbed.clients.acknowledged().await > before;
@@ -143,7 +145,7 @@ async fn serves(testbed: &mut Testbed) -> Result<()> {
         .map(drop)
 }
 
-/// Returns whether every replica on every node has applied the switch to the next version.
+/// Returns whether every replica on every node has enabled the next log version.
 async fn is_finalized(testbed: &Testbed) -> bool {
     for node in testbed.members() {
         let status = testbed.world.cluster.status(node).await;
@@ -154,13 +156,13 @@ async fn is_finalized(testbed: &Testbed) -> bool {
     true
 }
 
-/// Checks that a cluster with both builds refuses the next version.
+/// Checks that a cluster with mixed builds refuses to enable the next log version.
 async fn finalization_is_refused(testbed: &mut Testbed, node: u64) -> Result<()> {
     let (cluster, to) = (&testbed.world.cluster, json!({"to": NEXT_VERSION}));
     let answer = cluster.admin(node, Method::POST, VERSION_PATH, Some(&to)).await;
     ensure!(
         answer.is_err(),
-        "version {NEXT_VERSION} was switched on while a node ran the previous build"
+        "version {NEXT_VERSION} was enabled while a node ran the previous build"
     );
     Ok(())
 }
@@ -177,7 +179,7 @@ async fn outdated_node_stops(testbed: &mut Testbed, node: u64) -> Result<()> {
         let mut reasons = shards.iter().map(|shard| shard.closed.as_deref().unwrap_or_default());
         !shards.is_empty() && reasons.all(|reason| reason.contains(&advice))
     };
-    let what = format!("the replicas of node {node} stop and say `{advice}`");
+    let what = format!("the replicas of node {node} stop and report `{advice}`");
     testbed.until(&what, WAIT_TIMEOUT, stopped).await?;
     let unready = async |testbed: &mut Testbed| !testbed.is_ready(node).await;
     let what = format!("node {node} reports that it is not ready");

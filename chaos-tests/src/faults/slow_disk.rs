@@ -1,5 +1,4 @@
-//! A disk that takes its time: each sync some tens or hundreds of milliseconds longer, or a device that takes only so many writes
-//! in a second.
+//! Slow disks: added fsync latency, or a block device that is throttled to a few writes per second.
 
 use std::time::Duration;
 
@@ -15,7 +14,7 @@ use crate::testbed::{Disk, Testbed};
 pub(super) const KINDS: &[Kind] = &[
     Kind {
         name: "slow-disk",
-        about: "each sync of one node takes 20 to 400 ms longer",
+        about: "each fsync on one node takes 20 to 400 ms longer",
         holds: "AIL",
         takes: Impact::Nothing,
         lasts_ms: (2000, 8000),
@@ -24,7 +23,7 @@ pub(super) const KINDS: &[Kind] = &[
     },
     Kind {
         name: "slow-device",
-        about: "the device of one node takes 8 to 40 writes in a second",
+        about: "one node's block device is throttled to 8 to 40 writes per second",
         holds: "AIL",
         takes: Impact::Nothing,
         lasts_ms: (3000, 8000),
@@ -48,23 +47,24 @@ impl Fault for SlowSyncs {
             .faults()
             .arm(faulty_fs::Fault::SlowSync(by), Times::Always, faulty_fs::any_path());
         self.0 = Some((node, armed));
-        Ok(Some(format!("syncs of {node} take {by:?} longer")))
+        Ok(Some(format!("fsyncs on node {node} take {by:?} longer")))
     }
 
     async fn heal(&mut self, testbed: &mut Testbed, _: &mut FaultRng) -> Result<FaultEffect> {
         let Some((node, armed)) = self.0 else {
-            return Ok(FaultEffect::new(0, "nothing"));
+            return Ok(FaultEffect::new(0, "nodes affected"));
         };
         let Disk::Faulty(layer) = testbed.disk(node) else {
-            return Ok(FaultEffect::new(0, "nothing"));
+            return Ok(FaultEffect::new(0, "nodes affected"));
         };
         let faults = layer.faults();
         faults.disarm(armed);
-        Ok(FaultEffect::new(faults.fired(armed), "syncs"))
+        Ok(FaultEffect::new(faults.fired(armed), "fsyncs delayed"))
     }
 }
 
-/// With how many writes it had taken before.
+/// A fault that throttles a block device. While active, it holds the throttle and the device's write count at
+/// injection.
 struct SlowDevice(Option<(Throttle, u64)>);
 
 #[async_trait(?Send)]
@@ -89,21 +89,23 @@ impl Fault for SlowDevice {
         throttle.add_process(pid)?;
         let before = taken(&throttle)?;
         self.0 = Some((throttle, before));
-        Ok(Some(format!("the device of {node} takes {writes} writes in a second")))
+        Ok(Some(format!(
+            "throttled the device of node {node} to {writes} writes per second"
+        )))
     }
 
     async fn heal(&mut self, _: &mut Testbed, _: &mut FaultRng) -> Result<FaultEffect> {
         let Some((throttle, before)) = self.0.take() else {
-            return Ok(FaultEffect::new(0, "nothing"));
+            return Ok(FaultEffect::new(0, "nodes affected"));
         };
         Ok(FaultEffect::new(
             taken(&throttle)?.saturating_sub(before),
-            "writes that had to wait their turn",
+            "writes throttled",
         ))
     }
 }
 
-/// Writes of the node and of its journal's threads.
+/// Returns the number of completed writes by the node and by the file system's journal threads.
 fn taken(throttle: &Throttle) -> Result<u64> {
     let (own, journal) = throttle.writes_done()?;
     Ok(own + journal)

@@ -1,4 +1,5 @@
-//! A node that missed more than the logs keep is sent a snapshot, and is cut off, or killed, in the middle of it.
+//! Interrupted snapshot transfers. A node falls behind the retained log, and is then killed or isolated while it
+//! receives a snapshot.
 
 use std::time::Duration;
 
@@ -13,7 +14,7 @@ use crate::testbed::{SHARD, Testbed, WAIT_TIMEOUT, host};
 
 pub(super) const KINDS: &[Kind] = &[Kind {
     name: "snapshot-cut",
-    about: "a node that needs a snapshot is killed, or cut off, while it receives it",
+    about: "a node is killed or isolated while it receives a snapshot",
     holds: "AGHI",
     takes: Impact::Node,
     lasts_ms: (500, 3000),
@@ -28,7 +29,7 @@ struct SnapshotCut {
 }
 
 impl SnapshotCut {
-    /// What the leader's log no longer has.
+    /// Returns the highest log index that any running node has purged.
     async fn purged(testbed: &mut Testbed) -> u64 {
         let mut purged = 0;
         for id in testbed.awake() {
@@ -50,7 +51,7 @@ impl Fault for SnapshotCut {
         let status = testbed.world.cluster.status(node).await?;
         let has = status.replica(SHARD).map_or(0, |shard| shard.last_index);
         testbed.kill(node)?;
-        // The others go on until their logs no longer reach back to it.
+        // Wait until the other nodes have purged entries that this node lacks.
         testbed
             .until("the logs are purged", WAIT_TIMEOUT, async |testbed: &mut Testbed| {
                 Self::purged(testbed).await > has
@@ -59,7 +60,7 @@ impl Fault for SnapshotCut {
         for _ in 0..dice.random_range(1..4) {
             testbed.start_node(node)?;
             let lives = async |testbed: &mut Testbed| testbed.answers(node, "/livez").await;
-            testbed.until("the node lives", WAIT_TIMEOUT, lives).await?;
+            testbed.until("the node is live", WAIT_TIMEOUT, lives).await?;
             tokio::time::sleep(Duration::from_millis(dice.random_range(0..250))).await;
             if dice.random_bool(0.5) {
                 testbed.kill(node)?;
@@ -72,16 +73,16 @@ impl Fault for SnapshotCut {
             self.cut += 1;
         }
         Ok(Some(format!(
-            "{node} had {has} entries, and was cut off {} times while it caught up",
+            "node {node} was at log index {has} and was interrupted {} times while catching up",
             self.cut
         )))
     }
 
     async fn heal(&mut self, testbed: &mut Testbed, _: &mut FaultRng) -> Result<FaultEffect> {
         let Some(node) = self.node else {
-            return Ok(FaultEffect::new(0, "nothing"));
+            return Ok(FaultEffect::new(0, "nodes affected"));
         };
         testbed.start_node(node)?;
-        Ok(FaultEffect::new(self.cut, "transfers disturbed"))
+        Ok(FaultEffect::new(self.cut, "snapshot transfers interrupted"))
     }
 }

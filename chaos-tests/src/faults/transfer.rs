@@ -1,4 +1,4 @@
-//! Leadership that is handed over while everybody works.
+//! Leadership transfers under load.
 
 use anyhow::Result;
 use async_trait::async_trait;
@@ -12,7 +12,7 @@ use crate::testbed::{SHARD, Testbed};
 
 pub(super) const KINDS: &[Kind] = &[Kind {
     name: "leader-transfer",
-    about: "leadership of the shards is handed to another node, again and again",
+    about: "the leadership of both shards is transferred to a random node",
     holds: "ACDEFGHI",
     takes: Impact::Nothing,
     lasts_ms: (50, 500),
@@ -39,17 +39,17 @@ impl Fault for Transfer {
                 .world
                 .cluster
                 .admin(asked, reqwest::Method::POST, &path, Some(&body));
-            // It may be refused while another fault is on.
+            // The request may fail while another fault is active.
             let answered = tokio::time::timeout(Duration::from_secs(5), call).await;
             self.done += u64::from(matches!(answered, Ok(Ok(_))));
         }
         Ok(Some(format!(
-            "asked {asked} that {to} shall lead; {} of 2 did",
+            "asked node {asked} to make node {to} the leader; {} of 2 transfers succeeded",
             self.done
         )))
     }
 
     async fn heal(&mut self, _: &mut Testbed, _: &mut FaultRng) -> Result<FaultEffect> {
-        Ok(FaultEffect::new(self.done, "transfers"))
+        Ok(FaultEffect::new(self.done, "leadership transfers"))
     }
 }

@@ -1,179 +1,285 @@
-//! The words of a history: what clients of a conversation and of an agent ask for, and what they are answered.
+//! The requests and responses that a history can contain, for conversations and for agents.
 
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-/// An id as the API shows it, the text of a message, the name of a client.
+/// A cheaply cloned string in a history, such as an API identifier, a message text or a client name.
 pub type Name = Arc<str>;
 
-/// As whom somebody acts in a conversation.
+/// The role in which a client acts on a conversation.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum By {
-    /// Its customer.
+    /// The conversation's customer.
     Customer,
-    /// Its owner, under the epoch that they named; `None`: under the one that the node knew.
+    /// The agent who is assigned to the conversation.
     Owner {
-        /// Who.
+        /// The ID of the agent who claims to be the assignee.
         agent: Name,
-        /// Of the assignment.
+        /// The assignment epoch that the request specified, or `None` if the node used the epoch that it knew.
         epoch: Option<u64>,
     },
-    /// A supervisor, or one who takes part beside the owner: no epoch fences them.
+    /// A supervisor or another participant. Their requests are not fenced by an assignment epoch.
     Other,
 }
 
-/// What was asked for. The acts that the models know nothing particular of are [`Input::Entry`].
+/// A client request in a history. Requests that only add a transcript entry and have no variant of their own use
+/// [`Input::Entry`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[allow(missing_docs)] // fields repeat the words of the API
 pub enum Input {
-    // ---- a conversation
-    /// A message (a start's first one too). No two messages of a conversation have the same text: by it an unknown one is
-    /// found again in what is read.
-    Post { conversation: Name, text: Name, by: By },
-    /// Anything else that makes an entry: a note, a whisper, a rating; `kind` is for people. Its acknowledgement's seq is its
-    /// own entry's; leave it out where it may be an older one (resume gives the last, read cursors are no entries).
-    Entry { conversation: Name, kind: Name, by: By },
-    /// `GET /v1/conversations/{id}/entries?after=…`: one page. `staff`: the reader sees every entry.
-    Entries {
+    /// Sends a message, including the first message of a new conversation.
+    Post {
+        /// The ID of the conversation that receives the message.
         conversation: Name,
+        /// The message text. It must be unique within the conversation, so that a message with an unknown outcome can
+        /// be recognized in later reads.
+        text: Name,
+        /// The role of the message's sender.
+        by: By,
+    },
+    /// Adds a transcript entry other than a message, such as a note, a whisper or a rating.
+    ///
+    /// The recorded acknowledgment must carry the new entry's sequence number. Omit the number if it can refer to an
+    /// older entry, as it does when resuming a conversation or moving a read cursor.
+    Entry {
+        /// The ID of the conversation that receives the entry.
+        conversation: Name,
+        /// The type of the entry, such as `note`. Used only in diagnostics.
+        kind: Name,
+        /// The role of the entry's author.
+        by: By,
+    },
+    /// Reads one page of a transcript with `GET /v1/conversations/{id}/entries`.
+    Entries {
+        /// The ID of the conversation whose transcript is read.
+        conversation: Name,
+        /// The sequence number after which the page starts. 0 starts at the first entry.
         after: u64,
+        /// Whether the reader is an agent or supervisor, and therefore sees every entry.
         staff: bool,
     },
-    /// `GET /v1/conversations/{id}`, as staff sees it.
-    Look { conversation: Name },
-    /// Takes an offer.
+    /// Reads a conversation's status as a staff member, with `GET /v1/conversations/{id}`.
+    Look {
+        /// The ID of the conversation to read.
+        conversation: Name,
+    },
+    /// Accepts the offer of a conversation.
     Accept {
+        /// The ID of the offered conversation.
         conversation: Name,
+        /// The ID of the agent who accepts the offer.
         agent: Name,
+        /// The epoch that identifies the offer.
         epoch: u64,
     },
-    /// Leaves an offer to others.
+    /// Declines the offer of a conversation.
     Decline {
+        /// The ID of the offered conversation.
         conversation: Name,
+        /// The ID of the agent who declines the offer.
         agent: Name,
+        /// The epoch that identifies the offer.
         epoch: u64,
     },
-    /// An agent takes it, or a supervisor gives it to them by hand.
-    Assign { conversation: Name, agent: Name },
-    /// A cold transfer. By a supervisor who is not the owner: [`By::Other`].
-    Transfer { conversation: Name, by: By },
-    /// A warm transfer: `to`, who takes part, becomes the owner.
-    CompleteTransfer { conversation: Name, by: By, to: Name },
-    /// Ends it.
-    Close { conversation: Name, by: By },
-    /// Opens it again.
-    Reopen { conversation: Name, by: By },
-    /// Ends its wrap-up.
+    /// Assigns a conversation manually, either by the agent or by a supervisor.
+    Assign {
+        /// The ID of the conversation to assign.
+        conversation: Name,
+        /// The ID of the new assignee.
+        agent: Name,
+    },
+    /// Performs a cold transfer, which removes the conversation's assignee.
+    Transfer {
+        /// The ID of the conversation to transfer.
+        conversation: Name,
+        /// The role of the caller. A supervisor who is not the assignee is [`By::Other`].
+        by: By,
+    },
+    /// Completes a warm transfer, which makes a participant the conversation's assignee.
+    CompleteTransfer {
+        /// The ID of the conversation to transfer.
+        conversation: Name,
+        /// The role of the caller who completes the transfer.
+        by: By,
+        /// The ID of the participating agent who becomes the assignee.
+        to: Name,
+    },
+    /// Closes a conversation.
+    Close {
+        /// The ID of the conversation to close.
+        conversation: Name,
+        /// The role of the caller who closes the conversation.
+        by: By,
+    },
+    /// Reopens a closed conversation.
+    Reopen {
+        /// The ID of the conversation to reopen.
+        conversation: Name,
+        /// The role of the caller who reopens the conversation.
+        by: By,
+    },
+    /// Finishes an agent's wrap-up (after-contact work) for a conversation.
     FinishWrapUp {
+        /// The ID of the conversation that is in wrap-up.
         conversation: Name,
+        /// The ID of the agent who is doing the wrap-up.
         agent: Name,
+        /// The epoch that identifies the agent's assignment.
         epoch: u64,
     },
-
-    // ---- an agent
-    /// Signs in.
-    SignIn { agent: Name, presence: Presence },
-    /// Signs out.
-    SignOut { agent: Name },
-    /// Says a presence of themself.
-    SetPresence { agent: Name, presence: Presence },
-    /// The agent's record: of `GET /v1/me`, or of the supervisors' `GET /v1/agents/{id}`.
-    Record { agent: Name },
-    /// The agent's desk: of `GET /v1/me`, which asks for it after the record: two operations, over the same time.
-    Desk { agent: Name },
+    /// Signs an agent in.
+    SignIn {
+        /// The ID of the agent who signs in.
+        agent: Name,
+        /// The availability status that the agent signs in with.
+        presence: Presence,
+    },
+    /// Signs an agent out.
+    SignOut {
+        /// The ID of the agent who signs out.
+        agent: Name,
+    },
+    /// Changes an agent's own availability status.
+    SetPresence {
+        /// The ID of the agent whose status changes.
+        agent: Name,
+        /// The agent's new availability status.
+        presence: Presence,
+    },
+    /// Reads an agent's status and load with `GET /v1/me` or `GET /v1/agents/{id}`.
+    Record {
+        /// The ID of the agent to read.
+        agent: Name,
+    },
+    /// Reads an agent's conversations with `GET /v1/me`.
+    ///
+    /// That endpoint reads the agent's status and conversations separately, so one request is recorded as two
+    /// concurrent operations: this one and [`Input::Record`].
+    Desk {
+        /// The ID of the agent whose conversations are read.
+        agent: Name,
+    },
 }
 
-/// What was answered.
+/// A successful response to a client request in a history.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[allow(missing_docs)]
 pub enum Output {
-    /// The acknowledgement of a command.
-    Ack { seq: Option<u64>, epoch: Option<u64> },
-    /// A page of the transcript; `more`: there was a `next_after`.
-    Entries { entries: Vec<ObservedEntry>, more: bool },
-    /// A conversation's header.
+    /// The acknowledgment of a command.
+    Ack {
+        /// The sequence number of the transcript entry that the command added, if the response included one.
+        seq: Option<u64>,
+        /// The conversation's assignment epoch, if the response included one.
+        epoch: Option<u64>,
+    },
+    /// One page of a transcript.
+    Entries {
+        /// The entries on the page, in transcript order.
+        entries: Vec<ObservedEntry>,
+        /// Whether the response indicated that another page follows.
+        more: bool,
+    },
+    /// A conversation's status, without its transcript.
     Look {
+        /// The conversation's lifecycle phase.
         phase: Phase,
+        /// The ID of the agent who is assigned to or has been offered the conversation, if any.
         agent: Option<Name>,
+        /// The epoch of the conversation's latest offer or assignment, or 0 if there has been none.
         epoch: u64,
+        /// The sequence number of the last transcript entry.
         last_seq: u64,
     },
-    /// An agent's record: `load` is the sum over the channels.
+    /// An agent's status and load.
     Record {
+        /// The agent's availability status.
         presence: Presence,
+        /// The agent's load, summed over all channels.
         load: u32,
+        /// The sequence number of the latest notification to the agent.
         agent_seq: u64,
     },
-    /// An agent's desk.
-    Desk { conversations: Vec<AssignedConversation> },
+    /// An agent's current conversations.
+    Desk {
+        /// The conversations that the agent has been offered, is assigned to or participates in.
+        conversations: Vec<AssignedConversation>,
+    },
 }
 
-/// An entry of a transcript.
+/// A transcript entry as a client read it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct ObservedEntry {
-    /// From 1.
+    /// The entry's position in the transcript, starting at 1.
     pub seq: u64,
-    /// What a message of a person says; `None`: it is no such thing.
+    /// The message text, or `None` if the entry is a system message or is not a message.
     pub text: Option<Name>,
 }
 
-/// A conversation on a desk.
+/// A conversation in an agent's list of current conversations.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct AssignedConversation {
-    /// Which.
+    /// The conversation's ID in its API format.
     pub conversation: Name,
-    /// Where in its life.
+    /// The conversation's lifecycle phase.
     pub phase: Phase,
-    /// Of the offer or assignment.
+    /// The epoch that identifies the conversation's current offer or assignment.
     pub epoch: u64,
-    /// Offered to the agent, or owned by them; otherwise they only take part.
+    /// Whether the conversation is offered or assigned to the agent. If `false`, the agent is only a participant.
     pub own: bool,
 }
 
-/// State of a conversation, in the words of the API.
+/// The lifecycle phase of a conversation, as the API reports it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[allow(missing_docs)]
 pub enum Phase {
+    /// The conversation is in a queue, waiting for an agent.
     Waiting,
+    /// The conversation is offered to one or more agents.
     Offered,
+    /// An agent is handling the conversation.
     Assigned,
+    /// The conversation keeps its assignee but does not count against their capacity.
     Paused,
+    /// The conversation has ended for the customer, and the agent is doing after-contact work.
     WrapUp,
+    /// The conversation has ended.
     Closed,
+    /// The conversation is snoozed or deferred, and enters its queue later.
     Scheduled,
 }
 
 impl Phase {
-    /// Whether it has not ended.
+    /// Returns whether the conversation is still open, that is, neither in wrap-up nor closed.
     pub fn open(self) -> bool {
         !matches!(self, Self::WrapUp | Self::Closed)
     }
 
-    /// Whether it has an owner.
+    /// Returns whether a conversation in this phase has an assignee.
     pub fn owned(self) -> bool {
         matches!(self, Self::Assigned | Self::Paused | Self::WrapUp)
     }
 }
 
-/// An agent's presence, in the words of the API.
+/// An agent's availability status, as the API reports it.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-#[allow(missing_docs)]
 pub enum Presence {
+    /// The agent is signed out.
     Offline,
+    /// The agent is ready to receive offers.
     Available,
+    /// The agent is signed in but receives no offers. Contains the reason, such as `lunch`.
     Away(Name),
+    /// The agent receives no offers and is finishing their assigned conversations.
     Draining,
+    /// The agent has lost all connections, and is signed out after a grace period.
     Disconnected,
 }
 
 impl Input {
-    /// The conversation that it is about.
+    /// Returns the ID of the conversation that the request targets, or `None` if it targets an agent.
     pub fn conversation(&self) -> Option<&Name> {
         match self {
             Self::Post { conversation, .. }
@@ -196,7 +302,8 @@ impl Input {
         }
     }
 
-    /// The agents whom it tells something of: who acts as such, and who is given a conversation.
+    /// Returns the IDs of the agents whose state the request can read or change, such as the acting agent and the
+    /// recipient of a transfer.
     pub fn agents(&self) -> impl Iterator<Item = &Name> {
         let (first, second) = match self {
             Self::Accept { agent, .. }
@@ -217,7 +324,7 @@ impl Input {
 }
 
 impl By {
-    /// The agent who acts as the owner.
+    /// Returns the ID of the agent who acts as the assignee, or `None` for any other role.
     pub fn owner(&self) -> Option<&Name> {
         match self {
             Self::Owner { agent, .. } => Some(agent),

@@ -16,7 +16,7 @@ fn seen() -> Output {
 }
 
 #[test]
-fn what_has_not_returned_is_unknown() {
+fn pending_operation_has_unknown_outcome() {
     let recorder = Recorder::new();
     let first = recorder.call("ann", look());
     let second = recorder.clone().call("bob", look());
@@ -42,7 +42,7 @@ fn what_has_not_returned_is_unknown() {
 }
 
 #[test]
-fn many_write_into_one() {
+fn concurrent_clients_share_one_history() {
     let recorder = Recorder::new();
     std::thread::scope(|scope| {
         for _ in 0..4 {
@@ -57,7 +57,7 @@ fn many_write_into_one() {
 }
 
 #[test]
-fn a_history_comes_back_from_its_file() {
+fn history_round_trips_through_a_file() {
     let recorder = Recorder::new();
     recorder.call("ann", look()).done(seen());
     let post = Input::Post {
@@ -75,17 +75,17 @@ fn a_history_comes_back_from_its_file() {
         .call("ann", Input::SetPresence { agent, presence })
         .refused("wrong_presence");
     let path = std::env::temp_dir().join(format!("history-{}.jsonl", std::process::id()));
-    write(&recorder.history(), &path).expect("it can be written");
-    let text = std::fs::read_to_string(&path).expect("it is there");
+    write(&recorder.history(), &path).expect("failed to write the history");
+    let text = std::fs::read_to_string(&path).expect("failed to read the file");
     let back = read(&path);
-    std::fs::write(&path, format!("{text}\n{{}}\n")).expect("it can be written");
+    std::fs::write(&path, format!("{text}\n{{}}\n")).expect("failed to write the file");
     let broken = read(&path).map_err(|error| error.to_string());
-    std::fs::remove_file(&path).expect("it can be removed");
+    std::fs::remove_file(&path).expect("failed to remove the file");
     assert_eq!(text.lines().count(), 3);
-    assert_eq!(back.expect("it can be read"), recorder.history());
+    assert_eq!(back.expect("failed to parse the history"), recorder.history());
     assert!(
         broken
-            .expect_err("{} is no operation")
+            .expect_err("{} is not a valid operation")
             .starts_with("line 5: missing field")
     );
 }

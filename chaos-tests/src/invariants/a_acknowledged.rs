@@ -1,4 +1,5 @@
-//! A: every acknowledged message is there, in its conversation, at the seq that the acknowledgement named; on every node.
+//! A: on every node, each acknowledged message is stored in its conversation at the sequence number that was
+//! acknowledged.
 
 use anyhow::{Result, bail};
 

@@ -1,5 +1,4 @@
-//! B: what clients did to each conversation and each agent, and what they were told, can be put into one order that agrees with the times
-//! of call and return ([`crate::linearizability`]).
+//! B: the operations on each conversation and each agent are linearizable. See [`crate::linearizability`].
 
 use anyhow::{Result, bail};
 
@@ -29,7 +28,7 @@ pub(super) fn check_within(evidence: &Evidence, budget: Budget) -> Result<Covera
     }
     if let Some(first) = findings.violations.first() {
         bail!(
-            "{} of {} objects; {}: {}",
+            "{} of {} objects are not linearizable; the first is {}: {}",
             findings.violations.len(),
             findings.objects,
             first.object,

@@ -1,5 +1,7 @@
-//! C: at most one active assignment per conversation, and a later one has a later epoch. By the transcripts (an owner joins, and leaves or
-//! hands over, before the next), by what agents were told (one taker for each epoch), and by who believes to own what in the end.
+//! C: a conversation has at most one active assignment, which is fenced by its epoch.
+//!
+//! At most one agent may accept the offers of each epoch. At the end of the run, the agents' clients and the nodes must
+//! agree on which conversations are assigned.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,7 +18,8 @@ pub(super) fn check(evidence: &Evidence) -> Result<Coverage> {
     Ok(Coverage::At(evidence.client_log.offers.len() as u64))
 }
 
-/// One agent takes an offer, and who is told that another took it is told the truth.
+/// Checks that at most one agent accepted each offer, and that an offer reported as taken by another agent really was
+/// accepted.
 fn one_taker(evidence: &Evidence) -> Result<()> {
     let mut takers: BTreeMap<(ConversationId, Epoch), &String> = BTreeMap::new();
     for ((agent, id, epoch), offer) in &evidence.client_log.offers {
@@ -24,20 +27,21 @@ fn one_taker(evidence: &Evidence) -> Result<()> {
         if *outcome == OfferOutcome::Accepted
             && let Some(other) = takers.insert((*id, *epoch), agent)
         {
-            bail!("{id}: {other} and {agent} both took the offer of epoch {epoch:?}");
+            bail!("{id}: {other} and {agent} both accepted the offer of epoch {epoch:?}");
         }
     }
     for ((agent, id, epoch), offer) in &evidence.client_log.offers {
         let taken = matches!(offer.ended, Some((_, OfferOutcome::TakenByAnother)));
         ensure!(
             !taken || takers.contains_key(&(*id, *epoch)),
-            "{id}: {agent} was told that another took the offer of epoch {epoch:?}, and nobody did"
+            "{id}: {agent} was notified that another agent accepted the offer of epoch {epoch:?}, but none did"
         );
     }
     Ok(())
 }
 
-/// The nodes' owners are those who were told so, and nobody else believes to own anything.
+/// Checks that the nodes and the agents' clients agree on which conversations are assigned, and that no two clients
+/// claim the same one.
 fn owners_know(evidence: &Evidence) -> Result<()> {
     let client_log = &evidence.client_log;
     let told: BTreeSet<ConversationId> = client_log
@@ -50,17 +54,20 @@ fn owners_know(evidence: &Evidence) -> Result<()> {
         .keys()
         .filter(|id| client_log.conversations.contains_key(id))
     {
-        ensure!(told.contains(id), "{id} has an owner who was not told");
+        ensure!(told.contains(id), "{id} is assigned, but no agent was notified");
     }
     for (agent, owned) in &client_log.owned {
         for id in owned.keys() {
             ensure!(
                 evidence.owners.contains_key(id),
-                "{agent} believes to own {id}, which is not assigned"
+                "the client of {agent} lists {id} as assigned, but the cluster does not"
             );
         }
     }
     let owners: usize = client_log.owned.values().map(BTreeMap::len).sum();
-    ensure!(owners == told.len(), "two agents believe to own the same conversation");
+    ensure!(
+        owners == told.len(),
+        "two agents' clients list the same conversation as assigned"
+    );
     Ok(())
 }

@@ -1,5 +1,6 @@
-//! D: nothing raises an agent's load (offers that are open count) above the capacity. By the agents' own streams, whose items come in
-//! order: [`crate::client log::ClientLog`] keeps the highest load that each stream has shown.
+//! D: no agent's load, including open offers, exceeds their capacity.
+//!
+//! The load is computed from each agent's ordered event stream. [`crate::client_log::ClientLog`] records its peak.
 
 use anyhow::{Result, ensure};
 
@@ -10,7 +11,7 @@ pub(super) fn check(evidence: &Evidence) -> Result<Coverage> {
     for (agent, load) in &evidence.client_log.highest_loads {
         ensure!(
             *load <= evidence.capacity,
-            "{agent} had {load} offers and conversations at a time, and has room for {}",
+            "{agent} had {load} concurrent offers and conversations, but has a capacity of {}",
             evidence.capacity
         );
     }

@@ -1,4 +1,4 @@
-//! E: a conversation has one order of entries, without gap or duplicate, the same on every node and for every reader.
+//! E: every node and every client sees a conversation's entries in the same order, without gaps or duplicates.
 
 use std::collections::BTreeMap;
 
@@ -15,19 +15,19 @@ pub(super) fn check(evidence: &Evidence) -> Result<Coverage> {
         for (id, transcript) in first {
             ensure!(
                 transcripts.get(id) == Some(transcript),
-                "{id}: node {node} tells another transcript than the first"
+                "{id}: the transcript on node {node} differs from the one on the first node"
             );
         }
     }
     for (id, transcript) in first {
         let dense = transcript.iter().zip(1..).all(|(entry, seq)| entry.seq == seq);
-        ensure!(dense, "{id}: seqs are not dense: {transcript:?}");
+        ensure!(dense, "{id}: the sequence numbers are not consecutive: {transcript:?}");
     }
     let client_log = &evidence.client_log;
     ensure!(client_log.gaps.is_empty(), "clients saw gaps: {:?}", client_log.gaps);
     ensure!(
         client_log.muddles.is_empty(),
-        "clients were told what they should not have been: {:?}",
+        "clients received unexpected events: {:?}",
         client_log.muddles
     );
     readers(client_log, first)?;
@@ -37,21 +37,24 @@ pub(super) fn check(evidence: &Evidence) -> Result<Coverage> {
     ))
 }
 
-/// The feed is numbered without gap, the same on every node, and has each entry once, in order, since it began: a cluster that was
-/// upgraded meanwhile has none from before.
+/// Checks that the event feed is identical on all nodes, is numbered consecutively, and contains each transcript entry
+/// once and in order. Entries that predate the feed's first entry are ignored.
 fn feeds(evidence: &Evidence) -> Result<()> {
     let Some((first, feed)) = evidence.feeds.first_key_value() else {
         return Ok(());
     };
     for (node, other) in &evidence.feeds {
-        ensure!(other == feed, "node {node} tells another feed than node {first}");
+        ensure!(
+            other == feed,
+            "the event feed on node {node} differs from the one on node {first}"
+        );
     }
     let mut known: BTreeMap<ConversationId, Vec<Seq>> = BTreeMap::new();
     let mut began_ms = None;
     for (line, number) in feed.iter().zip(1..) {
         ensure!(
             line.number == number,
-            "the feed has {} where {number} belongs",
+            "the event feed has event {} where event {number} was expected",
             line.number
         );
         if let Some((conversation, seq, at_ms)) = line.entry {
@@ -66,15 +69,18 @@ fn feeds(evidence: &Evidence) -> Result<()> {
         let told = known.get(id).map_or(&[][..], Vec::as_slice);
         ensure!(
             told.ends_with(&since),
-            "{id}: the feed has {told:?}, the transcript {since:?}"
+            "{id}: the event feed has entries {told:?}, but the transcript has {since:?}"
         );
         let ascending = told.windows(2).all(|pair| pair[0] + 1 == pair[1]);
-        ensure!(ascending, "{id}: the feed has {told:?}");
+        ensure!(
+            ascending,
+            "{id}: the entries in the event feed are not consecutive: {told:?}"
+        );
     }
     Ok(())
 }
 
-/// Each reader saw a transcript's entries once, in order, without gap.
+/// Checks that each client received a transcript's entries once, in order and without gaps.
 fn readers(client_log: &ClientLog, transcripts: &BTreeMap<ConversationId, Transcript>) -> Result<()> {
     for (id, seen) in &client_log.customers {
         let Some(transcript) = transcripts.get(id) else {
@@ -90,7 +96,7 @@ fn readers(client_log: &ClientLog, transcripts: &BTreeMap<ConversationId, Transc
             true => visible.starts_with(&given),
             false => given == visible,
         };
-        ensure!(all, "{id}: the customer was given {given:?}\ninstead of {visible:?}");
+        ensure!(all, "{id}: the customer received {given:?}\ninstead of {visible:?}");
     }
     for ((agent, id), seen) in &client_log.agents {
         let Some(transcript) = transcripts.get(id) else {
@@ -101,23 +107,24 @@ fn readers(client_log: &ClientLog, transcripts: &BTreeMap<ConversationId, Transc
     Ok(())
 }
 
-/// An agent begins anywhere and may leave and come back: what is given is the transcript's, once and in order. Gaps while
-/// following are the client's to see, and stand in the client log.
+/// Checks that the entries an agent received match the transcript and arrived once and in order. An agent may start at
+/// any entry, and may leave and rejoin. Gaps during a subscription are detected by the client and recorded in the
+/// client log.
 fn agent_saw(seen: &Seen, transcript: &Transcript) -> Result<()> {
     let mut last = 0;
     for (seq, prev, text) in seen {
         let entry = transcript
             .get(*seq as usize - 1)
-            .context("an entry that is not in the transcript")?;
+            .context("received an entry that is not in the transcript")?;
         ensure!(
             entry.text == *text,
-            "entry {seq} reads {text:?}, in the transcript {:?}",
+            "entry {seq} was received as {text:?}, but the transcript has {:?}",
             entry.text
         );
-        ensure!(*seq > last, "entry {seq} after {last}");
+        ensure!(*seq > last, "entry {seq} was received after entry {last}");
         ensure!(
             last == 0 || *prev >= last,
-            "entry {seq} follows {prev}, the agent had {last}"
+            "entry {seq} claims to follow entry {prev}, but the agent already had entry {last}"
         );
         last = *seq;
     }

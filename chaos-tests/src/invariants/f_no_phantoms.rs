@@ -1,4 +1,4 @@
-//! F: nothing appears that nobody sent, nothing twice, and nothing that was refused.
+//! F: every stored message was sent by a client, was not rejected, and is stored only once.
 
 use anyhow::{Result, bail};
 

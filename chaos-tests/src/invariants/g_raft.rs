@@ -1,5 +1,7 @@
-//! G: at most one leader per shard and term, whoever says so; and no node's term, commit or applied index goes back while it runs, nor its
-//! term when it comes back. Seen from outside, by samples; the simulation of `cluster` looks at every step.
+//! G: each shard has at most one leader per term. A node's term never decreases, and its commit and applied indexes do
+//! not decrease while it runs.
+//!
+//! This check relies on samples of the nodes' status. The simulation in `cluster` checks every step.
 
 use anyhow::Result;
 
@@ -8,7 +10,7 @@ use crate::oracle::Evidence;
 
 pub(super) fn check(evidence: &Evidence) -> Result<Coverage> {
     let Some(watched) = &evidence.watched else {
-        return Ok(Coverage::NotApplicable("nobody watched the nodes".into()));
+        return Ok(Coverage::NotApplicable("the run does not monitor the nodes".into()));
     };
     Ok(Coverage::At(watched.samples))
 }

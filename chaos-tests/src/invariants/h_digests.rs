@@ -1,4 +1,4 @@
-//! H: equal digests at equal applied index, of all replicas and at all times that were looked at.
+//! H: in every sample, replicas that report the same applied index also report the same state digest.
 
 use anyhow::Result;
 
@@ -7,7 +7,7 @@ use crate::oracle::Evidence;
 
 pub(super) fn check(evidence: &Evidence) -> Result<Coverage> {
     let Some(watched) = &evidence.watched else {
-        return Ok(Coverage::NotApplicable("nobody watched the nodes".into()));
+        return Ok(Coverage::NotApplicable("the run does not monitor the nodes".into()));
     };
     Ok(Coverage::At(watched.digests_compared))
 }

@@ -1,5 +1,9 @@
-//! I: offers expire between their deadline and the deadline plus the outage plus a second; wrap-ups end; nobody waits for more than a second while a
-//! slot is free that may take them; service is back in time after a fault.
+//! I: timers fire on time and service recovers.
+//!
+//! - An offer expires between its deadline and the deadline plus the longest outage plus one second.
+//! - Every wrap-up ends.
+//! - No conversation keeps waiting while an eligible agent has free capacity (checked by [`crate::watch`]).
+//! - Service recovers in time after each fault (checked by [`mod@crate::run`]).
 
 use anyhow::{Result, bail, ensure};
 use routing::event::OfferOutcome;
@@ -8,10 +12,10 @@ use super::Coverage;
 use crate::client_log::ClientLog;
 use crate::oracle::Evidence;
 
-/// What a deadline may be late beyond the outage.
+/// How late a timer may fire in addition to the longest outage, in milliseconds.
 const GRACE_MS: u64 = 1_000;
 
-/// Offers that expired.
+/// Returns the number of offers that expired.
 pub(super) fn expired(client_log: &ClientLog) -> usize {
     let ended = client_log.offers.values().filter_map(|offer| offer.ended.as_ref());
     ended.filter(|(_, outcome)| *outcome == OfferOutcome::Expired).count()
@@ -27,12 +31,12 @@ pub(super) fn check(evidence: &Evidence) -> Result<Coverage> {
             let window = offer.deadline_ms..=offer.deadline_ms + grace_ms;
             ensure!(
                 window.contains(at_ms),
-                "{id}: the offer expired at {at_ms}, should have in {window:?}"
+                "{id}: the offer expired at {at_ms}, outside the expected range {window:?}"
             );
         }
     }
     if evidence.watched.is_some() {
-        // Where the run waited until all had come to its end.
+        // Only monitored runs wait for all wrap-ups to end.
         for (agent, left) in &evidence.client_log.wrapping_up {
             ensure!(left.is_empty(), "{agent}'s wrap-up of {left:?} never ended");
         }

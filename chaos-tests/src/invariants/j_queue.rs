@@ -1,6 +1,8 @@
-//! J: the queue's order holds. There is one queue, first come, first served: who came earlier is asked for earlier, by the stamps of the log
-//! (the first offers only: who is offered again is older than the rest). The leaders' samplers look at the bound on overtaking in
-//! every state, and the simulation of `routing` after every command.
+//! J: conversations are offered in queue order.
+//!
+//! The test tenant has one FIFO queue, so a conversation that arrived earlier must get its first offer earlier,
+//! according to the log's timestamps. Repeated offers are ignored. The bound on overtaking is checked separately, by
+//! sampling on running leaders and after every command in the `routing` simulation.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,12 +12,12 @@ use routing::ids::{ConversationId, Epoch, Millis};
 use super::Coverage;
 use crate::oracle::Evidence;
 
-/// An offer may be refused by the state (its agent has just gone, or another leader was quicker) and is then made again at once, after
-/// those that were decided with it.
+/// The tolerance for out-of-order offers, in milliseconds. The state machine may reject an offer, for example because
+/// the agent just left. That offer is retried immediately, but after the others in its batch.
 const MADE_AGAIN_MS: Millis = 500;
 
-/// Returns the longest gap between two transcript entries, clipped to `from_ms..to_ms`. A refused offer cannot be repeated while
-/// the log is stalled by an election, a slow disk or a busy machine.
+/// Returns the longest gap between two transcript entries, clipped to `from_ms..to_ms`. A rejected offer cannot be
+/// retried while the log is stalled by an election, a slow disk or a busy machine.
 fn longest_stall_ms(stamps: &BTreeSet<Millis>, from_ms: Millis, to_ms: Millis) -> Millis {
     let (mut longest_ms, mut previous_ms) = (0, from_ms);
     for stamp in stamps.range(from_ms..) {
@@ -31,7 +33,7 @@ fn longest_stall_ms(stamps: &BTreeSet<Millis>, from_ms: Millis, to_ms: Millis) -
 pub(super) fn check(evidence: &Evidence) -> Result<Coverage> {
     if evidence.watched.is_none() {
         return Ok(Coverage::NotApplicable(
-            "there is more than one queue, or nobody watched".into(),
+            "the run has several queues or does not monitor the nodes".into(),
         ));
     }
     let mut first_offers: BTreeMap<ConversationId, Millis> = BTreeMap::new();
@@ -55,8 +57,8 @@ pub(super) fn check(evidence: &Evidence) -> Result<Coverage> {
                 *came_ms == before_ms
                     || *offered_ms + MADE_AGAIN_MS + longest_stall_ms(&stamps, *offered_ms, before_offered_ms)
                         >= before_offered_ms,
-                "{id} came at {came_ms} and was offered at {offered_ms}; {before} had come at {before_ms}, and was offered only at \
-                 {before_offered_ms}"
+                "{id} arrived at {came_ms} and was offered at {offered_ms}, but {before} arrived at {before_ms} and \
+                 was not offered until {before_offered_ms}"
             );
         }
         if latest.is_none_or(|(_, highest, _)| *offered_ms >= highest) {

@@ -1,6 +1,8 @@
-//! K: after a sync that failed, or damage that was found, a node acknowledges nothing by that file, and never syncs it again until its process
-//! is another. The faults look at the disk's own record of syncs when they are healed; here is what they found. That nothing
-//! acknowledged is missing is A.
+//! K: after a failed fsync or detected corruption, a node does not acknowledge writes to the affected file or sync it
+//! again until it restarts.
+//!
+//! The disk faults check this when they are healed, and this module reports their findings. Invariant A covers the loss
+//! of acknowledged data.
 
 use anyhow::{Result, bail};
 

@@ -1,4 +1,4 @@
-//! M: whoever is told by a webhook is told everything at least once, and in the order of each conversation.
+//! M: a webhook receives every event at least once, and in order within each conversation.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,12 +22,15 @@ pub(super) fn check(evidence: &Evidence) -> Result<Coverage> {
             continue;
         }
         let before = last.insert(conversation, *number).unwrap_or(0);
-        ensure!(before < *number, "{conversation}: event {number} came after {before}");
+        ensure!(
+            before < *number,
+            "{conversation}: the webhook received event {number} after event {before}"
+        );
     }
     let missing: Vec<_> = whose.keys().filter(|number| !seen.contains(number)).take(5).collect();
     ensure!(
         missing.is_empty(),
-        "events {missing:?} have never come, of {}",
+        "the webhook never received events {missing:?}, out of {} in total",
         whose.len()
     );
     Ok(Coverage::At(seen.len() as u64))

@@ -1,4 +1,4 @@
-//! N: a file that was acknowledged can be had from every node, as it was sent.
+//! N: every file whose upload was acknowledged can be downloaded unchanged from every node.
 
 use anyhow::Result;
 

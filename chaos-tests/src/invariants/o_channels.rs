@@ -1,5 +1,5 @@
-//! O: what customers write by a channel is there once and in order, and so is what they are answered; of what did not come, or may not have, somebody is
-//! told.
+//! O: messages from a messaging channel are stored once and in order, and replies are delivered once and in order. A
+//! reply that was not delivered, or may not have been, is marked as failed.
 
 use anyhow::Result;
 

@@ -1,4 +1,4 @@
-//! Q: every acknowledged reply reaches the customer's client or the messaging provider, or staff is shown that it failed.
+//! Q: every acknowledged reply reaches the customer's client or the messaging provider, or is shown to staff as failed.
 
 use anyhow::{Result, bail};
 

@@ -1,4 +1,4 @@
-//! Each invariant holds of a small run that went well, and of no run in which it was broken.
+//! Checks that each invariant passes on a small correct run and fails when that run is altered to violate it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -23,7 +23,7 @@ const TWO: ConversationId = ConversationId(2);
 
 fn message(seq: u64, at_ms: u64, author: &str, text: &str) -> Line {
     let content = json!({"kind": "message", "author": {"role": author}, "body": {"text": text}});
-    Line::read(&json!({"seq": seq, "at_ms": at_ms, "content": content})).expect("an entry")
+    Line::read(&json!({"seq": seq, "at_ms": at_ms, "content": content})).expect("invalid transcript entry")
 }
 
 fn offer(at_ms: u64, ended: Option<(u64, OfferOutcome)>) -> OfferNote {
@@ -34,7 +34,8 @@ fn offer(at_ms: u64, ended: Option<(u64, OfferOutcome)>) -> OfferNote {
     }
 }
 
-/// Two customers, one agent; the second offer ran out and was made again.
+/// Returns the evidence of a correct run with two customers and one agent. The first offer is accepted and the second
+/// expires.
 fn well() -> Evidence {
     let one: Transcript = vec![
         message(1, 10, "customer", "hello"),
@@ -103,7 +104,7 @@ fn well() -> Evidence {
     }
 }
 
-/// The letters that do not hold.
+/// Returns the letters of the invariants that are violated after applying `change` to a correct run.
 fn violated(change: impl FnOnce(&mut Evidence)) -> String {
     let mut evidence = well();
     change(&mut evidence);
@@ -111,7 +112,7 @@ fn violated(change: impl FnOnce(&mut Evidence)) -> String {
 }
 
 #[test]
-fn all_hold_of_a_run_that_went_well() {
+fn correct_run_violates_no_invariant() {
     let verdict = super::judge(&well());
     assert_eq!(verdict.violated, BTreeMap::new());
     assert_eq!(verdict.held[&'A'], Coverage::At(3));
@@ -141,7 +142,7 @@ fn a_linearizability_search_that_runs_out_of_budget_fails() {
 }
 
 #[test]
-fn what_is_lost_is_noticed() {
+fn lost_or_moved_message_is_detected() {
     let lost = |evidence: &mut Evidence| {
         for transcripts in evidence.transcripts.values_mut() {
             transcripts.get_mut(&ONE).unwrap().pop();
@@ -156,7 +157,7 @@ fn what_is_lost_is_noticed() {
 }
 
 #[test]
-fn a_feed_that_lacks_repeats_or_differs_is_noticed() {
+fn feed_gap_duplicate_or_divergence_is_detected() {
     let everywhere =
         |change: fn(&mut Vec<FeedLine>)| move |evidence: &mut Evidence| evidence.feeds.values_mut().for_each(change);
     assert_eq!(violated(everywhere(|feed| _ = feed.pop())), "E", "the last is missing");
@@ -164,24 +165,24 @@ fn a_feed_that_lacks_repeats_or_differs_is_noticed() {
     assert_eq!(
         violated(everywhere(|feed| feed[1].entry = feed[0].entry)),
         "E",
-        "one twice"
+        "a duplicate"
     );
     let differs = |evidence: &mut Evidence| _ = evidence.feeds.get_mut(&2).and_then(Vec::pop);
     assert_eq!(violated(differs), "E");
 }
 
 #[test]
-fn events_that_never_come_or_come_late_are_noticed() {
+fn missing_or_reordered_webhook_event_and_bad_file_are_detected() {
     let received = |numbers: &'static [u64]| move |evidence: &mut Evidence| evidence.received = Some(numbers.to_vec());
     assert_eq!(violated(received(&[1, 2, 3])), "M", "the last is missing");
     assert_eq!(violated(received(&[2, 1, 3, 4])), "M", "the second came first");
-    assert_eq!(violated(received(&[1, 3, 2, 1, 4, 3])), "", "again is well");
+    assert_eq!(violated(received(&[1, 3, 2, 1, 4, 3])), "", "redelivery is allowed");
     let gone = |evidence: &mut Evidence| evidence.files.as_mut().unwrap().wrong.push("a file".to_owned());
     assert_eq!(violated(gone), "N");
 }
 
 #[test]
-fn two_owners_are_noticed() {
+fn conflicting_assignments_are_detected() {
     let both = |evidence: &mut Evidence| {
         let offers = &mut evidence.client_log.offers;
         offers.insert(
@@ -200,7 +201,7 @@ fn two_owners_are_noticed() {
 }
 
 #[test]
-fn too_much_for_an_agent_is_noticed() {
+fn agent_over_capacity_is_detected() {
     let more = |evidence: &mut Evidence| {
         evidence.client_log.highest_loads.insert("ann".to_owned(), 3);
     };
@@ -208,7 +209,7 @@ fn too_much_for_an_agent_is_noticed() {
 }
 
 #[test]
-fn nodes_and_readers_that_disagree_are_noticed() {
+fn transcript_mismatch_is_detected() {
     let other = |evidence: &mut Evidence| {
         let second = evidence.transcripts.get_mut(&2).unwrap();
         second.get_mut(&TWO).unwrap()[1] = message(2, 95, "system", "good day");
@@ -221,7 +222,7 @@ fn nodes_and_readers_that_disagree_are_noticed() {
 }
 
 #[test]
-fn what_nobody_sent_or_was_refused_is_noticed() {
+fn phantom_rejected_or_duplicate_message_is_detected() {
     let add = |text: &'static str| {
         move |evidence: &mut Evidence| {
             for transcripts in evidence.transcripts.values_mut() {
@@ -246,7 +247,7 @@ fn what_nobody_sent_or_was_refused_is_noticed() {
 }
 
 #[test]
-fn deadlines_that_are_missed_are_noticed() {
+fn missed_deadline_is_detected() {
     let set = |ended| {
         move |evidence: &mut Evidence| {
             let key = ("ann".to_owned(), TWO, Epoch(1));
@@ -269,7 +270,7 @@ fn deadlines_that_are_missed_are_noticed() {
 }
 
 #[test]
-fn who_is_overtaken_is_noticed() {
+fn out_of_order_offer_is_detected() {
     let overtaken = |evidence: &mut Evidence| {
         let key = ("ann".to_owned(), ONE, Epoch(1));
         evidence.client_log.offers.get_mut(&key).unwrap().at_ms = 600;
@@ -285,13 +286,13 @@ fn who_is_overtaken_is_noticed() {
 }
 
 #[test]
-fn disks_that_are_trusted_again_are_noticed() {
+fn reuse_of_failed_disk_is_detected() {
     let trusted = |evidence: &mut Evidence| evidence.distrust.violations.push("synced again".to_owned());
     assert_eq!(violated(trusted), "K");
 }
 
 #[test]
-fn processes_that_grow_are_noticed() {
+fn excessive_memory_use_is_detected() {
     let grown = |evidence: &mut Evidence| {
         let watched = evidence.watched.as_mut().unwrap();
         watched.resident_max_mib.insert(2, 4_000);
@@ -301,7 +302,7 @@ fn processes_that_grow_are_noticed() {
 
 fn entry(conversation: ConversationId, seq: u64, content: Value) -> TranscriptEntry {
     let entry = json!({"conversation": conversation, "seq": seq, "prev": seq - 1, "at_ms": 1, "content": content});
-    serde_json::from_value(entry).expect("an entry")
+    serde_json::from_value(entry).expect("invalid transcript entry")
 }
 
 fn said(conversation: ConversationId, seq: u64, role: &str, text: &str) -> TranscriptEntry {

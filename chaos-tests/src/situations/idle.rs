@@ -1,4 +1,4 @@
-//! Silence: paused by itself, given up, and going on when the owner has no room.
+//! Test cases for inactivity: automatic pauses, silent abandonment, and resuming while the assignee is at capacity.
 
 use anyhow::{Context, Result, ensure};
 use protocol::frames::ClientFrame;
@@ -8,13 +8,16 @@ use super::SituationCounts;
 use crate::fixture::{Fixture, STEP_MS};
 use crate::scripted::Visitor;
 
-/// With an agent, and nobody says anything.
+/// A test case in which assigned conversations are inactive and must be paused automatically.
 pub struct Idle {
     visitors: Vec<(Visitor, Millis, Epoch)>,
 }
 
 impl Idle {
-    /// Eight.
+    /// Starts eight conversations and waits until they are assigned.
+    ///
+    /// # Errors
+    /// Returns an error if a conversation cannot be started or is not assigned in time.
     pub async fn begin(stage: &Fixture) -> Result<Self> {
         let mut visitors = Vec::new();
         for visitor in stage.visitors("idle", 8).await? {
@@ -24,7 +27,11 @@ impl Idle {
         Ok(Self { visitors })
     }
 
-    /// Paused once; a word of the customer, and it is with its owner again, under the same epoch.
+    /// Checks that each conversation was paused once and on time, and that a customer message resumes it with the same
+    /// assignee and epoch.
+    ///
+    /// # Errors
+    /// Returns an error if a request or a check fails.
     pub async fn check(&self, stage: &Fixture, tally: &mut SituationCounts) -> Result<()> {
         let desk = stage.desk("idle");
         for (visitor, assigned_ms, epoch) in &self.visitors {
@@ -32,18 +39,22 @@ impl Idle {
             let view = stage.until_view(id, "paused", |view| view["phase"] == "paused").await?;
             let (paused_ms, _) = stage.once(id, "paused").await?;
             stage
-                .in_time(&format!("{}, paused", visitor.name), assigned_ms + STEP_MS, paused_ms)
+                .in_time(
+                    &format!("{}: the idle pause", visitor.name),
+                    assigned_ms + STEP_MS,
+                    paused_ms,
+                )
                 .await?;
             let spoke_ms = visitor.say(format!("{} is back", visitor.name)).await?;
             let (resumed_ms, _) = stage.once(id, "resumed").await?;
             let after = stage.view(id).await?;
             ensure!(
                 resumed_ms == spoke_ms && after["phase"] == "assigned" && after["agent"] == view["agent"],
-                "{after}"
+                "the conversation did not resume with the same assignee: {after}"
             );
             ensure!(
                 desk.assignments(id).iter().all(|(_, under)| under == epoch),
-                "{id}: the same epoch"
+                "{id}: the epoch changed when the conversation resumed"
             );
         }
         tally.add("idle pauses", self.visitors.len());
@@ -51,13 +62,17 @@ impl Idle {
     }
 }
 
-/// The agent asks, and the customer, who has gone without a sign, does not answer.
+/// A test case in which the customer never answers the agent's question, so the conversation must be closed as
+/// abandoned.
 pub struct Silent {
     visitors: Vec<Visitor>,
 }
 
 impl Silent {
-    /// Eight.
+    /// Starts eight conversations, in each of which the agent asks a question.
+    ///
+    /// # Errors
+    /// Returns an error if a conversation cannot be started or is not assigned in time.
     pub async fn begin(stage: &Fixture) -> Result<Self> {
         let asker = stage.desk("asker");
         let visitors = stage.visitors("silent", 8).await?;
@@ -70,7 +85,10 @@ impl Silent {
         Ok(Self { visitors })
     }
 
-    /// Closed once, as what it was.
+    /// Checks that each conversation was closed once and on time, with the outcome `silent_abandoned`.
+    ///
+    /// # Errors
+    /// Returns an error if a request or a check fails.
     pub async fn check(&self, stage: &Fixture, tally: &mut SituationCounts) -> Result<()> {
         for visitor in &self.visitors {
             let id = visitor.conversation;
@@ -80,11 +98,15 @@ impl Silent {
             let asked = transcript
                 .iter()
                 .find(|line| line.text.as_ref() == Some(&question))
-                .context("asked")?;
+                .context("the agent's question is missing from the transcript")?;
             let (closed_ms, closed) = stage.once(id, "closed").await?;
             ensure!(closed["outcome"] == "silent_abandoned", "{id}: {closed}");
             stage
-                .in_time(&format!("{}, given up", visitor.name), asked.at_ms + STEP_MS, closed_ms)
+                .in_time(
+                    &format!("{}: the abandonment", visitor.name),
+                    asked.at_ms + STEP_MS,
+                    closed_ms,
+                )
                 .await?;
         }
         tally.add("silent abandonments", self.visitors.len());
@@ -92,7 +114,8 @@ impl Silent {
     }
 }
 
-/// Paused, and their owner has filled up meanwhile: they go on, wait for the owner alone, and then for anybody.
+/// A test case in which paused conversations resume while their assignee is at capacity. They must wait for the
+/// assignee first, and then be offered to another agent.
 pub struct Returning {
     visitors: Vec<Visitor>,
     _fillers: Vec<Visitor>,
@@ -100,7 +123,10 @@ pub struct Returning {
 }
 
 impl Returning {
-    /// Eight paused ones, and their owner full.
+    /// Starts and pauses eight conversations, and then fills their assignee's capacity with eight others.
+    ///
+    /// # Errors
+    /// Returns an error if a command is rejected or a conversation is not assigned in time.
     pub async fn begin(stage: &Fixture) -> Result<Self> {
         let (full, anybody) = (stage.desk("full"), stage.desk("anybody"));
         anybody.is(false).await?;
@@ -127,7 +153,10 @@ impl Returning {
         })
     }
 
-    /// Their customers say something: the wait for the owner begins.
+    /// Sends a customer message in each paused conversation, which starts the wait for its assignee.
+    ///
+    /// # Errors
+    /// Returns an error if a message is rejected.
     pub async fn go_on(&mut self) -> Result<()> {
         for visitor in &self.visitors {
             self.spoke_ms
@@ -136,7 +165,11 @@ impl Returning {
         Ok(())
     }
 
-    /// Offered to the other agent once, after the owner's time, in its old age.
+    /// Checks that each conversation was offered to the other agent once, after the wait for its assignee expired, and
+    /// that it kept its original queue time.
+    ///
+    /// # Errors
+    /// Returns an error if a request or a check fails.
     pub async fn check(&self, stage: &Fixture, tally: &mut SituationCounts) -> Result<()> {
         let (full, anybody) = (stage.desk("full"), stage.desk("anybody"));
         for (visitor, spoke_ms) in self.visitors.iter().zip(&self.spoke_ms) {
@@ -145,11 +178,11 @@ impl Returning {
             let offers = anybody.offers(id);
             ensure!(
                 offers.len() == 1 && full.offers(id).len() == 1,
-                "{id}: offered once to each: {offers:?}"
+                "{id}: expected one offer to each agent: {offers:?}"
             );
             stage
                 .in_time(
-                    &format!("{}, for anybody", visitor.name),
+                    &format!("{}: the offer to another agent", visitor.name),
                     spoke_ms + STEP_MS,
                     offers[0].at_ms,
                 )
@@ -158,7 +191,7 @@ impl Returning {
             ensure!(left_ms == *spoke_ms && left["reason"] == "owner_full", "{id}: {left}");
             ensure!(
                 stage.view(id).await?["since_ms"] == visitor.started_ms,
-                "{id}: its old age"
+                "{id}: the conversation lost its original queue time"
             );
         }
         tally.add("returns", self.visitors.len());

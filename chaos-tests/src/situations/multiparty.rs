@@ -1,4 +1,5 @@
-//! Several people in one conversation: warm transfers at every stage, conferences with supervisors, invitations that expire.
+//! Test cases with several staff members in one conversation: warm transfers, conferences with supervisors, and
+//! expiring invitations.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -20,7 +21,7 @@ use crate::oracle;
 use crate::rest::Rest;
 use crate::scripted::{ScriptedAgent, Visitor, until};
 
-/// Customers who write on, whatever happens, until they are told to stop.
+/// Customers who keep sending messages in the background until they are stopped.
 struct BackgroundTraffic {
     visitors: Vec<Arc<Visitor>>,
     writing: Arc<AtomicBool>,
@@ -51,36 +52,36 @@ impl BackgroundTraffic {
         }
     }
 
-    /// Everything that they said, acknowledged.
+    /// Stops the customers, waits for their last acknowledgments, and returns the number of messages that they sent.
     async fn end(&mut self) -> Result<u32> {
         self.writing.store(false, Ordering::Relaxed);
         let mut said = 0;
         for task in self.tasks.drain(..) {
-            said += task.await.context("a customer writes")??;
+            said += task.await.context("a customer's background task failed")??;
         }
         Ok(said)
     }
 }
 
-/// Refused, with this code.
+/// Checks that a command was rejected with one of the error codes in `codes`.
 fn refused(what: &str, ack: Result<Ack, ClientError>, codes: &[&str]) -> Result<()> {
     match ack {
         Err(ClientError::Refused { code, .. }) if codes.contains(&code.as_str()) => Ok(()),
-        other => anyhow::bail!("{what}: to be refused with one of {codes:?}, was {other:?}"),
+        other => anyhow::bail!("{what}: expected a rejection with one of {codes:?}, but got {other:?}"),
     }
 }
 
-/// What a role forbids.
+/// The error codes for a command that the caller's role does not allow.
 const NOT_WITH_THIS_ROLE: [&str; 2] = ["not_permitted", "forbidden"];
 
 async fn whispered(desk: &ScriptedAgent, of: ConversationId, text: String) -> Result<()> {
     let ack = desk.client.whisper(of, text).await;
-    ack.with_context(|| format!("{} whispers in {of}", desk.name))?;
+    ack.with_context(|| format!("{} failed to whisper in {of}", desk.name))?;
     Ok(())
 }
 
 async fn until_invited(desk: &ScriptedAgent, of: ConversationId) -> Result<Millis> {
-    let what = format!("{} is asked into {of}", desk.name);
+    let what = format!("{} is invited to {of}", desk.name);
     let invitation = |frame: &ServerFrame| match frame {
         ServerFrame::Invited {
             conversation,
@@ -97,13 +98,18 @@ fn roles(view: &Value, desks: &[(&ScriptedAgent, &str)]) -> Result<()> {
         .iter()
         .map(|(desk, role)| json!({"agent": desk.id().to_string(), "role": role}))
         .collect();
-    let participants = view["participants"].as_array().context("participants")?;
+    let participants = view["participants"]
+        .as_array()
+        .context("the conversation has no `participants`")?;
     let all = participants.len() == expected.len() && expected.iter().all(|one| participants.contains(one));
-    ensure!(all, "to take part: {expected:?}; it is {view}");
+    ensure!(
+        all,
+        "expected the participants {expected:?}, but the conversation is {view}"
+    );
     Ok(())
 }
 
-/// Conversations on their way to a consulted agent: asked in, joined, and handed over at the very moment when nodes die.
+/// A test case in which warm transfers are at different stages when nodes are killed.
 pub struct Warm {
     chatter: BackgroundTraffic,
     epochs: Vec<Epoch>,
@@ -111,11 +117,15 @@ pub struct Warm {
     flying: Vec<PendingAck>,
 }
 
-/// By place: these are asked in and answer afterwards; answer at the moment; have joined; are handed over at the moment.
+/// The number of stages at which a warm transfer can be interrupted. In order, they are: invited, accepting the
+/// invitation, joined, and completing the transfer.
 const STAGES: usize = 4;
 
 impl Warm {
-    /// Four of each stage; their customers write all the time.
+    /// Starts 16 warm transfers, four for each stage. Their customers keep sending messages.
+    ///
+    /// # Errors
+    /// Returns an error if a command is rejected or an expected notification does not arrive in time.
     pub async fn begin(stage: &Fixture) -> Result<Self> {
         let (owner, consultant) = (stage.desk("owner"), stage.desk("consultant"));
         let warm_before = stage.figures().await?.of("warm", "transferred_warm");
@@ -139,7 +149,8 @@ impl Warm {
         })
     }
 
-    /// Sent now; what comes of it is waited for later.
+    /// Sends the commands that should be in flight when nodes are killed: accepting an invitation and completing a
+    /// transfer. Does not wait for the responses.
     pub fn reach_for_some(&mut self, stage: &Fixture) {
         let (owner, consultant) = (stage.desk("owner"), stage.desk("consultant"));
         for (number, visitor) in self.chatter.visitors.iter().enumerate() {
@@ -155,11 +166,16 @@ impl Warm {
         }
     }
 
-    /// Each completes, has one owner, and until then the consultant has had a consultant's rights.
+    /// Completes the remaining transfers. Checks that the consulted agent could not write to the customer before each
+    /// transfer, and is the only assignee afterward.
+    ///
+    /// # Errors
+    /// Returns an error if a request or a check fails.
     pub async fn check(mut self, stage: &Fixture, tally: &mut SituationCounts) -> Result<()> {
         let (owner, consultant) = (stage.desk("owner"), stage.desk("consultant"));
         for ack in self.flying.drain(..) {
-            ack.await.context("sent when the node died")?;
+            ack.await
+                .context("a command that was in flight during the failure did not succeed")?;
         }
         for (number, visitor) in self.chatter.visitors.iter().enumerate() {
             let (id, name) = (visitor.conversation, &visitor.name);
@@ -167,14 +183,14 @@ impl Warm {
                 let view = stage.view(id).await?;
                 ensure!(
                     view["invited"][0]["agent"] == consultant.id().to_string(),
-                    "still asked in: {view}"
+                    "the invitation is no longer pending: {view}"
                 );
                 consultant.client.answer_invitation(id, true).await?;
             }
             if number % STAGES != 3 {
                 roles(&stage.view(id).await?, &[(consultant, "consult")])?;
                 let said = consultant.client.message(id, "not to be heard").await;
-                refused("who consults writes to the customer", said, &NOT_WITH_THIS_ROLE)?;
+                refused("a message from the consulted agent", said, &NOT_WITH_THIS_ROLE)?;
                 whispered(consultant, id, format!("Of {name}: I take it")).await?;
                 owner.client.complete_transfer(id, consultant.id()).await?;
             }
@@ -184,7 +200,10 @@ impl Warm {
             Self::handed_over(stage, visitor, *before).await?;
         }
         let warm = stage.figures().await?.of("warm", "transferred_warm") - self.warm_before;
-        ensure!(warm == 16, "{warm} warm transfers are reported");
+        ensure!(
+            warm == 16,
+            "expected 16 warm transfers in the reports, but found {warm}"
+        );
         tally.add("warm transfers", self.chatter.visitors.len());
         tally.add("messages meanwhile", said as usize);
         Ok(())
@@ -195,7 +214,7 @@ impl Warm {
         let (_, epoch) = consultant.until_assigned(id).await?;
         ensure!(
             epoch > before && consultant.assignments(id).len() == 1,
-            "{id}: given once, under a new epoch"
+            "{id}: expected exactly one assignment, with a new epoch"
         );
         let lost = |frame: &ServerFrame| match frame {
             ServerFrame::Unassigned {
@@ -203,7 +222,10 @@ impl Warm {
             } if *conversation == id => Some(reason.clone()),
             _ => None,
         };
-        until("the owner is told", || owner.heard(lost).first().cloned()).await?;
+        until("the previous assignee is notified", || {
+            owner.heard(lost).first().cloned()
+        })
+        .await?;
         let lost = owner.heard(lost);
         ensure!(lost == [UnassignReason::Transferred], "{id}: {lost:?}");
         let view = stage.view(id).await?;
@@ -214,7 +236,7 @@ impl Warm {
         roles(&view, &[])?;
         let late = owner.client.message_under(id, before, "too late").await;
         refused(
-            "the old owner writes",
+            "a message from the previous assignee",
             late,
             &["stale_epoch", "forbidden", "unknown_conversation"],
         )?;
@@ -230,13 +252,17 @@ impl Warm {
     }
 }
 
-/// Owner, a conferring agent, and three supervisors: one listens, one whispers, one barges in.
+/// A test case in which a conversation has an assignee, a conferenced agent and three supervisors, who monitor, whisper
+/// and barge in.
 pub struct Conference {
     chatter: BackgroundTraffic,
 }
 
 impl Conference {
-    /// Four.
+    /// Starts four conferences and checks each participant's permissions.
+    ///
+    /// # Errors
+    /// Returns an error if a request or a check fails.
     pub async fn begin(stage: &Fixture) -> Result<Self> {
         let (owner, conferrer) = (stage.desk("owner"), stage.desk("conferrer"));
         let visitors = futures::future::try_join_all((100..104).map(|n| stage.visitor("warm", n))).await?;
@@ -260,7 +286,10 @@ impl Conference {
         })
     }
 
-    /// Everybody is still what they were.
+    /// Checks that each participant still has the same role and permissions after the failover.
+    ///
+    /// # Errors
+    /// Returns an error if a request or a check fails.
     pub async fn check(mut self, stage: &Fixture, tally: &mut SituationCounts) -> Result<()> {
         for visitor in &self.chatter.visitors {
             rights(stage, visitor, "after").await?;
@@ -272,7 +301,7 @@ impl Conference {
     }
 }
 
-/// What each may do, tried; and what the customer learns of it.
+/// Tests what each participant is allowed to send, and which participants and messages the customer can see.
 async fn rights(stage: &Fixture, visitor: &Visitor, when: &str) -> Result<()> {
     let (id, name) = (visitor.conversation, &visitor.name);
     let (monitor, whisperer) = (stage.desk("monitor"), stage.desk("whisperer"));
@@ -282,10 +311,10 @@ async fn rights(stage: &Fixture, visitor: &Visitor, when: &str) -> Result<()> {
     roles(&stage.view(id).await?, &[seen, unseen].concat())?;
     for (desk, _) in unseen {
         let said = desk.client.message(id, "not to be heard").await;
-        refused(&format!("{} writes", desk.name), said, &NOT_WITH_THIS_ROLE)?;
+        refused(&format!("a message from {}", desk.name), said, &NOT_WITH_THIS_ROLE)?;
     }
     let said = monitor.client.whisper(id, "not to be heard").await;
-    refused("who monitors whispers", said, &NOT_WITH_THIS_ROLE)?;
+    refused("a whisper from the monitoring supervisor", said, &NOT_WITH_THIS_ROLE)?;
     whispered(whisperer, id, format!("Of {name}, {when}: only for us")).await?;
     for (desk, _) in seen {
         desk.say(id, format!("{} to {name}, {when}", desk.name)).await;
@@ -298,24 +327,33 @@ async fn rights(stage: &Fixture, visitor: &Visitor, when: &str) -> Result<()> {
     );
     roles(&theirs.get(&format!("/v1/conversations/{id}")).await?, &seen)?;
     let (all, shown) = (stage.transcript(id).await?, oracle::transcript(&theirs, id).await?);
-    ensure!(all.iter().any(|line| line.is("whisper")), "{id}: a whisper is kept");
+    ensure!(
+        all.iter().any(|line| line.is("whisper")),
+        "{id}: the whisper is missing from the transcript"
+    );
     let hidden = shown.iter().find(|line| !line.for_customer);
-    ensure!(hidden.is_none(), "the customer of {id} is shown {hidden:?}");
+    ensure!(
+        hidden.is_none(),
+        "the customer of {id} can see the internal entry {hidden:?}"
+    );
     for (desk, _) in seen {
         let text = format!("{} to {name}, {when}", desk.name);
         let heard = shown.iter().any(|line| line.text.as_ref() == Some(&text));
-        ensure!(heard, "the customer of {id} is not shown what {} said", desk.name);
+        ensure!(heard, "the customer of {id} cannot see the message from {}", desk.name);
     }
     Ok(())
 }
 
-/// Asked in, and does not answer.
+/// A test case in which an agent never answers an invitation to a conference, so the invitation must expire.
 pub struct Unanswered {
     visitors: Vec<(Visitor, Millis)>,
 }
 
 impl Unanswered {
-    /// Eight.
+    /// Starts eight conversations and invites a second agent to each.
+    ///
+    /// # Errors
+    /// Returns an error if a command is rejected or an expected notification does not arrive in time.
     pub async fn begin(stage: &Fixture) -> Result<Self> {
         let (host, guest) = (stage.desk("host"), stage.desk("absent-minded"));
         let mut visitors = Vec::new();
@@ -329,7 +367,10 @@ impl Unanswered {
         Ok(Self { visitors })
     }
 
-    /// Told once that it has expired, in time; and then it has.
+    /// Checks that each invitation expired once and on time, and that accepting it afterward is rejected.
+    ///
+    /// # Errors
+    /// Returns an error if a request or a check fails.
     pub async fn check(&self, stage: &Fixture, tally: &mut SituationCounts) -> Result<()> {
         let guest = stage.desk("absent-minded");
         for (visitor, deadline_ms) in &self.visitors {
@@ -346,13 +387,17 @@ impl Unanswered {
             until("an invitation expires", || guest.heard(ended).first().cloned()).await?;
             let ends = guest.heard(ended);
             let [(at_ms, OfferOutcome::Expired)] = ends[..] else {
-                anyhow::bail!("{id}: {ends:?}");
+                anyhow::bail!("{id}: expected the invitation to expire once, but got {ends:?}");
             };
             stage
-                .in_time(&format!("{}, invitation", visitor.name), *deadline_ms, at_ms)
+                .in_time(
+                    &format!("{}: the invitation's expiry", visitor.name),
+                    *deadline_ms,
+                    at_ms,
+                )
                 .await?;
             let late = guest.client.answer_invitation(id, true).await;
-            refused("a late answer", late, &["offer_over"])?;
+            refused("accepting an expired invitation", late, &["offer_over"])?;
             let view = stage.view(id).await?;
             ensure!(view["phase"] == "assigned" && view["invited"].is_null(), "{view}");
             roles(&view, &[])?;

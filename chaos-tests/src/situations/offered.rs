@@ -1,4 +1,4 @@
-//! Offers to several agents at once.
+//! Test cases for parallel offers, in which several agents are offered a conversation at once.
 
 use anyhow::{Context, Result, ensure};
 use client::{ClientError, PendingAck};
@@ -9,7 +9,7 @@ use super::SituationCounts;
 use crate::fixture::Fixture;
 use crate::scripted::{ScriptedAgent, Visitor, until};
 
-/// Whoever was asked, under which epoch, until when.
+/// The agents who received a parallel offer, with its epoch and deadline.
 struct OfferRecipients<'a> {
     desks: Vec<&'a ScriptedAgent>,
     epoch: Epoch,
@@ -17,7 +17,7 @@ struct OfferRecipients<'a> {
 }
 
 async fn asked<'a>(desks: &[&'a ScriptedAgent], of: ConversationId, many: usize) -> Result<OfferRecipients<'a>> {
-    until(&format!("{of} is offered to {many}"), || {
+    until(&format!("{of} is offered to {many} agents"), || {
         let asked: Vec<_> = desks
             .iter()
             .filter_map(|desk| Some((*desk, *desk.offers(of).first()?)))
@@ -32,30 +32,40 @@ async fn asked<'a>(desks: &[&'a ScriptedAgent], of: ConversationId, many: usize)
     .await
 }
 
-/// One took it, and every other was told so, once.
+/// Checks that exactly one agent accepted the offer, and that each other agent was notified of that once.
 async fn one_has_it(desks: &[&ScriptedAgent], of: ConversationId, epoch: Epoch) -> Result<()> {
     let mut accepted = 0;
     for desk in desks {
-        let what = format!("{} is told how the offer of {of} ended", desk.name);
+        let what = format!("{} is notified that the offer of {of} ended", desk.name);
         until(&what, || desk.offer_ends(of, epoch).first().cloned()).await?;
         let ends = desk.offer_ends(of, epoch);
         match &ends[..] {
             [(_, OfferOutcome::Accepted)] => {
                 accepted += 1;
                 let (_, under) = desk.until_assigned(of).await?;
-                ensure!(under == epoch, "{of}: given under {under:?}, taken under {epoch:?}");
+                ensure!(
+                    under == epoch,
+                    "{of}: assigned under {under:?}, but accepted under {epoch:?}"
+                );
             }
             [(_, OfferOutcome::TakenByAnother)] => {
-                ensure!(desk.assignments(of).is_empty(), "{} was given {of}, too", desk.name);
+                ensure!(
+                    desk.assignments(of).is_empty(),
+                    "{} lost the offer of {of} but was also assigned to it",
+                    desk.name
+                );
             }
-            _ => anyhow::bail!("{of}: {} was told {ends:?}", desk.name),
+            _ => anyhow::bail!("{of}: {} received the unexpected offer outcomes {ends:?}", desk.name),
         }
     }
-    ensure!(accepted == 1, "{of}: {accepted} took it");
+    ensure!(
+        accepted == 1,
+        "{of}: expected one agent to accept the offer, but {accepted} did"
+    );
     Ok(())
 }
 
-/// Three agents are asked at once, and have time.
+/// A test case in which three agents race to accept the same offer during and after a failover.
 pub struct Parallel {
     visitors: Vec<Visitor>,
     taken_before: u64,
@@ -65,7 +75,10 @@ pub struct Parallel {
 const SEVERAL: [&str; 4] = ["parallel-1", "parallel-2", "parallel-3", "parallel-4"];
 
 impl Parallel {
-    /// Eight, each with three offers open.
+    /// Starts eight conversations, and waits until each is offered to three agents.
+    ///
+    /// # Errors
+    /// Returns an error if a request fails or the offers do not arrive in time.
     pub async fn begin(stage: &Fixture) -> Result<Self> {
         let taken_before = stage.figures().await?.of("parallel", "offers_taken");
         let visitors = stage.visitors("parallel", 8).await?;
@@ -79,7 +92,10 @@ impl Parallel {
         })
     }
 
-    /// All who are asked take half of them, at this very moment.
+    /// Makes all three agents accept the offers for half of the conversations, without waiting for the responses.
+    ///
+    /// # Errors
+    /// Returns an error if a conversation has not been offered to three agents.
     pub async fn reach_for_half(&mut self, stage: &Fixture) -> Result<()> {
         for visitor in &self.visitors[..4] {
             let asked = asked(&SEVERAL.map(|name| stage.desk(name)), visitor.conversation, 3).await?;
@@ -91,7 +107,11 @@ impl Parallel {
         Ok(())
     }
 
-    /// The other half is still open and is reached for now; each is one agent's.
+    /// Makes the agents accept the remaining offers, and checks that each conversation is assigned to exactly one
+    /// agent.
+    ///
+    /// # Errors
+    /// Returns an error if a request or a check fails.
     pub async fn check(mut self, stage: &Fixture, tally: &mut SituationCounts) -> Result<()> {
         let desks = SEVERAL.map(|name| stage.desk(name));
         for visitor in &self.visitors[4..] {
@@ -114,20 +134,26 @@ impl Parallel {
         won.sort_unstable();
         let mut all: Vec<_> = self.visitors.iter().map(|visitor| visitor.conversation).collect();
         all.sort_unstable();
-        ensure!(won == all, "one accept wins each: {won:?} of {all:?}");
+        ensure!(
+            won == all,
+            "expected one successful accept for each of {all:?}, but got {won:?}"
+        );
         for id in all {
             let asked = asked(&desks, id, 3).await?;
             one_has_it(&asked.desks, id, asked.epoch).await?;
             stage.once(id, "joined").await?;
         }
         let taken = stage.figures().await?.of("parallel", "offers_taken") - self.taken_before;
-        ensure!(taken == 16, "{taken} were told that another was first");
+        ensure!(
+            taken == 16,
+            "expected the reports to count 16 offers lost to another agent, but found {taken}"
+        );
         tally.add("parallel offers", self.visitors.len());
         Ok(())
     }
 }
 
-/// Two agents are asked, who do not answer in time.
+/// A test case in which two agents let a parallel offer expire.
 pub struct Expiring {
     visitors: Vec<Visitor>,
 }
@@ -135,7 +161,10 @@ pub struct Expiring {
 const SLOW: [&str; 2] = ["expiring-1", "expiring-2"];
 
 impl Expiring {
-    /// Eight.
+    /// Starts eight conversations, and waits until each is offered to both agents.
+    ///
+    /// # Errors
+    /// Returns an error if a conversation cannot be started or the offers do not arrive in time.
     pub async fn begin(stage: &Fixture) -> Result<Self> {
         SLOW.iter().for_each(|name| stage.desk(name).accepts(false));
         let visitors = stage.visitors("expiring", 8).await?;
@@ -145,7 +174,11 @@ impl Expiring {
         Ok(Self { visitors })
     }
 
-    /// Both offers expired, once and in time; both were asked again, and one has it.
+    /// Checks that both offers expired once and on time, and that exactly one agent gets the conversation when it is
+    /// offered again.
+    ///
+    /// # Errors
+    /// Returns an error if a check fails or an expected notification does not arrive in time.
     pub async fn check(&self, stage: &Fixture, tally: &mut SituationCounts) -> Result<()> {
         let desks = SLOW.map(|name| stage.desk(name));
         for visitor in &self.visitors {
@@ -155,23 +188,31 @@ impl Expiring {
                 until("an offer expires", || desk.offer_ends(of.0, of.1).first().cloned()).await?;
                 let ends = desk.offer_ends(of.0, of.1);
                 let [(at_ms, OfferOutcome::Expired)] = ends[..] else {
-                    anyhow::bail!("{}: {} was told {ends:?}", visitor.name, desk.name);
+                    anyhow::bail!(
+                        "{}: expected the offer to {} to expire once, but got {ends:?}",
+                        visitor.name,
+                        desk.name
+                    );
                 };
                 stage
-                    .in_time(&format!("{}, expiry", visitor.name), first.deadline_ms, at_ms)
+                    .in_time(
+                        &format!("{}: the offer's expiry", visitor.name),
+                        first.deadline_ms,
+                        at_ms,
+                    )
                     .await?;
             }
         }
         desks.iter().for_each(|desk| desk.accepts(true));
         for visitor in &self.visitors {
             let id = visitor.conversation;
-            until(&format!("{} is given to somebody", visitor.name), || {
+            until(&format!("the conversation of {} is assigned", visitor.name), || {
                 let given = desks.iter().map(|desk| desk.assignments(id).len()).sum::<usize>();
                 (given == 1).then_some(())
             })
             .await?;
             let winner = desks.iter().find(|desk| !desk.assignments(id).is_empty());
-            let (_, epoch) = winner.context("somebody")?.assignments(id)[0];
+            let (_, epoch) = winner.context("no agent was assigned")?.assignments(id)[0];
             let asked_last: Vec<_> = desks
                 .into_iter()
                 .filter(|desk| desk.offers(id).iter().any(|offer| offer.epoch == epoch))

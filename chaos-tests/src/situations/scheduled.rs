@@ -1,4 +1,4 @@
-//! Schedules, callbacks, and customers who left.
+//! Test cases for snoozed conversations, callback requests, and customers who disconnect while waiting.
 
 use std::time::Duration;
 
@@ -10,14 +10,17 @@ use super::SituationCounts;
 use crate::fixture::{Fixture, STEP_MS, now_ms};
 use crate::scripted::{ArrivalOptions, Visitor};
 
-/// Put off to a time that comes while nodes are away.
+/// A test case in which conversations are snoozed until a time at which nodes are down.
 pub struct Scheduled {
     visitors: Vec<(Visitor, Millis)>,
     arrived_before: u64,
 }
 
 impl Scheduled {
-    /// Eight, an instant apart.
+    /// Starts eight conversations, each snoozed for [`STEP_MS`] milliseconds.
+    ///
+    /// # Errors
+    /// Returns an error if a request fails or a conversation is not snoozed.
     pub async fn begin(stage: &Fixture) -> Result<Self> {
         let arrived_before = stage.figures().await?.of("later", "arrived");
         let mut visitors = Vec::new();
@@ -48,7 +51,10 @@ impl Scheduled {
         })
     }
 
-    /// Came into the queue at its time, once, and was offered once.
+    /// Checks that each conversation entered its queue on time and was offered once.
+    ///
+    /// # Errors
+    /// Returns an error if a request or a check fails.
     pub async fn check(&self, stage: &Fixture, tally: &mut SituationCounts) -> Result<()> {
         let desk = stage.desk("later");
         for (visitor, due_ms) in &self.visitors {
@@ -56,19 +62,19 @@ impl Scheduled {
             desk.until_assigned(id).await?;
             let since_ms = stage.view(id).await?["since_ms"].as_u64().unwrap_or(0);
             stage
-                .in_time(&format!("{}, its time", visitor.name), *due_ms, since_ms)
+                .in_time(&format!("{}: the end of the snooze", visitor.name), *due_ms, since_ms)
                 .await?;
             let offers = desk.offers(id);
             ensure!(
                 offers.len() == 1 && offers[0].at_ms >= since_ms,
-                "{id}: offered once: {offers:?}"
+                "{id}: expected one offer after the snooze ended: {offers:?}"
             );
             stage.once(id, "scheduled").await?;
         }
         let arrived = stage.figures().await?.of("later", "arrived") - self.arrived_before;
         ensure!(
             arrived == self.visitors.len() as u64,
-            "{arrived} arrived of {}",
+            "the reports count {arrived} arrivals instead of {}",
             self.visitors.len()
         );
         tally.add("schedules", self.visitors.len());
@@ -76,7 +82,8 @@ impl Scheduled {
     }
 }
 
-/// Asked to be called back and went; beside them others who left a message and went, and others who only went.
+/// A test case in which customers disconnect while waiting, after requesting a callback, after leaving a message, or
+/// without doing either.
 pub struct Callbacks {
     asked: Vec<Visitor>,
     wrote: Vec<Visitor>,
@@ -84,7 +91,11 @@ pub struct Callbacks {
 }
 
 impl Callbacks {
-    /// Eight ask, four write, eight only go. Their agent is away. The last to be seen gone was seen just now.
+    /// Sets the agent to away and starts 20 conversations whose customers then disconnect. Eight request a callback,
+    /// four leave a message, and eight do neither.
+    ///
+    /// # Errors
+    /// Returns an error if a request fails or the cluster does not notice a disconnection in time.
     pub async fn begin(stage: &Fixture) -> Result<Self> {
         stage.desk("caller").is(false).await?;
         let (asked, wrote) = tokio::try_join!(stage.silent_visitors("callback", 8), stage.visitors("left", 4))?;
@@ -103,11 +114,15 @@ impl Callbacks {
         }
         let gone = |view: &serde_json::Value| view["customer_present"] == false;
         for visitor in asked.iter().chain(&wrote) {
-            stage.until_view(visitor.conversation, "gone", gone).await?;
+            stage
+                .until_view(visitor.conversation, "marked as disconnected", gone)
+                .await?;
         }
         let mut seen = Vec::new();
         for visitor in left {
-            stage.until_view(visitor.conversation, "gone", gone).await?;
+            stage
+                .until_view(visitor.conversation, "marked as disconnected", gone)
+                .await?;
             seen.push((visitor, went_ms, now_ms()));
         }
         Ok(Self {
@@ -117,7 +132,11 @@ impl Callbacks {
         })
     }
 
-    /// Who asked or wrote is still there, and is offered once an agent comes; who only left has left, once, and is offered to nobody.
+    /// Checks that conversations with a callback request or a message are offered once when the agent returns, and that
+    /// the others are abandoned once and never offered.
+    ///
+    /// # Errors
+    /// Returns an error if a request or a check fails.
     pub async fn check(&self, stage: &Fixture, tally: &mut SituationCounts) -> Result<()> {
         let caller = stage.desk("caller");
         for (visitor, went_ms, seen_ms) in &self.left {
@@ -127,11 +146,15 @@ impl Callbacks {
             ensure!(closed["outcome"] == "abandoned", "{id}: {closed}");
             ensure!(
                 closed_ms >= went_ms + STEP_MS,
-                "{id} left at {went_ms} and was given up at {closed_ms}"
+                "{id} was abandoned too early: the customer left at {went_ms}, and it was closed at {closed_ms}"
             );
             if closed_ms > seen_ms + STEP_MS {
                 stage
-                    .in_time(&format!("{}, given up", visitor.name), seen_ms + STEP_MS, closed_ms)
+                    .in_time(
+                        &format!("{}: the abandonment", visitor.name),
+                        seen_ms + STEP_MS,
+                        closed_ms,
+                    )
                     .await?;
             }
         }
@@ -143,7 +166,7 @@ impl Callbacks {
         for visitor in &self.asked {
             let id = visitor.conversation;
             caller.until_assigned(id).await?;
-            ensure!(caller.offers(id).len() == 1, "{id} is offered once");
+            ensure!(caller.offers(id).len() == 1, "{id} was not offered exactly once");
             let (_, asked) = stage.once(id, "callback_requested").await?;
             let view = stage.view(id).await?;
             ensure!(
@@ -154,14 +177,14 @@ impl Callbacks {
         for visitor in &self.wrote {
             let id = visitor.conversation;
             caller.until_assigned(id).await?;
-            ensure!(caller.offers(id).len() == 1, "{id} is offered once");
+            ensure!(caller.offers(id).len() == 1, "{id} was not offered exactly once");
         }
-        // What left must not be offered after that either.
+        // Abandoned conversations must not be offered later either.
         tokio::time::sleep(Duration::from_millis(100)).await;
         for (visitor, _, _) in &self.left {
             ensure!(
                 caller.offers(visitor.conversation).is_empty(),
-                "{} had left",
+                "the abandoned conversation of {} was offered",
                 visitor.name
             );
         }

@@ -1,4 +1,4 @@
-//! Who waits for a step in time: relaxations, rings, escalations, and a queue that is closed.
+//! Test cases for timed steps in a queue: skill relaxation, rings of overflow agents, escalations and business hours.
 
 use anyhow::{Context, Result, ensure};
 use routing::event::OfferOutcome;
@@ -8,8 +8,9 @@ use super::SituationCounts;
 use crate::fixture::{Fixture, SECOND_STEP_MS, STEP_MS};
 use crate::scripted::{ScriptedAgent, Visitor, until};
 
-/// The one offer that a conversation had, by the desks that it may have been made to. Offers that were taken back are set aside,
-/// each told to have ended once: that is due to a customer or an agent whose way back to the cluster took longer than their grace.
+/// Returns the only offer of a conversation among `desks`, with the agent who received it.
+///
+/// Withdrawn offers are ignored. They occur when a customer or agent needs longer than their grace period to reconnect.
 fn only_offer<'a>(
     desks: &[&'a ScriptedAgent],
     of: ConversationId,
@@ -29,7 +30,7 @@ fn only_offer<'a>(
                 .iter()
                 .map(|(desk, offer)| (&desk.name, offer, desk.offer_ends(of, offer.epoch)))
                 .collect();
-            anyhow::bail!("{of} is to be offered once: {told:?}");
+            anyhow::bail!("expected exactly one offer of {of}: {told:?}");
         }
     }
 }
@@ -46,14 +47,18 @@ async fn still_waiting(stage: &Fixture, visitors: &[Visitor]) -> Result<()> {
     Ok(())
 }
 
-/// Gold 5 is asked for; one agent has 3, enough after the first step, but not for all; another has none.
+/// A test case for skill relaxation. Conversations require a skill at level 5. One agent has level 3 and qualifies
+/// after the first step. The other lacks the skill and qualifies after the second.
 pub struct Relaxed {
     visitors: Vec<Visitor>,
     steps_before: u64,
 }
 
 impl Relaxed {
-    /// Eight.
+    /// Starts eight conversations for which no agent qualifies yet.
+    ///
+    /// # Errors
+    /// Returns an error if a request fails or a conversation is not waiting.
     pub async fn begin(stage: &Fixture) -> Result<Self> {
         let steps_before = stage.figures().await?.of("relaxed", "relaxed");
         let visitors = stage.visitors("relaxed", 8).await?;
@@ -61,13 +66,17 @@ impl Relaxed {
         Ok(Self { visitors, steps_before })
     }
 
-    /// Offered once, after the step that the agent needed; the reports count as many steps as were taken.
+    /// Checks that each conversation was offered once, after the relaxation step that its agent needed, and that the
+    /// reports count each step.
+    ///
+    /// # Errors
+    /// Returns an error if a request or a check fails.
     pub async fn check(&self, stage: &Fixture, tally: &mut SituationCounts) -> Result<()> {
         let (silver, bronze) = (stage.desk("silver"), stage.desk("bronze"));
         let mut steps = 0;
         for visitor in &self.visitors {
             let id = visitor.conversation;
-            until("relaxed and assigned", || {
+            until("a relaxed conversation is assigned", || {
                 let of_either = [silver, bronze].map(|desk| desk.assignments(id));
                 of_either.concat().first().copied()
             })
@@ -79,43 +88,55 @@ impl Relaxed {
             };
             stage
                 .in_time(
-                    &format!("{}, relaxed", visitor.name),
+                    &format!("{}: the offer after relaxation", visitor.name),
                     visitor.started_ms + step_ms,
                     offer.at_ms,
                 )
                 .await?;
             let view = stage.view(id).await?;
-            let taken = view["relaxed"].as_u64().context("steps taken")?;
+            let taken = view["relaxed"]
+                .as_u64()
+                .context("the conversation has no `relaxed` count")?;
             ensure!(
                 (needed..=2).contains(&taken) && view["since_ms"] == visitor.started_ms,
                 "{view}"
             );
             ensure!(
                 stage.why(id).await?["decided"]["considered"] == 2,
-                "both members were considered"
+                "the routing explanation does not count both agents as considered"
             );
             steps += taken;
         }
         let counted = stage.figures().await?.of("relaxed", "relaxed") - self.steps_before;
-        ensure!(counted == steps, "{steps} steps were taken, the reports have {counted}");
+        ensure!(
+            counted == steps,
+            "{steps} relaxation steps were applied, but the reports count {counted}"
+        );
         let of_bronze = self
             .visitors
             .iter()
             .filter(|v| !bronze.offers(v.conversation).is_empty());
-        ensure!(of_bronze.count() == 4, "silver has room for four");
+        ensure!(
+            of_bronze.count() == 4,
+            "expected four conversations to overflow to the agent `bronze`"
+        );
         tally.add("relaxed", self.visitors.len());
         Ok(())
     }
 }
 
-/// Four who need a relaxation came before four who do not; their only agent is busy meanwhile.
+/// A test case for queue order under skill relaxation. Four conversations that need a relaxation arrive before four
+/// that do not, while the only agent is busy.
 pub struct Placed {
     blocker: Visitor,
     visitors: Vec<Visitor>,
 }
 
 impl Placed {
-    /// One after the other, so that the order is known.
+    /// Occupies the agent, and then starts eight conversations one at a time so that their order is known.
+    ///
+    /// # Errors
+    /// Returns an error if a request fails or a conversation is not in the expected phase.
     pub async fn begin(stage: &Fixture) -> Result<Self> {
         let blocker = stage.visitor("placed_plain", 100).await?;
         stage.desk("single").until_assigned(blocker.conversation).await?;
@@ -128,7 +149,11 @@ impl Placed {
         Ok(Self { blocker, visitors })
     }
 
-    /// The steps are taken, the places stay, and all are served in the order in which they came.
+    /// Checks that the conversations kept their queue positions after relaxation, and that they are offered in arrival
+    /// order.
+    ///
+    /// # Errors
+    /// Returns an error if a request or a check fails.
     pub async fn check(&self, stage: &Fixture, tally: &mut SituationCounts) -> Result<()> {
         let single = stage.desk("single");
         for visitor in &self.visitors[..4] {
@@ -136,36 +161,52 @@ impl Placed {
             stage.until_view(id, "relaxed", |view| view["relaxed"] == 1).await?;
         }
         for (visitor, position) in self.visitors.iter().zip(1..) {
-            let what = format!("at place {position}");
+            let what = format!("at queue position {position}");
             let at = |view: &serde_json::Value| view["waiting"]["position"] == position;
             stage.until_view(visitor.conversation, &what, at).await?;
-            ensure!(single.offers(visitor.conversation).is_empty(), "nobody has room");
+            ensure!(
+                single.offers(visitor.conversation).is_empty(),
+                "a conversation was offered to an agent at capacity"
+            );
         }
         let mut before = self.blocker.conversation;
         for visitor in &self.visitors {
-            single.client.close_conversation(before).await.context("it is closed")?;
+            single
+                .client
+                .close_conversation(before)
+                .await
+                .context("failed to close the conversation")?;
             before = visitor.conversation;
-            single.until_assigned(before).await.context("out of turn")?;
+            single
+                .until_assigned(before)
+                .await
+                .context("the next conversation in the queue was not assigned")?;
         }
         let served = single.all_offers().into_iter().map(|(id, _)| id);
         let served: Vec<_> = served
             .filter(|id| self.visitors.iter().any(|v| v.conversation == *id))
             .collect();
         let came: Vec<_> = self.visitors.iter().map(|visitor| visitor.conversation).collect();
-        ensure!(served == came, "served as {served:?}, came as {came:?}");
+        ensure!(
+            served == came,
+            "conversations were offered in the order {served:?}, but arrived in the order {came:?}"
+        );
         tally.add("kept their place", self.visitors.len());
         Ok(())
     }
 }
 
-/// Only somebody of the second ring is here.
+/// A test case for overflow routing, in which the only available agent is in the queue's second ring (tier).
 pub struct Ringed {
     visitors: Vec<Visitor>,
     opened_before: u64,
 }
 
 impl Ringed {
-    /// Eight.
+    /// Starts eight conversations, which must wait until the second ring of agents becomes eligible.
+    ///
+    /// # Errors
+    /// Returns an error if a request fails or a conversation is not waiting.
     pub async fn begin(stage: &Fixture) -> Result<Self> {
         let opened_before = stage.figures().await?.of("ringed", "rings_opened");
         let visitors = stage.visitors("ringed", 8).await?;
@@ -176,7 +217,11 @@ impl Ringed {
         })
     }
 
-    /// Offered once, after the ring opened; each opened once.
+    /// Checks that each conversation was offered once after the second ring became eligible, and that the reports count
+    /// each ring once.
+    ///
+    /// # Errors
+    /// Returns an error if a request or a check fails.
     pub async fn check(&self, stage: &Fixture, tally: &mut SituationCounts) -> Result<()> {
         let desk = stage.desk("second-ring");
         for visitor in &self.visitors {
@@ -184,33 +229,42 @@ impl Ringed {
             let (_, offer) = only_offer(&[desk], visitor.conversation)?;
             stage
                 .in_time(
-                    &format!("{}, ring", visitor.name),
+                    &format!("{}: the offer to the second ring", visitor.name),
                     visitor.started_ms + STEP_MS,
                     offer.at_ms,
                 )
                 .await?;
         }
         let opened = stage.figures().await?.of("ringed", "rings_opened") - self.opened_before;
-        ensure!(opened == self.visitors.len() as u64, "{opened} rings opened");
+        ensure!(
+            opened == self.visitors.len() as u64,
+            "expected one opened ring per conversation, but the reports count {opened}"
+        );
         tally.add("rings", self.visitors.len());
         Ok(())
     }
 }
 
-/// Raised, and then moved to a queue that somebody serves.
+/// A test case for escalations, in which waiting conversations get a higher priority and then move to a staffed queue.
 pub struct Escalating {
     visitors: Vec<Visitor>,
 }
 
 impl Escalating {
-    /// Eight.
+    /// Starts eight conversations in a queue that has no agents.
+    ///
+    /// # Errors
+    /// Returns an error if a request fails or a conversation is not waiting.
     pub async fn begin(stage: &Fixture) -> Result<Self> {
         let visitors = stage.visitors("escalating", 8).await?;
         still_waiting(stage, &visitors).await?;
         Ok(Self { visitors })
     }
 
-    /// Moved once, in its age, and offered after that.
+    /// Checks that each conversation was moved once and on time, kept its original queue time, and was then offered.
+    ///
+    /// # Errors
+    /// Returns an error if a request or a check fails.
     pub async fn check(&self, stage: &Fixture, tally: &mut SituationCounts) -> Result<()> {
         let desk = stage.desk("escalated");
         for visitor in &self.visitors {
@@ -219,14 +273,14 @@ impl Escalating {
             let (moved_ms, _) = stage.once(id, "moved").await?;
             stage
                 .in_time(
-                    &format!("{}, moved", visitor.name),
+                    &format!("{}: the move to another queue", visitor.name),
                     visitor.started_ms + SECOND_STEP_MS,
                     moved_ms,
                 )
                 .await?;
             let (_, offer) = only_offer(&[desk], id)?;
             stage
-                .in_time(&format!("{}, offered", visitor.name), moved_ms, offer.at_ms)
+                .in_time(&format!("{}: the offer", visitor.name), moved_ms, offer.at_ms)
                 .await?;
             let staff = &stage.view(id).await?;
             ensure!(
@@ -239,20 +293,28 @@ impl Escalating {
     }
 }
 
-/// The queue is closed: they go to another one, which says good night after a while.
+/// A test case for business hours. Conversations for a closed queue move to another queue, which sends a message and
+/// closes them after a delay.
 pub struct Night {
     visitors: Vec<Visitor>,
 }
 
 impl Night {
-    /// Eight.
+    /// Starts eight conversations for a queue that is outside its business hours.
+    ///
+    /// # Errors
+    /// Returns an error if a request fails or a conversation is not waiting.
     pub async fn begin(stage: &Fixture) -> Result<Self> {
         let visitors = stage.visitors("night", 8).await?;
         still_waiting(stage, &visitors).await?;
         Ok(Self { visitors })
     }
 
-    /// Said once and closed once; and the queue is still closed.
+    /// Checks that each conversation received the closing message once and was closed on time, and that the original
+    /// queue is still closed.
+    ///
+    /// # Errors
+    /// Returns an error if a request or a check fails.
     pub async fn check(&self, stage: &Fixture, tally: &mut SituationCounts) -> Result<()> {
         for visitor in &self.visitors {
             let id = visitor.conversation;
@@ -261,7 +323,7 @@ impl Night {
             ensure!(closed["outcome"] == "canceled", "{id}: {closed}");
             stage
                 .in_time(
-                    &format!("{}, closed", visitor.name),
+                    &format!("{}: the automatic close", visitor.name),
                     visitor.started_ms + STEP_MS,
                     closed_ms,
                 )
@@ -272,7 +334,7 @@ impl Night {
                 .filter(|line| line.text.as_deref() == Some("Good night."));
             ensure!(
                 said.map(|line| line.at_ms).eq([closed_ms]),
-                "{id}: said once: {transcript:?}"
+                "{id}: expected exactly one closing message: {transcript:?}"
             );
         }
         let first = stage.view(self.visitors[0].conversation).await?;
@@ -280,7 +342,7 @@ impl Night {
         let view = stage.view(next.conversation).await?;
         ensure!(
             view["phase"] == "waiting" && view["queue"] == first["queue"],
-            "the calendar is still closed: {view}"
+            "a new conversation was not moved out of the closed queue: {view}"
         );
         tally.add("closed hours", self.visitors.len());
         Ok(())

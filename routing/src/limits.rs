@@ -64,7 +64,7 @@ pub const RING_SHARED_AT_LEAST_MS: u64 = 60_000;
 pub const SERVICE_LEVEL_SAMPLE_MIN: u32 = 5;
 /// The maximum number of wait estimates that the queue manager retains for offered conversations, in case they return
 /// to the queue.
-pub const ESTIMATES_KEPT: usize = 4_096;
+pub const RETAINED_ESTIMATES_MAX: usize = 4_096;
 /// The longest wait estimate that is reported, in milliseconds (24 hours). Estimates assume constant staffing, which
 /// does not hold for longer.
 pub const ESTIMATE_MAX_MS: u64 = 24 * 3_600_000;
@@ -88,7 +88,7 @@ pub const EXCEPTIONS_MAX: usize = 512;
 /// The maximum number of precomputed opening intervals per calendar.
 pub const OPEN_HOURS_MAX: usize = 4_096;
 /// The number of recent versions of a tenant's routing policy that the state retains.
-pub const POLICY_VERSIONS_KEPT: usize = 16;
+pub const RETAINED_POLICY_VERSIONS: usize = 16;
 /// The maximum length of a short free-text field, such as a change note, a callback contact or a rating comment, in
 /// bytes.
 pub const REMARK_MAX_BYTES: usize = 512;
@@ -103,7 +103,7 @@ pub const RETURNED_AGENT_WAIT_MS: u64 = 60_000;
 /// The highest customer satisfaction (CSAT) rating. Ratings of 4 and 5 count as satisfied.
 pub const RATING_MAX: u8 = 5;
 /// The number of past 15-minute metric intervals that the state retains in addition to the current one.
-pub const REPORT_INTERVALS_KEPT: u64 = 4;
+pub const RETAINED_REPORT_INTERVALS: u64 = 4;
 /// The maximum number of metric rows that the state retains per tenant. Beyond it, the oldest rows are flushed early.
 pub const REPORT_ROWS_MAX: usize = 100_000;
 /// The maximum number of resolved conversations per tenant that are tracked to detect repeat contacts. Beyond it, the
@@ -193,7 +193,7 @@ pub const PUSH_KEY_MAX_BYTES: usize = 128;
 /// The maximum number of agents that one note can mention.
 pub const MENTIONED_MAX: usize = 16;
 /// The maximum number of unseen mentions that are retained per agent. The oldest are dropped first.
-pub const MENTIONS_KEPT: usize = 100;
+pub const UNSEEN_MENTIONS_MAX: usize = 100;
 /// The number of recent provider message IDs that are retained per conversation and direction, to detect redeliveries
 /// and match delivery reports.
 pub const INBOUND_DEDUP_WINDOW: usize = 64;

@@ -17,7 +17,7 @@
 //! produces the same result.
 
 mod outcome;
-mod story;
+mod script;
 #[cfg(test)]
 mod tests;
 mod visit;
@@ -332,7 +332,7 @@ impl World {
             }
             PlannedAction::NextStep { step, begun } => {
                 if visit.is_some_and(|visit| (visit.step, visit.begun) == (step, begun)) {
-                    self.advance_story(id, sink);
+                    self.advance_script(id, sink);
                 }
             }
             PlannedAction::EndsService { agent, epoch } => {

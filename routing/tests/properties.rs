@@ -10,7 +10,7 @@ mod naive_report;
 use std::collections::{BTreeMap, VecDeque};
 
 use self::naive_report::NaiveReport;
-use crate::simulation::harness::deeds::{self, Deed, deed};
+use crate::simulation::harness::generators::{self, TestStep, test_step};
 use crate::simulation::harness::naive::Naive;
 use proptest::prelude::*;
 use routing::command::{COMMAND_SCHEMA, Command, Envelope, IdempotencyKey, Principal, Timer};
@@ -36,7 +36,7 @@ struct Flight {
 
 impl Flight {
     fn offer(&self) -> Option<(ConversationId, Vec<AgentId>, Channel)> {
-        let (conversation, agents, _) = deeds::offer_of(&self.decision.command)?;
+        let (conversation, agents, _) = generators::offer_of(&self.decision.command)?;
         Some((conversation, agents, self.channel.clone()?))
     }
 }
@@ -77,7 +77,7 @@ impl World {
         world
             .apply(Command::PutTenant { name: "t".into() }, None)
             .expect("a tenant");
-        for command in deeds::setting_up() {
+        for command in generators::setting_up() {
             world
                 .apply(command.clone(), None)
                 .unwrap_or_else(|why| panic!("{command:?}: {why}"));
@@ -230,7 +230,7 @@ impl World {
         self.heard.reserved = reserved.collect();
         for decision in decisions {
             let mut channel = None;
-            if let Some((conversation, agents, explanation)) = deeds::offer_of(&decision.command) {
+            if let Some((conversation, agents, explanation)) = generators::offer_of(&decision.command) {
                 assert_eq!(explanation.best.first().map(|best| best.0), agents.first().copied());
                 let wanted = self.heard.next();
                 assert_eq!(
@@ -254,25 +254,25 @@ impl World {
         made
     }
 
-    fn step(&mut self, deed: &Deed) {
-        match deed {
-            Deed::Pass(ms) => self.now_ms += u64::from(*ms),
-            Deed::Decide(limit) => _ = self.decide(usize::from(*limit)),
-            Deed::Commit(at) => self.commit(usize::from(*at), true),
-            Deed::Lose(at) => self.commit(usize::from(*at), false),
-            Deed::Repeat(at) => {
+    fn step(&mut self, step: &TestStep) {
+        match step {
+            TestStep::Pass(ms) => self.now_ms += u64::from(*ms),
+            TestStep::Decide(limit) => _ = self.decide(usize::from(*limit)),
+            TestStep::Commit(at) => self.commit(usize::from(*at), true),
+            TestStep::Lose(at) => self.commit(usize::from(*at), false),
+            TestStep::Repeat(at) => {
                 // Commit the same decision twice. The duplicate is rejected, or does what the first one did not.
                 if let Some(flight) = self.flights.get(usize::from(*at) % self.flights.len().max(1)) {
                     let command = flight.decision.command.clone();
                     let _ = self.apply(command, None);
                 }
             }
-            Deed::Hear(entries) => self.hear(usize::from(*entries)),
-            Deed::Settle(at) => self.settle(usize::from(*at), false),
-            Deed::Forget(at) => self.settle(usize::from(*at), true),
-            Deed::Barrier => self.barrier(),
-            Deed::FailOver => self.fail_over(),
-            Deed::Do(act, who) => {
+            TestStep::Hear(entries) => self.hear(usize::from(*entries)),
+            TestStep::Settle(at) => self.settle(usize::from(*at), false),
+            TestStep::Forget(at) => self.settle(usize::from(*at), true),
+            TestStep::Barrier => self.barrier(),
+            TestStep::FailOver => self.fail_over(),
+            TestStep::Do(act, who) => {
                 if let Some(command) = act.command(self.tenant(), self.log.len(), self.now_ms) {
                     let key = who.map(|instance| IdempotencyKey {
                         principal: Principal::Admin("p".into()),
@@ -416,10 +416,10 @@ proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn invariants_hold_with_unreliable_decisions(deeds in prop::collection::vec(deed(), 1..200)) {
+    fn invariants_hold_with_unreliable_decisions(steps in prop::collection::vec(test_step(), 1..200)) {
         let mut world = World::new();
-        for deed in &deeds {
-            world.step(deed);
+        for step in &steps {
+            world.step(step);
         }
         world.quiet();
         world.close_quarter();

@@ -6,7 +6,7 @@ mod recount;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use self::recount::{Rules, Tally, Transcript, recount};
+use self::recount::{Rules, Totals, Transcript, recount};
 use routing::command::{
     Author, Body, COMMAND_SCHEMA, Command, Envelope, Explanation, Override, PresenceChange, Principal, Role, Schedule,
     ScheduleUntil, TransferTarget,
@@ -542,12 +542,12 @@ fn name_of(outcome: routing::event::CloseOutcome) -> &'static str {
 }
 
 /// Sums the report rows whose subject matches `pass`, in the form that the recount produces.
-fn told(rows: &BTreeMap<RowKey, Metrics>, pass: impl Fn(&Subject) -> bool) -> Tally {
+fn reported_totals(rows: &BTreeMap<RowKey, Metrics>, pass: impl Fn(&Subject) -> bool) -> Totals {
     let mut all = Metrics::default();
     rows.iter()
         .filter(|(key, _)| pass(&key.subject))
         .for_each(|(_, row)| all.add(row));
-    Tally {
+    Totals {
         offered: all.offered(),
         answered: all.visits.answered,
         answered_in_time: all.visits.answered_within,
@@ -609,8 +609,12 @@ fn agree(day: &Day) {
             Subject::Queue { queue: of, .. } | Subject::Visits { queue: of, .. } => *of == Some(queue),
             _ => false,
         };
-        assert_eq!(told(&rows, of_queue), counted.queues[&queue], "queue {queue}");
+        assert_eq!(
+            reported_totals(&rows, of_queue),
+            counted.queues[&queue],
+            "queue {queue}"
+        );
     }
     let of_all = |subject: &Subject| matches!(subject, Subject::Queue { .. } | Subject::Customers { .. });
-    assert_eq!(told(&rows, of_all), counted.all, "all customers");
+    assert_eq!(reported_totals(&rows, of_all), counted.all, "all customers");
 }

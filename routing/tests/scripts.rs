@@ -28,8 +28,8 @@ use std::path::Path;
 use routing::command::{FORMAT, VERSION};
 
 fn names(part: impl Fn(&str) -> bool) -> Vec<String> {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/scripts");
-    let mut names: Vec<String> = std::fs::read_dir(&folder)
+    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/scripts");
+    let mut names: Vec<String> = std::fs::read_dir(&dir)
         .expect("the scripts directory is readable")
         .map(|entry| {
             entry
@@ -45,9 +45,9 @@ fn names(part: impl Fn(&str) -> bool) -> Vec<String> {
 }
 
 fn run(part: impl Fn(&str) -> bool) {
-    let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/scripts");
+    let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/scripts");
     for name in names(part) {
-        goldenscript::run(&mut runner::Runner::new(), folder.join(&name))
+        goldenscript::run(&mut runner::Runner::new(), dir.join(&name))
             .unwrap_or_else(|error| panic!("{name}: {error}"));
     }
 }

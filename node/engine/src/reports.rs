@@ -303,7 +303,7 @@ pub struct LiveQueue {
 
 /// Builds the live report from a tenant's state as of `at_ms`.
 pub fn live(tenant: &Tenant, at_ms: Millis) -> LiveReport {
-    let from_ms = quarter_hour_of(at_ms).saturating_sub(routing::limits::REPORT_INTERVALS_KEPT * QUARTER_HOUR_MS);
+    let from_ms = quarter_hour_of(at_ms).saturating_sub(routing::limits::RETAINED_REPORT_INTERVALS * QUARTER_HOUR_MS);
     let mut all = Metrics::default();
     let mut by_queue: BTreeMap<QueueId, Metrics> = BTreeMap::new();
     for (key, row) in tenant.report().filter(|(key, _)| key.quarter_ms >= from_ms) {

@@ -35,7 +35,7 @@ impl Index {
         let wanted: Vec<BitSet> = self
             .queues
             .iter()
-            .map(|queue| self.wanted_pools(&queue.specs))
+            .map(|queue| self.pools_in_demand(&queue.specs))
             .collect();
         for (_, agent) in self.agents.iter() {
             let profile = &self.profiles[agent.profile];
@@ -69,7 +69,7 @@ impl Index {
 
     /// Returns the pools that can serve a waiting conversation of these specs, ignoring conversations reserved for a
     /// preferred agent.
-    fn wanted_pools(&self, specs: &std::collections::BTreeSet<u32>) -> BitSet {
+    fn pools_in_demand(&self, specs: &std::collections::BTreeSet<u32>) -> BitSet {
         let mut wanted = BitSet::default();
         for &spec in specs {
             let spec = &self.specs[spec];

@@ -15,7 +15,7 @@ use crate::settings::{AgentSettings, AssignmentMethod};
 use crate::view::Supply;
 
 /// The number of empty profiles to retain, in addition to half of all profiles, before they are swept.
-const EMPTY_PROFILES_KEPT: usize = 64;
+const RETAINED_EMPTY_PROFILES: usize = 64;
 
 impl Index {
     /// Adds or updates an agent. `changed` is the queue manager's current event count.
@@ -225,7 +225,7 @@ impl Index {
         }
         if emptied {
             self.empty_profiles.insert(profile_handle);
-            if self.empty_profiles.len() > EMPTY_PROFILES_KEPT + self.profiles.len() / 2 {
+            if self.empty_profiles.len() > RETAINED_EMPTY_PROFILES + self.profiles.len() / 2 {
                 self.sweep_profiles();
             }
         }

@@ -11,13 +11,13 @@ use super::order::{self, OrderInput, OrderKey};
 use super::slab::NONE;
 use crate::command::WaitEstimate;
 use crate::ids::{AgentId, ConversationId, Millis};
-use crate::limits::ESTIMATES_KEPT;
+use crate::limits::RETAINED_ESTIMATES_MAX;
 use crate::settings::{Order, Requirement, Selector};
 use crate::view::Demand;
 
 /// The number of empty classes to retain, in addition to half of all classes, before they are swept. Retaining them
 /// avoids rebuilding classes that soon fill again.
-const EMPTY_CLASSES_KEPT: usize = 256;
+const RETAINED_EMPTY_CLASSES: usize = 256;
 
 /// A waiting conversation. The struct is compact because there can be a million of them.
 #[derive(Debug)]
@@ -86,7 +86,7 @@ impl RecordedEstimate {
 /// An initial estimate, the queue's handle, and the time at which the conversation was offered.
 type StoredEstimate = (RecordedEstimate, u32, Millis);
 
-/// The initial estimates of offered conversations. Holds at most [`ESTIMATES_KEPT`] entries and evicts the oldest
+/// The initial estimates of offered conversations. Holds at most [`RETAINED_ESTIMATES_MAX`] entries and evicts the oldest
 /// first.
 #[derive(Debug, Default)]
 pub(super) struct StoredEstimates {
@@ -100,7 +100,7 @@ impl StoredEstimates {
         self.last += 1;
         self.by_conversation.insert(conversation, (self.last, kept));
         self.in_order.push_back((self.last, conversation));
-        if self.in_order.len() > ESTIMATES_KEPT
+        if self.in_order.len() > RETAINED_ESTIMATES_MAX
             && let Some((number, conversation)) = self.in_order.pop_front()
             && self
                 .by_conversation
@@ -282,7 +282,7 @@ impl Index {
         self.estimates
             .insert(conversation, (waiting.remembered, queue, self.observed_at_ms));
         self.waiting.remove(slot);
-        if self.empty_classes.len() > EMPTY_CLASSES_KEPT + self.classes.len() / 2 {
+        if self.empty_classes.len() > RETAINED_EMPTY_CLASSES + self.classes.len() / 2 {
             self.sweep_classes();
         }
     }

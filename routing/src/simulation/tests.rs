@@ -91,7 +91,7 @@ fn at(at_ms: Millis, arrival: Arrival) -> Input {
     Input { at_ms, what }
 }
 
-fn told(at_ms: Millis, command: Command) -> Input {
+fn command_input(at_ms: Millis, command: Command) -> Input {
     let what = InputKind::Command(Box::new(command));
     Input { at_ms, what }
 }
@@ -214,8 +214,8 @@ fn next_agent_serves_the_remaining_time() {
     };
     let mut workload = vec![
         at(1_000, newcomer),
-        told(1_040, Command::SignOut { agent: MIA }),
-        told(
+        command_input(1_040, Command::SignOut { agent: MIA }),
+        command_input(
             1_050,
             Command::PutAgent {
                 agent: KEN,

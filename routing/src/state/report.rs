@@ -4,12 +4,12 @@
 //! [`fold`] runs after a command has succeeded and before its changes are stored. It sees each conversation and agent
 //! before and after the command, and the command's events. Command handlers therefore need no reporting code.
 
+mod counters;
 mod learned;
 mod leg;
 mod live;
 mod meter;
 mod repeats;
-mod tally;
 mod visit;
 mod waits;
 
@@ -111,7 +111,7 @@ pub(crate) fn fold(stored: &mut TenantRows, changes: &mut Changes, events: &mut 
         .filter(|(id, after)| moves(conversations.get(id).map(|row| &**row), after.as_deref()))
         .map(|(id, _)| *id)
         .collect();
-    let told = events.iter().any(tally::counts);
+    let told = events.iter().any(counters::counts);
     if moved.is_empty() && changes.agents.is_empty() && !told && !changes.interval_ended {
         return;
     }
@@ -150,7 +150,7 @@ pub(crate) fn fold(stored: &mut TenantRows, changes: &mut Changes, events: &mut 
             Some(row) => row.as_deref(),
             None => conversations.get(id).map(|row| &**row),
         };
-        fold.tally(event, row);
+        fold.count_event(event, row);
     }
     fold.set_meters();
     if fold.changes.interval_ended {
@@ -286,7 +286,7 @@ impl ReportFold<'_> {
     fn leaving(&mut self) -> Vec<Event> {
         let mut leaving = Vec::new();
         let rows = &mut self.report.rows;
-        let kept_ms = (limits::REPORT_INTERVALS_KEPT + 1) * QUARTER_HOUR_MS;
+        let kept_ms = (limits::RETAINED_REPORT_INTERVALS + 1) * QUARTER_HOUR_MS;
         let old = |key: &RowKey| key.quarter_ms.saturating_add(kept_ms) <= self.at_ms;
         loop {
             let first = rows.iter().next().map(|(key, _)| key.clone());

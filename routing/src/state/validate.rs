@@ -280,7 +280,11 @@ pub(crate) fn agent_attributes(attributes: &BTreeMap<String, Value>) -> Result<(
 }
 
 /// Validates the required and preferred skills that an override or an escalation step sets.
-pub(crate) fn asked(d: &impl KnownIds, required: &[Requirement], preferred: &[Requirement]) -> Result<(), Rejection> {
+pub(crate) fn skill_requirements(
+    d: &impl KnownIds,
+    required: &[Requirement],
+    preferred: &[Requirement],
+) -> Result<(), Rejection> {
     let number = required.len() + preferred.len();
     at_most("number of requested skills", number, limits::REQUIREMENTS_MAX)?;
     requirements(d, required)?;

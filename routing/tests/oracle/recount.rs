@@ -22,7 +22,7 @@ pub(super) struct Rules {
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Tally {
+pub(super) struct Totals {
     pub offered: u64,
     pub answered: u64,
     pub answered_in_time: u64,
@@ -44,8 +44,8 @@ pub(super) struct Tally {
 /// The totals for each queue and for all customers.
 #[derive(Default)]
 pub(super) struct Counted {
-    pub queues: BTreeMap<QueueId, Tally>,
-    pub all: Tally,
+    pub queues: BTreeMap<QueueId, Totals>,
+    pub all: Totals,
 }
 
 /// A customer's wait for a first reply.
@@ -138,13 +138,13 @@ fn read(one: &Transcript, rules: &BTreeMap<QueueId, Rules>, end_ms: Millis, coun
                 handed_over = *reason == UnassignReason::Transferred;
                 if handed_over {
                     // Count a cold transfer. It becomes a warm one if a participant takes over next.
-                    r.tallies(|tally| tally.cold += 1);
+                    r.update_totals(|totals| totals.cold += 1);
                 }
             }
             EntryKind::Joined { agent } | EntryKind::TookOver { agent } => {
                 let was_there = r.confer.remove(agent) || gone == Some(*agent);
                 if std::mem::take(&mut handed_over) && was_there {
-                    r.tallies(|tally| (tally.cold, tally.warm) = (tally.cold - 1, tally.warm + 1));
+                    r.update_totals(|totals| (totals.cold, totals.warm) = (totals.cold - 1, totals.warm + 1));
                 }
                 (r.owner, r.met_ms, r.alone_ms) = (Some(*agent), at_ms, None);
                 if r.telephone {
@@ -179,9 +179,9 @@ fn read(one: &Transcript, rules: &BTreeMap<QueueId, Rules>, end_ms: Millis, coun
                 r.alone_ms = Some(at_ms);
                 r.confer.clear();
             }
-            EntryKind::Rated { rating, .. } => r.tallies(|tally| {
-                tally.ratings += 1;
-                tally.satisfied += u64::from(*rating > 3);
+            EntryKind::Rated { rating, .. } => r.update_totals(|totals| {
+                totals.ratings += 1;
+                totals.satisfied += u64::from(*rating > 3);
             }),
             _ => {}
         }
@@ -207,7 +207,7 @@ fn wait(at_ms: Millis) -> Wait {
 
 impl Reader<'_> {
     /// Updates both the current queue's totals and the totals of all customers.
-    fn tallies(&mut self, add: impl Fn(&mut Tally)) {
+    fn update_totals(&mut self, add: impl Fn(&mut Totals)) {
         add(self.counted.queues.entry(self.queue).or_default());
         add(&mut self.counted.all);
     }
@@ -246,17 +246,17 @@ impl Reader<'_> {
             let Some(wait) = wait else { continue };
             let waited_ms = self.met_ms - wait.since_ms - wait.rest_ms.1;
             let reply_ms = at_ms - wait.came_ms - wait.rest_ms.0;
-            let tally = match customer {
+            let totals = match customer {
                 true => &mut self.counted.all,
                 false => self.counted.queues.entry(self.queue).or_default(),
             };
-            tally.offered += 1;
-            tally.answered += 1;
-            tally.answered_in_time += u64::from(waited_ms <= target_ms);
-            tally.waited_ms += waited_ms;
+            totals.offered += 1;
+            totals.answered += 1;
+            totals.answered_in_time += u64::from(waited_ms <= target_ms);
+            totals.waited_ms += waited_ms;
             if written {
-                tally.replied += 1;
-                tally.reply_ms += reply_ms;
+                totals.replied += 1;
+                totals.reply_ms += reply_ms;
             }
         }
     }
@@ -282,23 +282,23 @@ impl Reader<'_> {
                 true => 0,
                 false => at_ms - wait.since_ms - wait.rest_ms.1,
             };
-            let tally = match customer {
+            let totals = match customer {
                 true => &mut self.counted.all,
                 false => self.counted.queues.entry(self.queue).or_default(),
             };
-            tally.offered += 1;
+            totals.offered += 1;
             if gave_up {
-                tally.abandoned += 1;
-                tally.abandoned_in_time += u64::from(waited_ms <= target_ms);
-                tally.abandoned_after_ms += waited_ms;
+                totals.abandoned += 1;
+                totals.abandoned_in_time += u64::from(waited_ms <= target_ms);
+                totals.abandoned_after_ms += waited_ms;
             }
         }
         // A conversation that was back in a queue when it closed does not count as resolved.
         let solved = self.answered && outcome == CloseOutcome::Answered && self.owner.is_some();
-        self.tallies(|tally| {
-            tally.closed += 1;
-            tally.solved += u64::from(solved);
-            tally.solved_after_ms += if solved { took_ms } else { 0 };
+        self.update_totals(|totals| {
+            totals.closed += 1;
+            totals.solved += u64::from(solved);
+            totals.solved_after_ms += if solved { took_ms } else { 0 };
         });
         self.owner = None;
     }

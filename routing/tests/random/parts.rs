@@ -270,7 +270,7 @@ fn platform() -> impl Strategy<Value = Command> {
             }
         }),
         feature_command(),
-        (conversation(), 0u64..9, 0usize..5).prop_map(|(conversation, seq, fate)| Command::UpdateDelivery {
+        (conversation(), 0u64..9, 0usize..5).prop_map(|(conversation, seq, delivery)| Command::UpdateDelivery {
             sent: SentMessage::Entry { conversation, seq },
             status: [
                 DeliveryStatus::Accepted(Some(seq)),
@@ -278,7 +278,7 @@ fn platform() -> impl Strategy<Value = Command> {
                 DeliveryStatus::Read,
                 DeliveryStatus::Failed(String::new()),
                 DeliveryStatus::Missed(String::new())
-            ][fate]
+            ][delivery]
                 .clone(),
         }),
     ]

@@ -8,41 +8,41 @@ use routing::resources::{ResourceChange, ResourceContent, ResourceId};
 use routing::settings::Classification;
 use routing::turn::{BotActions, BotOutcome, Turn};
 
-use super::parse::{Fallible, Names, Words, attributes, body, parts, principal};
+use super::parse::{Arguments, Fallible, Names, attributes, body, parts, principal};
 
 /// Parses `receive c1 hana@line id=7 queues=support text`, an inbound message. `c1` is used if it starts a
 /// conversation.
-pub(super) fn receive(names: &mut Names, words: &mut Words<'_>) -> Fallible<Command> {
-    let conversation = names.conversation(words.next("conversation")?);
-    let (customer, account) = words
+pub(super) fn receive(names: &mut Names, args: &mut Arguments<'_>) -> Fallible<Command> {
+    let conversation = names.conversation(args.next("conversation")?);
+    let (customer, account) = args
         .next("customer@account")?
         .split_once('@')
         .ok_or("customer@account")?;
-    let queues = parts(words.key("queues")).map(|queue| names.queue(queue)).collect();
+    let queues = parts(args.key("queues")).map(|queue| names.queue(queue)).collect();
     Ok(Command::ReceiveMessage {
         from: ChannelAddress {
             account: account.into(),
             address: customer.into(),
         },
-        provider: words.number("id", 0)?,
-        thread: words.key("thread").map(|name| names.conversation(name)),
-        continues_recent: words.flag("goes_on"),
-        is_opt_out: words.flag("stops"),
+        provider: args.number("id", 0)?,
+        thread: args.key("thread").map(|name| names.conversation(name)),
+        continues_recent: args.flag("goes_on"),
+        is_opt_out: args.flag("stops"),
         conversation,
         channel: Channel(account.to_owned()),
         customer: CustomerId(customer.to_owned()),
-        attributes: attributes(words),
+        attributes: attributes(args),
         classification: Classification {
             queues,
             priority: 5,
             ..Classification::default()
         },
-        body: body(words.next("text")?),
+        body: body(args.next("text")?),
     })
 }
 
 /// Parses `accounts chat email`, which creates these channel accounts.
-pub(super) fn accounts(words: &mut Words<'_>) -> Command {
+pub(super) fn accounts(args: &mut Arguments<'_>) -> Command {
     let create = |name: &str| ResourceChange {
         resource: ResourceId {
             kind: ACCOUNT_KIND.to_owned(),
@@ -55,16 +55,16 @@ pub(super) fn accounts(words: &mut Words<'_>) -> Command {
         }),
     };
     Command::ChangeResources {
-        changes: std::iter::from_fn(|| words.more()).map(create).collect(),
+        changes: std::iter::from_fn(|| args.more()).map(create).collect(),
         by: Principal::Admin("root".to_owned()),
         note: String::new(),
     }
 }
 
 /// Parses `write_first c1 hana@line queue=support answers=1d pace=10s text`, which starts an outbound conversation.
-pub(super) fn write_first(names: &mut Names, words: &mut Words<'_>) -> Fallible<Command> {
-    let conversation = names.conversation(words.next("conversation")?);
-    let (customer, account) = words
+pub(super) fn write_first(names: &mut Names, args: &mut Arguments<'_>) -> Fallible<Command> {
+    let conversation = names.conversation(args.next("conversation")?);
+    let (customer, account) = args
         .next("customer@account")?
         .split_once('@')
         .ok_or("customer@account")?;
@@ -76,29 +76,26 @@ pub(super) fn write_first(names: &mut Names, words: &mut Words<'_>) -> Fallible<
         conversation,
         channel: Channel(account.to_owned()),
         customer: CustomerId(customer.to_owned()),
-        attributes: attributes(words),
-        queue: names.queue(words.key("queue").ok_or("queue")?),
-        reply_window_ms: words.duration("answers", 86_400_000)?,
-        pace_ms: words.duration("pace", 0)?,
-        body: body(words.next("text")?),
+        attributes: attributes(args),
+        queue: names.queue(args.key("queue").ok_or("queue")?),
+        reply_window_ms: args.duration("answers", 86_400_000)?,
+        pace_ms: args.duration("pace", 0)?,
+        body: body(args.next("text")?),
     })
 }
 
 /// Parses `external c1 driver ken@line`, which adds an external participant. Omitting the address removes the
 /// participant.
-pub(super) fn external_participant(names: &mut Names, words: &mut Words<'_>) -> Fallible<Command> {
-    let conversation = names.conversation(words.next("conversation")?);
-    let name = words.next("name")?;
-    let contact = words
-        .more()
-        .and_then(|at| at.split_once('@'))
-        .map(|(address, account)| {
-            let reach = ChannelAddress {
-                account: account.into(),
-                address: address.into(),
-            };
-            (reach, CustomerId(address.to_owned()))
-        });
+pub(super) fn external_participant(names: &mut Names, args: &mut Arguments<'_>) -> Fallible<Command> {
+    let conversation = names.conversation(args.next("conversation")?);
+    let name = args.next("name")?;
+    let contact = args.more().and_then(|at| at.split_once('@')).map(|(address, account)| {
+        let reach = ChannelAddress {
+            account: account.into(),
+            address: address.into(),
+        };
+        (reach, CustomerId(address.to_owned()))
+    });
     Ok(Command::SetExternalParticipant {
         conversation,
         name: name.to_owned(),
@@ -107,39 +104,39 @@ pub(super) fn external_participant(names: &mut Names, words: &mut Words<'_>) -> 
 }
 
 /// Parses `fate c1 7 delivered`, which sets the delivery status of a sent message.
-pub(super) fn fate(names: &mut Names, words: &mut Words<'_>) -> Fallible<Command> {
+pub(super) fn delivery_status(names: &mut Names, args: &mut Arguments<'_>) -> Fallible<Command> {
     let sent = SentMessage::Entry {
-        conversation: names.conversation(words.next("conversation")?),
-        seq: words.next("seq")?.parse()?,
+        conversation: names.conversation(args.next("conversation")?),
+        seq: args.next("seq")?.parse()?,
     };
-    let sent = match words.key("known") {
+    let sent = match args.key("known") {
         Some(id) => SentMessage::ByProviderId {
             customer: CustomerId(id.to_owned()),
-            id: words.number("id", 0)?,
+            id: args.number("id", 0)?,
         },
         None => sent,
     };
-    let fate = match words.next("fate")? {
-        "taken" => DeliveryStatus::Accepted(words.key("as").map(str::parse).transpose()?),
+    let delivery = match args.next("fate")? {
+        "taken" => DeliveryStatus::Accepted(args.key("as").map(str::parse).transpose()?),
         "delivered" => DeliveryStatus::Delivered,
         "read" => DeliveryStatus::Read,
         "missed" => DeliveryStatus::Missed("driver: away".to_owned()),
         why => DeliveryStatus::Failed(why.to_owned()),
     };
-    Ok(Command::UpdateDelivery { sent, status: fate })
+    Ok(Command::UpdateDelivery { sent, status: delivery })
 }
 
 /// Parses a contact update: `customer hana field=plan@gold`, `customer hana address=email@hana@example.org` or
 /// `customer hana other=guest` (a merge). The flag `not` removes the address or undoes the merge.
-pub(super) fn customer(names: &mut Names, words: &mut Words<'_>) -> Fallible<Command> {
-    let customer = CustomerId(words.next("customer")?.to_owned());
-    let by = principal(names, words.key("by").unwrap_or("admin@root"));
+pub(super) fn customer(names: &mut Names, args: &mut Arguments<'_>) -> Fallible<Command> {
+    let customer = CustomerId(args.next("customer")?.to_owned());
+    let by = principal(names, args.key("by").unwrap_or("admin@root"));
     let two = |text: &str| {
         let (one, other) = text.split_once('@').unwrap_or((text, ""));
         (one.to_owned(), other.to_owned())
     };
-    let (field, address, other) = (words.key("field"), words.key("address"), words.key("other"));
-    let so = !words.flag("not");
+    let (field, address, other) = (args.key("field"), args.key("address"), args.key("other"));
+    let so = !args.flag("not");
     let known = match (field.map(two), address.map(two)) {
         (Some((name, value)), _) => {
             let value = (!value.is_empty()).then_some(Value::Text(value));
@@ -161,26 +158,26 @@ pub(super) fn customer(names: &mut Names, words: &mut Words<'_>) -> Fallible<Com
 
 /// Parses a bot's turn: `turn c1 by=bot epoch=1 after=2 say="one,two" to=people first=mia`. Without `by`, the turn only
 /// sets attributes and priority.
-pub(super) fn turn(names: &mut Names, words: &mut Words<'_>) -> Fallible<Command> {
-    let conversation = names.conversation(words.next("conversation")?);
-    let agent = words.key("first").map(|agent| names.agent(agent));
-    let queue = words.key("to").map(|queue| names.queue(queue));
+pub(super) fn turn(names: &mut Names, args: &mut Arguments<'_>) -> Fallible<Command> {
+    let conversation = names.conversation(args.next("conversation")?);
+    let agent = args.key("first").map(|agent| names.agent(agent));
+    let queue = args.key("to").map(|queue| names.queue(queue));
     let moves = BotActions {
-        messages: parts(words.key("say")).map(body).collect(),
+        messages: parts(args.key("say")).map(body).collect(),
         then: queue.map_or(BotOutcome::Wait, |queue| BotOutcome::Handoff { queue, agent }),
         ..BotActions::default()
     };
     Ok(Command::ApplyTurn(Box::new(Turn {
         conversation,
-        after: words.key("after").map(str::parse).transpose()?,
-        attributes: attributes(words)
+        after: args.key("after").map(str::parse).transpose()?,
+        attributes: attributes(args)
             .into_iter()
             .map(|(name, value)| (name, Some(value)))
             .collect(),
         tags: Default::default(),
-        priority: words.key("priority").map(str::parse).transpose()?,
-        owner: match words.key("by") {
-            Some(bot) => Some((names.agent(bot), words.epoch()?, moves)),
+        priority: args.key("priority").map(str::parse).transpose()?,
+        owner: match args.key("by") {
+            Some(bot) => Some((names.agent(bot), args.epoch()?, moves)),
             None => None,
         },
     })))

@@ -69,12 +69,12 @@ impl Names {
 
 /// The positional and `key=value` arguments of a line. Reading an argument consumes it, and `end` rejects any
 /// leftovers.
-pub(super) struct Words<'a> {
+pub(super) struct Arguments<'a> {
     positions: std::collections::VecDeque<&'a str>,
     keys: BTreeMap<&'a str, &'a str>,
 }
 
-impl<'a> Words<'a> {
+impl<'a> Arguments<'a> {
     pub(super) fn of(line: &'a Line) -> Self {
         let (mut positions, mut keys) = (std::collections::VecDeque::new(), BTreeMap::new());
         for argument in &line.args {
@@ -189,8 +189,8 @@ pub(super) fn principal(names: &mut Names, text: &str) -> Principal {
 
 /// Parses `customer`, `system`, `supervisor@mia`, `supervisor@admin@root`, `participant@noor`, or an agent's name with
 /// an optional `epoch=`.
-pub(super) fn author(names: &mut Names, words: &mut Words<'_>) -> Fallible<Author> {
-    Ok(match words.next("author")? {
+pub(super) fn author(names: &mut Names, args: &mut Arguments<'_>) -> Fallible<Author> {
+    Ok(match args.next("author")? {
         "customer" => Author::Customer,
         "system" => Author::System,
         text => match (text.strip_prefix("supervisor@"), text.strip_prefix("participant@")) {
@@ -200,7 +200,7 @@ pub(super) fn author(names: &mut Names, words: &mut Words<'_>) -> Fallible<Autho
             },
             (None, None) => Author::Agent {
                 agent: names.agent(text),
-                epoch: words.epoch()?,
+                epoch: args.epoch()?,
             },
         },
     })
@@ -213,8 +213,8 @@ pub(super) fn body(text: &str) -> Body {
     }
 }
 
-pub(super) fn attributes(words: &mut Words<'_>) -> BTreeMap<String, Value> {
-    let given = words.prefixed("attr.").into_iter();
+pub(super) fn attributes(args: &mut Arguments<'_>) -> BTreeMap<String, Value> {
+    let given = args.prefixed("attr.").into_iter();
     given.map(|(name, text)| (name.to_owned(), value(text))).collect()
 }
 
@@ -234,8 +234,8 @@ fn presence(text: Option<&str>) -> PresenceChange {
     }
 }
 
-pub(super) fn classification(names: &mut Names, words: &mut Words<'_>) -> Fallible<Classification> {
-    let preferred_agent = match words.key("prefer") {
+pub(super) fn classification(names: &mut Names, args: &mut Arguments<'_>) -> Fallible<Classification> {
+    let preferred_agent = match args.key("prefer") {
         Some(text) => {
             let (agent, wait) = pair(text, "agent@wait")?;
             Some(Preference {
@@ -246,13 +246,13 @@ pub(super) fn classification(names: &mut Names, words: &mut Words<'_>) -> Fallib
         None => None,
     };
     Ok(Classification {
-        queues: parts(words.key("queues")).map(|queue| names.queue(queue)).collect(),
-        priority: words.number("priority", 5)?,
-        required: requirements(words.key("required"))?,
-        preferred: requirements(words.key("wished"))?,
+        queues: parts(args.key("queues")).map(|queue| names.queue(queue)).collect(),
+        priority: args.number("priority", 5)?,
+        required: requirements(args.key("required"))?,
+        preferred: requirements(args.key("wished"))?,
         preferred_agent,
-        rule: words.key("rule").map(str::to_owned),
-        selectors: parts(words.key("where")).map(selector).collect::<Fallible<_>>()?,
+        rule: args.key("rule").map(str::to_owned),
+        selectors: parts(args.key("where")).map(selector).collect::<Fallible<_>>()?,
     })
 }
 
@@ -281,33 +281,32 @@ fn selector(text: &str) -> Fallible<Selector> {
     })
 }
 
-fn start(names: &mut Names, words: &mut Words<'_>) -> Fallible<Command> {
-    let name = words.next("conversation")?;
+fn start(names: &mut Names, args: &mut Arguments<'_>) -> Fallible<Command> {
+    let name = args.next("conversation")?;
     Ok(Command::StartConversation {
         conversation: names.conversation(name),
-        channel: Channel(words.key("channel").unwrap_or("chat").to_owned()),
+        channel: Channel(args.key("channel").unwrap_or("chat").to_owned()),
         customer: CustomerId(
-            words
-                .key("customer")
+            args.key("customer")
                 .map_or_else(|| format!("customer-of-{name}"), str::to_owned),
         ),
-        message: words.key("message").map(body),
-        attributes: attributes(words),
+        message: args.key("message").map(body),
+        attributes: attributes(args),
         tags: Default::default(),
-        classification: classification(names, words)?,
-        schedule: schedule(names, words)?,
-        callback: words.key("callback").map(str::to_owned),
+        classification: classification(names, args)?,
+        schedule: schedule(names, args)?,
+        callback: args.key("callback").map(str::to_owned),
     })
 }
 
-fn timer(names: &mut Names, words: &mut Words<'_>) -> Fallible<Timer> {
-    let kind = words.next("timer")?;
+fn timer(names: &mut Names, args: &mut Arguments<'_>) -> Fallible<Timer> {
+    let kind = args.next("timer")?;
     match kind {
         "forget_windows" => return Ok(Timer::ExpireIdempotency),
         "quarter_hour" => return Ok(Timer::QuarterHour),
         _ => {}
     }
-    let who = words.next("timer target")?;
+    let who = args.next("timer target")?;
     if kind == "lease_end" {
         return Ok(Timer::LeaseEnd {
             agent: names.agent(who),
@@ -327,19 +326,19 @@ fn timer(names: &mut Names, words: &mut Words<'_>) -> Fallible<Timer> {
     Ok(match kind {
         "offer_deadline" => Timer::OfferDeadline {
             conversation,
-            epoch: words.epoch()?,
+            epoch: args.epoch()?,
         },
         "wrap_up_end" => Timer::WrapUpEnd {
             conversation,
-            epoch: words.epoch()?,
+            epoch: args.epoch()?,
         },
         "escalation" => Timer::Escalation {
             conversation,
-            step: words.number("step", 0)?,
+            step: args.number("step", 0)?,
         },
         "no_reply" => Timer::NoReply {
             conversation,
-            epoch: words.epoch()?,
+            epoch: args.epoch()?,
         },
         "abandon_hold" => Timer::AbandonHold { conversation },
         "preference_end" => Timer::PreferenceEnd { conversation },
@@ -348,32 +347,32 @@ fn timer(names: &mut Names, words: &mut Words<'_>) -> Fallible<Timer> {
         "delivery_deadline" => Timer::DeliveryDeadline { conversation },
         "relaxation" => Timer::Relaxation {
             conversation,
-            step: words.number("step", 0)?,
+            step: args.number("step", 0)?,
         },
         "ring_opens" => Timer::RingOpens {
             conversation,
-            ring: words.number("ring", 1)?,
+            ring: args.number("ring", 1)?,
         },
         "idle_pause" => Timer::IdlePause {
             conversation,
-            epoch: words.epoch()?,
+            epoch: args.epoch()?,
         },
         "silent_abandon" => Timer::SilentAbandon {
             conversation,
-            epoch: words.epoch()?,
+            epoch: args.epoch()?,
         },
         "scheduled" => Timer::Scheduled { conversation },
         "invitation_end" => Timer::InvitationEnd {
             conversation,
-            agent: names.agent(words.next("agent")?),
+            agent: names.agent(args.next("agent")?),
         },
         other => return Err(format!("unknown timer `{other}`").into()),
     })
 }
 
-fn rules(names: &mut Names, words: &mut Words<'_>) -> Fallible<Command> {
+fn rules(names: &mut Names, args: &mut Arguments<'_>) -> Fallible<Command> {
     let mut rules = Vec::new();
-    for (name, expression) in words.prefixed("rule.") {
+    for (name, expression) in args.prefixed("rule.") {
         let (when, queue) = pair(expression, "when@queue")?;
         let given = Classification {
             queues: vec![names.queue(queue)],
@@ -386,7 +385,7 @@ fn rules(names: &mut Names, words: &mut Words<'_>) -> Fallible<Command> {
             parts: vec![(1, given)],
         });
     }
-    let fallback = words.key("fallback").map(|queue| names.queue(queue));
+    let fallback = args.key("fallback").map(|queue| names.queue(queue));
     let fallback = fallback.map(|queue| Classification {
         queues: vec![queue],
         ..Classification::default()
@@ -395,7 +394,7 @@ fn rules(names: &mut Names, words: &mut Words<'_>) -> Fallible<Command> {
 }
 
 /// Parses `resources put=tag@vip,macro@hello remove=macro@bye needs=tag@vip,queue@support expected=3 by=mia`.
-fn resources(names: &mut Names, words: &mut Words<'_>) -> Fallible<Command> {
+fn resources(names: &mut Names, args: &mut Arguments<'_>) -> Fallible<Command> {
     let resource = |text| {
         let (kind, name) = pair(text, "kind@name")?;
         Fallible::Ok(ResourceId {
@@ -409,15 +408,15 @@ fn resources(names: &mut Names, words: &mut Words<'_>) -> Fallible<Command> {
             _ => Needed::Resource(resource(text)?),
         })
     };
-    let needs = parts(words.key("needs")).map(needed).collect::<Fallible<Vec<_>>>()?;
-    let by = principal(names, words.key("by").unwrap_or("admin@root"));
-    let expected = words.key("expected").map(str::parse).transpose()?;
+    let needs = parts(args.key("needs")).map(needed).collect::<Fallible<Vec<_>>>()?;
+    let by = principal(names, args.key("by").unwrap_or("admin@root"));
+    let expected = args.key("expected").map(str::parse).transpose()?;
     let content = ResourceContent {
         body: "{}".into(),
         needs,
     };
-    let put = parts(words.key("put")).map(|text| (text, Some(content.clone())));
-    let removed = parts(words.key("remove")).map(|text| (text, None));
+    let put = parts(args.key("put")).map(|text| (text, Some(content.clone())));
+    let removed = parts(args.key("remove")).map(|text| (text, None));
     let change = |(text, content)| {
         Fallible::Ok(ResourceChange {
             resource: resource(text)?,
@@ -434,11 +433,11 @@ fn resources(names: &mut Names, words: &mut Words<'_>) -> Fallible<Command> {
 
 /// Parses `upload 1 begin c1 bytes=70000`, `upload 1 part at=0 bytes=65536`, `upload 1 finish` or
 /// `upload 1 remove bytes=70000`.
-fn upload(names: &mut Names, words: &mut Words<'_>) -> Fallible<Command> {
-    let file = FileId(words.next("file")?.parse()?);
-    let did = words.next("begin, part, finish or remove")?;
-    let conversation = (did == "begin").then(|| words.next("conversation")).transpose()?;
-    let mut number = |key| Fallible::Ok(words.key(key).map_or(Ok(0), str::parse)?);
+fn upload(names: &mut Names, args: &mut Arguments<'_>) -> Fallible<Command> {
+    let file = FileId(args.next("file")?.parse()?);
+    let did = args.next("begin, part, finish or remove")?;
+    let conversation = (did == "begin").then(|| args.next("conversation")).transpose()?;
+    let mut number = |key| Fallible::Ok(args.key(key).map_or(Ok(0), str::parse)?);
     let (bytes, offset) = (number("bytes")?, number("at")?);
     Ok(match (did, conversation) {
         ("begin", Some(conversation)) => Command::BeginFile {
@@ -464,131 +463,131 @@ fn upload(names: &mut Names, words: &mut Words<'_>) -> Fallible<Command> {
 }
 
 /// Parses the script command `name`. Returns `None` if the name is not a state machine command.
-pub(super) fn command(names: &mut Names, name: &str, words: &mut Words<'_>) -> Fallible<Option<Command>> {
-    if let Some(of_conversation) = conversation_command(names, name, words)? {
+pub(super) fn command(names: &mut Names, name: &str, args: &mut Arguments<'_>) -> Fallible<Option<Command>> {
+    if let Some(of_conversation) = conversation_command(names, name, args)? {
         return Ok(Some(of_conversation));
     }
-    if let Some(of_participants) = participants::command(names, name, words)? {
+    if let Some(of_participants) = participants::command(names, name, args)? {
         return Ok(Some(of_participants));
     }
     Ok(Some(match name {
         "tenant" => Command::PutTenant {
-            name: words.next("name")?.to_owned(),
+            name: args.next("name")?.to_owned(),
         },
-        "queue" => settings::queue(names, words)?,
+        "queue" => settings::queue(names, args)?,
         "remove_queue" => Command::RemoveQueue {
-            queue: names.queue(words.next("queue")?),
+            queue: names.queue(args.next("queue")?),
         },
         "skill" => Command::PutSkill {
-            skill: SkillName(words.next("skill")?.to_owned()),
+            skill: SkillName(args.next("skill")?.to_owned()),
             description: String::new(),
         },
         "remove_skill" => Command::RemoveSkill {
-            skill: SkillName(words.next("skill")?.to_owned()),
+            skill: SkillName(args.next("skill")?.to_owned()),
         },
-        "agent" => settings::agent(names, words)?,
-        "routing" => settings::routing(words)?,
-        "calendar" => settings::calendar(names, words)?,
+        "agent" => settings::agent(names, args)?,
+        "routing" => settings::routing(args)?,
+        "calendar" => settings::calendar(names, args)?,
         "remove_calendar" => Command::RemoveCalendar {
-            calendar: names.calendar(words.next("calendar")?),
+            calendar: names.calendar(args.next("calendar")?),
         },
-        "extend_calendar" => settings::extend_calendar(names, words)?,
+        "extend_calendar" => settings::extend_calendar(names, args)?,
         "extend_days" => Command::ExtendDays {
-            starts_ms: parts(Some(words.next("days")?)).map(millis).collect::<Fallible<_>>()?,
+            starts_ms: parts(Some(args.next("days")?)).map(millis).collect::<Fallible<_>>()?,
         },
-        "share_ring" => settings::share_ring(names, words)?,
+        "share_ring" => settings::share_ring(names, args)?,
         "remove_agent" => Command::RemoveAgent {
-            agent: names.agent(words.next("agent")?),
+            agent: names.agent(args.next("agent")?),
         },
-        "rules" => rules(names, words)?,
-        "resources" => resources(names, words)?,
+        "rules" => rules(names, args)?,
+        "resources" => resources(names, args)?,
         "checkpoint" => {
-            let (kind, name) = pair(words.next("resource")?, "kind@name")?;
+            let (kind, name) = pair(args.next("resource")?, "kind@name")?;
             Command::Checkpoint {
                 resource: ResourceId {
                     kind: kind.to_owned(),
                     name: name.to_owned(),
                 },
-                expected: words.next("revision")?.parse()?,
-                content: words.next("content")?.into(),
+                expected: args.next("revision")?.parse()?,
+                content: args.next("content")?.into(),
             }
         }
-        "customer" => customers::customer(names, words)?,
+        "customer" => customers::customer(names, args)?,
         "identify" => Command::Identify {
-            visitor: CustomerId(words.next("visitor")?.to_owned()),
-            customer: CustomerId(words.next("customer")?.to_owned()),
+            visitor: CustomerId(args.next("visitor")?.to_owned()),
+            customer: CustomerId(args.next("customer")?.to_owned()),
         },
-        "upload" => upload(names, words)?,
+        "upload" => upload(names, args)?,
         "keys" => Command::InitializeKeys { seed: [7; 16] },
         "forget" => Command::Erase {
-            conversations: parts(words.key("said")).map(|c| names.conversation(c)).collect(),
-            customers: parts(words.key("known")).map(|c| CustomerId(c.to_owned())).collect(),
-            by: principal(names, words.key("by").unwrap_or("admin@root")),
+            conversations: parts(args.key("said")).map(|c| names.conversation(c)).collect(),
+            customers: parts(args.key("known")).map(|c| CustomerId(c.to_owned())).collect(),
+            by: principal(names, args.key("by").unwrap_or("admin@root")),
         },
         "look" => Command::RecordView {
-            conversation: names.conversation(words.next("conversation")?),
-            by: principal(names, words.next("principal")?),
+            conversation: names.conversation(args.next("conversation")?),
+            by: principal(names, args.next("principal")?),
         },
         "mention" => Command::Mention {
-            conversation: names.conversation(words.next("conversation")?),
-            agent: names.agent(words.next("agent")?),
-            recipients: parts(words.key("whom")).map(|agent| names.agent(agent)).collect(),
-            body: body(words.next("text")?),
+            conversation: names.conversation(args.next("conversation")?),
+            agent: names.agent(args.next("agent")?),
+            recipients: parts(args.key("whom")).map(|agent| names.agent(agent)).collect(),
+            body: body(args.next("text")?),
         },
-        "receive" => customers::receive(names, words)?,
-        "turn" => customers::turn(names, words)?,
-        "fate" => customers::fate(names, words)?,
-        "accounts" => customers::accounts(words),
-        "write_first" => customers::write_first(names, words)?,
-        "external" => customers::external_participant(names, words)?,
+        "receive" => customers::receive(names, args)?,
+        "turn" => customers::turn(names, args)?,
+        "fate" => customers::delivery_status(names, args)?,
+        "accounts" => customers::accounts(args),
+        "write_first" => customers::write_first(names, args)?,
+        "external" => customers::external_participant(names, args)?,
         "reroute" => Command::Reroute {
-            conversation: names.conversation(words.next("conversation")?),
-            classification: Some(classification(names, words)?).filter(|given| !given.queues.is_empty()),
+            conversation: names.conversation(args.next("conversation")?),
+            classification: Some(classification(names, args)?).filter(|given| !given.queues.is_empty()),
         },
         "want_person" => Command::RequestHuman {
-            conversation: names.conversation(words.next("conversation")?),
+            conversation: names.conversation(args.next("conversation")?),
         },
         "see_mentions" => Command::MarkMentionsSeen {
-            agent: names.agent(words.next("agent")?),
-            until: words.next("until")?.parse()?,
+            agent: names.agent(args.next("agent")?),
+            until: args.next("until")?.parse()?,
         },
         "forget_before" => Command::PurgeBefore {
             rule: RuleNumber::default(),
-            before_ms: words.next("time in ms")?.parse()?,
+            before_ms: args.next("time in ms")?.parse()?,
         },
         "sign_in" => {
-            let agent = names.agent(words.next("agent")?);
+            let agent = names.agent(args.next("agent")?);
             Command::SignIn {
                 agent,
-                presence: presence(words.more()),
+                presence: presence(args.more()),
             }
         }
         "sign_out" => Command::SignOut {
-            agent: names.agent(words.next("agent")?),
+            agent: names.agent(args.next("agent")?),
         },
         "presence" => {
-            let agent = names.agent(words.next("agent")?);
+            let agent = names.agent(args.next("agent")?);
             Command::SetPresence {
                 agent,
-                presence: presence(Some(words.next("presence")?)),
+                presence: presence(Some(args.next("presence")?)),
             }
         }
         "lost" => Command::ConnectionsLost {
-            agent: names.agent(words.next("agent")?),
+            agent: names.agent(args.next("agent")?),
         },
         "back" => Command::ConnectionsBack {
-            agent: names.agent(words.next("agent")?),
+            agent: names.agent(args.next("agent")?),
         },
         "fire" => Command::Fire {
-            timer: timer(names, words)?,
+            timer: timer(names, args)?,
         },
         _ => return Ok(None),
     }))
 }
 
-fn conversation_command(names: &mut Names, name: &str, words: &mut Words<'_>) -> Fallible<Option<Command>> {
+fn conversation_command(names: &mut Names, name: &str, args: &mut Arguments<'_>) -> Fallible<Option<Command>> {
     if name == "start" {
-        return start(names, words).map(Some);
+        return start(names, args).map(Some);
     }
     let known = [
         "say", "note", "read", "set", "pause", "resume", "close", "reopen", "left", "returned", "override", "transfer",
@@ -597,18 +596,18 @@ fn conversation_command(names: &mut Names, name: &str, words: &mut Words<'_>) ->
     if !known.contains(&name) {
         return Ok(None);
     }
-    let conversation = names.conversation(words.next("conversation")?);
+    let conversation = names.conversation(args.next("conversation")?);
     Ok(Some(match name {
         "say" => {
-            let author = author(names, words)?;
+            let author = author(names, args)?;
             Command::PostMessage {
                 conversation,
                 author,
-                body: body(words.next("text")?),
+                body: body(args.next("text")?),
             }
         }
         "read" => {
-            let who = words.next("reader")?;
+            let who = args.next("reader")?;
             let reader = if who == "customer" {
                 Reader::Customer
             } else {
@@ -617,11 +616,11 @@ fn conversation_command(names: &mut Names, name: &str, words: &mut Words<'_>) ->
             Command::MarkRead {
                 conversation,
                 reader,
-                seq: words.next("seq")?.parse()?,
+                seq: args.next("seq")?.parse()?,
             }
         }
         "set" => {
-            let given = words.prefixed("");
+            let given = args.prefixed("");
             let changes = given
                 .into_iter()
                 .map(|(k, v)| (k.to_owned(), (!v.is_empty()).then(|| value(v))));
@@ -632,50 +631,48 @@ fn conversation_command(names: &mut Names, name: &str, words: &mut Words<'_>) ->
         }
         "resume" => Command::Resume {
             conversation,
-            by: author(names, words)?,
+            by: author(names, args)?,
         },
         "close" => {
-            let by = author(names, words)?;
+            let by = author(names, args)?;
             Command::Close {
                 conversation,
                 by,
-                disposition: words.key("disposition").map(str::to_owned),
+                disposition: args.key("disposition").map(str::to_owned),
                 resolved: None,
             }
         }
         "reopen" => Command::Reopen {
             conversation,
-            by: author(names, words)?,
+            by: author(names, args)?,
         },
         "left" => Command::CustomerLeft { conversation },
         "returned" => Command::CustomerReturned { conversation },
         "override" => {
-            let by = principal(names, words.key("by").unwrap_or("admin@root"));
+            let by = principal(names, args.key("by").unwrap_or("admin@root"));
             Command::OverrideConversation {
                 conversation,
                 by,
-                change: change(names, words)?,
+                change: change(names, args)?,
             }
         }
-        _ => agents_command(names, name, conversation, words)?,
+        _ => agents_command(names, name, conversation, args)?,
     }))
 }
 
-fn change(names: &mut Names, words: &mut Words<'_>) -> Fallible<Override> {
-    if let Some(required) = words.key("required") {
+fn change(names: &mut Names, args: &mut Arguments<'_>) -> Fallible<Override> {
+    if let Some(required) = args.key("required") {
         return Ok(Override::Skills {
             required: requirements(Some(required))?,
-            preferred: requirements(words.key("wished"))?,
+            preferred: requirements(args.key("wished"))?,
         });
     }
-    Ok(
-        match (words.flag("expedite"), words.key("priority"), words.key("move")) {
-            (true, None, None) => Override::Expedite,
-            (false, Some(priority), None) => Override::Priority(priority.parse()?),
-            (false, None, Some(queue)) => Override::Move(names.queue(queue)),
-            _ => return Err("expected one of expedite, priority=, move=, required=".into()),
-        },
-    )
+    Ok(match (args.flag("expedite"), args.key("priority"), args.key("move")) {
+        (true, None, None) => Override::Expedite,
+        (false, Some(priority), None) => Override::Priority(priority.parse()?),
+        (false, None, Some(queue)) => Override::Move(names.queue(queue)),
+        _ => return Err("expected one of expedite, priority=, move=, required=".into()),
+    })
 }
 
 /// Parses a command whose first two arguments are a conversation and an agent.
@@ -683,25 +680,25 @@ fn agents_command(
     names: &mut Names,
     name: &str,
     conversation: ConversationId,
-    words: &mut Words<'_>,
+    args: &mut Arguments<'_>,
 ) -> Fallible<Command> {
-    let agent = names.agent(words.next("agent")?);
+    let agent = names.agent(args.next("agent")?);
     Ok(match name {
         "note" => Command::PostNote {
             conversation,
             agent,
-            body: body(words.next("text")?),
+            body: body(args.next("text")?),
         },
         "pause" => Command::Pause {
             conversation,
             agent,
-            epoch: words.epoch()?,
+            epoch: args.epoch()?,
         },
         "transfer" => {
-            let target = match (words.key("agent"), words.key("queue")) {
+            let target = match (args.key("agent"), args.key("queue")) {
                 (Some(to), None) => TransferTarget::Agent {
                     agent: names.agent(to),
-                    wait_ms: words.duration("wait", 20_000)?,
+                    wait_ms: args.duration("wait", 20_000)?,
                 },
                 (None, Some(to)) => TransferTarget::Queue(names.queue(to)),
                 _ => return Err("expected one of agent=, queue=".into()),
@@ -709,13 +706,13 @@ fn agents_command(
             Command::Transfer {
                 conversation,
                 by: agent,
-                epoch: words.epoch()?,
+                epoch: args.epoch()?,
                 target,
             }
         }
         "pull" => Command::Pull { conversation, agent },
         "assign" => {
-            let by = principal(names, words.key("by").unwrap_or("admin@root"));
+            let by = principal(names, args.key("by").unwrap_or("admin@root"));
             Command::AssignManually {
                 conversation,
                 agent,
@@ -725,31 +722,31 @@ fn agents_command(
         "accept" => Command::AcceptOffer {
             conversation,
             agent,
-            epoch: words.epoch()?,
+            epoch: args.epoch()?,
         },
         "decline" => {
-            let reason = words.key("reason").unwrap_or("busy").to_owned();
+            let reason = args.key("reason").unwrap_or("busy").to_owned();
             Command::DeclineOffer {
                 conversation,
                 agent,
-                epoch: words.epoch()?,
+                epoch: args.epoch()?,
                 reason,
             }
         }
         "finish" => {
-            let disposition = words.key("disposition").map(str::to_owned);
+            let disposition = args.key("disposition").map(str::to_owned);
             Command::FinishWrapUp {
                 conversation,
                 agent,
-                epoch: words.epoch()?,
+                epoch: args.epoch()?,
                 disposition,
             }
         }
         "extend" => Command::ExtendWrapUp {
             conversation,
             agent,
-            epoch: words.epoch()?,
-            by_ms: words.duration("by", 0)?,
+            epoch: args.epoch()?,
+            by_ms: args.duration("by", 0)?,
         },
         _ => Command::Offer {
             conversation,

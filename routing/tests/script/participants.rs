@@ -2,7 +2,7 @@
 
 use routing::command::{Command, Explanation, Role, Schedule, ScheduleUntil};
 
-use super::parse::{Fallible, Names, Words, author, body, millis, pair, parts};
+use super::parse::{Arguments, Fallible, Names, author, body, millis, pair, parts};
 
 fn role(text: &str) -> Fallible<Role> {
     Ok(match text {
@@ -17,13 +17,13 @@ fn role(text: &str) -> Fallible<Role> {
 
 /// Parses a snooze: `at=1h` or `returns=mia@2h`, with an optional `keep_age` flag. Returns `None` if neither key is
 /// given.
-pub(super) fn schedule(names: &mut Names, words: &mut Words<'_>) -> Fallible<Option<Schedule>> {
-    let keep_age = words.flag("keep_age");
-    if let Some(at) = words.key("at") {
+pub(super) fn schedule(names: &mut Names, args: &mut Arguments<'_>) -> Fallible<Option<Schedule>> {
+    let keep_age = args.flag("keep_age");
+    if let Some(at) = args.key("at") {
         let until = ScheduleUntil::At { at_ms: millis(at)? };
         return Ok(Some(Schedule { until, keep_age }));
     }
-    let Some(text) = words.key("returns") else {
+    let Some(text) = args.key("returns") else {
         return Ok(None);
     };
     let (agent, latest) = pair(text, "agent@latest")?;
@@ -41,7 +41,7 @@ pub(super) fn schedule(names: &mut Names, words: &mut Words<'_>) -> Fallible<Opt
 /// - `remove c1 mia epoch=1 noor`, `complete c1 mia epoch=1 noor`, `whisper c1 sue "calm down"`
 /// - `schedule c1 mia epoch=1 at=1h keep_age`, `unschedule c1 customer`, `callback c1 customer "+81…"`,
 ///   `rate c1 5 comment=…`
-pub(super) fn command(names: &mut Names, name: &str, words: &mut Words<'_>) -> Fallible<Option<Command>> {
+pub(super) fn command(names: &mut Names, name: &str, args: &mut Arguments<'_>) -> Fallible<Option<Command>> {
     let known = [
         "offer_many",
         "invite",
@@ -59,71 +59,71 @@ pub(super) fn command(names: &mut Names, name: &str, words: &mut Words<'_>) -> F
     if !known.contains(&name) {
         return Ok(None);
     }
-    let conversation = names.conversation(words.next("conversation")?);
+    let conversation = names.conversation(args.next("conversation")?);
     Ok(Some(match name {
         "offer_many" => Command::OfferToMany {
             conversation,
-            agents: parts(Some(words.next("agents")?))
+            agents: parts(Some(args.next("agents")?))
                 .map(|agent| names.agent(agent))
                 .collect(),
             explanation: Explanation::default(),
         },
         "invite" => Command::Invite {
             conversation,
-            by: names.agent(words.next("owner")?),
-            epoch: words.epoch()?,
-            agent: names.agent(words.next("agent")?),
-            role: role(words.next("role")?)?,
+            by: names.agent(args.next("owner")?),
+            epoch: args.epoch()?,
+            agent: names.agent(args.next("agent")?),
+            role: role(args.next("role")?)?,
         },
         "answer" => Command::AnswerInvitation {
             conversation,
-            agent: names.agent(words.next("agent")?),
-            accept: words.next("yes or no")? == "yes",
+            agent: names.agent(args.next("agent")?),
+            accept: args.next("yes or no")? == "yes",
         },
         "join" => Command::JoinAs {
             conversation,
-            agent: names.agent(words.next("agent")?),
-            role: role(words.next("role")?)?,
+            agent: names.agent(args.next("agent")?),
+            role: role(args.next("role")?)?,
         },
         "leave" => Command::LeaveConversation {
             conversation,
-            agent: names.agent(words.next("agent")?),
+            agent: names.agent(args.next("agent")?),
         },
         "remove" => Command::RemoveParticipant {
             conversation,
-            by: names.agent(words.next("owner")?),
-            epoch: words.epoch()?,
-            agent: names.agent(words.next("agent")?),
+            by: names.agent(args.next("owner")?),
+            epoch: args.epoch()?,
+            agent: names.agent(args.next("agent")?),
         },
         "complete" => Command::CompleteTransfer {
             conversation,
-            by: names.agent(words.next("owner")?),
-            epoch: words.epoch()?,
-            to: names.agent(words.next("agent")?),
+            by: names.agent(args.next("owner")?),
+            epoch: args.epoch()?,
+            to: names.agent(args.next("agent")?),
         },
         "whisper" => Command::PostWhisper {
             conversation,
-            agent: names.agent(words.next("agent")?),
-            body: body(words.next("text")?),
+            agent: names.agent(args.next("agent")?),
+            body: body(args.next("text")?),
         },
         "schedule" => Command::Schedule {
             conversation,
-            by: author(names, words)?,
-            schedule: schedule(names, words)?.ok_or("at= or returns= is missing")?,
+            by: author(names, args)?,
+            schedule: schedule(names, args)?.ok_or("at= or returns= is missing")?,
         },
         "unschedule" => Command::CancelSchedule {
             conversation,
-            by: author(names, words)?,
+            by: author(names, args)?,
         },
         "callback" => Command::RequestCallback {
             conversation,
-            by: author(names, words)?,
-            contact: words.next("contact")?.to_owned(),
+            by: author(names, args)?,
+            contact: args.next("contact")?.to_owned(),
         },
         _ => Command::Rate {
             conversation,
-            rating: words.next("rating")?.parse()?,
-            comment: words.key("comment").map(str::to_owned),
+            rating: args.next("rating")?.parse()?,
+            comment: args.key("comment").map(str::to_owned),
         },
     }))
 }

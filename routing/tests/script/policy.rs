@@ -10,7 +10,7 @@ use routing::command::{Command, Principal};
 use routing::settings::{Calendar, Policy, PolicyVersion};
 use routing::state::Tenant;
 
-use super::parse::{self, Fallible, Names, Words};
+use super::parse::{self, Arguments, Fallible, Names};
 use super::trace;
 
 /// Applies a configuration command to a draft policy.
@@ -34,27 +34,27 @@ pub(super) fn draft(
     drafted: &mut Option<Policy>,
     tenant: Option<&Tenant>,
     names: &mut Names,
-    words: &mut Words<'_>,
+    args: &mut Arguments<'_>,
 ) -> Fallible<()> {
-    if let Some(version) = words.key("of") {
+    if let Some(version) = args.key("of") {
         let whole = tenant.and_then(|tenant| tenant.policy_of(version.parse().ok()?));
         *drafted = Some(whole.ok_or("no such version")?);
         return Ok(());
     }
     let now = || tenant.map(Tenant::policy).unwrap_or_default();
-    let name = words.next("command")?;
-    let command = parse::command(names, name, words)?.ok_or("unknown command")?;
+    let name = args.next("command")?;
+    let command = parse::command(names, name, args)?.ok_or("unknown command")?;
     change(drafted.get_or_insert_with(now), command)
 }
 
 /// Parses an `activate` line into the command that activates the draft.
-pub(super) fn activate(drafted: Option<Policy>, names: &mut Names, words: &mut Words<'_>) -> Fallible<Command> {
-    let by = words.key("by").unwrap_or("admin@root");
+pub(super) fn activate(drafted: Option<Policy>, names: &mut Names, args: &mut Arguments<'_>) -> Fallible<Command> {
+    let by = args.key("by").unwrap_or("admin@root");
     Ok(Command::ActivatePolicy {
         policy: Box::new(drafted.ok_or("nothing is drafted")?),
-        expected: words.key("expected").map(str::parse).transpose()?,
+        expected: args.key("expected").map(str::parse).transpose()?,
         by: parse::principal(names, by),
-        note: words.key("note").unwrap_or_default().to_owned(),
+        note: args.key("note").unwrap_or_default().to_owned(),
     })
 }
 

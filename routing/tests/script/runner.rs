@@ -35,7 +35,7 @@ use routing::settings::Policy;
 use routing::state::State;
 use routing::view::Views;
 
-use super::parse::{self, Names, Words};
+use super::parse::{self, Arguments, Names};
 use super::{policy, trace};
 
 const TENANT: TenantId = TenantId(1);
@@ -55,9 +55,9 @@ fn through_bytes(state: &State) -> Fallible<State> {
     Ok(back)
 }
 
-struct Said<'a>(&'a Names);
+struct ScriptNames<'a>(&'a Names);
 
-impl explanation::Names for Said<'_> {
+impl explanation::Names for ScriptNames<'_> {
     fn agent(&self, agent: AgentId) -> String {
         self.0.a(agent).to_owned()
     }
@@ -217,7 +217,7 @@ impl Runner {
     }
 
     fn command(&mut self, line: &Line, out: &mut String) -> Fallible<()> {
-        let mut words = Words::of(line);
+        let mut words = Arguments::of(line);
         let key = words.key("key").map(|text| self.key(text)).transpose()?;
         let command = if line.name == "activate" {
             policy::activate(self.drafted.take(), &mut self.names, &mut words)?
@@ -364,24 +364,24 @@ impl Runner {
         Ok(())
     }
 
-    fn show(&mut self, words: &mut Words<'_>, out: &mut String) -> Fallible<()> {
-        let what = words.next("subject")?;
+    fn show(&mut self, args: &mut Arguments<'_>, out: &mut String) -> Fallible<()> {
+        let what = args.next("subject")?;
         if what == "why" {
-            return self.why(words, out);
+            return self.why(args, out);
         }
         if what == "words" || what == "estimate" {
-            return self.words(what, words, out);
+            return self.print_explanation(what, args, out);
         }
         if what == "outlook" {
-            let channel = routing::ids::Channel(words.next("channel")?.to_owned());
-            let asked = parse::classification(&mut self.names, words)?;
+            let channel = routing::ids::Channel(args.next("channel")?.to_owned());
+            let asked = parse::classification(&mut self.names, args)?;
             let queue = *asked.queues.first().ok_or("queues= is missing")?;
             let queue_manager = self.queue_manager.as_ref().ok_or("no queue manager yet")?;
             let (staffed, wait) = queue_manager.outlook(queue, Some((&channel, &asked)));
             return Ok(writeln!(out, "staffed={staffed} {wait:?}")?);
         }
         if what == "decision" {
-            return self.decision(words, out);
+            return self.decision(args, out);
         }
         if what == "audit" {
             for line in self.noted.drain(..) {
@@ -438,12 +438,12 @@ impl Runner {
                 }
             }
             "stream" => {
-                let agent = self.names.agent(words.next("agent")?);
+                let agent = self.names.agent(args.next("agent")?);
                 match self
                     .state
                     .tenant(TENANT)
                     .ok_or("no tenant")?
-                    .agent_stream(agent, words.number("after", 0)?)
+                    .agent_stream(agent, args.number("after", 0)?)
                 {
                     Ok(items) => {
                         for item in items {
@@ -458,7 +458,7 @@ impl Runner {
                     writeln!(out, "{}", policy::version(&self.names, version))?;
                 }
             }
-            "policy" => match tenant.policy_of(words.next("version")?.parse()?) {
+            "policy" => match tenant.policy_of(args.next("version")?.parse()?) {
                 Some(whole) => writeln!(out, "{}", policy::whole(&self.names, &whole))?,
                 None => writeln!(out, "not stored")?,
             },
@@ -468,8 +468,8 @@ impl Runner {
     }
 
     /// Prints the explanation of a conversation's last offer.
-    fn decision(&mut self, words: &mut Words<'_>, out: &mut String) -> Fallible<()> {
-        let conversation = self.names.conversation(words.next("conversation")?);
+    fn decision(&mut self, args: &mut Arguments<'_>, out: &mut String) -> Fallible<()> {
+        let conversation = self.names.conversation(args.next("conversation")?);
         let tenant = self.state.tenant(TENANT).ok_or("no tenant yet")?;
         let view = tenant.conversation(conversation).ok_or("no such conversation")?;
         let Some(why) = view.explanation else {
@@ -494,11 +494,11 @@ impl Runner {
         Ok(())
     }
 
-    /// Prints a conversation's routing explanation in sentences (`words`), or its position and estimated wait
+    /// Prints a conversation's routing explanation in sentences (`args`), or its position and estimated wait
     /// (`estimate`).
-    fn words(&mut self, what: &str, words: &mut Words<'_>, out: &mut String) -> Fallible<()> {
-        let conversation = self.names.conversation(words.next("conversation")?);
-        let agent = words.more().map(|name| self.names.agent(name));
+    fn print_explanation(&mut self, what: &str, args: &mut Arguments<'_>, out: &mut String) -> Fallible<()> {
+        let conversation = self.names.conversation(args.next("conversation")?);
+        let agent = args.more().map(|name| self.names.agent(name));
         let queue_manager = self.queue_manager.as_mut().ok_or("no queue manager yet")?;
         queue_manager.pass_time(self.now_ms);
         if what == "estimate" {
@@ -509,7 +509,7 @@ impl Runner {
             writeln!(out, "position {place:?} {wait:?}")?;
             return Ok(());
         }
-        let names = Said(&self.names);
+        let names = ScriptNames(&self.names);
         let said = match queue_manager.explain(conversation, agent) {
             Some(why) => explanation::explain_waiting(&why, self.now_ms, &names),
             None => {
@@ -536,9 +536,9 @@ impl Runner {
         Ok(())
     }
 
-    fn why(&mut self, words: &mut Words<'_>, out: &mut String) -> Fallible<()> {
-        let conversation = self.names.conversation(words.next("conversation")?);
-        let agent = words.more().map(|name| self.names.agent(name));
+    fn why(&mut self, args: &mut Arguments<'_>, out: &mut String) -> Fallible<()> {
+        let conversation = self.names.conversation(args.next("conversation")?);
+        let agent = args.more().map(|name| self.names.agent(name));
         let queue_manager = self
             .queue_manager
             .as_ref()
@@ -567,7 +567,7 @@ impl goldenscript::Runner for Runner {
 
     fn run(&mut self, line: &Line, _context: &Context) -> Fallible<String> {
         let mut out = String::new();
-        let mut words = Words::of(line);
+        let mut words = Arguments::of(line);
         match line.name.as_str() {
             "wait" => {
                 self.now_ms += parse::millis(words.next("duration")?)?;

@@ -5,7 +5,7 @@ use routing::ids::{Channel, SkillName};
 use routing::limits::PRIORITIES;
 use routing::settings::*;
 
-use super::parse::{Fallible, Names, Words, millis, pair, parts, requirements, value};
+use super::parse::{Arguments, Fallible, Names, millis, pair, parts, requirements, value};
 
 /// Parses per-priority values such as `0@1/9@4` into `slots`. Each value also applies to the higher priorities, up to
 /// the next one listed.
@@ -65,8 +65,8 @@ fn membership(names: &mut Names, text: &str) -> Fallible<(routing::ids::QueueId,
 }
 
 /// Parses `routing cross=weighted batch=16 zone=Asia/Tokyo days=0/24h repeat=7d`.
-pub(super) fn routing(words: &mut Words<'_>) -> Fallible<Command> {
-    let cross_queue = match words.key("cross") {
+pub(super) fn routing(args: &mut Arguments<'_>) -> Fallible<Command> {
+    let cross_queue = match args.key("cross") {
         None | Some("priority_then_age") => CrossQueue::PriorityThenAge,
         Some("strict_rank") => CrossQueue::StrictRank,
         Some("weighted") => CrossQueue::Weighted,
@@ -78,11 +78,11 @@ pub(super) fn routing(words: &mut Words<'_>) -> Fallible<Command> {
     };
     let settings = RoutingSettings {
         cross_queue,
-        batch_max: words.number("batch", 0)?,
-        time_zone: words.key("zone").unwrap_or_default().to_owned(),
-        day_starts_ms: parts(words.key("days")).map(millis).collect::<Fallible<_>>()?,
-        fcr_window_ms: words.duration("repeat", 0)?,
-        open_per_channel: words.number("open", 0)?,
+        batch_max: args.number("batch", 0)?,
+        time_zone: args.key("zone").unwrap_or_default().to_owned(),
+        day_starts_ms: parts(args.key("days")).map(millis).collect::<Fallible<_>>()?,
+        fcr_window_ms: args.duration("repeat", 0)?,
+        open_per_channel: args.number("open", 0)?,
         ..RoutingSettings::default()
     };
     Ok(Command::PutRouting { settings })
@@ -102,17 +102,17 @@ fn hours(text: Option<&str>) -> Fallible<Vec<OpenHours>> {
 }
 
 /// Parses `calendar office hours=9h-17h/33h-41h until=48h zone=UTC`.
-pub(super) fn calendar(names: &mut Names, words: &mut Words<'_>) -> Fallible<Command> {
-    let name = words.next("calendar")?;
+pub(super) fn calendar(names: &mut Names, args: &mut Arguments<'_>) -> Fallible<Command> {
+    let name = args.next("calendar")?;
     let given = Calendar {
         settings: CalendarSettings {
             name: name.to_owned(),
-            time_zone: words.key("zone").unwrap_or("UTC").to_owned(),
+            time_zone: args.key("zone").unwrap_or("UTC").to_owned(),
             weekly: Vec::new(),
             exceptions: Vec::new(),
         },
-        hours: hours(words.key("hours"))?,
-        covered_until_ms: words.duration("until", 0)?,
+        hours: hours(args.key("hours"))?,
+        covered_until_ms: args.duration("until", 0)?,
         ..Calendar::default()
     };
     Ok(Command::PutCalendar {
@@ -122,22 +122,22 @@ pub(super) fn calendar(names: &mut Names, words: &mut Words<'_>) -> Fallible<Com
 }
 
 /// Parses `extend_calendar office version=3 hours=57h-65h until=72h`.
-pub(super) fn extend_calendar(names: &mut Names, words: &mut Words<'_>) -> Fallible<Command> {
+pub(super) fn extend_calendar(names: &mut Names, args: &mut Arguments<'_>) -> Fallible<Command> {
     Ok(Command::ExtendCalendar {
-        calendar: names.calendar(words.next("calendar")?),
-        version: words.number("version", 0)?,
-        hours: hours(words.key("hours"))?,
-        covered_until_ms: words.duration("until", 0)?,
+        calendar: names.calendar(args.next("calendar")?),
+        version: args.number("version", 0)?,
+        hours: hours(args.key("hours"))?,
+        covered_until_ms: args.duration("until", 0)?,
     })
 }
 
 /// Parses `share_ring support 1 on why=…`. Without `on`, the command ends the sharing.
-pub(super) fn share_ring(names: &mut Names, words: &mut Words<'_>) -> Fallible<Command> {
+pub(super) fn share_ring(names: &mut Names, args: &mut Arguments<'_>) -> Fallible<Command> {
     Ok(Command::ShareRing {
-        queue: names.queue(words.next("queue")?),
-        ring: words.next("ring")?.parse()?,
-        shared: words.flag("on"),
-        why: words.key("why").unwrap_or("by hand").to_owned(),
+        queue: names.queue(args.next("queue")?),
+        ring: args.next("ring")?.parse()?,
+        shared: args.flag("on"),
+        why: args.key("why").unwrap_or("by hand").to_owned(),
     })
 }
 
@@ -160,25 +160,25 @@ fn escalation(names: &mut Names, text: &str) -> Fallible<Escalation> {
     Ok(Escalation { when, action })
 }
 
-pub(super) fn queue(names: &mut Names, words: &mut Words<'_>) -> Fallible<Command> {
-    let name = words.next("queue")?;
+pub(super) fn queue(names: &mut Names, args: &mut Arguments<'_>) -> Fallible<Command> {
+    let name = args.next("queue")?;
     let queue = names.queue(name);
-    let mut s = QueueSettings::named(words.key("name").unwrap_or(name));
+    let mut s = QueueSettings::named(args.key("name").unwrap_or(name));
     s.order = Order::StrictPriority;
-    if let Some(step) = words.key("ageing") {
+    if let Some(step) = args.key("ageing") {
         s.order = Order::LinearAging { step_ms: millis(step)? };
     }
-    if let Some(rates) = words.key("credit") {
+    if let Some(rates) = args.key("credit") {
         let mut by_priority = [0; PRIORITIES];
         fill(rates, &mut by_priority, |rate| Ok(rate.parse()?))?;
         s.order = Order::AccumulatingPriority { rates: by_priority };
     }
-    if let Some(targets) = words.key("targets") {
+    if let Some(targets) = args.key("targets") {
         let mut targets_ms = [0; PRIORITIES];
         fill(targets, &mut targets_ms, millis)?;
         s.order = Order::EarliestDeadline { targets_ms };
     }
-    s.assignment_method = match words.key("choice") {
+    s.assignment_method = match args.key("choice") {
         None | Some("longest_idle") => AssignmentMethod::LongestIdle,
         Some("least_loaded") => AssignmentMethod::LeastLoaded,
         Some("most_skilled") => AssignmentMethod::MostSkilled,
@@ -190,60 +190,60 @@ pub(super) fn queue(names: &mut Names, words: &mut Words<'_>) -> Fallible<Comman
         Some("least_slowdown") => AssignmentMethod::LeastSlowdown,
         Some(other) => return Err(format!("unknown assignment method `{other}`").into()),
     };
-    s.offer_timeout_ms = words.duration("offer", s.offer_timeout_ms)?;
-    s.auto_accept = words.flag("auto_accept");
-    s.reoffer_delay_ms = words.duration("exclude", s.reoffer_delay_ms)?;
-    s.auto_away_after_timeouts = words.number("timeouts", s.auto_away_after_timeouts)?;
-    s.length_max = words.number("length_max", 0)?;
-    s.wait_max_ms = words.duration("wait_max", 0)?;
-    if let Some(text) = words.key("offline") {
+    s.offer_timeout_ms = args.duration("offer", s.offer_timeout_ms)?;
+    s.auto_accept = args.flag("auto_accept");
+    s.reoffer_delay_ms = args.duration("exclude", s.reoffer_delay_ms)?;
+    s.auto_away_after_timeouts = args.number("timeouts", s.auto_away_after_timeouts)?;
+    s.length_max = args.number("length_max", 0)?;
+    s.wait_max_ms = args.duration("wait_max", 0)?;
+    if let Some(text) = args.key("offline") {
         s.when_full = WhenFull::Offline { text: text.to_owned() };
     }
-    if let Some(no_reply) = words.key("no_reply") {
+    if let Some(no_reply) = args.key("no_reply") {
         let (after, exclude) = pair(no_reply, "after@exclude")?;
         s.no_reply = Some(NoReply {
             after_ms: millis(after)?,
             exclude_ms: millis(exclude)?,
         });
     }
-    for step in parts(words.key("escalate")) {
+    for step in parts(args.key("escalate")) {
         s.escalations.push(escalation(names, step)?);
     }
-    if let Some(length) = words.key("wrap_up") {
+    if let Some(length) = args.key("wrap_up") {
         s.wrap_up = WrapUp::Timed {
             length_ms: millis(length)?,
-            extension_max_ms: words.duration("extension_max", 0)?,
+            extension_max_ms: args.duration("extension_max", 0)?,
         };
     }
-    if let Some(longest) = words.key("manual_wrap_up") {
+    if let Some(longest) = args.key("manual_wrap_up") {
         s.wrap_up = WrapUp::Manual {
             longest_ms: millis(longest)?,
         };
     }
-    s.abandon_hold_ms = words.duration("abandon_hold", s.abandon_hold_ms)?;
-    s.short_abandon_ms = words.duration("short_abandon", s.short_abandon_ms)?;
-    s.reopen_window_ms = words.duration("reopen", s.reopen_window_ms)?;
-    s.sla_threshold_ms = words.duration("target", s.sla_threshold_ms)?;
-    s.parallel_offers = words.number("at_once", 1)?;
-    for step in parts(words.key("relax")) {
+    s.abandon_hold_ms = args.duration("abandon_hold", s.abandon_hold_ms)?;
+    s.short_abandon_ms = args.duration("short_abandon", s.short_abandon_ms)?;
+    s.reopen_window_ms = args.duration("reopen", s.reopen_window_ms)?;
+    s.sla_threshold_ms = args.duration("target", s.sla_threshold_ms)?;
+    s.parallel_offers = args.number("at_once", 1)?;
+    for step in parts(args.key("relax")) {
         s.relaxations.push(relaxation(step)?);
     }
-    for opens in parts(words.key("rings")) {
+    for opens in parts(args.key("rings")) {
         s.rings.push(Ring {
             opens: ring_opens(opens)?,
         });
     }
-    s.return_when_full = match words.key("full") {
+    s.return_when_full = match args.key("full") {
         None => s.return_when_full,
         Some("anybody") => ReturnWhenFull::AnyAgent,
         Some("stay") => ReturnWhenFull::StayPaused,
         Some(wait) => ReturnWhenFull::WaitForAssigneeMs(millis(wait)?),
     };
-    s.idle_pause_ms = words.duration("idle_pause", 0)?;
-    s.greeting = words.key("greeting").unwrap_or_default().to_owned();
-    s.silent_abandon_ms = words.duration("silent", 0)?;
-    s.calendar = words.key("calendar").map(|name| names.calendar(name));
-    s.when_closed = match words.key("closed") {
+    s.idle_pause_ms = args.duration("idle_pause", 0)?;
+    s.greeting = args.key("greeting").unwrap_or_default().to_owned();
+    s.silent_abandon_ms = args.duration("silent", 0)?;
+    s.calendar = args.key("calendar").map(|name| names.calendar(name));
+    s.when_closed = match args.key("closed") {
         None | Some("refuse") => WhenClosed::Reject,
         Some("wait") => WhenClosed::Wait,
         Some(text) => match text.strip_prefix("move@") {
@@ -252,20 +252,20 @@ pub(super) fn queue(names: &mut Names, words: &mut Words<'_>) -> Fallible<Comman
         },
     };
     s.at_closing = AtClosing {
-        then: match words.key("closing") {
+        then: match args.key("closing") {
             None | Some("serve") => ClosingAction::Serve,
             Some("later") => ClosingAction::Snooze,
             Some(other) => ClosingAction::MoveQueue(names.queue(other)),
         },
-        text: words.key("closing_text").unwrap_or_default().to_owned(),
+        text: args.key("closing_text").unwrap_or_default().to_owned(),
     };
-    s.close_when_offline = words.flag("close_when_offline");
-    s.handoff_queue = words.key("people").map(|name| names.queue(name));
+    s.close_when_offline = args.flag("close_when_offline");
+    s.handoff_queue = args.key("people").map(|name| names.queue(name));
     s.cross_queue = CrossQueueTerms {
-        weight: words.number("weight", 1)?,
-        rank: words.number("rank", 0)?,
-        ratio: words.number("ratio", 1)?,
-        cost: words.number("cost", 1)?,
+        weight: args.number("weight", 1)?,
+        rank: args.number("rank", 0)?,
+        ratio: args.number("ratio", 1)?,
+        cost: args.number("cost", 1)?,
     };
     Ok(Command::PutQueue { queue, settings: s })
 }
@@ -275,17 +275,17 @@ pub(super) fn queue(names: &mut Names, words: &mut Words<'_>) -> Fallible<Comman
 ///
 /// The keys `chat`, `email` and `voice` take `CONCURRENT[xCOST]`, followed by `-soft` for interruptible or `-alone` for
 /// exclusive work. An agent with none of these keys takes three chats.
-pub(super) fn agent(names: &mut Names, words: &mut Words<'_>) -> Fallible<Command> {
-    let name = words.next("agent")?;
+pub(super) fn agent(names: &mut Names, args: &mut Arguments<'_>) -> Fallible<Command> {
+    let name = args.next("agent")?;
     let agent = names.agent(name);
     let mut capacity = Capacity {
-        total: words.number("total", u32::MAX)?,
-        interruptible: words.number("interruptible", 0)?,
-        other_channels: words.flag("other_channels"),
+        total: args.number("total", u32::MAX)?,
+        interruptible: args.number("interruptible", 0)?,
+        other_channels: args.flag("other_channels"),
         ..Capacity::default()
     };
     for channel in ["chat", "email", "voice"] {
-        let Some(text) = words.key(channel) else { continue };
+        let Some(text) = args.key(channel) else { continue };
         let (exclusive, text) = (text.ends_with("-alone"), text.trim_end_matches("-alone"));
         let (interruptible, text) = (text.ends_with("-soft"), text.trim_end_matches("-soft"));
         let (concurrent, cost) = text.split_once('x').unwrap_or((text, "1"));
@@ -306,21 +306,21 @@ pub(super) fn agent(names: &mut Names, words: &mut Words<'_>) -> Fallible<Comman
         };
         capacity.channels.insert(Channel("chat".to_owned()), chat);
     }
-    let skills = requirements(words.key("skills"))?
+    let skills = requirements(args.key("skills"))?
         .into_iter()
         .map(|r| (r.skill, r.level))
         .collect();
     let settings = AgentSettings {
-        name: words.key("name").unwrap_or(name).to_owned(),
+        name: args.key("name").unwrap_or(name).to_owned(),
         skills,
-        queues: parts(words.key("queues"))
+        queues: parts(args.key("queues"))
             .map(|text| membership(names, text))
             .collect::<Fallible<_>>()?,
         capacity,
-        can_self_assign: words.flag("can_self_assign"),
-        supervisor: words.flag("supervisor"),
-        disconnect_grace_ms: words.duration("hold", 30_000)?,
-        rate: match words.key("rate") {
+        can_self_assign: args.flag("can_self_assign"),
+        supervisor: args.flag("supervisor"),
+        disconnect_grace_ms: args.duration("hold", 30_000)?,
+        rate: match args.key("rate") {
             Some(text) => {
                 let (max, window) = pair(text, "max@window")?;
                 Some(AssignmentRate {
@@ -330,8 +330,8 @@ pub(super) fn agent(names: &mut Names, words: &mut Words<'_>) -> Fallible<Comman
             }
             None => None,
         },
-        warm_up_ms: words.duration("warm_up", 0)?,
-        attributes: words
+        warm_up_ms: args.duration("warm_up", 0)?,
+        attributes: args
             .prefixed("attr.")
             .into_iter()
             .map(|(key, is)| (key.to_owned(), value(is)))

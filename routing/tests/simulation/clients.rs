@@ -17,7 +17,7 @@ use routing::rejection::Rejection;
 use routing::settings::*;
 use routing::state::Tenant;
 
-use super::deeds::{self, Act};
+use super::generators::{self, Act};
 use super::oracle::Oracle;
 
 /// The reopening window of every queue, after which closed conversations are archived.
@@ -68,7 +68,7 @@ impl Clients {
             requests: Vec::new(),
             numbers: BTreeMap::new(),
             said: 0,
-            acts: deeds::act().boxed(),
+            acts: generators::act().boxed(),
             runner,
             never: Vec::new(),
         };
@@ -94,7 +94,7 @@ impl Clients {
     /// Returns a random action, biased toward what agents do most: signing in, accepting offers and closing
     /// conversations.
     fn act(&mut self, rng: &mut ChaCha8Rng) -> Act {
-        let (which, agent) = (rng.random(), rng.random_range(0..deeds::AGENTS));
+        let (which, agent) = (rng.random(), rng.random_range(0..generators::AGENTS));
         match rng.random_range(0..12u8) {
             0 | 1 => Act::Accept(which, false),
             2 => Act::SignIn(agent, 2),
@@ -183,7 +183,7 @@ fn calmed(settings: &mut QueueSettings) {
 /// Returns the commands that create the tenant and its initial configuration.
 pub(super) fn setting_up() -> impl Iterator<Item = Command> {
     let name = "simulation".to_owned();
-    let settings = deeds::setting_up().into_iter().map(|mut command| {
+    let settings = generators::setting_up().into_iter().map(|mut command| {
         if let Command::PutQueue { settings, .. } = &mut command {
             calmed(settings);
         }
@@ -195,7 +195,7 @@ pub(super) fn setting_up() -> impl Iterator<Item = Command> {
 /// Returns a random administrative change to a queue, a calendar, the cross-queue strategy or the whole policy.
 fn policy(tenant: &Tenant, at_ms: Millis, rng: &mut ChaCha8Rng) -> Command {
     let calendar = CalendarId(u128::from(rng.random_range(1..3u8)));
-    let queue = deeds::queue(rng.random_range(0..deeds::QUEUES));
+    let queue = generators::queue(rng.random_range(0..generators::QUEUES));
     match rng.random_range(0..6u8) {
         0 => Command::PutCalendar {
             calendar,
@@ -227,8 +227,8 @@ fn policy(tenant: &Tenant, at_ms: Millis, rng: &mut ChaCha8Rng) -> Command {
             }
         }
         _ => {
-            let n = rng.random_range(0..deeds::QUEUES);
-            let mut settings = deeds::queue_settings(n, rng.random());
+            let n = rng.random_range(0..generators::QUEUES);
+            let mut settings = generators::queue_settings(n, rng.random());
             settings.order = order(rng);
             settings.assignment_method = [
                 AssignmentMethod::FewestHandledToday,
@@ -242,11 +242,11 @@ fn policy(tenant: &Tenant, at_ms: Millis, rng: &mut ChaCha8Rng) -> Command {
                 settings.when_closed = match rng.random_range(0..3u8) {
                     0 => WhenClosed::Reject,
                     1 => WhenClosed::Wait,
-                    _ => WhenClosed::MoveQueue(deeds::queue(n + 1)),
+                    _ => WhenClosed::MoveQueue(generators::queue(n + 1)),
                 };
             }
             Command::PutQueue {
-                queue: deeds::queue(n),
+                queue: generators::queue(n),
                 settings,
             }
         }

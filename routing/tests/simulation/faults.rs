@@ -7,7 +7,7 @@ use routing::queue_manager::DecisionOutcome;
 
 use super::leader::Leader;
 use super::log::{Origin, Proposal, Replica};
-use super::world::{Happening, REPLICAS, World};
+use super::world::{REPLICAS, ScheduledEvent, World};
 
 /// The maximum skew of a leader's clock, in milliseconds.
 const SKEW_MAX_MS: i64 = 2_500;
@@ -75,39 +75,39 @@ impl World {
             pause_ms,
             ..
         } = self.rates;
-        self.plan(depose_ms, Happening::Depose);
-        self.plan(restore_ms, Happening::Restore);
-        self.plan(jump_ms, Happening::Jump);
-        self.plan(pause_ms, Happening::Pause);
-        self.plan(3_000, Happening::Weather);
+        self.plan(depose_ms, ScheduledEvent::Depose);
+        self.plan(restore_ms, ScheduledEvent::Restore);
+        self.plan(jump_ms, ScheduledEvent::Jump);
+        self.plan(pause_ms, ScheduledEvent::Pause);
+        self.plan(3_000, ScheduledEvent::Weather);
     }
 
-    pub(super) fn fault(&mut self, what: Happening) -> Result<(), Violation> {
+    pub(super) fn fault(&mut self, what: ScheduledEvent) -> Result<(), Violation> {
         match what {
-            Happening::Retire { term } => _ = self.leaders.remove(&term),
-            Happening::Elect { replica } => self.elect(replica)?,
+            ScheduledEvent::Retire { term } => _ = self.leaders.remove(&term),
+            ScheduledEvent::Elect { replica } => self.elect(replica)?,
             _ if self.healing => {}
-            Happening::Weather => {
+            ScheduledEvent::Weather => {
                 self.rates.calm = !self.rates.calm && self.rng.random_ratio(1, 3);
-                self.plan(2_000, Happening::Weather);
+                self.plan(2_000, ScheduledEvent::Weather);
             }
-            Happening::Depose => {
+            ScheduledEvent::Depose => {
                 self.plan_again(self.rates.depose_ms, what);
                 if !self.rates.calm && self.leading().is_some() {
                     self.depose();
                 }
             }
-            Happening::Restore => {
+            ScheduledEvent::Restore => {
                 self.plan_again(self.rates.restore_ms, what);
                 if !self.rates.calm {
                     self.restore()?;
                 }
             }
-            Happening::Jump => {
+            ScheduledEvent::Jump => {
                 self.plan_again(self.rates.jump_ms, what);
                 self.jump();
             }
-            Happening::Pause => {
+            ScheduledEvent::Pause => {
                 self.plan_again(self.rates.pause_ms, what);
                 let replica = self.rng.random_range(0..REPLICAS);
                 let leads = self
@@ -122,7 +122,7 @@ impl World {
         Ok(())
     }
 
-    fn plan_again(&mut self, mean_ms: u64, what: Happening) {
+    fn plan_again(&mut self, mean_ms: u64, what: ScheduledEvent) {
         let after_ms = self.rng.random_range(1..=mean_ms * 2);
         self.plan(after_ms, what);
     }
@@ -144,13 +144,13 @@ impl World {
             self.counts.lost += 1;
             if let Origin::Decision { term, id } = origin {
                 let result = DecisionOutcome::Unknown;
-                self.plan(500, Happening::Settle { term, id, result });
+                self.plan(500, ScheduledEvent::Settle { term, id, result });
             }
         }
         let goes_on_ms = self.rng.random_range(0..2_500);
-        self.plan(goes_on_ms, Happening::Retire { term });
+        self.plan(goes_on_ms, ScheduledEvent::Retire { term });
         let (replica, after_ms) = (self.rng.random_range(0..REPLICAS), self.rng.random_range(0..300));
-        self.plan(after_ms, Happening::Elect { replica });
+        self.plan(after_ms, ScheduledEvent::Elect { replica });
     }
 
     /// Makes a replica the leader. It first applies all committed entries, then starts a queue manager from its state.
@@ -173,8 +173,8 @@ impl World {
             self.leaders.insert(self.term, leader);
         }
         let term = self.term;
-        self.plan(0, Happening::Hear { term });
-        self.plan(200, Happening::Barrier { term });
+        self.plan(0, ScheduledEvent::Hear { term });
+        self.plan(200, ScheduledEvent::Barrier { term });
         Ok(())
     }
 
@@ -218,7 +218,7 @@ impl World {
             self.counts.jumps += 1;
             // After the jump, its next timer may already be due.
             leader.wakes_at_ms = None;
-            self.plan(0, Happening::Hear { term });
+            self.plan(0, ScheduledEvent::Hear { term });
         }
     }
 }

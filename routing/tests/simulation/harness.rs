@@ -1,10 +1,10 @@
 //! The simulated log, leaders and clients, shared by the simulation test and the known-bug test.
 
 mod clients;
-#[allow(dead_code)] // only the property tests use the strategy for whole steps
-#[path = "../properties/deeds.rs"]
-pub(crate) mod deeds;
 mod faults;
+#[allow(dead_code)] // only the property tests use the strategy for whole steps
+#[path = "../properties/generators.rs"]
+pub(crate) mod generators;
 mod healing;
 mod leader;
 mod log;

@@ -11,7 +11,7 @@ use routing::settings::RoutingSettings;
 use routing::state::Tenant;
 use routing::view::Views;
 
-use super::deeds;
+use super::generators;
 use super::log::{Log, Proposal};
 use super::naive::{self, Naive};
 use super::oracle::must;
@@ -165,7 +165,7 @@ impl Leader {
         counts.decisions += decisions.len() as u64;
         counts.decisions_of_deposed += u64::from(self.deposed) * decisions.len() as u64;
         for decision in &decisions {
-            if let Some((conversation, agents, explanation)) = deeds::offer_of(&decision.command) {
+            if let Some((conversation, agents, explanation)) = generators::offer_of(&decision.command) {
                 counts.audited += 1;
                 let best = explanation.best.first().map(|best| best.0);
                 must('F', best == agents.first().copied(), || {

@@ -107,7 +107,7 @@ impl Oracle {
             self.learn(event)?;
         }
         if done {
-            self.has_said(&envelope.command, outcome)?;
+            self.check_transcript(&envelope.command, outcome)?;
         }
         let after = outcome.result.as_ref().ok().and_then(|receipt| receipt.conversation);
         let after = after.map_or(u128::from(self.commands) * 7_919 % 65_521, |id| id.0.saturating_sub(1));
@@ -292,8 +292,8 @@ impl Oracle {
     }
 
     /// Checks that an applied message is in the transcript at the position given in its receipt (A).
-    fn has_said(&self, command: &Command, outcome: &Outcome) -> Result<(), Violation> {
-        let (Some((_, body)), Ok(receipt)) = (words(command), &outcome.result) else {
+    fn check_transcript(&self, command: &Command, outcome: &Outcome) -> Result<(), Violation> {
+        let (Some((_, body)), Ok(receipt)) = (message_of(command), &outcome.result) else {
             return Ok(());
         };
         let is = self.appeared.get(&body.text).copied();
@@ -321,7 +321,7 @@ impl Oracle {
         must('A', same, || {
             format!("a client received {receipt:?}, but the first receipt was {first:?}")
         })?;
-        match words(command) {
+        match message_of(command) {
             Some((_, body)) => must('A', self.appeared.contains_key(&body.text), || {
                 format!("{command:?} was acknowledged but is in no transcript")
             }),
@@ -378,7 +378,7 @@ impl Oracle {
 }
 
 /// Returns the conversation and message body of a command, if it carries a message.
-pub(super) fn words(command: &Command) -> Option<(ConversationId, &Body)> {
+pub(super) fn message_of(command: &Command) -> Option<(ConversationId, &Body)> {
     match command {
         Command::PostMessage { conversation, body, .. }
         | Command::PostNote { conversation, body, .. }

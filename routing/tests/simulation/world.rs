@@ -33,7 +33,7 @@ const BATCH_MAX: usize = 4;
 
 /// A scheduled simulation event.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Happening {
+pub(super) enum ScheduledEvent {
     /// A client creates a request.
     Want,
     /// A request reaches a leader.
@@ -82,7 +82,7 @@ pub(super) enum Happening {
 pub(super) struct World {
     pub rng: ChaCha8Rng,
     pub now_ms: Millis,
-    agenda: BTreeMap<(Millis, u64), Happening>,
+    agenda: BTreeMap<(Millis, u64), ScheduledEvent>,
     planned: u64,
     pub log: Log,
     pub replicas: Vec<Replica>,
@@ -139,7 +139,7 @@ impl World {
             }]);
         }
         self.elect(0)?;
-        self.plan(0, Happening::Want);
+        self.plan(0, ScheduledEvent::Want);
         self.plan_faults();
         while self.log.entries.len() < settings.entries {
             self.next()?;
@@ -148,7 +148,7 @@ impl World {
     }
 
     /// Schedules `what` to happen after `after_ms` milliseconds.
-    pub(super) fn plan(&mut self, after_ms: u64, what: Happening) {
+    pub(super) fn plan(&mut self, after_ms: u64, what: ScheduledEvent) {
         self.planned += 1;
         self.agenda.insert((self.now_ms + after_ms, self.planned), what);
     }
@@ -165,16 +165,16 @@ impl World {
         self.now_ms = at_ms;
         self.counts.happenings += 1;
         match what {
-            Happening::Want => self.want(),
-            Happening::Arrive { request } => self.arrive(request),
-            Happening::TimeOut { request, attempt } => self.time_out(request, attempt),
-            Happening::Reply { request, result } => self.reply(request, result)?,
-            Happening::Commit { term } => self.commit_first_of(term),
-            Happening::Apply { replica } => self.apply(replica)?,
-            Happening::Hear { term } => self.hear(term)?,
-            Happening::Wake { term } => self.wake(term)?,
-            Happening::Settle { term, id, result } => self.settle(term, id, &result)?,
-            Happening::Barrier { term } => self.barrier(term),
+            ScheduledEvent::Want => self.want(),
+            ScheduledEvent::Arrive { request } => self.arrive(request),
+            ScheduledEvent::TimeOut { request, attempt } => self.time_out(request, attempt),
+            ScheduledEvent::Reply { request, result } => self.reply(request, result)?,
+            ScheduledEvent::Commit { term } => self.commit_first_of(term),
+            ScheduledEvent::Apply { replica } => self.apply(replica)?,
+            ScheduledEvent::Hear { term } => self.hear(term)?,
+            ScheduledEvent::Wake { term } => self.wake(term)?,
+            ScheduledEvent::Settle { term, id, result } => self.settle(term, id, &result)?,
+            ScheduledEvent::Barrier { term } => self.barrier(term),
             fault => self.fault(fault)?,
         }
         Ok(())
@@ -192,7 +192,7 @@ impl World {
         let pace_ms = if self.healing { 40 } else { self.rates.pace_ms };
         let after_ms = self.rng.random_range(0..=pace_ms * 2);
         if !self.healing || self.rates.people_go_on {
-            self.plan(after_ms, Happening::Want);
+            self.plan(after_ms, ScheduledEvent::Want);
         }
         let replica = self.rng.random_range(0..REPLICAS);
         let Some(tenant) = self.replicas[replica].tenant() else {
@@ -203,7 +203,7 @@ impl World {
         };
         self.ask(request);
         if self.chance(self.rates.doubled) {
-            self.plan(7, Happening::Arrive { request });
+            self.plan(7, ScheduledEvent::Arrive { request });
         }
     }
 
@@ -217,8 +217,8 @@ impl World {
             true => self.rng.random_range(4_000..9_000),
             false => self.rng.random_range(300..1_200),
         };
-        self.plan(on_the_way_ms, Happening::Arrive { request });
-        self.plan(patience_ms, Happening::TimeOut { request, attempt });
+        self.plan(on_the_way_ms, ScheduledEvent::Arrive { request });
+        self.plan(patience_ms, ScheduledEvent::TimeOut { request, attempt });
     }
 
     fn time_out(&mut self, request: usize, attempt: u32) {
@@ -274,7 +274,7 @@ impl World {
             stamp_ms,
         });
         let after_ms = self.rng.random_range(1..=self.rates.commit_ms);
-        self.plan(after_ms, Happening::Commit { term });
+        self.plan(after_ms, ScheduledEvent::Commit { term });
     }
 
     fn commit_first_of(&mut self, term: u64) {
@@ -310,7 +310,7 @@ impl World {
         let after_ms = self.rng.random_range(0..=lag_ms);
         let paused_ms = self.replicas[replica].paused_until_ms.saturating_sub(self.now_ms);
         self.replicas[replica].planned = true;
-        self.plan(after_ms.max(paused_ms), Happening::Apply { replica });
+        self.plan(after_ms.max(paused_ms), ScheduledEvent::Apply { replica });
     }
 
     fn apply(&mut self, replica: usize) -> Result<(), Violation> {
@@ -340,7 +340,7 @@ impl World {
             for n in 0..self.log.entries[at].proposals.len() {
                 let origin = self.log.entries[at].proposals[n].origin;
                 let result = self.log.applied[at].outcomes[n].result.clone();
-                self.tell(replica, origin, result);
+                self.deliver_result(replica, origin, result);
             }
         }
         let here: Vec<u64> = (self.leaders.values())
@@ -352,7 +352,7 @@ impl World {
     }
 
     /// Schedules the delivery of a command's result to its client or queue manager, if its leader runs on this replica.
-    fn tell(&mut self, replica: usize, origin: Origin, result: Result<Receipt, Rejection>) {
+    fn deliver_result(&mut self, replica: usize, origin: Origin, result: Result<Receipt, Rejection>) {
         let (Origin::Request { term, .. } | Origin::Decision { term, .. }) = origin;
         if self.leaders.get(&term).is_none_or(|leader| leader.replica != replica) {
             return;
@@ -360,14 +360,14 @@ impl World {
         let after_ms = self.rng.random_range(0..8);
         match origin {
             Origin::Request { .. } if self.chance(self.rates.reply_lost) => self.counts.replies_lost += 1,
-            Origin::Request { request, .. } => self.plan(after_ms, Happening::Reply { request, result }),
+            Origin::Request { request, .. } => self.plan(after_ms, ScheduledEvent::Reply { request, result }),
             Origin::Decision { term, id } => {
                 let result = match result {
                     _ if self.chance(self.rates.unknown) => DecisionOutcome::Unknown,
                     Ok(_) => DecisionOutcome::Applied,
                     Err(why) => DecisionOutcome::Rejected(why),
                 };
-                self.plan(after_ms, Happening::Settle { term, id, result });
+                self.plan(after_ms, ScheduledEvent::Settle { term, id, result });
             }
         }
     }
@@ -381,7 +381,7 @@ impl World {
         leader.hears = true;
         let late_ms = if leader.deposed { 400 } else { self.rates.hear_ms };
         let after_ms = self.rng.random_range(0..=late_ms);
-        self.plan(after_ms, Happening::Hear { term });
+        self.plan(after_ms, ScheduledEvent::Hear { term });
     }
 
     fn hear(&mut self, term: u64) -> Result<(), Violation> {
@@ -427,7 +427,7 @@ impl World {
             self.will_hear(term);
         }
         let after_ms = self.rng.random_range(100..900);
-        self.plan(after_ms, Happening::Barrier { term });
+        self.plan(after_ms, ScheduledEvent::Barrier { term });
     }
 
     fn decide(&mut self, term: u64) -> Result<(), Violation> {
@@ -449,7 +449,7 @@ impl World {
         let next_ms = if full { Some(now_ms + 1) } else { wakes_ms };
         if let Some(at_ms) = next_ms.filter(|at_ms| leader.wakes_at_ms.is_none_or(|before| before > *at_ms)) {
             leader.wakes_at_ms = Some(at_ms);
-            self.plan(at_ms - now_ms, Happening::Wake { term });
+            self.plan(at_ms - now_ms, ScheduledEvent::Wake { term });
         }
         Ok(())
     }
@@ -460,12 +460,12 @@ impl World {
         let (envelope, origin) = (envelope(command, None), Origin::Decision { term, id });
         if self.chance(self.rates.full) {
             let result = DecisionOutcome::NotProposed;
-            self.plan(2, Happening::Settle { term, id, result });
+            self.plan(2, ScheduledEvent::Settle { term, id, result });
         } else if self.chance(self.rates.unknown) {
             // The proposal is lost with an unknown outcome, which only a barrier resolves.
             self.counts.lost += 1;
             let result = DecisionOutcome::Unknown;
-            self.plan(60, Happening::Settle { term, id, result });
+            self.plan(60, ScheduledEvent::Settle { term, id, result });
         } else if !deposed {
             self.propose(term, envelope, origin);
         } else if let Some(leading) = self.leading().filter(|_| self.rng.random_bool(0.6)) {
@@ -473,7 +473,7 @@ impl World {
         } else {
             self.counts.lost += 1;
             let result = DecisionOutcome::Unknown;
-            self.plan(400, Happening::Settle { term, id, result });
+            self.plan(400, ScheduledEvent::Settle { term, id, result });
         }
     }
 

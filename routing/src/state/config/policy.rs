@@ -189,7 +189,7 @@ pub(crate) fn note_version(d: &mut Draft<'_>) {
     }
     let versions = &d.stored().policies;
     let version = versions.last().map_or(1, |last| last.version + 1);
-    let oldest = (versions.len() + 1).saturating_sub(limits::POLICY_VERSIONS_KEPT);
+    let oldest = (versions.len() + 1).saturating_sub(limits::RETAINED_POLICY_VERSIONS);
     let (by, note) = match d.said.take() {
         Some((by, note)) => (Some(by), note),
         None => (d.by().cloned(), String::new()),

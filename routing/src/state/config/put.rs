@@ -132,7 +132,7 @@ pub(crate) fn remove_skill(d: &mut Draft<'_>, skill: &SkillName) -> Result<Recei
         return Err(Rejection::UnknownSkill(skill.0.clone()));
     }
     skill_is_unused(d, skill)?;
-    if classifications(&d.stored().rules).any(|given| asked_for(given).any(|one| one.skill == *skill)) {
+    if classifications(&d.stored().rules).any(|given| requirements_of(given).any(|one| one.skill == *skill)) {
         return Err(skill_in_use(skill, "routing rules"));
     }
     let mut queues = d.stored().queues.values();
@@ -143,7 +143,7 @@ pub(crate) fn remove_skill(d: &mut Draft<'_>, skill: &SkillName) -> Result<Recei
     Ok(d.receipt())
 }
 
-fn asked_for(given: &Classification) -> impl Iterator<Item = &Requirement> {
+fn requirements_of(given: &Classification) -> impl Iterator<Item = &Requirement> {
     given.required.iter().chain(&given.preferred)
 }
 

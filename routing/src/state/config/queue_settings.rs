@@ -232,7 +232,7 @@ fn escalations(d: &impl KnownIds, id: QueueId, s: &QueueSettings) -> Result<(), 
                 validate::at_most("length of the escalation's text", text.len(), limits::BODY_MAX_BYTES)?;
             }
             EscalateAction::Reclassify { required, preferred } => {
-                validate::asked(d, required, preferred)?;
+                validate::skill_requirements(d, required, preferred)?;
             }
         }
     }

@@ -136,7 +136,7 @@ fn reclassify(
     preferred: &[Requirement],
 ) -> Result<(), Rejection> {
     let row = d.conversation_mut(id)?;
-    row.needs = Arc::new(RoutingRequirements::asked(
+    row.needs = Arc::new(RoutingRequirements::unrelaxed(
         required,
         preferred,
         row.needs.selectors.clone(),

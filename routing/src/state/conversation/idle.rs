@@ -38,7 +38,7 @@ pub(crate) fn broken(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Reject
 
 /// Starts the silent abandonment timer after an agent's message, unless it is already running or the customer has
 /// written since the assignment.
-pub(crate) fn asked(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
+pub(crate) fn start_silence_timer(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
     let row = d.conversation(id)?;
     let (Stage::Assigned { .. }, Some(queue)) = (row.stage, row.queue) else {
         return Ok(());

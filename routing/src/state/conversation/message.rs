@@ -140,7 +140,7 @@ fn agent_has_replied(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Reject
             after_ms,
         });
     }
-    idle::asked(d, id)
+    idle::start_silence_timer(d, id)
 }
 
 pub(crate) fn note(d: &mut Draft<'_>, id: ConversationId, agent: AgentId, body: &Body) -> Result<Receipt, Rejection> {

@@ -61,7 +61,7 @@ fn classify(d: &mut Draft<'_>, id: ConversationId, given: &Classification) -> Re
     selectors.extend(Some(Selector::not_a_bot()).filter(|selector| row.needs.selectors.contains(selector)));
     selectors.sort_unstable();
     selectors.dedup();
-    row.needs = Arc::new(RoutingRequirements::asked(
+    row.needs = Arc::new(RoutingRequirements::unrelaxed(
         &given.required,
         &given.preferred,
         selectors.into(),

@@ -283,7 +283,7 @@ pub(crate) fn new_conversation_row(d: &mut Draft<'_>, who: &NewConversation<'_>)
     let mut selectors = asked.selectors.clone();
     selectors.sort_unstable();
     selectors.dedup();
-    let needs = RoutingRequirements::asked(&asked.required, &asked.preferred, selectors.into());
+    let needs = RoutingRequirements::unrelaxed(&asked.required, &asked.preferred, selectors.into());
     Conversation {
         id: who.id,
         customer: Arc::new(who.customer.clone()),

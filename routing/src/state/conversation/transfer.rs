@@ -146,7 +146,7 @@ pub(crate) fn change(
             if !waits {
                 return Err(validate::wrong_state(row, "waiting"));
             }
-            validate::asked(d, required, preferred)?;
+            validate::skill_requirements(d, required, preferred)?;
             escalate::change_requirements(d, id, required, preferred)?;
         }
         _ if !waits => return Err(validate::wrong_state(row, "waiting")),

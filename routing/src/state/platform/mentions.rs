@@ -101,7 +101,7 @@ impl Tenant {
             Change::Add(agent, mention) => {
                 let theirs = all.entry(agent).or_default();
                 theirs.push(mention);
-                if theirs.len() > limits::MENTIONS_KEPT {
+                if theirs.len() > limits::UNSEEN_MENTIONS_MAX {
                     theirs.remove(0);
                 }
             }

@@ -20,7 +20,7 @@ pub struct WaitingClass {
 impl Tenant {
     /// Returns the KPI rows that are still in memory, ordered by 15-minute interval.
     ///
-    /// They cover the current interval, the previous [`crate::limits::REPORT_INTERVALS_KEPT`] intervals, and late
+    /// They cover the current interval, the previous [`crate::limits::RETAINED_REPORT_INTERVALS`] intervals, and late
     /// updates to older ones. An agent's time is included only up to their last change or the start of the current
     /// interval, whichever is later.
     pub fn report(&self) -> impl Iterator<Item = (&RowKey, &Metrics)> {

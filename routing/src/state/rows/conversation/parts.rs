@@ -26,7 +26,7 @@ pub(crate) struct RoutingRequirements {
 
 impl RoutingRequirements {
     /// Creates requirements with no relaxation applied. The skills may be given in any order.
-    pub(crate) fn asked(required: &[Requirement], preferred: &[Requirement], selectors: Arc<[Selector]>) -> Self {
+    pub(crate) fn unrelaxed(required: &[Requirement], preferred: &[Requirement], selectors: Arc<[Selector]>) -> Self {
         let [required, preferred] = [required, preferred].map(|given| {
             let mut sorted = given.to_vec();
             sorted.sort_unstable();

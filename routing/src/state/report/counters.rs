@@ -23,7 +23,7 @@ pub(super) fn counts(event: &Event) -> bool {
 }
 
 impl ReportFold<'_> {
-    pub(super) fn tally<'b>(&mut self, event: &Event, row: impl Fn(&ConversationId) -> Option<&'b Conversation>) {
+    pub(super) fn count_event<'b>(&mut self, event: &Event, row: impl Fn(&ConversationId) -> Option<&'b Conversation>) {
         match event {
             // An outbound conversation, which starts closed, is not a repeat contact.
             Event::Started {

@@ -20,7 +20,7 @@ pub(crate) const QUEUES: u8 = 3;
 pub(crate) const AGENTS: u8 = 5;
 
 #[derive(Clone, Debug)]
-pub(crate) enum Deed {
+pub(crate) enum TestStep {
     /// Advances the clock by this many milliseconds.
     Pass(u16),
     Decide(u8),
@@ -83,20 +83,20 @@ pub(crate) enum Act {
     Part(parts::Part),
 }
 
-pub(crate) fn deed() -> impl Strategy<Value = Deed> {
+pub(crate) fn test_step() -> impl Strategy<Value = TestStep> {
     let any = any::<u8>;
     prop_oneof![
-        4 => prop_oneof![3 => 1..50u16, 1 => 50..3_000u16].prop_map(Deed::Pass),
-        8 => (1..8u8).prop_map(Deed::Decide),
-        9 => any().prop_map(Deed::Commit),
-        1 => any().prop_map(Deed::Lose),
-        1 => any().prop_map(Deed::Repeat),
-        9 => (1..9u8).prop_map(Deed::Hear),
-        8 => any().prop_map(Deed::Settle),
-        1 => any().prop_map(Deed::Forget),
-        1 => Just(Deed::Barrier),
-        1 => Just(Deed::FailOver),
-        30 => (act(), prop_oneof![5 => Just(None), 1 => (0..20u8).prop_map(Some)]).prop_map(|(act, key)| Deed::Do(act, key)),
+        4 => prop_oneof![3 => 1..50u16, 1 => 50..3_000u16].prop_map(TestStep::Pass),
+        8 => (1..8u8).prop_map(TestStep::Decide),
+        9 => any().prop_map(TestStep::Commit),
+        1 => any().prop_map(TestStep::Lose),
+        1 => any().prop_map(TestStep::Repeat),
+        9 => (1..9u8).prop_map(TestStep::Hear),
+        8 => any().prop_map(TestStep::Settle),
+        1 => any().prop_map(TestStep::Forget),
+        1 => Just(TestStep::Barrier),
+        1 => Just(TestStep::FailOver),
+        30 => (act(), prop_oneof![5 => Just(None), 1 => (0..20u8).prop_map(Some)]).prop_map(|(act, key)| TestStep::Do(act, key)),
     ]
 }
 

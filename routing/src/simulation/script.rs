@@ -10,7 +10,7 @@ use crate::ids::ConversationId;
 
 impl World {
     /// Performs the conversation's next scripted step and plans the one after it.
-    pub(super) fn advance_story<S: Sink>(&mut self, id: ConversationId, sink: &mut S) {
+    pub(super) fn advance_script<S: Sink>(&mut self, id: ConversationId, sink: &mut S) {
         let now_ms = self.now_ms;
         let Some(visit) = self.visits.get_mut(&id) else { return };
         let Some(act) = visit.takes_step(now_ms) else { return };

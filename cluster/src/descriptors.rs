@@ -43,13 +43,13 @@ impl Descriptors {
     }
 
     /// Returns the number of descriptors reserved for storage, peer connections and administration.
-    fn kept(self) -> u64 {
+    fn reserved(self) -> u64 {
         (self.limit / 4).min(RESERVED_MAX)
     }
 
     /// Returns the maximum number of client connections that the open file limit allows.
     pub fn for_clients(self) -> u64 {
-        self.limit - self.kept()
+        self.limit - self.reserved()
     }
 
     /// Returns the file descriptor number from which new client connections are rejected.
@@ -57,7 +57,7 @@ impl Descriptors {
     /// The kernel assigns the lowest free number, so a descriptor this high means that the process is close to its
     /// limit.
     pub fn client_fd_ceiling(self) -> u64 {
-        self.limit - self.kept() / 2
+        self.limit - self.reserved() / 2
     }
 
     /// Returns the maximum number of admin connections that the open file limit allows.
@@ -68,6 +68,6 @@ impl Descriptors {
     /// Returns the file descriptor number from which new admin connections are rejected. It is above
     /// [`Self::client_fd_ceiling`].
     pub fn admin_fd_ceiling(self) -> u64 {
-        self.limit - self.kept() / 4
+        self.limit - self.reserved() / 4
     }
 }

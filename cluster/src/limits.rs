@@ -62,7 +62,7 @@ pub const LOG_UNFLUSHED_MAX_BYTES: usize = 64 << 20;
 pub const LOG_CHUNK_BYTES: usize = 8 << 20;
 /// Number of padding records (not bytes) written per flush when a log file is filled to force a rotation. Appends wait
 /// during each step.
-pub const LOG_PREALLOCATE_BYTES: usize = 1_000;
+pub const LOG_PADDING_RECORDS: usize = 1_000;
 /// Size of a shard's log entry cache, in bytes, not counting the entries of the newest file.
 pub const LOG_CACHE_BYTES: usize = 8 << 20;
 /// Maximum size of a key in the row store, in bytes.

@@ -13,7 +13,7 @@ use std::path::Path;
 use rustix::fs::Mode;
 use rustix::process::{geteuid, umask};
 
-const FOLDER: u32 = 0o700;
+const DIR_MODE: u32 = 0o700;
 const FILE: u32 = 0o600;
 /// The permission bits for users other than the owner and the group.
 const OTHERS: u32 = 0o007;
@@ -33,8 +33,8 @@ pub fn restrict_umask() {
 /// # Errors
 ///
 /// Returns an error if a directory cannot be created.
-pub fn create_folder(folder: &Path) -> io::Result<()> {
-    DirBuilder::new().recursive(true).mode(FOLDER).create(folder)
+pub fn create_directory(dir: &Path) -> io::Result<()> {
+    DirBuilder::new().recursive(true).mode(DIR_MODE).create(dir)
 }
 
 /// Restricts a directory to its owner if users outside its group have access to it.
@@ -84,7 +84,7 @@ pub fn is_world_readable<'a>(file: &Path, secrets: impl IntoIterator<Item = &'a 
 
 /// Returns whether all users can traverse every ancestor directory of `file`.
 fn is_reached(file: &Path) -> bool {
-    file.ancestors().skip(1).all(|folder| allows(folder, 0o001))
+    file.ancestors().skip(1).all(|dir| allows(dir, 0o001))
 }
 
 fn allows(path: &Path, what: u32) -> bool {
@@ -92,7 +92,7 @@ fn allows(path: &Path, what: u32) -> bool {
 }
 
 fn shut(path: &Path, about: &Metadata) -> bool {
-    let mode = if about.is_dir() { FOLDER } else { FILE };
+    let mode = if about.is_dir() { DIR_MODE } else { FILE };
     about.uid() == geteuid().as_raw() && fs::set_permissions(path, Permissions::from_mode(mode)).is_ok()
 }
 
@@ -113,7 +113,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let folder = dir.path().join("a/data");
         assert_eq!(close(&folder), Ok(()), "a missing directory is accepted");
-        create_folder(&folder).unwrap();
+        create_directory(&folder).unwrap();
         assert_eq!((mode(&folder), mode(folder.parent().unwrap())), (0o700, 0o700));
         for (was, is) in [(0o755, 0o700), (0o777, 0o700), (0o750, 0o750), (0o700, 0o700)] {
             chmod(&folder, was);

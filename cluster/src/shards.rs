@@ -712,7 +712,7 @@ impl Shards {
             cluster: known.as_ref().map(|known| known.cluster),
             remote_shards: self.inner.remote_shards(),
             nodes: known.map(|known| known.nodes).unwrap_or_default(),
-            versions: self.inner.versions.told(),
+            versions: self.inner.versions.reported_versions(),
             upgrade: self.inner.upgrade(),
             shards: self.inner.statuses(),
         }
@@ -737,7 +737,7 @@ impl Shards {
 
     /// Returns the log versions that a node's build supports, or `None` if the node did not respond to the latest poll.
     pub fn reads(&self, node: NodeId) -> Option<Versions> {
-        self.inner.versions.told().remove(&node)
+        self.inner.versions.reported_versions().remove(&node)
     }
 
     /// Enables log version `to` in all shards and returns the version that is then enabled. `None` selects the newest

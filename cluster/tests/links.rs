@@ -83,7 +83,7 @@ fn run_here(seed: u64) -> Seen {
         truth: truth.clone(),
         random: SmallRng::seed_from_u64(seed),
     };
-    driver.make_trouble();
+    driver.inject_faults();
     driver.go_on_for(QUIET);
     truth.demand_service(Duration::from_secs(2), driver.simulation.elapsed());
     truth.stop();
@@ -111,7 +111,7 @@ impl Driver<'_, '_> {
         self.go_on_for(Duration::from_millis(ms));
     }
 
-    fn make_trouble(&mut self) {
+    fn inject_faults(&mut self) {
         self.go_on_for(Duration::from_secs(1));
         while self.simulation.elapsed() < FAULTS_FOR {
             let one = NODES[self.random.random_range(0..NODES.len())];

@@ -17,7 +17,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use self::disk::ImageDisk;
-use self::roles::{FOLDER, ROLE};
+use self::roles::{DIR, ROLE};
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 
@@ -27,7 +27,7 @@ const DEADLINE: Duration = Duration::from_secs(60);
 /// The entry point of the writer and reader child processes, not a real test.
 #[test]
 fn child() {
-    if let (Ok(role), Ok(folder)) = (std::env::var(ROLE), std::env::var(FOLDER)) {
+    if let (Ok(role), Ok(folder)) = (std::env::var(ROLE), std::env::var(DIR)) {
         roles::play(&role, Path::new(&folder));
     }
 }
@@ -52,16 +52,16 @@ fn cut_the_power(what: &str, seed: u64) {
         let name = format!("run-{cut}");
         // Early cuts hit newly created files and directories. Later cuts hit file rotation.
         let wanted = if cut < 4 { cut } else { random.random_range(10..150) };
-        let mut writer = Writer::start(what, &disk.folder().join(&name), cut);
+        let mut writer = Writer::start(what, &disk.dir().join(&name), cut);
         let promised = writer.run_until(wanted);
         // This control file is never synced. Losing it shows that the simulated power failure works.
-        std::fs::write(disk.folder().join(format!("control-{cut}")), "unsynced").unwrap();
+        std::fs::write(disk.dir().join(format!("control-{cut}")), "unsynced").unwrap();
         let promised = writer.stop(promised);
         let copy = disk.copy_as_if_the_power_failed();
         drop(writer);
-        let control = std::fs::read(copy.folder().join(format!("control-{cut}")));
+        let control = std::fs::read(copy.dir().join(format!("control-{cut}")));
         lost_controls += u64::from(control.map_or(true, |content| content != b"unsynced"));
-        let found = read_back(what, &copy.folder().join(&name), cut);
+        let found = read_back(what, &copy.dir().join(&name), cut);
         for (kind, promised) in &promised {
             let found = found.iter().find(|(found, _)| found == kind).map(|(_, number)| *number);
             assert!(
@@ -69,7 +69,7 @@ fn cut_the_power(what: &str, seed: u64) {
                 "{what}, cut {cut}: {kind} {promised} was acknowledged, found {found:?}"
             );
         }
-        std::fs::remove_dir_all(disk.folder().join(&name)).unwrap();
+        std::fs::remove_dir_all(disk.dir().join(&name)).unwrap();
     }
     assert!(
         lost_controls >= CUTS / 2,
@@ -87,8 +87,8 @@ struct Writer {
 }
 
 impl Writer {
-    fn start(what: &str, folder: &Path, cut: u64) -> Self {
-        let mut child = role_command(&format!("write-{what}"), folder, cut)
+    fn start(what: &str, dir: &Path, cut: u64) -> Self {
+        let mut child = role_command(&format!("write-{what}"), dir, cut)
             .stdout(Stdio::piped())
             .spawn()
             .unwrap();
@@ -150,8 +150,8 @@ fn signal(child: &Child, signal: rustix::process::Signal) {
     rustix::process::kill_process(pid, signal).unwrap();
 }
 
-fn read_back(what: &str, folder: &Path, cut: u64) -> Promises {
-    let output = role_command(&format!("read-{what}"), folder, cut)
+fn read_back(what: &str, dir: &Path, cut: u64) -> Promises {
+    let output = role_command(&format!("read-{what}"), dir, cut)
         .stderr(Stdio::piped())
         .output()
         .unwrap();
@@ -165,12 +165,12 @@ fn read_back(what: &str, folder: &Path, cut: u64) -> Promises {
 }
 
 /// Builds a command that runs this test binary as a child process in the given role.
-fn role_command(role: &str, folder: &Path, cut: u64) -> Command {
+fn role_command(role: &str, dir: &Path, cut: u64) -> Command {
     let mut command = Command::new(std::env::current_exe().unwrap());
     command
         .args(["--exact", "power_cut::child", "--nocapture"])
         .env(ROLE, role)
-        .env(FOLDER, folder);
+        .env(DIR, dir);
     command
         .env(roles::SIZES, if cut % 5 == 4 { "large" } else { "small" })
         .stdin(Stdio::null());

@@ -223,7 +223,8 @@ async fn stale_append_responses_do_not_confirm_a_read() {
     let proposing = tokio::spawn(async move { propose(&leader, SHARD, "under way").await });
     cluster
         .wait("an entry on all disks", || {
-            let answered = |node| line.kept(node, APPEND) > 0 && cluster.status(node, SHARD).last_index == in_progress;
+            let answered =
+                |node| line.withheld_replies(node, APPEND) > 0 && cluster.status(node, SHARD).last_index == in_progress;
             (answered(1) && answered(2)).then_some(())
         })
         .await;

@@ -123,25 +123,20 @@ fn open_rows(data: &Path) -> Result<Arc<dyn RowStore>, StartError> {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Vec::new(),
         Err(error) => return Err(error.into()),
     };
-    for folder in shards {
-        let Some(shard) = folder
-            .file_name()
-            .to_str()
-            .and_then(|name| name.parse().ok())
-            .map(ShardId)
-        else {
+    for dir in shards {
+        let Some(shard) = dir.file_name().to_str().and_then(|name| name.parse().ok()).map(ShardId) else {
             continue;
         };
-        if folder.path().join(RESYNC_MARKER).exists() {
+        if dir.path().join(RESYNC_MARKER).exists() {
             continue;
         }
-        let snapshots = SnapshotStore::open(&folder.path().join("snapshots"), shard).map_err(io::Error::from)?;
+        let snapshots = SnapshotStore::open(&dir.path().join("snapshots"), shard).map_err(io::Error::from)?;
         let newest = snapshots.latest().map_or(0, |newest| newest.meta.position.index);
         if lost.is_none() && rows.durable_index(shard)? >= newest {
             continue;
         }
         snapshots.quarantine_all()?;
-        let log = WalLog::open(&folder.path().join("log")).map_err(io::Error::from)?;
+        let log = WalLog::open(&dir.path().join("log")).map_err(io::Error::from)?;
         if log.state()?.purged.is_some() {
             let reason = lost.clone().unwrap_or_else(|| "the row store is missing data".into());
             let why = format!(
@@ -166,18 +161,18 @@ pub(crate) fn bytes_by_kind(data: &Path) -> [(&'static str, u64); 3] {
     ]
 }
 
-fn entries(folder: &Path) -> impl Iterator<Item = fs::DirEntry> {
-    fs::read_dir(folder).into_iter().flatten().flatten()
+fn entries(dir: &Path) -> impl Iterator<Item = fs::DirEntry> {
+    fs::read_dir(dir).into_iter().flatten().flatten()
 }
 
-fn bytes_in(folder: &Path) -> u64 {
+fn bytes_in(dir: &Path) -> u64 {
     let bytes = |entry: fs::DirEntry| match entry.metadata() {
         Ok(about) if about.is_dir() => bytes_in(&entry.path()),
         // Count allocated 512-byte blocks, because a file's length can differ from the space that it uses.
         Ok(about) => about.blocks() * 512,
         Err(_) => 0,
     };
-    entries(folder).map(bytes).sum()
+    entries(dir).map(bytes).sum()
 }
 
 struct DirSnapshots {

@@ -60,7 +60,7 @@ fn log_change(shards: &Shards, unavailable: &BTreeSet<ShardId>) {
     if unavailable.is_empty() {
         return tracing::info!("all shards are available again");
     }
-    let answering: BTreeMap<NodeId, _> = shards.inner.versions.told();
+    let answering: BTreeMap<NodeId, _> = shards.inner.versions.reported_versions();
     let nodes = shards.status().nodes;
     let silent = listed(nodes.into_keys().filter(|node| !answering.contains_key(node)));
     tracing::error!(

@@ -62,7 +62,7 @@ impl KnownVersions {
     }
 
     /// Returns the supported versions of each node that responded to the latest poll.
-    pub(super) fn told(&self) -> BTreeMap<NodeId, Versions> {
+    pub(super) fn reported_versions(&self) -> BTreeMap<NodeId, Versions> {
         let told = self.told.lock();
         told.iter().map(|(node, (versions, _))| (*node, *versions)).collect()
     }

@@ -32,20 +32,20 @@ pub(crate) fn retry_on_fd_exhaustion(open: impl Fn() -> io::Result<File>) -> io:
 }
 
 /// Syncs a directory, which makes the creation, renaming and removal of its entries durable.
-pub(crate) fn sync_dir(folder: &Path) -> io::Result<()> {
-    open(folder)?.sync_all()
+pub(crate) fn sync_dir(dir: &Path) -> io::Result<()> {
+    open(dir)?.sync_all()
 }
 
 /// Durably creates a directory and any missing parents.
-pub(super) fn create_folder(folder: &Path) -> io::Result<()> {
-    if folder.is_dir() {
+pub(super) fn create_directory(dir: &Path) -> io::Result<()> {
+    if dir.is_dir() {
         return Ok(());
     }
-    let parent = folder.parent().filter(|parent| !parent.as_os_str().is_empty());
+    let parent = dir.parent().filter(|parent| !parent.as_os_str().is_empty());
     if let Some(parent) = parent {
-        create_folder(parent)?;
+        create_directory(parent)?;
     }
-    match fs::create_dir(folder) {
+    match fs::create_dir(dir) {
         Err(error) if error.kind() != io::ErrorKind::AlreadyExists => return Err(error),
         _ => {}
     }

@@ -20,7 +20,7 @@ use parking_lot::{Condvar, Mutex, RwLock};
 use raft_log::api::raft_log_writer::RaftLogWriter;
 
 use self::log_codec::{WalEntry, WalPosition, WalTypes, WalVote};
-use super::durable_file::{FailStop, create_folder, forget_cached, sync_dir};
+use super::durable_file::{FailStop, create_directory, forget_cached, sync_dir};
 use super::{LogEngine, LogPosition, LogState, OnFlushed, StorageError, instruments, is_full};
 use crate::known_bugs::put_in;
 use crate::limits;
@@ -170,11 +170,11 @@ impl WalLog {
             folder: folder.to_owned(),
             source,
         };
-        let wal_folder = folder.join("wal");
-        create_folder(&wal_folder).map_err(failed)?;
+        let wal_dir = folder.join("wal");
+        create_directory(&wal_dir).map_err(failed)?;
         let mark = folder.join(CREATED_MARK);
         let is_new = !mark.exists();
-        let chunks = chunks(&wal_folder).map_err(failed)?;
+        let chunks = chunks(&wal_dir).map_err(failed)?;
         if !is_new && chunks.is_empty() {
             instruments::corruption("log");
             let reason = "its files are missing".to_owned();
@@ -186,7 +186,7 @@ impl WalLog {
         for chunk in &chunks {
             forget_cached(chunk).map_err(failed)?;
         }
-        let log = torn::open(&wal_folder).map_err(|error| open_error(folder, error))?;
+        let log = torn::open(&wal_dir).map_err(|error| open_error(folder, error))?;
         let shared = Shared {
             inner: RwLock::new(Inner {
                 log: Some(log),
@@ -446,7 +446,7 @@ impl LogEngine for WalLog {
         let before = newest()?;
         while newest()? == before {
             self.change_and_wait(|log| {
-                (0..limits::LOG_PREALLOCATE_BYTES).try_for_each(|_| {
+                (0..limits::LOG_PADDING_RECORDS).try_for_each(|_| {
                     let known = log.log_state().clone();
                     log.update_state(known).map(drop)
                 })
@@ -469,8 +469,8 @@ fn position_at(log: &RaftLog, index: u64) -> io::Result<Option<LogPosition>> {
     Ok(entry.map(|(position, _)| position.0))
 }
 
-fn wal_config(wal_folder: &Path) -> raft_log::Config {
-    let mut config = raft_log::Config::new(wal_folder.display());
+fn wal_config(wal_dir: &Path) -> raft_log::Config {
+    let mut config = raft_log::Config::new(wal_dir.display());
     config.log_cache_capacity = Some(limits::LOG_CACHE_BYTES);
     config.wal.chunk_max_size = Some(limits::LOG_CHUNK_BYTES);
     config.wal.read_buffer_size = Some(1 << 20);
@@ -482,9 +482,9 @@ fn wal_config(wal_folder: &Path) -> raft_log::Config {
     config
 }
 
-fn chunks(wal_folder: &Path) -> io::Result<Vec<PathBuf>> {
+fn chunks(wal_dir: &Path) -> io::Result<Vec<PathBuf>> {
     let mut chunks = Vec::new();
-    for entry in fs::read_dir(wal_folder)? {
+    for entry in fs::read_dir(wal_dir)? {
         let path = entry?.path();
         if path.extension().is_some_and(|extension| extension == "wal") {
             chunks.push(path);

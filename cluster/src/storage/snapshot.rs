@@ -18,7 +18,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 
 use self::format::{Hashing, Header};
-use super::durable_file::{FailStop, create_folder, open, retry_on_fd_exhaustion, sync_dir};
+use super::durable_file::{FailStop, create_directory, open, retry_on_fd_exhaustion, sync_dir};
 use super::{LogPosition, StorageError, instruments};
 use crate::limits;
 use crate::state_machine::{ShardId, SnapshotWriter};
@@ -76,7 +76,7 @@ impl SnapshotStore {
             folder: folder.to_owned(),
             source,
         };
-        create_folder(folder).map_err(failed)?;
+        create_directory(folder).map_err(failed)?;
         let mut published = find_published(folder, shard).map_err(failed)?;
         published.sort_by_key(|info| info.meta.position);
         while let Some(newest) = published.last() {
@@ -393,9 +393,9 @@ fn quarantine(path: &Path, error: &io::Error) -> io::Result<()> {
 }
 
 /// Deletes partial files and reads the headers of the published snapshots. Files with damaged headers are quarantined.
-fn find_published(folder: &Path, shard: ShardId) -> io::Result<Vec<SnapshotInfo>> {
+fn find_published(dir: &Path, shard: ShardId) -> io::Result<Vec<SnapshotInfo>> {
     let mut published = Vec::new();
-    for entry in fs::read_dir(folder)? {
+    for entry in fs::read_dir(dir)? {
         let path = entry?.path();
         let Some(extension) = path.extension() else { continue };
         if extension == PARTIAL_SUFFIX {

@@ -176,13 +176,13 @@ mod tests {
 
     #[test]
     fn missing_ca_and_invalid_addresses_are_reported() {
-        let folder = tempfile::tempdir().unwrap();
+        let dir = tempfile::tempdir().unwrap();
         assert!(
-            matches!(issue_node(folder.path(), NodeId(1), &[]), Err(CertificateError::File(path, _)) if path.ends_with("ca.pem"))
+            matches!(issue_node(dir.path(), NodeId(1), &[]), Err(CertificateError::File(path, _)) if path.ends_with("ca.pem"))
         );
-        make_authority(folder.path()).unwrap();
+        make_authority(dir.path()).unwrap();
         assert!(matches!(
-            issue_node(folder.path(), NodeId(1), &["no\u{e9}".into()]),
+            issue_node(dir.path(), NodeId(1), &["no\u{e9}".into()]),
             Err(CertificateError::Make(_))
         ));
     }

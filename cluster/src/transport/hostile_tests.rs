@@ -191,7 +191,7 @@ async fn slow_handshake_times_out() {
 }
 
 /// Connects to `to` from the source IP address `from`.
-async fn stranger(from: [u8; 4], to: SocketAddr) -> TcpStream {
+async fn connect_from(from: [u8; 4], to: SocketAddr) -> TcpStream {
     let socket = TcpSocket::new_v4().unwrap();
     socket.bind((from, 0).into()).unwrap();
     socket.connect(to).await.unwrap()
@@ -208,7 +208,7 @@ async fn idle_connections_cannot_lock_out_a_node() {
     let address = two.local_addr();
     let mut silent = Vec::new();
     for _ in 0..2 * HANDSHAKES_MAX {
-        silent.push(stranger([127, 0, 0, 2], address).await);
+        silent.push(connect_from([127, 0, 0, 2], address).await);
     }
     for tcp in &mut silent[..HANDSHAKES_MAX] {
         assert!(rest(tcp).await.is_empty(), "the oldest connections are evicted");
@@ -216,7 +216,7 @@ async fn idle_connections_cannot_lock_out_a_node() {
     // Keep opening idle connections. Node 1's address is unknown on its first connection and known afterward.
     let flood = tokio::spawn(async move {
         loop {
-            silent.push(stranger([127, 0, 0, 2], address).await);
+            silent.push(connect_from([127, 0, 0, 2], address).await);
             silent.remove(0);
             tokio::time::sleep(Duration::from_millis(2)).await;
         }

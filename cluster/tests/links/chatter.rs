@@ -31,7 +31,7 @@ struct Answers {
 impl Handler for Answers {
     fn on_call(&self, from: Caller, purpose: Purpose, _kind: u16, body: Bytes, reply: Reply) {
         let number = u64::from_le_bytes(body[..8].try_into().expect("a call is numbered"));
-        self.truth.came(self.node, from, purpose, number);
+        self.truth.record_received(self.node, from, purpose, number);
         let (falls, wait_ms) = {
             let mut random = self.random.lock();
             (random.random_bool(0.02), random.random_range(0..80))

@@ -76,7 +76,7 @@ impl State {
         }
     }
 
-    fn was_dead_lately(&self, node: u64) -> bool {
+    fn was_recently_dead(&self, node: u64) -> bool {
         self.lives
             .get(&node)
             .is_none_or(|life| life.is_dead || life.stops || life.deaths > 0 && self.now <= life.last_dead + REMEMBERED)
@@ -139,7 +139,7 @@ impl Truth {
     }
 
     /// Records a frame received by node `at`, and checks that it is in order and not a duplicate.
-    pub(super) fn came(&self, at: u64, from: Caller, purpose: Purpose, number: u64) {
+    pub(super) fn record_received(&self, at: u64, from: Caller, purpose: Purpose, number: u64) {
         let state = &mut *self.0.lock();
         state.note("came", &[at, from.node.0, number]);
         let before = state.last.insert((at, from, purpose as u8), number).unwrap_or(0);
@@ -176,7 +176,7 @@ impl Truth {
                 "answered"
             }
             Err(CallError::Refused(NodeId(peer))) => {
-                let was_dead = state.was_dead_lately(*peer);
+                let was_dead = state.was_recently_dead(*peer);
                 state.demand(was_dead, || {
                     format!("node {from}: node {peer} reportedly refused the connection, but it is running")
                 });
@@ -210,7 +210,7 @@ impl Truth {
     pub(super) fn refused(&self, at: u64, peer: u64) {
         let state = &mut *self.0.lock();
         state.note("reported gone", &[at, peer]);
-        let was_dead = state.was_dead_lately(peer);
+        let was_dead = state.was_recently_dead(peer);
         state.demand(was_dead, || {
             format!("node {at} reported node {peer} as dead, but it is running")
         });

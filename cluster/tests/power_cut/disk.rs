@@ -31,7 +31,7 @@ impl ImageDisk {
         Self { mount, place }
     }
 
-    pub(super) fn folder(&self) -> &Path {
+    pub(super) fn dir(&self) -> &Path {
         &self.mount.point
     }
 

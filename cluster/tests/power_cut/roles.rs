@@ -13,18 +13,18 @@ use cluster::storage::{self, LogEngine, LogPosition, OnFlushed, RowStore};
 
 /// The environment variables that set a child's role, its data directory and its write size (`small` or `large`).
 pub(super) const ROLE: &str = "KAIWA_POWER_CUT_ROLE";
-pub(super) const FOLDER: &str = "KAIWA_POWER_CUT_FOLDER";
+pub(super) const DIR: &str = "KAIWA_POWER_CUT_FOLDER";
 pub(super) const SIZES: &str = "KAIWA_POWER_CUT_SIZES";
 
 const MARK: &str = "power-cut:";
 const SHARD: ShardId = ShardId(7);
 
-pub(super) fn play(role: &str, folder: &Path) {
+pub(super) fn play(role: &str, dir: &Path) {
     match role {
-        "write-log" => write_log(folder),
-        "read-log" => read_log(folder),
-        "write-rows" => write_rows(folder),
-        "read-rows" => read_rows(folder),
+        "write-log" => write_log(dir),
+        "read-log" => read_log(dir),
+        "write-rows" => write_rows(dir),
+        "read-rows" => read_rows(dir),
         _ => panic!("unknown role {role}"),
     }
 }
@@ -74,8 +74,8 @@ fn flushed(call: impl FnOnce(OnFlushed) -> io::Result<()>) {
     storage::flushed(call).unwrap();
 }
 
-fn write_log(folder: &Path) {
-    let log = WalLog::open(folder).unwrap();
+fn write_log(dir: &Path) {
+    let log = WalLog::open(dir).unwrap();
     let mut next = 0;
     for round in 0_u64.. {
         if round % 3 == 0 {
@@ -95,8 +95,8 @@ fn write_log(folder: &Path) {
     }
 }
 
-fn read_log(folder: &Path) {
-    let log = WalLog::open(folder).unwrap();
+fn read_log(dir: &Path) {
+    let log = WalLog::open(dir).unwrap();
     let state = log.state().unwrap();
     if let Some(vote) = state.vote {
         say("vote", u64::from_be_bytes(vote[..].try_into().unwrap()));
@@ -137,11 +137,11 @@ fn rows_of(index: u64) -> Vec<Row> {
     rows
 }
 
-fn write_rows(folder: &Path) {
-    let RowsOpened::Ready(rows) = SledRows::open(&folder.join("rows")).unwrap() else {
+fn write_rows(dir: &Path) {
+    let RowsOpened::Ready(rows) = SledRows::open(&dir.join("rows")).unwrap() else {
         panic!("a new row store must not need a resync")
     };
-    let snapshots = SnapshotStore::open(&folder.join("snapshots"), SHARD).unwrap();
+    let snapshots = SnapshotStore::open(&dir.join("snapshots"), SHARD).unwrap();
     for index in 1_u64.. {
         rows.write(SHARD, index, rows_of(index)).unwrap();
         if index % 4 == 0 {
@@ -163,8 +163,8 @@ fn write_rows(folder: &Path) {
     }
 }
 
-fn read_rows(folder: &Path) {
-    let rows = match SledRows::open(&folder.join("rows")).unwrap() {
+fn read_rows(dir: &Path) {
+    let rows = match SledRows::open(&dir.join("rows")).unwrap() {
         RowsOpened::Ready(rows) => rows,
         RowsOpened::Resync { reason, .. } => panic!("the rows are damaged: {reason}"),
     };
@@ -183,7 +183,7 @@ fn read_rows(folder: &Path) {
         assert!(found == value, "row {key:?} at {durable}");
     }
     say("rows", durable);
-    let snapshots = SnapshotStore::open(&folder.join("snapshots"), SHARD).unwrap();
+    let snapshots = SnapshotStore::open(&dir.join("snapshots"), SHARD).unwrap();
     if let Some(latest) = snapshots.latest() {
         let index = latest.meta.position.index;
         assert!(index <= durable, "a snapshot at {index} without its rows");

@@ -15,7 +15,7 @@ use cluster::storage::LogPosition;
 use cluster::storage::simulated::SimulatedDisk;
 
 /// The number of snapshots retained: the newest, and a fallback in case it is corrupt.
-const KEPT: usize = 2;
+const RETAINED_SNAPSHOTS: usize = 2;
 
 #[derive(Clone)]
 struct Snapshot {
@@ -139,7 +139,7 @@ impl SnapshotFiles for ShardSnapshots {
                 content: content.into(),
                 damaged: false,
             });
-            let surplus = snapshots.len().saturating_sub(KEPT);
+            let surplus = snapshots.len().saturating_sub(RETAINED_SNAPSHOTS);
             snapshots.drain(..surplus);
         }
         Ok(())

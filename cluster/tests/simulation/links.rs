@@ -35,7 +35,7 @@ const GIVEN_UP_AFTER: Duration = Duration::from_millis(3_500);
 
 /// How a simulated node responds to connection attempts.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Door {
+enum ListenerState {
     /// The node is running and accepts connections.
     Open,
     /// The process has crashed, so connections are refused.
@@ -48,7 +48,7 @@ struct Endpoint {
     handler: SharedHandler,
     incarnation: u64,
     events: broadcast::Sender<LinkEvent>,
-    door: Door,
+    listener_state: ListenerState,
 }
 
 struct Frame {
@@ -150,7 +150,7 @@ impl Net {
             handler,
             incarnation,
             events,
-            door: Door::Open,
+            listener_state: ListenerState::Open,
         };
         state.endpoints.insert(node, endpoint);
         state.forget_connections(|from, to| from == node || to == node);
@@ -179,7 +179,11 @@ impl Net {
     pub(super) fn leave(&self, node: NodeId, seen: bool) {
         let mut state = self.state.lock();
         if let Some(endpoint) = state.endpoints.get_mut(&node) {
-            endpoint.door = if seen { Door::Refuses } else { Door::Silent };
+            endpoint.listener_state = if seen {
+                ListenerState::Refuses
+            } else {
+                ListenerState::Silent
+            };
         }
         if !seen {
             return;
@@ -220,12 +224,12 @@ impl Net {
         }
     }
 
-    /// Drops all frames from `from` to `to`. Each call must be undone by one call to [`Self::mend`].
+    /// Drops all frames from `from` to `to`. Each call must be undone by one call to [`Self::restore_link`].
     pub(super) fn cut(&self, from: NodeId, to: NodeId) {
         *self.state.lock().cut.entry((from, to)).or_default() += 1;
     }
 
-    pub(super) fn mend(&self, from: NodeId, to: NodeId) {
+    pub(super) fn restore_link(&self, from: NodeId, to: NodeId) {
         take_one(&mut self.state.lock().cut, (from, to));
     }
 
@@ -273,7 +277,10 @@ impl Net {
 
     fn handler(&self, to: NodeId) -> Option<SharedHandler> {
         let state = self.state.lock();
-        let endpoint = state.endpoints.get(&to).filter(|endpoint| endpoint.door == Door::Open);
+        let endpoint = state
+            .endpoints
+            .get(&to)
+            .filter(|endpoint| endpoint.listener_state == ListenerState::Open);
         endpoint.map(|endpoint| endpoint.handler.clone())
     }
 
@@ -451,9 +458,9 @@ impl State {
     }
 
     fn is_current(&self, node: NodeId, incarnation: u64) -> bool {
-        self.endpoints
-            .get(&node)
-            .is_some_and(|endpoint| endpoint.incarnation == incarnation && endpoint.door == Door::Open)
+        self.endpoints.get(&node).is_some_and(|endpoint| {
+            endpoint.incarnation == incarnation && endpoint.listener_state == ListenerState::Open
+        })
     }
 
     /// Breaks the connections selected by `which`, failing their pending calls. Returns `(from, to, connection ID)` for

@@ -19,7 +19,7 @@ use cluster::storage::LogPosition;
 /// The unique ID of a command proposed by a simulated client.
 pub(super) type CommandId = u64;
 
-const VIOLATIONS_KEPT: usize = 20;
+const VIOLATIONS_MAX: usize = 20;
 
 #[derive(Default)]
 struct Seen {
@@ -63,7 +63,7 @@ impl Oracle {
 
     fn judge(&self, seen: &mut Seen, verdict: CheckResult) {
         if let Err(what) = verdict
-            && seen.report.violations.len() < VIOLATIONS_KEPT
+            && seen.report.violations.len() < VIOLATIONS_MAX
         {
             let at_ms = self.started.elapsed().as_millis();
             seen.report.violations.push(format!("{at_ms} ms: {what}"));

@@ -34,9 +34,9 @@ async fn restore_recovers_all_acknowledged_commands() {
     assert!(since.len() < full.len(), "{} bytes, {} bytes", since.len(), full.len());
 
     for at in [8, full.len() / 2, full.len() - 1] {
-        let mut rotten = full.clone();
-        rotten[at] ^= 1;
-        for wrong in [&rotten[..], &full[..at]] {
+        let mut corrupted = full.clone();
+        corrupted[at] ^= 1;
+        for wrong in [&corrupted[..], &full[..at]] {
             assert_eq!(verify(wrong, 2).unwrap_err().kind(), ErrorKind::InvalidData, "{at}");
         }
     }

@@ -46,9 +46,9 @@ fn decode(command: &[u8], lacks_new_commands: bool) -> Result<u16, CodecError> {
 #[derive(Clone, Copy)]
 pub(crate) enum Spoil {
     /// Corrupts the digest that the state machine reports.
-    Told,
+    Digest,
     /// Corrupts the state without changing the reported digest.
-    Kept,
+    StoredState,
     /// Makes the state machine panic.
     Panics,
 }
@@ -61,8 +61,8 @@ impl StateMachine for Ledger {
         assert!(batch.at_ms >= self.at_ms, "log timestamps went backward");
         self.at_ms = batch.at_ms;
         match self.spoil.lock().take() {
-            Some(Spoil::Told) => self.digest ^= 1,
-            Some(Spoil::Kept) => _ = self.seen.insert(b"never said".to_vec()),
+            Some(Spoil::Digest) => self.digest ^= 1,
+            Some(Spoil::StoredState) => _ = self.seen.insert(b"never said".to_vec()),
             Some(Spoil::Panics) => panic!("panic injected by a test"),
             None => {}
         }

@@ -56,7 +56,7 @@ impl Line {
     }
 
     /// Returns how many replies to calls of this `kind` have been withheld from the node `from`.
-    pub(super) fn kept(&self, from: u64, kind: u16) -> usize {
+    pub(super) fn withheld_replies(&self, from: u64, kind: u16) -> usize {
         let state = self.0.borrow();
         state.kept.get(&(NodeId(from), kind)).copied().unwrap_or_default()
     }

@@ -127,7 +127,7 @@ async fn new_version_is_enabled_automatically_after_the_delay() {
 }
 
 /// Corrupts first a follower and then the leader, and checks that each replica is detected and resynced.
-async fn is_found_and_filled_anew(spoil: Spoil) {
+async fn assert_detected_and_resynced(spoil: Spoil) {
     let cluster = Cluster::start_changed(1, |config| {
         config.consistency_check_interval = Some(Duration::from_secs(1));
         config.snapshot_entries = 40;
@@ -163,10 +163,10 @@ async fn is_found_and_filled_anew(spoil: Spoil) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn replica_with_a_different_digest_is_resynced() {
-    is_found_and_filled_anew(Spoil::Told).await;
+    assert_detected_and_resynced(Spoil::Digest).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn silently_corrupted_replica_is_resynced_after_a_consistency_check() {
-    is_found_and_filled_anew(Spoil::Kept).await;
+    assert_detected_and_resynced(Spoil::StoredState).await;
 }

@@ -39,7 +39,7 @@ pub(super) fn prepare(folder: &Path, fresh: bool) -> Result<File> {
             }
         }
     }
-    private::create_folder(folder).with_context(|| format!("cannot create {}", folder.display()))?;
+    private::create_directory(folder).with_context(|| format!("cannot create {}", folder.display()))?;
     if let Err(open) = private::close(folder) {
         let _ = writeln!(io::stderr(), "kaiwa: {open}");
     }

@@ -128,7 +128,7 @@ impl LocalCluster {
     ///
     /// Fails if a file cannot be written, or a node exits or is not ready in time. The error then quotes the node's log.
     pub async fn start(options: LocalOptions) -> Result<Self> {
-        private::create_folder(&options.dir)
+        private::create_directory(&options.dir)
             .with_context(|| format!("cannot create the directory {}", options.dir.display()))?;
         let admin_key = load_or_create_secret(&options.dir.join("admin.key"))?;
         let http = reqwest::Client::builder().timeout(Duration::from_secs(30)).build()?;

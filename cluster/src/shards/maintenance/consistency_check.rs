@@ -124,7 +124,7 @@ impl Inner {
             return;
         }
         // Skip members that did not respond to the latest version poll.
-        let told = self.versions.told();
+        let told = self.versions.reported_versions();
         let can_tell = |node: &NodeId| told.contains_key(node);
         let members: BTreeSet<NodeId> = replica.members().into_keys().filter(can_tell).collect();
         if members.len() < 2 {
@@ -226,7 +226,7 @@ impl Inner {
 mod tests {
     use super::*;
 
-    fn verdict(digests: &[(u64, u64)], voters: &[u64]) -> CheckResult {
+    fn check_result(digests: &[(u64, u64)], voters: &[u64]) -> CheckResult {
         let digests = digests.iter().map(|&(node, digest)| (NodeId(node), digest)).collect();
         compare_digests(&digests, &voters.iter().copied().map(NodeId).collect())
     }
@@ -234,19 +234,22 @@ mod tests {
     #[test]
     fn voter_majority_determines_the_correct_digest() {
         let odd = |nodes: &[u64]| CheckResult::Outlier(nodes.iter().copied().map(NodeId).collect());
-        assert_eq!(verdict(&[], &[1, 2, 3]), CheckResult::Agree);
-        assert_eq!(verdict(&[(1, 7), (2, 7)], &[1, 2, 3]), CheckResult::Agree);
-        assert_eq!(verdict(&[(1, 7), (2, 8), (3, 7)], &[1, 2, 3]), odd(&[2]));
+        assert_eq!(check_result(&[], &[1, 2, 3]), CheckResult::Agree);
+        assert_eq!(check_result(&[(1, 7), (2, 7)], &[1, 2, 3]), CheckResult::Agree);
+        assert_eq!(check_result(&[(1, 7), (2, 8), (3, 7)], &[1, 2, 3]), odd(&[2]));
         assert_eq!(
-            verdict(&[(1, 8), (2, 7), (3, 7)], &[1, 2, 3]),
+            check_result(&[(1, 8), (2, 7), (3, 7)], &[1, 2, 3]),
             odd(&[1]),
             "the leader can be the outlier"
         );
         // A voter that did not respond does not count toward a majority.
-        assert_eq!(verdict(&[(1, 7), (2, 8)], &[1, 2, 3]), CheckResult::Undecided);
-        assert_eq!(verdict(&[(1, 7), (2, 8), (3, 9)], &[1, 2, 3]), CheckResult::Undecided);
+        assert_eq!(check_result(&[(1, 7), (2, 8)], &[1, 2, 3]), CheckResult::Undecided);
+        assert_eq!(
+            check_result(&[(1, 7), (2, 8), (3, 9)], &[1, 2, 3]),
+            CheckResult::Undecided
+        );
         // Learners can be outliers, but do not count toward a majority.
-        assert_eq!(verdict(&[(1, 7), (2, 7), (3, 7), (4, 8)], &[1, 2, 3]), odd(&[4]));
-        assert_eq!(verdict(&[(1, 7), (4, 8), (5, 8)], &[1]), odd(&[4, 5]));
+        assert_eq!(check_result(&[(1, 7), (2, 7), (3, 7), (4, 8)], &[1, 2, 3]), odd(&[4]));
+        assert_eq!(check_result(&[(1, 7), (4, 8), (5, 8)], &[1]), odd(&[4, 5]));
     }
 }

@@ -33,8 +33,8 @@ struct DiskSpace {
 }
 
 impl DiskSpace {
-    fn of(folder: &Path) -> std::io::Result<Self> {
-        let found = rustix::fs::statvfs(folder)?;
+    fn of(dir: &Path) -> std::io::Result<Self> {
+        let found = rustix::fs::statvfs(dir)?;
         Ok(Self {
             free_bytes: found.f_bavail.saturating_mul(found.f_frsize),
             total_bytes: found.f_blocks.saturating_mul(found.f_frsize),
@@ -51,13 +51,13 @@ impl DiskSpace {
 
 /// Checks the free disk space every [`DISK_CHECK_INTERVAL`] and adjusts this node's leadership accordingly, until
 /// `stop` is canceled.
-pub(crate) async fn watch(inner: Arc<Inner>, folder: PathBuf, stop: CancellationToken) {
+pub(crate) async fn watch(inner: Arc<Inner>, dir: PathBuf, stop: CancellationToken) {
     let mut leaderless: Vec<(ShardId, Instant)> = Vec::new();
     let mut counted: Option<Instant> = None;
     loop {
         let looked = {
-            let folder = folder.clone();
-            inner.blocking.run(move || DiskSpace::of(&folder)).await
+            let dir = dir.clone();
+            inner.blocking.run(move || DiskSpace::of(&dir)).await
         };
         match looked.and_then(|room| room) {
             Ok(room) => inner.record_disk_space(room),
@@ -65,7 +65,7 @@ pub(crate) async fn watch(inner: Arc<Inner>, folder: PathBuf, stop: Cancellation
         }
         if counted.is_none_or(|at| at.elapsed() >= DISK_USAGE_INTERVAL) {
             counted = Some(Instant::now());
-            inner.count_bytes(&folder).await;
+            inner.count_bytes(&dir).await;
         }
         inner.allow_elections(&mut leaderless);
         inner.step_down_or_reject().await;
@@ -196,9 +196,9 @@ mod tests {
 
     #[test]
     fn disk_space_is_read_from_an_existing_directory() {
-        let folder = tempfile::tempdir().unwrap();
-        let room = DiskSpace::of(folder.path()).unwrap();
+        let dir = tempfile::tempdir().unwrap();
+        let room = DiskSpace::of(dir.path()).unwrap();
         assert!(room.free_bytes > 0 && room.free_bytes <= room.total_bytes, "{room:?}");
-        assert!(DiskSpace::of(&folder.path().join("none")).is_err());
+        assert!(DiskSpace::of(&dir.path().join("none")).is_err());
     }
 }

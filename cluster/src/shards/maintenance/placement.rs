@@ -186,7 +186,7 @@ impl Inner {
 
     /// Collects the hosted and led shards of every node that responds, including this one.
     pub(crate) async fn all_hosted(&self) -> BTreeMap<NodeId, HostedShardsResponse> {
-        let told = self.versions.told().into_keys();
+        let told = self.versions.reported_versions().into_keys();
         let asked = told.map(|node| async move {
             if node == self.node {
                 return Some((node, self.held()));

@@ -19,7 +19,7 @@ fn entry(term: u64, index: u64) -> (LogPosition, Bytes) {
 }
 
 /// Creates a temporary directory, in memory if possible. These tests check content, not durability.
-fn folder() -> tempfile::TempDir {
+fn temp_dir() -> tempfile::TempDir {
     tempfile::tempdir_in("/dev/shm")
         .or_else(|_| tempfile::tempdir())
         .unwrap()
@@ -38,8 +38,8 @@ fn append(log: &WalLog, entries: impl IntoIterator<Item = (LogPosition, Bytes)>)
     flushed(|done| log.append(entries.into_iter().collect(), done))
 }
 
-fn wal_files(folder: &Path) -> Vec<std::path::PathBuf> {
-    let entries = fs::read_dir(folder.join("wal"))
+fn wal_files(dir: &Path) -> Vec<std::path::PathBuf> {
+    let entries = fs::read_dir(dir.join("wal"))
         .unwrap()
         .map(|entry| entry.unwrap().path());
     let mut files: Vec<_> = entries
@@ -51,9 +51,9 @@ fn wal_files(folder: &Path) -> Vec<std::path::PathBuf> {
 
 #[test]
 fn everything_survives_a_restart() {
-    let folder = folder();
+    let dir = temp_dir();
     {
-        let log = WalLog::open(folder.path()).unwrap();
+        let log = WalLog::open(dir.path()).unwrap();
         assert_eq!(log.state().unwrap(), LogState::default());
         flushed(|done| log.save_vote(Bytes::from_static(b"vote 9"), done)).unwrap();
         flushed(|done| log.save_vote(Bytes::from_static(b"vote 10"), done)).unwrap();
@@ -63,7 +63,7 @@ fn everything_survives_a_restart() {
         log.save_committed(Some(position(2, 8))).unwrap();
         flushed(|done| log.purge(position(1, 3), done)).unwrap();
     }
-    let log = WalLog::open(folder.path()).unwrap();
+    let log = WalLog::open(dir.path()).unwrap();
     let expected = LogState {
         vote: Some(Bytes::from_static(b"vote 10")),
         committed: Some(position(2, 8)),
@@ -81,8 +81,8 @@ fn everything_survives_a_restart() {
 
 #[test]
 fn callbacks_come_in_order_and_appends_share_flushes() {
-    let folder = folder();
-    let log = WalLog::open(folder.path()).unwrap();
+    let dir = temp_dir();
+    let log = WalLog::open(dir.path()).unwrap();
     let (sender, receiver) = mpsc::channel();
     for index in 0..2_000 {
         let sender = sender.clone();
@@ -110,8 +110,8 @@ fn callbacks_come_in_order_and_appends_share_flushes() {
 
 #[test]
 fn invalid_changes_are_rejected_without_effect() {
-    let folder = folder();
-    let log = WalLog::open(folder.path()).unwrap();
+    let dir = temp_dir();
+    let log = WalLog::open(dir.path()).unwrap();
     append(&log, (0..5).map(|index| entry(2, index))).unwrap();
     log.save_committed(Some(position(2, 2))).unwrap();
     let before = log.state().unwrap();
@@ -130,8 +130,8 @@ fn invalid_changes_are_rejected_without_effect() {
 
 #[test]
 fn commit_position_never_exceeds_stored_entries() {
-    let folder = folder();
-    let log = WalLog::open(folder.path()).unwrap();
+    let dir = temp_dir();
+    let log = WalLog::open(dir.path()).unwrap();
     append(&log, (0..5).map(|index| entry(1, index))).unwrap();
     log.save_committed(Some(position(1, 9))).unwrap();
     log.save_committed(Some(position(2, 3))).unwrap();
@@ -149,13 +149,13 @@ fn conflicting_snapshot_replaces_uncommitted_tail() {
         (position(2, 20), None),
         (position(2, 3), Some(position(2, 5))),
     ] {
-        let folder = folder();
+        let dir = temp_dir();
         {
-            let log = WalLog::open(folder.path()).unwrap();
+            let log = WalLog::open(dir.path()).unwrap();
             append(&log, (0..6).map(|index| entry(2, index))).unwrap();
             flushed(|done| log.purge(snapshot, done)).unwrap();
         }
-        let log = WalLog::open(folder.path()).unwrap();
+        let log = WalLog::open(dir.path()).unwrap();
         let state = log.state().unwrap();
         assert_eq!((state.purged, state.last), (Some(snapshot), rest.or(Some(snapshot))));
         append(&log, [entry(5, state.last.unwrap().index + 1)]).unwrap();
@@ -164,8 +164,8 @@ fn conflicting_snapshot_replaces_uncommitted_tail() {
 
 #[test]
 fn purged_files_are_deleted() {
-    let folder = folder();
-    let log = WalLog::open(folder.path()).unwrap();
+    let dir = temp_dir();
+    let log = WalLog::open(dir.path()).unwrap();
     let large = Bytes::from(vec![7; 4 << 20]);
     for index in 0..20 {
         append(&log, [(position(1, index), large.clone())]).unwrap();
@@ -176,26 +176,26 @@ fn purged_files_are_deleted() {
         "evicted entries are read from disk"
     );
     let before = log.bytes();
-    assert!(wal_files(folder.path()).len() > 1);
+    assert!(wal_files(dir.path()).len() > 1);
     flushed(|done| log.purge(position(1, 19), done)).unwrap();
     assert!(log.bytes() < before / 2);
     drop(log);
-    assert_eq!(wal_files(folder.path()).len(), 1);
+    assert_eq!(wal_files(dir.path()).len(), 1);
 }
 
 #[test]
 fn torn_tail_is_truncated() {
     /// The size of a flush marker: record type, header, one-byte vote and checksum.
     const MARK_BYTES: u64 = 4 + 24 + 1 + 8;
-    let folder = folder();
+    let dir = temp_dir();
     let (file, whole) = {
-        let log = WalLog::open(folder.path()).unwrap();
+        let log = WalLog::open(dir.path()).unwrap();
         flushed(|done| log.save_vote(Bytes::from_static(b"v"), done)).unwrap();
         append(&log, [entry(1, 0), entry(1, 1)]).unwrap();
         drop(log);
-        let file = wal_files(folder.path()).pop().unwrap();
+        let file = wal_files(dir.path()).pop().unwrap();
         let acknowledged = fs::metadata(&file).unwrap().len();
-        let log = WalLog::open(folder.path()).unwrap();
+        let log = WalLog::open(dir.path()).unwrap();
         append(&log, [entry(1, 2)]).unwrap();
         drop(log);
         (file.clone(), (acknowledged, fs::read(&file).unwrap()))
@@ -205,14 +205,14 @@ fn torn_tail_is_truncated() {
     assert!(acknowledged < length);
     let zeros = std::iter::once((acknowledged, 100));
     for (torn, zeros) in (acknowledged..length).map(|torn| (torn, 0)).chain(zeros) {
-        for file in wal_files(folder.path()) {
+        for file in wal_files(dir.path()) {
             fs::remove_file(file).unwrap();
         }
         let mut bytes = bytes[..usize::try_from(torn).unwrap()].to_vec();
         // The length may reach the disk before the data.
         bytes.resize(bytes.len() + zeros, 0);
         fs::write(&file, bytes).unwrap();
-        let log = WalLog::open(folder.path()).unwrap();
+        let log = WalLog::open(dir.path()).unwrap();
         // Only the flush marker follows the last entry.
         let whole = if torn + MARK_BYTES < length { 2 } else { 3 };
         let expected: Vec<_> = (0..whole).map(|index| entry(1, index)).collect();
@@ -227,10 +227,10 @@ fn torn_tail_is_truncated() {
 fn torn_flush_is_truncated_but_corruption_is_reported() {
     const PAGE: usize = 4096;
     let large = |index| (position(1, index), Bytes::from(vec![b'a' + index as u8; 2_500]));
-    let folder = folder();
-    let log = WalLog::open(folder.path()).unwrap();
+    let dir = temp_dir();
+    let log = WalLog::open(dir.path()).unwrap();
     flushed(|done| log.save_vote(Bytes::from_static(b"v"), done)).unwrap();
-    let file = wal_files(folder.path()).pop().unwrap();
+    let file = wal_files(dir.path()).pop().unwrap();
     let mut flushes = Vec::new();
     for first in [0, 5, 10] {
         append(&log, (first..first + 5).map(large)).unwrap();
@@ -239,7 +239,7 @@ fn torn_flush_is_truncated_but_corruption_is_reported() {
     drop(log);
     let open_with = |bytes: &[u8]| {
         fs::write(&file, bytes).unwrap();
-        let log = WalLog::open(folder.path());
+        let log = WalLog::open(dir.path());
         log.map(|log| log.state().unwrap().last.unwrap().index)
     };
     // `choice` is a bitmask of lost pages. The last page is always kept, since losing it would only shorten the file.
@@ -257,9 +257,9 @@ fn torn_flush_is_truncated_but_corruption_is_reported() {
             (9..14).contains(&last),
             "lost pages {choice:b}: acknowledged up to 9, found {last}"
         );
-        let mut rotten = holes(&flushes[0], &flushes[1], choice);
-        rotten.extend_from_slice(&flushes[2][flushes[1].len()..]);
-        let damaged = open_with(&rotten).unwrap_err();
+        let mut corrupted = holes(&flushes[0], &flushes[1], choice);
+        corrupted.extend_from_slice(&flushes[2][flushes[1].len()..]);
+        let damaged = open_with(&corrupted).unwrap_err();
         assert!(matches!(damaged, StorageError::DamagedLog { .. }), "{damaged}");
     }
 }
@@ -267,11 +267,11 @@ fn torn_flush_is_truncated_but_corruption_is_reported() {
 /// Flipping any single bit must make the log report damage when it is opened.
 #[test]
 fn every_flipped_bit_is_detected() {
-    let folder = folder();
+    let dir = temp_dir();
     let write = |last: &dyn Fn(&WalLog)| {
-        let _ = fs::remove_dir_all(folder.path().join("wal"));
-        let _ = fs::remove_file(folder.path().join(CREATED_MARK));
-        let log = WalLog::open(folder.path()).unwrap();
+        let _ = fs::remove_dir_all(dir.path().join("wal"));
+        let _ = fs::remove_file(dir.path().join(CREATED_MARK));
+        let log = WalLog::open(dir.path()).unwrap();
         flushed(|done| log.save_vote(Bytes::from_static(b"vote"), done)).unwrap();
         append(&log, [entry(1, 0), entry(1, 1)]).unwrap();
         log.save_committed(Some(position(1, 0))).unwrap();
@@ -287,13 +287,13 @@ fn every_flipped_bit_is_detected() {
     let mut unharmed = BTreeSet::new();
     for (case, last) in last_records.iter().enumerate() {
         write(last);
-        let file = wal_files(folder.path()).pop().unwrap();
+        let file = wal_files(dir.path()).pop().unwrap();
         let bytes = fs::read(&file).unwrap();
         for bit in 0..bytes.len() * 8 {
             let mut damaged = bytes.clone();
             damaged[bit / 8] ^= 1 << (bit % 8);
             fs::write(&file, damaged).unwrap();
-            match WalLog::open(folder.path()) {
+            match WalLog::open(dir.path()) {
                 Err(StorageError::DamagedLog { .. }) => {}
                 Err(other) => panic!("case {case}, bit {bit}: {other}"),
                 Ok(_) => drop(unharmed.insert((case, bit))),
@@ -306,28 +306,28 @@ fn every_flipped_bit_is_detected() {
 
 #[test]
 fn missing_log_files_are_reported_as_damage() {
-    let folder = folder();
-    drop(WalLog::open(folder.path()).unwrap());
-    fs::remove_dir_all(folder.path().join("wal")).unwrap();
-    let error = WalLog::open(folder.path()).err().unwrap();
+    let dir = temp_dir();
+    drop(WalLog::open(dir.path()).unwrap());
+    fs::remove_dir_all(dir.path().join("wal")).unwrap();
+    let error = WalLog::open(dir.path()).err().unwrap();
     assert!(matches!(error, StorageError::DamagedLog { .. }), "{error}");
     assert!(error.to_string().contains("rejoin under a new node id"), "{error}");
 }
 
 #[test]
 fn open_log_is_locked() {
-    let folder = folder();
-    let _log = WalLog::open(folder.path()).unwrap();
-    assert!(matches!(WalLog::open(folder.path()), Err(StorageError::InUse { .. })));
+    let dir = temp_dir();
+    let _log = WalLog::open(dir.path()).unwrap();
+    assert!(matches!(WalLog::open(dir.path()), Err(StorageError::InUse { .. })));
 }
 
 #[test]
 fn after_a_failure_every_call_gives_the_first_error() {
-    let folder = folder();
-    let log = WalLog::open(folder.path()).unwrap();
+    let dir = temp_dir();
+    let log = WalLog::open(dir.path()).unwrap();
     append(&log, [entry(1, 0)]).unwrap();
     // Removing the directory makes the creation of the next file fail.
-    fs::remove_dir_all(folder.path().join("wal")).unwrap();
+    fs::remove_dir_all(dir.path().join("wal")).unwrap();
     let large = Bytes::from(vec![0; limits::LOG_CHUNK_BYTES]);
     append(&log, [(position(1, 1), large)]).unwrap_err();
     let first = log.state().unwrap_err().to_string();
@@ -347,10 +347,10 @@ fn after_a_failure_every_call_gives_the_first_error() {
 async fn the_simulated_log_behaves_like_the_real_one() {
     for seed in 0..60 {
         let mut random = SmallRng::seed_from_u64(seed);
-        let folder = folder();
+        let dir = temp_dir();
         let disk = SimulatedDisk::new(seed, DiskBehavior::default());
         let shard = ShardId(0);
-        let (mut real, mut simulated) = (WalLog::open(folder.path()).unwrap(), disk.open_log(shard).unwrap());
+        let (mut real, mut simulated) = (WalLog::open(dir.path()).unwrap(), disk.open_log(shard).unwrap());
         let mut term = 1;
         for step in 0..60 {
             term += u64::from(random.random_bool(0.1));
@@ -389,7 +389,7 @@ async fn the_simulated_log_behaves_like_the_real_one() {
             if random.random_bool(0.1) {
                 // Reopening the real log corresponds to flushing and then crashing the simulated one.
                 drop(real);
-                real = WalLog::open(folder.path()).unwrap();
+                real = WalLog::open(dir.path()).unwrap();
                 simulated
                     .save_vote(real.state().unwrap().vote.unwrap_or_default(), nothing())
                     .unwrap();

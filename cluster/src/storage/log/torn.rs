@@ -33,13 +33,13 @@ const PAGE: usize = 4096;
 const TYPE_BYTES: usize = 4;
 
 /// Opens the log, truncating the last flush if a power failure tore it.
-pub(super) fn open(wal_folder: &Path) -> io::Result<RaftLog> {
-    let config = Arc::new(super::wal_config(wal_folder));
+pub(super) fn open(wal_dir: &Path) -> io::Result<RaftLog> {
+    let config = Arc::new(super::wal_config(wal_dir));
     let error = match RaftLog::open(config.clone()) {
         Err(error) if error.kind() == io::ErrorKind::InvalidData => error,
         opened => return opened,
     };
-    let Some(bytes) = cut_off(wal_folder)? else {
+    let Some(bytes) = cut_off(wal_dir)? else {
         return Err(error);
     };
     tracing::warn!(
@@ -52,9 +52,9 @@ pub(super) fn open(wal_folder: &Path) -> io::Result<RaftLog> {
 /// Truncates a torn last flush and returns the number of bytes removed.
 ///
 /// Returns `None` and changes nothing if a torn flush does not explain the damage.
-fn cut_off(wal_folder: &Path) -> io::Result<Option<usize>> {
+fn cut_off(wal_dir: &Path) -> io::Result<Option<usize>> {
     // Only the newest file can be torn, because each file is synced before the next is created.
-    let Some(newest) = super::chunks(wal_folder)?.into_iter().max() else {
+    let Some(newest) = super::chunks(wal_dir)?.into_iter().max() else {
         return Ok(None);
     };
     let bytes = fs::read(&newest)?;

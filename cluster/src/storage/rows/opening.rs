@@ -10,7 +10,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use parking_lot::{Condvar, Mutex, RwLock};
 
-use super::super::durable_file::{FailStop, create_folder, forget_cached, sync_dir};
+use super::super::durable_file::{FailStop, create_directory, forget_cached, sync_dir};
 use super::super::{StorageError, instruments, is_full, rows_codec};
 use super::{Queue, RowsOpened, Shared, SledRows, SyncState, run_sled, writer};
 use crate::limits;
@@ -39,7 +39,7 @@ impl SledRows {
             folder: folder.to_owned(),
             source,
         };
-        create_folder(folder).map_err(failed)?;
+        create_directory(folder).map_err(failed)?;
         let lock = lock(folder)?;
         let path = folder.join(SLED_DIR);
         let mark = folder.join(CREATED_MARK);
@@ -73,7 +73,7 @@ impl SledRows {
     }
 
     fn create(path: &Path, lock: File) -> io::Result<Self> {
-        create_folder(path)?;
+        create_directory(path)?;
         let db = open_sled(path)?;
         run_sled(|| db.insert(rows_codec::SCHEMA_KEY, &rows_codec::SCHEMA.to_be_bytes()))?;
         let rows = Self::start(path, db, BTreeMap::new(), lock)?;

@@ -168,11 +168,11 @@ mod tests {
 
     #[test]
     fn reopening_after_full_disk_keeps_durable_rows() {
-        let folder = tempfile::tempdir().unwrap();
-        let RowsOpened::Ready(store) = SledRows::open(folder.path()).unwrap() else {
+        let dir = tempfile::tempdir().unwrap();
+        let RowsOpened::Ready(store) = SledRows::open(dir.path()).unwrap() else {
             panic!("a new store should be intact");
         };
-        let rows = ReopenedRows::new(folder.path().to_owned(), store);
+        let rows = ReopenedRows::new(dir.path().to_owned(), store);
         rows.write(SHARD, 1, row(1)).unwrap();
         rows.barrier(SHARD, 1).unwrap();
         rows.reopen().unwrap();

@@ -10,8 +10,8 @@ use crate::state_machine::RUN_TABLES_FROM;
 
 const SHARD: ShardId = ShardId(3);
 
-fn open(folder: &Path) -> SledRows {
-    match SledRows::open(folder).unwrap() {
+fn open(dir: &Path) -> SledRows {
+    match SledRows::open(dir).unwrap() {
         RowsOpened::Ready(rows) => rows,
         RowsOpened::Resync { reason, .. } => panic!("unexpected damage: {reason}"),
     }
@@ -39,9 +39,9 @@ fn export_all(rows: &dyn RowStore, after: u64, up_to: u64) -> Vec<Vec<u8>> {
 
 #[test]
 fn rows_and_applied_index_survive_a_restart() {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     {
-        let rows = open(folder.path());
+        let rows = open(dir.path());
         rows.write(SHARD, 1, vec![row(0, b"a", Some("1")), row(0, b"b", Some("2"))])
             .unwrap();
         rows.write(SHARD, 2, vec![row(0, b"a", None), row(1, b"", Some("other table"))])
@@ -52,7 +52,7 @@ fn rows_and_applied_index_survive_a_restart() {
         rows.barrier(SHARD, 5).unwrap();
         assert_eq!(rows.durable_index(SHARD).unwrap(), 5);
     }
-    let rows = open(folder.path());
+    let rows = open(dir.path());
     assert_eq!(rows.durable_index(SHARD).unwrap(), 5);
     assert_eq!(
         rows.durable_index(ShardId(4)).unwrap(),
@@ -72,8 +72,8 @@ fn rows_and_applied_index_survive_a_restart() {
 /// Reads match a `BTreeMap` model for any range and limit, whether rows are queued or in sled.
 #[test]
 fn reads_see_everything_that_was_written() {
-    let folder = tempfile::tempdir().unwrap();
-    let rows = open(folder.path());
+    let dir = tempfile::tempdir().unwrap();
+    let rows = open(dir.path());
     let mut random = SmallRng::seed_from_u64(7);
     let mut model = BTreeMap::new();
     for index in 1..=2_000 {
@@ -115,12 +115,12 @@ fn reads_see_everything_that_was_written() {
 #[test]
 fn runs_read_like_rows() {
     const TABLE: u8 = RUN_TABLES_FROM;
-    let (folder, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let (dir, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let key = |of: u8, number: u64| [&[b'c', of][..], &number.to_be_bytes()].concat();
     let mut random = SmallRng::seed_from_u64(11);
     let mut model: BTreeMap<Vec<u8>, Bytes> = BTreeMap::new();
     let mut last = [0_u64; 6];
-    let mut rows = open(folder.path());
+    let mut rows = open(dir.path());
     let mut index = 0;
     for round in 0..60 {
         for _ in 0..random.random_range(1..60) {
@@ -158,7 +158,7 @@ fn runs_read_like_rows() {
         }
         if round % 10 == 9 {
             drop(rows);
-            rows = open(folder.path());
+            rows = open(dir.path());
         }
         for _ in 0..20 {
             let of = random.random_range(0..last.len());
@@ -202,12 +202,12 @@ fn runs_read_like_rows() {
 
 #[test]
 fn exported_rows_make_a_replica_equal() {
-    let folders = [
+    let dirs = [
         tempfile::tempdir().unwrap(),
         tempfile::tempdir().unwrap(),
         tempfile::tempdir().unwrap(),
     ];
-    let [source, lagging, fresh] = folders.each_ref().map(|folder| open(folder.path()));
+    let [source, lagging, fresh] = dirs.each_ref().map(|dir| open(dir.path()));
     for index in 1..=50_u64 {
         let change = vec![row(1, index.to_be_bytes(), Some("long enough to need several pages"))];
         source.write(SHARD, index, change.clone()).unwrap();
@@ -254,9 +254,9 @@ fn exported_rows_make_a_replica_equal() {
 
 #[test]
 fn clear_affects_only_one_shard() {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     {
-        let rows = open(folder.path());
+        let rows = open(dir.path());
         for index in 1..=10_u64 {
             rows.write(SHARD, index, vec![row(0, index.to_be_bytes(), Some("x"))])
                 .unwrap();
@@ -267,7 +267,7 @@ fn clear_affects_only_one_shard() {
         assert_eq!(rows.scan(SHARD, 0, &[], &[255], 100).unwrap(), []);
         rows.write(SHARD, 1, vec![row(0, b"again", Some("z"))]).unwrap();
     }
-    let rows = open(folder.path());
+    let rows = open(dir.path());
     assert_eq!(rows.scan(SHARD, 0, &[], &[255], 100).unwrap().len(), 1);
     assert_eq!(
         (
@@ -281,8 +281,8 @@ fn clear_affects_only_one_shard() {
 
 #[test]
 fn oversized_rows_are_rejected_without_effect() {
-    let folder = tempfile::tempdir().unwrap();
-    let rows = open(folder.path());
+    let dir = tempfile::tempdir().unwrap();
+    let rows = open(dir.path());
     let most = "v".repeat(limits::ROW_VALUE_MAX_BYTES);
     rows.write(SHARD, 1, vec![row(0, b"a", Some(&most))]).unwrap();
     for refused in [
@@ -300,8 +300,8 @@ fn oversized_rows_are_rejected_without_effect() {
 
 #[test]
 fn backpressure_bounds_queued_bytes() {
-    let folder = tempfile::tempdir().unwrap();
-    let rows = open(folder.path());
+    let dir = tempfile::tempdir().unwrap();
+    let rows = open(dir.path());
     let value = "v".repeat(60_000);
     let per_write = 16 * 60_000;
     for index in 1..=100_u64 {
@@ -322,7 +322,7 @@ fn backpressure_bounds_queued_bytes() {
         }
     });
     assert_eq!(
-        fs::read_dir(folder.path().join("sled/blobs")).unwrap().count(),
+        fs::read_dir(dir.path().join("sled/blobs")).unwrap().count(),
         0,
         "sled must not create blob files"
     );
@@ -348,14 +348,14 @@ fn damaged_store_is_quarantined() {
         },
     ];
     for (case, damage) in damages.iter().enumerate() {
-        let folder = tempfile::tempdir().unwrap();
+        let dir = tempfile::tempdir().unwrap();
         {
-            let rows = open(folder.path());
+            let rows = open(dir.path());
             rows.write(SHARD, 1, vec![row(0, b"a", Some("1"))]).unwrap();
             rows.barrier(SHARD, 1).unwrap();
         }
-        damage(&folder.path().join("sled"));
-        match SledRows::open(folder.path()).unwrap() {
+        damage(&dir.path().join("sled"));
+        match SledRows::open(dir.path()).unwrap() {
             RowsOpened::Ready(_) => panic!("case {case}: damage was not detected"),
             RowsOpened::Resync { rows, quarantine, .. } => {
                 assert_eq!(quarantine.is_some_and(|aside| aside.is_dir()), case > 0, "case {case}");
@@ -365,21 +365,21 @@ fn damaged_store_is_quarantined() {
                 rows.barrier(SHARD, 2).unwrap();
             }
         }
-        assert_eq!(open(folder.path()).durable_index(SHARD).unwrap(), 2);
+        assert_eq!(open(dir.path()).durable_index(SHARD).unwrap(), 2);
     }
 }
 
 #[test]
 fn open_store_is_locked() {
-    let folder = tempfile::tempdir().unwrap();
-    let _rows = open(folder.path());
-    assert!(matches!(SledRows::open(folder.path()), Err(StorageError::InUse { .. })));
+    let dir = tempfile::tempdir().unwrap();
+    let _rows = open(dir.path());
+    assert!(matches!(SledRows::open(dir.path()), Err(StorageError::InUse { .. })));
 }
 
 #[test]
 fn after_a_failure_every_call_gives_the_first_error() {
-    let folder = tempfile::tempdir().unwrap();
-    let rows = open(folder.path());
+    let dir = tempfile::tempdir().unwrap();
+    let rows = open(dir.path());
     rows.write(SHARD, 1, vec![row(0, b"a", Some("1"))]).unwrap();
     rows.barrier(SHARD, 1).unwrap();
     rows.shared.fail("kv_sync", &io::Error::other("the disk is gone"));
@@ -400,7 +400,7 @@ fn after_a_failure_every_call_gives_the_first_error() {
 #[test]
 fn forget_runs_deletes_only_whole_runs_in_range() {
     const TABLE: u8 = RUN_TABLES_FROM + 1;
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let key = |whose: u8, number: u64| [&[whose][..], &number.to_be_bytes()].concat();
     let numbers = |rows: &SledRows, whose: u8| -> Vec<u64> {
         let found = rows
@@ -410,7 +410,7 @@ fn forget_runs_deletes_only_whole_runs_in_range() {
         found.into_iter().map(number).collect()
     };
     {
-        let rows = open(folder.path());
+        let rows = open(dir.path());
         for part in 0..10 {
             let of =
                 |whose| (part * 10..part * 10 + 10).map(move |number| row(TABLE, key(whose, number), Some("value")));
@@ -421,7 +421,7 @@ fn forget_runs_deletes_only_whole_runs_in_range() {
         assert_eq!(numbers(&rows, 1), (50..100).collect::<Vec<_>>(), "runs are not split");
         rows.barrier(SHARD, 11).unwrap();
     }
-    let rows = open(folder.path());
+    let rows = open(dir.path());
     assert_eq!(numbers(&rows, 1), (50..100).collect::<Vec<_>>());
     assert_eq!(
         numbers(&rows, 2),

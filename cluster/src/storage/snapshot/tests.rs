@@ -3,7 +3,7 @@ use super::*;
 const SHARD: ShardId = ShardId(2);
 
 /// Creates a temporary directory, in memory if possible. These tests check content, not durability.
-fn folder() -> tempfile::TempDir {
+fn temp_dir() -> tempfile::TempDir {
     tempfile::tempdir_in("/dev/shm")
         .or_else(|_| tempfile::tempdir())
         .unwrap()
@@ -41,8 +41,8 @@ fn read(store: &SnapshotStore, position: LogPosition) -> io::Result<Vec<u8>> {
     Ok(state)
 }
 
-fn names(folder: &Path) -> Vec<String> {
-    let entries = fs::read_dir(folder)
+fn names(dir: &Path) -> Vec<String> {
+    let entries = fs::read_dir(dir)
         .unwrap()
         .map(|entry| entry.unwrap().file_name().into_string().unwrap());
     let mut names: Vec<_> = entries.collect();
@@ -52,9 +52,9 @@ fn names(folder: &Path) -> Vec<String> {
 
 #[test]
 fn snapshots_survive_a_restart_and_old_ones_are_pruned() {
-    let folder = folder();
+    let dir = temp_dir();
     {
-        let store = SnapshotStore::open(folder.path(), SHARD).unwrap();
+        let store = SnapshotStore::open(dir.path(), SHARD).unwrap();
         assert_eq!(store.latest(), None);
         for index in [5, 70, 600] {
             let info = store.publish(meta(index), writer(index)).unwrap();
@@ -63,8 +63,8 @@ fn snapshots_survive_a_restart_and_old_ones_are_pruned() {
         }
         store.prune(2).unwrap();
     }
-    fs::write(folder.path().join("9.partial"), b"unfinished").unwrap();
-    let store = SnapshotStore::open(folder.path(), SHARD).unwrap();
+    fs::write(dir.path().join("9.partial"), b"unfinished").unwrap();
+    let store = SnapshotStore::open(dir.path(), SHARD).unwrap();
     assert_eq!(store.latest().unwrap().meta, meta(600));
     assert_eq!(read(&store, meta(600).position).unwrap(), state(600));
     assert_eq!(read(&store, meta(70).position).unwrap(), state(70));
@@ -72,22 +72,22 @@ fn snapshots_survive_a_restart_and_old_ones_are_pruned() {
         read(&store, meta(5).position).unwrap_err().kind(),
         io::ErrorKind::NotFound
     );
-    assert_eq!(names(folder.path()).len(), 2);
+    assert_eq!(names(dir.path()).len(), 2);
 }
 
 #[test]
 fn empty_state_round_trips() {
-    let folder = folder();
-    let store = SnapshotStore::open(folder.path(), SHARD).unwrap();
+    let dir = temp_dir();
+    let store = SnapshotStore::open(dir.path(), SHARD).unwrap();
     store.publish(meta(1), Box::new(|_| Ok(()))).unwrap();
-    let store = SnapshotStore::open(folder.path(), SHARD).unwrap();
+    let store = SnapshotStore::open(dir.path(), SHARD).unwrap();
     assert_eq!(read(&store, meta(1).position).unwrap(), []);
 }
 
 #[test]
 fn failed_write_leaves_no_file() {
-    let folder = folder();
-    let store = SnapshotStore::open(folder.path(), SHARD).unwrap();
+    let dir = temp_dir();
+    let store = SnapshotStore::open(dir.path(), SHARD).unwrap();
     store.publish(meta(1), writer(1)).unwrap();
     let failing: SnapshotWriter = Box::new(|to| {
         to.write_all(b"half")?;
@@ -97,16 +97,16 @@ fn failed_write_leaves_no_file() {
         store.publish(meta(2), failing).unwrap_err().kind(),
         io::ErrorKind::StorageFull
     );
-    assert_eq!(names(folder.path()).len(), 1);
+    assert_eq!(names(dir.path()).len(), 1);
     assert_eq!(store.latest().unwrap().meta, meta(1));
     store.publish(meta(2), writer(2)).unwrap();
 }
 
 #[test]
 fn any_corruption_falls_back_to_older_snapshot() {
-    let folder = folder();
+    let dir = temp_dir();
     let (path, bytes) = {
-        let store = SnapshotStore::open(folder.path(), SHARD).unwrap();
+        let store = SnapshotStore::open(dir.path(), SHARD).unwrap();
         store.publish(meta(1), writer(1)).unwrap();
         let path = store
             .publish(meta(2), Box::new(|to| to.write_all(b"some state")))
@@ -126,20 +126,20 @@ fn any_corruption_falls_back_to_older_snapshot() {
     damages.push(vec![0; bytes.len()]);
     for (case, damaged) in damages.into_iter().enumerate() {
         fs::write(&path, damaged).unwrap();
-        let store = SnapshotStore::open(folder.path(), SHARD).unwrap();
+        let store = SnapshotStore::open(dir.path(), SHARD).unwrap();
         assert_eq!(store.latest().unwrap().meta, meta(1), "case {case}");
         assert!(with_suffix(&path, "damaged").is_file() && !path.exists(), "case {case}");
     }
     assert_eq!(
-        read(&SnapshotStore::open(folder.path(), SHARD).unwrap(), meta(1).position).unwrap(),
+        read(&SnapshotStore::open(dir.path(), SHARD).unwrap(), meta(1).position).unwrap(),
         state(1)
     );
 }
 
 #[test]
 fn damage_after_open_is_detected_while_reading() {
-    let folder = folder();
-    let store = SnapshotStore::open(folder.path(), SHARD).unwrap();
+    let dir = temp_dir();
+    let store = SnapshotStore::open(dir.path(), SHARD).unwrap();
     let info = store.publish(meta(1), writer(1)).unwrap();
     let mut bytes = fs::read(&info.path).unwrap();
     bytes[5_000] ^= 1;
@@ -155,10 +155,10 @@ fn damage_after_open_is_detected_while_reading() {
 
 #[test]
 fn a_snapshot_is_received_in_chunks() {
-    let folders = [folder(), folder()];
-    let [source, target] = folders
+    let dirs = [temp_dir(), temp_dir()];
+    let [source, target] = dirs
         .each_ref()
-        .map(|folder| SnapshotStore::open(folder.path(), SHARD).unwrap());
+        .map(|dir| SnapshotStore::open(dir.path(), SHARD).unwrap());
     source.publish(meta(8), writer(8)).unwrap();
     let file = source.open_file(meta(8).position).unwrap();
     source.publish(meta(9), writer(9)).unwrap();
@@ -184,9 +184,9 @@ fn a_snapshot_is_received_in_chunks() {
     cut_short.append_chunk(0, &file.read_chunk(0, 5_000).unwrap()).unwrap();
     assert!(format::is_damage(&cut_short.finish().unwrap_err()));
     drop(target.begin_receive().unwrap());
-    assert_eq!(names(folders[1].path()).len(), 1);
+    assert_eq!(names(dirs[1].path()).len(), 1);
 
-    let other_shard = folder();
+    let other_shard = temp_dir();
     let mut receiver = SnapshotStore::open(other_shard.path(), ShardId(9))
         .unwrap()
         .begin_receive()
@@ -197,12 +197,12 @@ fn a_snapshot_is_received_in_chunks() {
 
 #[test]
 fn quarantine_all_hides_every_snapshot() {
-    let folder = folder();
-    let store = SnapshotStore::open(folder.path(), SHARD).unwrap();
+    let dir = temp_dir();
+    let store = SnapshotStore::open(dir.path(), SHARD).unwrap();
     store.publish(meta(1), writer(1)).unwrap();
     store.publish(meta(2), writer(2)).unwrap();
     store.quarantine_all().unwrap();
     assert_eq!(store.latest(), None);
-    assert_eq!(SnapshotStore::open(folder.path(), SHARD).unwrap().latest(), None);
-    assert_eq!(names(folder.path()).len(), 2);
+    assert_eq!(SnapshotStore::open(dir.path(), SHARD).unwrap().latest(), None);
+    assert_eq!(names(dir.path()).len(), 2);
 }

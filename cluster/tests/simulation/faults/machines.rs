@@ -19,9 +19,9 @@ pub(super) async fn run(world: &World, mut random: SmallRng, end: Instant) {
             0..38 => crash_one(world, random).await,
             38..53 => crash_several(world, random).await,
             53..63 => slow_disk(world, random),
-            63..72 => trouble(world, random, "disk full").await,
-            72..80 => trouble(world, random, "fsync fails").await,
-            80..92 => rot(world, random).await,
+            63..72 => disk_fault(world, random, "disk full").await,
+            72..80 => disk_fault(world, random, "fsync fails").await,
+            80..92 => corrupt_storage(world, random).await,
             _ => hand_over(world, random),
         }
     }
@@ -82,7 +82,7 @@ fn slow_disk(world: &World, random: &mut SmallRng) {
 }
 
 /// Temporarily makes a node's disk full or its flushes fail, depending on `kind`, and then restarts the node.
-async fn trouble(world: &World, random: &mut SmallRng, kind: &'static str) {
+async fn disk_fault(world: &World, random: &mut SmallRng, kind: &'static str) {
     let node = world.any_node(random, 0.6);
     let Some(life) = world.life(node) else {
         return;
@@ -118,7 +118,7 @@ fn has_stopped(shards: &Shards) -> bool {
 
 /// Crashes a node and corrupts its log, snapshot or rows. The node must either refuse to start, and is then replaced,
 /// or recover without the corrupt data.
-async fn rot(world: &World, random: &mut SmallRng) {
+async fn corrupt_storage(world: &World, random: &mut SmallRng) {
     if !world.members.may_lose_one() {
         return;
     }

@@ -30,7 +30,7 @@ pub(super) async fn run(world: &World, mut random: SmallRng, end: Instant) {
 async fn cut_for(net: &Net, ways: Vec<Way>, random: &mut SmallRng) {
     ways.iter().for_each(|&(from, to)| net.cut(from, to));
     pause(random, 50..1_500).await;
-    ways.iter().for_each(|&(from, to)| net.mend(from, to));
+    ways.iter().for_each(|&(from, to)| net.restore_link(from, to));
 }
 
 /// Partitions one node from all peers or from a single peer, in one or both directions.

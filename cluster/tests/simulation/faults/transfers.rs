@@ -51,7 +51,7 @@ async fn interrupt_transfer(world: &World, random: &mut SmallRng) {
         world.net.cut(from, to);
         world.net.cut(to, from);
         pause(random, 50..800).await;
-        world.net.mend(from, to);
-        world.net.mend(to, from);
+        world.net.restore_link(from, to);
+        world.net.restore_link(to, from);
     }
 }

@@ -11,7 +11,7 @@ use tokio::sync::{broadcast, oneshot};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::{Door, Frame, Net};
+use super::{Frame, ListenerState, Net};
 use cluster::environment::Links;
 use cluster::status::ClusterId;
 use cluster::transport::{CallError, LinkEvent, NodeId, PeerAddress, Purpose, Transport};
@@ -38,9 +38,9 @@ impl SimulatedTransport {
             if !state.is_current(self.node, self.incarnation) {
                 return Err(CallError::Unreachable(to, "this node has crashed".into()));
             }
-            match state.endpoints.get(&to).map(|endpoint| endpoint.door) {
+            match state.endpoints.get(&to).map(|endpoint| endpoint.listener_state) {
                 None => return Err(CallError::Refused(to)),
-                Some(Door::Refuses) if state.reaches(self.node, to) => return Err(CallError::Refused(to)),
+                Some(ListenerState::Refuses) if state.reaches(self.node, to) => return Err(CallError::Refused(to)),
                 Some(_) => {}
             }
         }
@@ -96,15 +96,17 @@ impl Transport for SimulatedTransport {
         let node = self.node;
         async move {
             tokio::time::sleep(net.delay()).await;
-            let (door, incarnation) = {
+            let (listener_state, incarnation) = {
                 let state = net.state.lock();
                 let there = state.endpoints.get(&peer).filter(|_| state.reaches(node, peer));
-                there.map_or((Door::Silent, 0), |there| (there.door, there.incarnation))
+                there.map_or((ListenerState::Silent, 0), |there| {
+                    (there.listener_state, there.incarnation)
+                })
             };
-            match door {
-                Door::Open => Ok(incarnation),
-                Door::Refuses => Err(CallError::Refused(peer)),
-                Door::Silent => {
+            match listener_state {
+                ListenerState::Open => Ok(incarnation),
+                ListenerState::Refuses => Err(CallError::Refused(peer)),
+                ListenerState::Silent => {
                     tokio::time::sleep(Duration::from_secs(1)).await;
                     Err(CallError::Unreachable(peer, "no answer".into()))
                 }

@@ -8,7 +8,7 @@ use protocol::token::{Role, unix_now_s};
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use super::real_nodes::{Nodes, PATIENCE, Socket, token};
+use super::real_nodes::{Nodes, Socket, TIMEOUT, token};
 
 pub(crate) const TENANT: &str = r#"
 [tenant]
@@ -77,7 +77,7 @@ impl Chat {
 
     /// Waits until the conversation is offered to `agent`, and accepts the offer.
     async fn accepted(&self, agent: &str) {
-        let until = Instant::now() + PATIENCE;
+        let until = Instant::now() + TIMEOUT;
         loop {
             let (_, me) = self.nodes.call(Method::GET, "me", &of(agent), None).await;
             let shown = &me["conversations"][0];
@@ -112,7 +112,7 @@ impl Chat {
         let path = format!("/v1/channels/{}/pigeon", super::real_nodes::TENANT);
         let told = reqwest::get(format!("{api}{path}?key=ours&id=1&from=P1&text=hello")).await;
         assert_eq!(told.unwrap().status(), 200);
-        let until = Instant::now() + PATIENCE;
+        let until = Instant::now() + TIMEOUT;
         let other = loop {
             let (_, me) = self.nodes.call(Method::GET, "me", &of("aiko"), None).await;
             if let Some(id) = me["conversations"][0]["conversation"].as_str() {

@@ -16,7 +16,7 @@ use runtime::s3::S3Timeouts;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use super::real_nodes::{Nodes, PATIENCE, token};
+use super::real_nodes::{Nodes, TIMEOUT, token};
 use super::tenant_files::file;
 
 const BUCKET: &str = "files/ours";
@@ -35,7 +35,7 @@ impl Drop for Running {
 
 /// Polls `is_so` until it returns `true`. Panics with the description `what` on timeout.
 async fn until(what: &str, mut is_so: impl AsyncFnMut() -> bool) {
-    let deadline = Instant::now() + 2 * PATIENCE;
+    let deadline = Instant::now() + 2 * TIMEOUT;
     while !is_so().await {
         assert!(Instant::now() < deadline, "timed out waiting until {what}");
         tokio::time::sleep(Duration::from_millis(50)).await;
@@ -112,8 +112,8 @@ impl Store {
     fn client(&self) -> S3 {
         let patience = S3Timeouts {
             tries: 3,
-            connect: PATIENCE,
-            answer: PATIENCE,
+            connect: TIMEOUT,
+            answer: TIMEOUT,
         };
         let credentials = Credentials::new(KEY, SECRET);
         S3::new(BUCKET, Some(&self.url()), "us-east-1", credentials, patience).unwrap()
@@ -142,7 +142,7 @@ impl Ann {
     }
 
     fn request(&self, method: Method, url: String) -> reqwest::RequestBuilder {
-        let request = self.http.request(method, url).timeout(PATIENCE);
+        let request = self.http.request(method, url).timeout(TIMEOUT);
         request.bearer_auth(&self.token).header("tus-resumable", "1.0.0")
     }
 
@@ -206,7 +206,7 @@ async fn started_download_completes_without_quorum() {
     assert_eq!(status, 201, "{sent}");
     let url = format!("{node}/v1/files/{}", sent["file"].as_str().unwrap());
     // The deadline applies to each read. The time for the whole file depends on how busy the machine is.
-    let http = reqwest::Client::builder().read_timeout(PATIENCE).build().unwrap();
+    let http = reqwest::Client::builder().read_timeout(TIMEOUT).build().unwrap();
     let mut got = http.get(url).bearer_auth(&ann.token).send().await.unwrap();
     let mut read = got.chunk().await.unwrap().unwrap().to_vec();
     nodes.cluster.kill(2).unwrap();
@@ -288,18 +288,18 @@ async fn files_are_stored_once_despite_node_and_store_failures() {
     .await;
 }
 
-/// Starts `clamd` in `folder` with a database that contains one test signature.
-async fn clamd(folder: &Path) -> Running {
+/// Starts `clamd` in `dir` with a database that contains one test signature.
+async fn clamd(dir: &Path) -> Running {
     let signature: String = b"a worm in an apple".iter().map(|byte| format!("{byte:02x}")).collect();
-    let database = folder.join("signatures");
+    let database = dir.join("signatures");
     fs::create_dir(&database).unwrap();
     fs::write(database.join("test.ndb"), format!("Test.Worm:0:*:{signature}\n")).unwrap();
-    let socket = folder.join("clamd");
+    let socket = dir.join("clamd");
     let (database, at) = (database.display(), socket.display());
     let settings = format!("Foreground yes\nLocalSocket {at}\nDatabaseDirectory {database}\n");
-    let file = folder.join("clamd.conf");
+    let file = dir.join("clamd.conf");
     fs::write(&file, settings).unwrap();
-    let log = File::create(folder.join("clamd.log")).unwrap();
+    let log = File::create(dir.join("clamd.log")).unwrap();
     let started = Command::new("clamd")
         .arg(format!("--config-file={}", file.display()))
         .stdout(log.try_clone().unwrap())
@@ -313,9 +313,9 @@ async fn clamd(folder: &Path) -> Running {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs ClamAV: cargo xtask suite storage"]
 async fn infected_file_is_rejected() {
-    let folder = tempfile::tempdir().unwrap();
-    let scanner = clamd(folder.path()).await;
-    let settings = format!("[files]\nclamd = \"{}\"\n", folder.path().join("clamd").display());
+    let dir = tempfile::tempdir().unwrap();
+    let scanner = clamd(dir.path()).await;
+    let settings = format!("[files]\nclamd = \"{}\"\n", dir.path().join("clamd").display());
     let nodes = Nodes::with_tenant_and(1, &file("\"support\""), &settings).await;
     let (ann, node) = (Ann::begins(&nodes).await, nodes.cluster.api_url(1).unwrap());
     // Use a file of the maximum size, and then put the signature at its very end.
@@ -332,8 +332,8 @@ async fn infected_file_is_rejected() {
     let (status, told) = ann.sends(&node, b"good".to_vec()).await;
     assert_eq!((status.as_u16(), &told["code"]), (503, &json!("scanner_unavailable")));
     let _again = {
-        fs::remove_dir_all(folder.path().join("signatures")).unwrap();
-        clamd(folder.path()).await
+        fs::remove_dir_all(dir.path().join("signatures")).unwrap();
+        clamd(dir.path()).await
     };
     until("uploads are accepted again", async || {
         ann.sends(&node, b"good".to_vec()).await.0 == 201

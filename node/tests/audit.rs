@@ -45,7 +45,7 @@ async fn verify_detects_a_tampered_export() {
     assert!(!text.contains("secret") && !text.contains("\"ann\""), "{text}");
 
     let verified = |text: &str| {
-        let path = nodes.folder().join("audit.jsonl");
+        let path = nodes.dir().join("audit.jsonl");
         fs::write(&path, text).unwrap();
         let done = audit(&["verify", path.to_str().unwrap()]);
         let said = [done.stdout, done.stderr].concat();

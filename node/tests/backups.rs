@@ -8,7 +8,7 @@ use protocol::token::Role;
 use reqwest::Method;
 use serde_json::json;
 
-use super::real_nodes::{Nodes, PATIENCE, token};
+use super::real_nodes::{Nodes, TIMEOUT, token};
 
 const POLICY: &str = r#"
 [tenant]
@@ -43,8 +43,8 @@ fn kaiwa(nodes: &Nodes, secret: &str, arguments: &[&str]) -> (bool, String) {
 #[tokio::test(flavor = "multi_thread")]
 async fn cluster_is_restored_from_backup_after_losing_all_data() {
     let mut nodes = Nodes::with_tenant(3, POLICY).await;
-    let folder = nodes.folder().to_owned();
-    let backup = folder.join("backup").display().to_string();
+    let dir = nodes.dir().to_owned();
+    let backup = dir.join("backup").display().to_string();
     let ann = token("k", Role::Customer, "ann");
     let say = async |nodes: &Nodes, path: &str, text: &str| {
         let body = match path {
@@ -57,11 +57,11 @@ async fn cluster_is_restored_from_backup_after_losing_all_data() {
     };
     let begun = say(&nodes, "conversations", "before the first").await;
     let path = format!("conversations/{}", begun["receipt"]["conversation"].as_str().unwrap());
-    let other = folder.join("other.toml").display().to_string();
+    let other = dir.join("other.toml").display().to_string();
     std::fs::write(&other, "[tenant]\nname = \"another\"\n").unwrap();
     let (done, said) = kaiwa(&nodes, SECRET, &["tenant", "load", &other]);
     assert!(done, "{said}");
-    let rotated = folder.join("rotated").display().to_string();
+    let rotated = dir.join("rotated").display().to_string();
     let (done, said) = kaiwa(&nodes, "", &["backup", "create", &rotated]);
     assert!(done, "{said}");
     assert_create_refused(&nodes, SECRET, &[&rotated], "is not encrypted");
@@ -117,7 +117,7 @@ async fn cluster_is_restored_from_backup_after_losing_all_data() {
         "--tenant",
         "nobody",
     ];
-    let config = folder.join("node-1.toml").display().to_string();
+    let config = dir.join("node-1.toml").display().to_string();
     let (done, said) = kaiwa(
         &nodes,
         SECRET,
@@ -134,7 +134,7 @@ async fn cluster_is_restored_from_backup_after_losing_all_data() {
 
 /// Returns the content of each file of a backup.
 fn files_in(backup: &str) -> BTreeMap<PathBuf, Vec<u8>> {
-    let list = |folder: PathBuf| std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path());
+    let list = |dir: PathBuf| std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
     let files = list(PathBuf::from(backup)).flat_map(list);
     files.map(|path| (path.clone(), std::fs::read(path).unwrap())).collect()
 }
@@ -156,7 +156,7 @@ async fn restored(nodes: &mut Nodes, backup: &str, ids: &[u64], more: &[&str]) -
     let at = |id: &u64| format!("--node={id}={}", nodes.cluster.cluster_address(*id).unwrap());
     let members: Vec<String> = ids.iter().map(at).collect();
     for id in 1..=3 {
-        let _ = std::fs::remove_dir_all(nodes.folder().join(format!("node-{id}")));
+        let _ = std::fs::remove_dir_all(nodes.dir().join(format!("node-{id}")));
     }
     for id in ids {
         let config = nodes.cluster.config_file(*id).display().to_string();
@@ -168,7 +168,7 @@ async fn restored(nodes: &mut Nodes, backup: &str, ids: &[u64], more: &[&str]) -
     for id in ids {
         nodes.cluster.start_node(*id).unwrap();
     }
-    nodes.cluster.wait_ready(PATIENCE).await.unwrap();
+    nodes.cluster.wait_ready(TIMEOUT).await.unwrap();
     nodes.cluster.kaiwa(ids[0], &["tenant", "show"]).await.unwrap()
 }
 

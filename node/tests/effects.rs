@@ -19,7 +19,7 @@ use serde_json::{Value, json};
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 
-use super::real_nodes::{Nodes, PATIENCE, TENANT, token};
+use super::real_nodes::{Nodes, TENANT, TIMEOUT, token};
 
 const TENANT_FILE: &str = r#"
 [tenant]
@@ -162,7 +162,7 @@ impl World {
     }
 
     async fn wait(&self, what: &str, is_done: impl AsyncFn() -> bool) {
-        let deadline = Instant::now() + 3 * PATIENCE;
+        let deadline = Instant::now() + 3 * TIMEOUT;
         while !is_done().await {
             assert!(Instant::now() < deadline, "timed out: {what}\n{:#?}", self.peer.lock());
             tokio::time::sleep(Duration::from_millis(50)).await;

@@ -20,7 +20,7 @@ use routing::keys::{KeyPath, Keys, Seed};
 use routing::state::State;
 use serde_json::{Value, json};
 
-use super::real_nodes::{Nodes, PATIENCE, TENANT, token};
+use super::real_nodes::{Nodes, TENANT, TIMEOUT, token};
 use super::tenant_files::file;
 
 /// A distinctive word that the test puts in a message, a customer ID, an address and an attribute, and then searches
@@ -28,8 +28,8 @@ use super::tenant_files::file;
 const WORD: &str = "quetzalcoatlus";
 const SHARD: ShardId = ShardId(1);
 
-fn files(folder: &Path, found: &mut Vec<PathBuf>) {
-    for entry in fs::read_dir(folder).into_iter().flatten().flatten() {
+fn files(dir: &Path, found: &mut Vec<PathBuf>) {
+    for entry in fs::read_dir(dir).into_iter().flatten().flatten() {
         match entry.path() {
             path if path.is_dir() => files(&path, found),
             path => found.push(path),
@@ -40,7 +40,7 @@ fn files(folder: &Path, found: &mut Vec<PathBuf>) {
 /// Reads every file in a node's data directory, skipping files that are deleted in the meantime.
 fn disk(nodes: &Nodes, node: u64) -> BTreeMap<PathBuf, Vec<u8>> {
     let mut found = Vec::new();
-    files(&nodes.folder().join(format!("node-{node}")), &mut found);
+    files(&nodes.dir().join(format!("node-{node}")), &mut found);
     let read = |path: PathBuf| Some((path.clone(), fs::read(path).ok()?));
     found.into_iter().filter_map(read).collect()
 }
@@ -92,9 +92,9 @@ fn leading_to(keys: &Keys, leaf: KeyPath) -> Vec<Seed> {
 }
 
 /// Decrypts a conversation's entries from the database of a stopped node with `keys`, and returns their `Debug` output.
-fn said(nodes: &Nodes, node: u64, keys: Keys, conversation: ConversationId) -> Vec<String> {
-    let folder = nodes.folder().join(format!("node-{node}")).join("rows");
-    let Ok(RowsOpened::Ready(rows)) = SledRows::open(&folder) else {
+fn decrypted_entries(nodes: &Nodes, node: u64, keys: Keys, conversation: ConversationId) -> Vec<String> {
+    let dir = nodes.dir().join(format!("node-{node}")).join("rows");
+    let Ok(RowsOpened::Ready(rows)) = SledRows::open(&dir) else {
         panic!("cannot open the database of node {node}");
     };
     let from = conversation_key(TENANT, conversation);
@@ -108,7 +108,7 @@ fn said(nodes: &Nodes, node: u64, keys: Keys, conversation: ConversationId) -> V
 }
 
 async fn until(what: &str, mut is_so: impl FnMut() -> Result<(), String>) {
-    let deadline = Instant::now() + 10 * PATIENCE;
+    let deadline = Instant::now() + 10 * TIMEOUT;
     while let Err(why) = is_so() {
         assert!(Instant::now() < deadline, "{what}: {why}");
         tokio::time::sleep(Duration::from_millis(500)).await;
@@ -157,7 +157,7 @@ async fn erased_data_is_removed_from_every_disk() {
     let away = 3;
     nodes.cluster.stop(away).await.unwrap();
     let keys_then = keys(&disk(&nodes, away)).pop().unwrap();
-    let rows = said(&nodes, away, keys_then, id);
+    let rows = decrypted_entries(&nodes, away, keys_then, id);
     assert!(rows.iter().any(|entry| entry.contains(WORD)), "{rows:?}");
 
     // Erase the contact while one node is down.
@@ -188,7 +188,7 @@ async fn erased_data_is_removed_from_every_disk() {
     nodes.cluster.kill(2).unwrap();
     nodes.cluster.start_node(2).unwrap();
     nodes.cluster.start_node(away).unwrap();
-    nodes.cluster.wait_ready(2 * PATIENCE).await.unwrap();
+    nodes.cluster.wait_ready(2 * TIMEOUT).await.unwrap();
     for node in nodes.cluster.ids() {
         until("nothing is left after a restart", || clean(&nodes, node)).await;
     }

@@ -11,7 +11,7 @@ use routing::ids::ConversationId;
 use serde_json::{Value, json};
 use tokio::time::timeout;
 
-use super::real_nodes::{Nodes, PATIENCE, token};
+use super::real_nodes::{Nodes, TIMEOUT, token};
 
 const POLICY: &str = r#"
 [tenant]
@@ -74,7 +74,7 @@ impl World {
     }
 
     async fn wait(&self, id: ConversationId, what: &str, is_so: impl Fn(&Value) -> bool) {
-        let until = Instant::now() + PATIENCE;
+        let until = Instant::now() + TIMEOUT;
         loop {
             let now = self.conversation(id).await;
             if is_so(&now) {
@@ -100,7 +100,7 @@ impl World {
     }
 
     async fn leader(&self) -> u64 {
-        let until = Instant::now() + PATIENCE;
+        let until = Instant::now() + TIMEOUT;
         loop {
             let status = self.nodes.cluster.status(1).await.unwrap();
             if let Some(leader) = status.leader(1) {
@@ -138,7 +138,7 @@ async fn routing_continues_after_each_actor_panics_once() {
             ada.break_connection();
         }
         world.wait(id, point, offered).await;
-        let until = Instant::now() + PATIENCE;
+        let until = Instant::now() + TIMEOUT;
         while world.restarts(1, actor_type).await == before {
             assert!(Instant::now() < until, "the failpoint {point} never fired");
             tokio::time::sleep(Duration::from_millis(50)).await;
@@ -165,7 +165,7 @@ async fn customer_disconnect_is_detected_despite_an_actor_panic() {
         .wait(id, "the customer to be there", |view| view["customer_present"] == true)
         .await;
     // Once the actor exists, its next message is the disconnect, which triggers the panic.
-    let until = Instant::now() + PATIENCE;
+    let until = Instant::now() + TIMEOUT;
     while world.metric(1, "kaiwa_actors", "conversation").await == 0 {
         assert!(Instant::now() < until, "the conversation actor did not start");
         tokio::time::sleep(Duration::from_millis(50)).await;
@@ -191,7 +191,7 @@ async fn crash_loop_is_bounded_and_transfers_leadership() {
         let begun = customer.start(BTreeMap::new(), Some("hello")).await.unwrap();
         world.wait(begun.conversation.unwrap(), point, offered).await;
         // The failing node may have made the offer before it transferred leadership.
-        let until = Instant::now() + PATIENCE;
+        let until = Instant::now() + TIMEOUT;
         while world.leader().await == bad {
             assert!(Instant::now() < until, "{point}: leadership was not transferred");
             tokio::time::sleep(Duration::from_millis(50)).await;
@@ -218,7 +218,7 @@ async fn stalled_client_thread_does_not_block_commits_or_offers() {
     ada.sign_in().await.unwrap();
     let (customer, _hears) = Client::connect(other, token("k", Role::Customer, "cus"), 2);
     customer.start(BTreeMap::new(), None).await.unwrap();
-    let until = Instant::now() + PATIENCE;
+    let until = Instant::now() + TIMEOUT;
     let decided = async || {
         let scrape = cluster.metrics(leader).await.unwrap();
         scrape.sum("kaiwa_assign_decisions_total", "policy=\"offer\"") > 0.0
@@ -245,7 +245,7 @@ async fn next_frame<T>(events: &mut ClientEvents, what: &str, pick: impl Fn(Serv
             }
         }
     };
-    timeout(PATIENCE, found).await.expect(what)
+    timeout(TIMEOUT, found).await.expect(what)
 }
 
 /// Connects an agent and signs them in after the initial snapshot has arrived, so that every offer comes as a
@@ -293,7 +293,7 @@ impl Chat {
     /// Sends messages until `is_done`, at most ten per second to stay below the rate limit.
     async fn write_until(&mut self, what: &str, is_done: impl AsyncFn() -> bool) {
         let (until, mut pace) = (
-            Instant::now() + PATIENCE,
+            Instant::now() + TIMEOUT,
             tokio::time::interval(Duration::from_millis(100)),
         );
         loop {

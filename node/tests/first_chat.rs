@@ -18,7 +18,7 @@ fn blocks(language: &str) -> String {
 #[test]
 #[ignore = "needs curl, Python and Node.js: cargo xtask suite smoke"]
 fn the_first_chat_commands_work() {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let [cluster, api, admin, shop] = [(); 4].map(|()| cluster::ports::reserve().unwrap().port().to_string());
     let at = |port: &str| format!("127.0.0.1:{port}");
     let script = [
@@ -49,7 +49,7 @@ fn the_first_chat_commands_work() {
             "-c",
             &script.replace("127.0.0.1\", 8080", &format!("127.0.0.1\", {shop}")),
         ])
-        .current_dir(folder.path())
+        .current_dir(dir.path())
         .env("PATH", path)
         .env("KAIWA_NODE__CLUSTER_LISTEN", at(&cluster))
         .env("KAIWA_NODE__API_LISTEN", at(&api))

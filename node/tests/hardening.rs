@@ -17,11 +17,11 @@ use tokio::net::TcpStream;
 
 use super::real_nodes::{self, TENANT};
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Starts one node from a shell that first runs the command `first`, and loads the demo tenant. `more` is added to the
 /// node's configuration.
-async fn start(folder: &Path, first: &str, more: &str) -> LocalCluster {
+async fn start(dir: &Path, first: &str, more: &str) -> LocalCluster {
     let script = format!("{first}; exec \"$0\" \"$@\"");
     let place = NodeSetup {
         launcher: ["sh", "-c", &script].map(Into::into).into(),
@@ -30,7 +30,7 @@ async fn start(folder: &Path, first: &str, more: &str) -> LocalCluster {
     let options = LocalOptions {
         more: more.to_owned(),
         places: BTreeMap::from([(1, place)]),
-        ..real_nodes::options(folder, 1)
+        ..real_nodes::options(dir, 1)
     };
     let cluster = LocalCluster::start(options).await.expect("the node starts");
     let tenant = Path::new(env!("CARGO_MANIFEST_DIR")).join("../ops/demo-tenant.toml");
@@ -73,8 +73,8 @@ async fn write_many(wire: &mut TcpStream, key: &str, count: usize) {
 #[tokio::test(flavor = "multi_thread")]
 async fn idle_connection_flood_does_not_block_writes_or_other_clients() {
     Descriptors::raise();
-    let folder = tempfile::tempdir().unwrap();
-    let mut cluster = start(folder.path(), "ulimit -Sn 100; ulimit -Hn 400", "").await;
+    let dir = tempfile::tempdir().unwrap();
+    let mut cluster = start(dir.path(), "ulimit -Sn 100; ulimit -Hn 400", "").await;
     let port = cluster.ports(1).unwrap().api;
     let http = reqwest::Client::builder()
         .pool_max_idle_per_host(0)
@@ -103,14 +103,14 @@ async fn idle_connection_flood_does_not_block_writes_or_other_clients() {
     assert!(cut + refused >= 600.0, "{cut} dropped, {refused} rejected");
     assert_eq!(cluster.running(), [1]);
     drop(silent);
-    cluster.stop_all(PATIENCE).await.unwrap();
+    cluster.stop_all(TIMEOUT).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn node_recovers_from_file_descriptor_exhaustion() {
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let mut cluster = start(
-        folder.path(),
+        dir.path(),
         "export KAIWA_CLUSTER__SNAPSHOT_ENTRIES=100 KAIWA_CLUSTER__RETAINED_LOG_ENTRIES=0",
         "",
     )
@@ -135,7 +135,7 @@ async fn node_recovers_from_file_descriptor_exhaustion() {
     write_many(&mut wire, cluster.admin_key(), 1).await;
     allowed(4);
     write_many(&mut wire, cluster.admin_key(), 300).await;
-    let until = Instant::now() + PATIENCE;
+    let until = Instant::now() + TIMEOUT;
     while !fs::read_to_string(cluster.log_file(1))
         .unwrap()
         .contains("the replica is closed")
@@ -149,37 +149,37 @@ async fn node_recovers_from_file_descriptor_exhaustion() {
     }
     assert_eq!(cluster.running(), [1], "{}", cluster.log_tail(1));
     allowed(1_000);
-    cluster.wait_ready(PATIENCE).await.unwrap();
-    let until = Instant::now() + PATIENCE;
+    cluster.wait_ready(TIMEOUT).await.unwrap();
+    let until = Instant::now() + TIMEOUT;
     while let Err(error) = write(&cluster, 1).await {
         assert!(Instant::now() < until, "{error:#}");
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
     assert_eq!(cluster.running(), [1], "the node must recover without a restart");
-    cluster.stop_all(PATIENCE).await.unwrap();
+    cluster.stop_all(TIMEOUT).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn data_files_are_accessible_only_to_their_owner() {
-    let folder = tempfile::tempdir().unwrap();
-    let data = folder.path().join("node-1");
+    let dir = tempfile::tempdir().unwrap();
+    let data = dir.path().join("node-1");
     // Create the directory with the permissions that an operator might give it.
     fs::create_dir(&data).unwrap();
     fs::set_permissions(&data, Permissions::from_mode(0o755)).unwrap();
-    let mut cluster = start(folder.path(), "umask 022", "").await;
+    let mut cluster = start(dir.path(), "umask 022", "").await;
     write(&cluster, 1).await.unwrap();
-    cluster.stop_all(PATIENCE).await.unwrap();
+    cluster.stop_all(TIMEOUT).await.unwrap();
     let mut found = 0;
-    let mut folders = vec![data];
-    while let Some(folder) = folders.pop() {
-        let entries = fs::read_dir(&folder).unwrap().map(|entry| entry.unwrap().path());
-        for path in entries.chain([folder.clone()]) {
+    let mut dirs = vec![data];
+    while let Some(dir) = dirs.pop() {
+        let entries = fs::read_dir(&dir).unwrap().map(|entry| entry.unwrap().path());
+        for path in entries.chain([dir.clone()]) {
             let about = fs::metadata(&path).unwrap();
             let private = if about.is_dir() { 0o700 } else { 0o600 };
             assert_eq!(about.permissions().mode() & 0o777, private, "{}", path.display());
             found += 1;
-            if about.is_dir() && path != folder {
-                folders.push(path);
+            if about.is_dir() && path != dir {
+                dirs.push(path);
             }
         }
     }

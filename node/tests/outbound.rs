@@ -12,7 +12,7 @@ use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use super::real_nodes::{Nodes, PATIENCE, PLAIN, token};
+use super::real_nodes::{Nodes, PLAIN, TIMEOUT, token};
 
 /// Accepts every email and passes its source to `inbox`.
 async fn smtp_server(listener: TcpListener, inbox: mpsc::UnboundedSender<String>) {
@@ -56,7 +56,7 @@ async fn write_first(nodes: &Nodes, message: Value) -> String {
 async fn failure(nodes: &Nodes, conversation: &str) -> String {
     let boss = token("k", Role::Supervisor, "boss");
     let path = format!("conversations/{conversation}/entries");
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         let (_, page) = nodes.call(Method::GET, &path, &boss, None).await;
         let mut contents = page["entries"]
@@ -91,7 +91,7 @@ async fn outbound_email_is_sent_or_marked_undelivered() {
     put("channel/help", &account).await;
 
     write_first(&nodes, json!({"text": "It is ready."})).await;
-    let mail = timeout(PATIENCE, inbox.recv()).await.unwrap().unwrap();
+    let mail = timeout(TIMEOUT, inbox.recv()).await.unwrap().unwrap();
     for line in ["To: kai@example.net", "Subject: Your repair", "It is ready."] {
         assert!(mail.lines().any(|sent| sent == line), "no `{line}` in {mail}");
     }

@@ -19,7 +19,7 @@ pub(crate) const TENANT: TenantId = TenantId(0x0193_0000_0000_7000_8000_0000_000
 /// The HS256 secret of every signing key in these tests.
 pub(crate) const SECRET: &str = "a secret for tests only, of more than 32 bytes";
 /// The timeout for operations that normally finish quickly. It is generous to tolerate a busy machine.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(30);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A tenant file with one key, one queue and a supervisor.
 pub(crate) const PLAIN: &str = r#"
@@ -51,9 +51,9 @@ pub(crate) struct Nodes {
     _folder: TempDir,
 }
 
-/// Returns the options for a cluster of `nodes` nodes that run the binary under test in `folder`.
-pub(crate) fn options(folder: &Path, nodes: u64) -> LocalOptions {
-    LocalOptions::new(env!("CARGO_BIN_EXE_kaiwa"), folder, nodes)
+/// Returns the options for a cluster of `nodes` nodes that run the binary under test in `dir`.
+pub(crate) fn options(dir: &Path, nodes: u64) -> LocalOptions {
+    LocalOptions::new(env!("CARGO_BIN_EXE_kaiwa"), dir, nodes)
 }
 
 impl Nodes {
@@ -64,15 +64,15 @@ impl Nodes {
 
     /// Starts a cluster of `nodes` nodes with the TOML text `more` added to each node's configuration.
     async fn configured(nodes: u64, more: &str) -> Self {
-        let folder = tempfile::tempdir().unwrap();
+        let dir = tempfile::tempdir().unwrap();
         let options = LocalOptions {
             more: more.to_owned(),
-            ..options(folder.path(), nodes)
+            ..options(dir.path(), nodes)
         };
         Self {
             cluster: LocalCluster::start(options).await.unwrap(),
             http: reqwest::Client::new(),
-            _folder: folder,
+            _folder: dir,
         }
     }
 
@@ -103,24 +103,24 @@ impl Nodes {
 
     /// Starts nodes that all have the setup `place`, and loads the tenant `file`.
     pub(crate) async fn with_tenant_on(nodes: u64, file: &str, place: NodeSetup) -> Self {
-        let folder = tempfile::tempdir().unwrap();
+        let dir = tempfile::tempdir().unwrap();
         let options = LocalOptions {
             places: (1..=nodes).map(|id| (id, place.clone())).collect(),
-            ..options(folder.path(), nodes)
+            ..options(dir.path(), nodes)
         };
-        let path = folder.path().join("tenant.toml");
+        let path = dir.path().join("tenant.toml");
         std::fs::write(&path, file).unwrap();
         let cluster = LocalCluster::start(options).await.unwrap();
         cluster.load_tenant(&path, TENANT).unwrap();
         Self {
             cluster,
             http: reqwest::Client::new(),
-            _folder: folder,
+            _folder: dir,
         }
     }
 
     /// Returns the directory that contains the nodes' configuration and data.
-    pub(crate) fn folder(&self) -> &Path {
+    pub(crate) fn dir(&self) -> &Path {
         self._folder.path()
     }
 
@@ -181,7 +181,7 @@ impl Socket {
     }
 
     pub(crate) async fn next(&mut self) -> Message {
-        let next = tokio::time::timeout(PATIENCE, self.0.next()).await;
+        let next = tokio::time::timeout(TIMEOUT, self.0.next()).await;
         next.expect("a frame arrives in time")
             .expect("the socket is open")
             .expect("the frame is valid")
@@ -198,7 +198,7 @@ impl Socket {
     pub(crate) async fn close_code(&mut self) -> u16 {
         loop {
             if let Message::Close(frame) = self.next().await {
-                let end = tokio::time::timeout(PATIENCE, self.0.next()).await;
+                let end = tokio::time::timeout(TIMEOUT, self.0.next()).await;
                 assert!(matches!(end, Ok(None)), "{end:?}");
                 return frame.expect("a close code").code.into();
             }

@@ -27,9 +27,9 @@ async fn acknowledged(socket: &mut Socket, frame: Value) -> Value {
     }
 }
 
-/// Appends the content of every file under `folder` to `found`.
-fn files(folder: &Path, found: &mut Vec<String>) {
-    for entry in fs::read_dir(folder).unwrap().map(Result::unwrap) {
+/// Appends the content of every file under `dir` to `found`.
+fn files(dir: &Path, found: &mut Vec<String>) {
+    for entry in fs::read_dir(dir).unwrap().map(Result::unwrap) {
         match entry.file_type().unwrap() {
             kind if kind.is_dir() => files(&entry.path(), found),
             kind if kind.is_file() => {
@@ -101,7 +101,7 @@ async fn redacted_text_is_never_written_to_disk() {
 
     nodes.cluster.stop_all(Duration::from_secs(30)).await.unwrap();
     let mut all = Vec::new();
-    files(nodes.folder(), &mut all);
+    files(nodes.dir(), &mut all);
     let stands = |text: &str| all.iter().filter(|file| file.contains(text)).count();
     assert!(
         stands("KD-777") >= 3,

@@ -8,11 +8,11 @@ use serde_json::json;
 
 use super::api_parity::{TENANT, whole_conversation};
 use super::permissions::ends;
-use super::real_nodes::{Nodes, PATIENCE, Socket, token};
+use super::real_nodes::{Nodes, Socket, TIMEOUT, token};
 
 /// Waits until exactly the nodes in `wanted` have a replica of the tenant's shard.
 async fn held_by(nodes: &Nodes, wanted: &[u64]) {
-    let until = Instant::now() + 2 * PATIENCE;
+    let until = Instant::now() + 2 * TIMEOUT;
     loop {
         let mut held = Vec::new();
         for id in 1..=4 {
@@ -83,7 +83,7 @@ async fn node_without_a_replica_serves_the_tenant() {
     );
     assert_eq!(page["events"][0]["subject"], "redaction_rule/secrets", "{page}");
 
-    let backup = nodes.folder().join("backup").display().to_string();
+    let backup = nodes.dir().join("backup").display().to_string();
     let alone = nodes
         .cluster
         .kaiwa(1, &["backup", "create", &backup])

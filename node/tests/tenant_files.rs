@@ -21,8 +21,8 @@ pub(crate) fn file(queue: &str) -> String {
 }
 
 fn load(cluster: &LocalCluster, text: &str) -> Output {
-    let folder = tempfile::tempdir().unwrap();
-    let path = folder.path().join("tenant.toml");
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("tenant.toml");
     std::fs::write(&path, text).unwrap();
     let path = path.to_str().unwrap();
     tenant(cluster, 1, &["load", path, "--tenant", &TENANT.to_string()])

@@ -23,7 +23,7 @@ use tokio::sync::mpsc;
 use tokio::time::timeout;
 
 use self::pigeon::PigeonConfig;
-use super::real_nodes::{Nodes, PATIENCE, PLAIN, TENANT, token};
+use super::real_nodes::{Nodes, PLAIN, TENANT, TIMEOUT, token};
 
 const TEST_NAME: &str = "toy_channel::a_registered_driver_is_validated_receives_and_sends";
 /// The environment variable with the node's configuration file. It is set only in the node's process.
@@ -132,7 +132,7 @@ async fn a_registered_driver_is_validated_receives_and_sends() {
 
     // The queue's greeting is the reply. It is split because of `max_chars`.
     for text in ["Thank you", "for writing."] {
-        let body = timeout(PATIENCE, sent.recv()).await.unwrap().unwrap();
+        let body = timeout(TIMEOUT, sent.recv()).await.unwrap().unwrap();
         assert_eq!(body, json!({"token": "coo", "to": "hana", "text": text}));
     }
     provider.abort();

@@ -15,7 +15,7 @@ use prost::Message;
 use protocol::token::Role;
 use serde_json::{Value, json};
 
-use super::real_nodes::{self, PATIENCE, PLAIN, Socket, TENANT, token};
+use super::real_nodes::{self, PLAIN, Socket, TENANT, TIMEOUT, token};
 
 /// The collected spans by trace ID, each with the node that exported it.
 type Traces = Arc<Mutex<BTreeMap<Vec<u8>, Vec<(String, Span)>>>>;
@@ -46,7 +46,7 @@ async fn collector() -> (String, Traces) {
 
 /// Returns the next frame that satisfies `is_it`. Panics on an error frame or on timeout.
 async fn heard(socket: &mut Socket, is_it: impl Fn(&Value) -> bool) -> Value {
-    let until = Instant::now() + PATIENCE;
+    let until = Instant::now() + TIMEOUT;
     loop {
         let frame = socket.frame().await;
         assert!(frame["type"] != "error" && Instant::now() < until, "{frame}");
@@ -59,14 +59,14 @@ async fn heard(socket: &mut Socket, is_it: impl Fn(&Value) -> bool) -> Value {
 #[tokio::test(flavor = "multi_thread")]
 async fn message_delivery_across_nodes_is_one_trace() {
     let (url, traces) = collector().await;
-    let folder = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     let options = LocalOptions {
         more: format!("[tracing]\notlp_url = \"{url}\"\nsample_one_in = 1\n"),
         log: "info,runtime::traces=debug".to_owned(),
-        ..real_nodes::options(folder.path(), 3)
+        ..real_nodes::options(dir.path(), 3)
     };
     let cluster = LocalCluster::start(options).await.unwrap();
-    let tenant = folder.path().join("tenant.toml");
+    let tenant = dir.path().join("tenant.toml");
     std::fs::write(&tenant, PLAIN).unwrap();
     cluster.load_tenant(&tenant, TENANT).unwrap();
 
@@ -86,7 +86,7 @@ async fn message_delivery_across_nodes_is_one_trace() {
         heard(socket, |frame| frame["content"]["body"]["text"] == text).await;
     }
 
-    let until = Instant::now() + PATIENCE;
+    let until = Instant::now() + TIMEOUT;
     let trace = loop {
         let found = traces
             .lock()

@@ -9,7 +9,7 @@ use routing::command::VERSION;
 use routing::ids::QueueId;
 use serde_json::json;
 
-use super::real_nodes::{Nodes, PATIENCE, PLAIN, TENANT};
+use super::real_nodes::{Nodes, PLAIN, TENANT, TIMEOUT};
 
 /// The timeout for a node to start, which matches that of `LocalCluster::start`.
 const START_DEADLINE: Duration = Duration::from_secs(120);
@@ -33,7 +33,7 @@ async fn replace(cluster: &mut LocalCluster, node: u64, build: &str) {
 
 /// Polls `check` until it succeeds, and fails with its last error at the deadline.
 async fn eventually(check: impl AsyncFn() -> anyhow::Result<()>) {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     while let Err(error) = check().await {
         assert!(Instant::now() < deadline, "{error:#}");
         tokio::time::sleep(Duration::from_millis(50)).await;
@@ -49,7 +49,7 @@ async fn put_queue(cluster: &LocalCluster, node: u64, number: u128) {
 
 /// Waits until all three nodes are ready and have the same state at `version`, with the queues numbered `1..=queues`.
 async fn assert_converges(cluster: &mut LocalCluster, version: u16, queues: u128) {
-    cluster.wait_ready(PATIENCE).await.unwrap();
+    cluster.wait_ready(TIMEOUT).await.unwrap();
     eventually(async || {
         let mut states = BTreeSet::new();
         for node in 1..=3 {

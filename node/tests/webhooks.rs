@@ -14,7 +14,7 @@ use reqwest::Method;
 use serde_json::{Value, json};
 use std::sync::Mutex;
 
-use super::real_nodes::{Nodes, PATIENCE, TENANT, token};
+use super::real_nodes::{Nodes, TENANT, TIMEOUT, token};
 use super::tenant_files::file;
 
 /// A fake webhook endpoint that records each accepted event with its `webhook-id`, in order of arrival.
@@ -115,7 +115,7 @@ async fn every_event_arrives_in_order_despite_failover() {
     receiver.is_moody.store(false, Ordering::Relaxed);
 
     let expected: Vec<String> = (0..40).map(|number| number.to_string()).collect();
-    let until = Instant::now() + 3 * PATIENCE;
+    let until = Instant::now() + 3 * TIMEOUT;
     loop {
         let texts = texts(&receiver);
         if texts.len() == chats.len() && texts.values().all(|all| all.len() == 40) {
@@ -127,7 +127,7 @@ async fn every_event_arrives_in_order_despite_failover() {
     }
     let path = format!("/v1/admin/tenants/{TENANT}/webhooks");
     // A webhook's status is recorded every two seconds.
-    let until = Instant::now() + PATIENCE;
+    let until = Instant::now() + TIMEOUT;
     loop {
         let status = nodes.cluster.admin(other, Method::GET, &path, None).await.unwrap();
         if status["webhooks"][1]["state"] == "failing" {

@@ -299,10 +299,10 @@ pub async fn page(
     state: &AppState,
     identity: &Identity,
     filter: ConversationFilter,
-    wanted: &ConversationListParams,
+    params: &ConversationListParams,
 ) -> Reply<ConversationPage> {
-    let limit = page_limit(wanted.limit, PAGE_MAX)?;
-    let after = wanted.cursor;
+    let limit = page_limit(params.limit, PAGE_MAX)?;
+    let after = params.cursor;
     let views = state
         .query(identity.tenant, query::Conversations { filter, after, limit })
         .await?;
@@ -337,9 +337,9 @@ pub fn visible_views(state: &AppState, views: &[ConversationView], identity: &Id
 pub async fn list(
     State(state): State<AppState>,
     Caller(identity): Caller,
-    QueryParams(wanted): QueryParams<ConversationListParams>,
+    QueryParams(params): QueryParams<ConversationListParams>,
 ) -> Reply<ConversationPage> {
-    let filter = match (&identity.who, wanted.filter()?) {
+    let filter = match (&identity.who, params.filter()?) {
         (IdentityKind::Customer(customer), None) => ConversationFilter::Customer(customer.clone()),
         (IdentityKind::Customer(_), Some(_)) => {
             return Err(Problem::forbidden("customers can list only their own conversations"));
@@ -357,7 +357,7 @@ pub async fn list(
         }
         (_, filter) => filter.unwrap_or(ConversationFilter::All),
     };
-    page(&state, &identity, filter, &wanted).await
+    page(&state, &identity, filter, &params).await
 }
 
 /// Retrieves a conversation.

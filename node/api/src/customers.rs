@@ -160,19 +160,19 @@ impl From<Profile> for Contact {
 }
 
 /// Returns a page of contacts, or the contacts that have the requested address.
-pub(super) async fn page(state: &AppState, tenant: TenantId, wanted: ContactListParams) -> Reply<ContactPage> {
-    let limit = page_limit(wanted.limit, PAGE_MAX)?;
-    let (found, next) = match wanted.address {
+pub(super) async fn page(state: &AppState, tenant: TenantId, params: ContactListParams) -> Reply<ContactPage> {
+    let limit = page_limit(params.limit, PAGE_MAX)?;
+    let (found, next) = match params.address {
         Some(address) => {
             let address = normalize_email(address);
-            let channel = Channel(wanted.channel.unwrap_or_else(|| "email".to_owned()));
+            let channel = Channel(params.channel.unwrap_or_else(|| "email".to_owned()));
             let found = state
                 .query(tenant, query::ContactsByAddress { channel, address })
                 .await?;
             (found, None)
         }
         None => {
-            let after = wanted.cursor.map(CustomerId);
+            let after = params.cursor.map(CustomerId);
             let found = state.query(tenant, query::Contacts { after, limit }).await?;
             let next = found.last().filter(|_| is_full(&found, limit));
             let next = next.map(|last| last.customer.0.clone());
@@ -287,9 +287,9 @@ impl ContactValidator {
 pub async fn list(
     State(state): State<AppState>,
     Staff(identity): Staff,
-    QueryParams(wanted): QueryParams<ContactListParams>,
+    QueryParams(params): QueryParams<ContactListParams>,
 ) -> Reply<ContactPage> {
-    page(&state, identity.tenant, wanted).await
+    page(&state, identity.tenant, params).await
 }
 
 /// Retrieves a contact by its primary ID or any merged ID.
@@ -369,12 +369,12 @@ pub async fn history(
     State(state): State<AppState>,
     Staff(identity): Staff,
     PathParams(customer): PathParams<String>,
-    QueryParams(wanted): QueryParams<ContactHistoryParams>,
+    QueryParams(params): QueryParams<ContactHistoryParams>,
 ) -> Reply<ConversationPage> {
-    let limit = page_limit(wanted.limit, PAGE_MAX)?;
+    let limit = page_limit(params.limit, PAGE_MAX)?;
     let profile = profile(&state, identity.tenant, customer).await?;
     let customers = [vec![profile.customer], profile.others].concat();
-    let before = wanted.cursor;
+    let before = params.cursor;
     let question = query::ContactHistory {
         customers,
         before,
@@ -392,7 +392,7 @@ pub async fn history(
     }))
 }
 
-async fn same(
+async fn set_merged(
     (state, identity, key): (AppState, Identity, RequestKey),
     customer: String,
     MergeContactRequest { merged_id }: MergeContactRequest,
@@ -436,7 +436,7 @@ pub async fn merge(
     PathParams(customer): PathParams<String>,
     JsonBody(other): JsonBody<MergeContactRequest>,
 ) -> Reply<ReceiptBody> {
-    same((state, identity, key), customer, other, true).await
+    set_merged((state, identity, key), customer, other, true).await
 }
 
 /// Undoes a contact merge.
@@ -457,7 +457,7 @@ pub async fn unmerge(
     PathParams(customer): PathParams<String>,
     JsonBody(other): JsonBody<MergeContactRequest>,
 ) -> Reply<ReceiptBody> {
-    same((state, identity, key), customer, other, false).await
+    set_merged((state, identity, key), customer, other, false).await
 }
 
 /// Links an anonymous visitor to the signed-in customer.

@@ -142,9 +142,9 @@ impl ReportParams {
 }
 
 /// Allows supervisors to read any report, and agents to read reports that are filtered to themselves.
-fn may_read(identity: &Identity, wanted: &ReportParams) -> Result<(), Problem> {
+fn may_read(identity: &Identity, params: &ReportParams) -> Result<(), Problem> {
     match identity.agent() {
-        Some(own) if wanted.agent == Some(own) => Ok(()),
+        Some(own) if params.agent == Some(own) => Ok(()),
         _ => require_supervisor(identity),
     }
 }
@@ -164,13 +164,13 @@ fn aggregate_intervals(lines: Vec<ReportLine>, from_ms: Millis, step_ms: u64) ->
 pub(crate) async fn build_report(
     state: &AppState,
     tenant: TenantId,
-    wanted: &ReportParams,
+    params: &ReportParams,
     headers: &HeaderMap,
 ) -> Result<Response, Problem> {
-    let (question, csv) = (wanted.question()?, wanted.wants_csv(headers)?);
+    let (question, csv) = (params.question()?, params.wants_csv(headers)?);
     let (from_ms, until_ms) = (quarter_hour_of(question.from_ms), question.until_ms);
     let lines = state.query(tenant, query::Report(question)).await?;
-    let intervals = wanted.intervals.map_or(1, NonZeroU16::get);
+    let intervals = params.intervals.map_or(1, NonZeroU16::get);
     let lines = aggregate_intervals(lines, from_ms, u64::from(intervals) * QUARTER_HOUR_MS);
     let rows: Vec<ReportRow> = lines.iter().map(ReportRow::from).collect();
     if !csv {
@@ -250,10 +250,10 @@ pub async fn report(
     State(state): State<AppState>,
     Caller(identity): Caller,
     headers: HeaderMap,
-    QueryParams(wanted): QueryParams<ReportParams>,
+    QueryParams(params): QueryParams<ReportParams>,
 ) -> Result<Response, Problem> {
-    may_read(&identity, &wanted)?;
-    build_report(&state, identity.tenant, &wanted, &headers).await
+    may_read(&identity, &params)?;
+    build_report(&state, identity.tenant, &params, &headers).await
 }
 
 /// Retrieves real-time KPIs.
@@ -300,9 +300,9 @@ pub async fn own_wallboard(
 pub async fn own_intraday(
     State(state): State<AppState>,
     Supervisor(identity): Supervisor,
-    QueryParams(wanted): QueryParams<IntradayParams>,
+    QueryParams(params): QueryParams<IntradayParams>,
 ) -> Reply<IntradayReport> {
-    intraday::build_report(&state, identity.tenant, wanted).await
+    intraday::build_report(&state, identity.tenant, params).await
 }
 
 /// Retrieves customer satisfaction and conversion metrics for a time range.
@@ -319,9 +319,9 @@ pub async fn own_intraday(
 pub async fn own_feedback(
     State(state): State<AppState>,
     Supervisor(identity): Supervisor,
-    QueryParams(wanted): QueryParams<FeedbackReportParams>,
+    QueryParams(params): QueryParams<FeedbackReportParams>,
 ) -> Reply<FeedbackReport> {
-    feedback::build_report(&state, identity.tenant, wanted).await
+    feedback::build_report(&state, identity.tenant, params).await
 }
 
 /// Simulates past traffic under different routing policies.
@@ -340,9 +340,9 @@ pub async fn own_feedback(
 pub async fn own_replay(
     State(state): State<AppState>,
     Supervisor(identity): Supervisor,
-    JsonBody(wanted): JsonBody<ReplayRequest, POLICY_MAX_BYTES>,
+    JsonBody(request): JsonBody<ReplayRequest, POLICY_MAX_BYTES>,
 ) -> Reply<ReplayResponse> {
-    replay::run_replay(&state, identity.tenant, wanted).await
+    replay::run_replay(&state, identity.tenant, request).await
 }
 
 /// Retrieves the active routing policy.

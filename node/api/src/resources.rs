@@ -8,7 +8,7 @@ use engine::{AppState, Reply};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-use crate::admin::resources::{AnyResourcePage, ResourcesAsked, known_of, page};
+use crate::admin::resources::{AnyResourcePage, ResourceListParams, known_of, page};
 
 /// Returns the routes that let staff read configuration resources.
 pub fn routes() -> OpenApiRouter<AppState> {
@@ -22,15 +22,15 @@ pub fn routes() -> OpenApiRouter<AppState> {
 /// available to staff.
 #[utoipa::path(
     get, path = "/v1/resources/{kind}", tag = "resources",
-    params(("kind" = String, Path, description = "The kind of resource, such as `canned_response` or `disposition`."), ResourcesAsked),
+    params(("kind" = String, Path, description = "The kind of resource, such as `canned_response` or `disposition`."), ResourceListParams),
     responses((status = 200, body = AnyResourcePage))
 )]
 pub async fn list(
     State(state): State<AppState>,
     Staff(identity): Staff,
     PathParams(kind): PathParams<String>,
-    QueryParams(wanted): QueryParams<ResourcesAsked>,
+    QueryParams(params): QueryParams<ResourceListParams>,
 ) -> Reply<AnyResourcePage> {
     known_of(&kind, |kind| kind.for_staff)?;
-    page(&state, identity.tenant, kind, wanted).await
+    page(&state, identity.tenant, kind, params).await
 }

@@ -3,7 +3,7 @@
 use axum::extract::State;
 use engine::http::caller::Staff;
 use engine::http::input::{QueryParams, page_limit};
-use engine::query::{self, Excerpt, SearchScope, has_words};
+use engine::query::{self, Excerpt, SearchScope, has_search_terms};
 use engine::service::commands::{audit_view, search_scope};
 use engine::{AppState, Reply};
 use futures::future::try_join_all;
@@ -96,16 +96,16 @@ impl From<Excerpt> for EntryMatch {
 pub async fn search(
     State(state): State<AppState>,
     Staff(identity): Staff,
-    QueryParams(asked): QueryParams<SearchParams>,
+    QueryParams(params): QueryParams<SearchParams>,
 ) -> Reply<SearchPage> {
     let SearchParams {
         text,
         mine,
         cursor,
         limit,
-    } = asked;
+    } = params;
     let limit = page_limit(limit.or(Some(20)), SEARCH_PAGE_MAX)?;
-    if text.len() > SEARCH_TEXT_MAX_BYTES || !(mine || has_words(&text)) {
+    if text.len() > SEARCH_TEXT_MAX_BYTES || !(mine || has_search_terms(&text)) {
         let detail = format!("`text` must contain at least one word and be at most {SEARCH_TEXT_MAX_BYTES} bytes long");
         return Err(Problem::bad_request("bad_parameter", detail));
     }

@@ -294,7 +294,7 @@ pub async fn translate(
     State(state): State<AppState>,
     _: Administrator,
     PathParams(tenant): PathParams<TenantId>,
-    JsonBody(asked): JsonBody<TranslationRequest>,
+    JsonBody(request): JsonBody<TranslationRequest>,
 ) -> Reply<Translation> {
-    asked.ask(&state, tenant).await
+    request.ask(&state, tenant).await
 }

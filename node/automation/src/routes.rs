@@ -262,7 +262,7 @@ impl TranslationRequest {
 pub async fn translate(
     State(state): State<AppState>,
     Staff(identity): Staff,
-    JsonBody(asked): JsonBody<TranslationRequest>,
+    JsonBody(request): JsonBody<TranslationRequest>,
 ) -> Reply<Translation> {
-    asked.ask(&state, identity.tenant).await
+    request.ask(&state, identity.tenant).await
 }

@@ -22,9 +22,9 @@ const WAIT_MAX: u64 = 120;
 pub(super) struct Sounds(HashMap<String, Vec<i16>>);
 
 impl Sounds {
-    pub(super) fn read(folder: &Path) -> Result<Self> {
+    pub(super) fn read(dir: &Path) -> Result<Self> {
         let mut all = HashMap::new();
-        for entry in std::fs::read_dir(folder).with_context(|| format!("cannot read --sounds {}", folder.display()))? {
+        for entry in std::fs::read_dir(dir).with_context(|| format!("cannot read --sounds {}", dir.display()))? {
             let path = entry?.path();
             if let Some(name) = path.file_name().and_then(|name| name.to_str()?.strip_suffix(".wav")) {
                 all.insert(
@@ -37,7 +37,7 @@ impl Sounds {
             ensure!(
                 all.contains_key(name),
                 "{} does not contain {name}.wav; run ops/telephone/sounds.sh to generate the required sounds",
-                folder.display()
+                dir.display()
             );
         }
         Ok(Self(all))

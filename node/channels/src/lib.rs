@@ -220,7 +220,7 @@ pub(crate) async fn record_delivery_status(
     state: &AppState,
     (tenant, by): (TenantId, &str),
     sent: SentMessage,
-    fate: DeliveryStatus,
+    delivery: DeliveryStatus,
 ) -> Result<(), Problem> {
     let identity = Identity {
         tenant,
@@ -229,7 +229,7 @@ pub(crate) async fn record_delivery_status(
     };
     let command = Command::UpdateDelivery {
         sent,
-        status: fate.fit(),
+        status: delivery.fit(),
     };
     match state.submit(&identity, RequestKey::own(), command).await {
         Err(problem) if problem.retry_after_ms.is_none() => Ok(()),

@@ -325,7 +325,7 @@ impl ChannelSender {
             Err(why) => SendResult::Rejected(why.clone()),
         };
         metrics::channel_sent(result.label());
-        let fate = match result {
+        let status = match result {
             SendResult::Accepted(id) => DeliveryStatus::Accepted(id.map(|id| provider_id(&self.name, &id))),
             SendResult::Rejected(why) => DeliveryStatus::Failed(why),
             SendResult::Unknown(why) => DeliveryStatus::Failed(format!("it may have been sent: {why}")),
@@ -343,13 +343,13 @@ impl ChannelSender {
         };
         // Any `Accepted` status removes the message from the outbox, so record earlier parts only if the last one was
         // also accepted.
-        if matches!(fate, DeliveryStatus::Accepted(_)) {
+        if matches!(status, DeliveryStatus::Accepted(_)) {
             for id in parts {
                 self.record_status(going, DeliveryStatus::Accepted(Some(provider_id(&self.name, &id))))
                     .await;
             }
         }
-        self.record_status(going, fate).await;
+        self.record_status(going, status).await;
         Ok(())
     }
 
@@ -451,17 +451,17 @@ impl ChannelSender {
         tenant.is_some_and(|tenant| tenant.is_taken(going.conversation, going.seq))
     }
 
-    async fn record_status(&self, going: &OutboundMessage, fate: DeliveryStatus) {
+    async fn record_status(&self, going: &OutboundMessage, delivery: DeliveryStatus) {
         // Full delivery status is tracked only for the customer. For external participants, only failures are recorded.
-        let fate = match (&going.external, fate) {
-            (None, fate) => fate,
+        let delivery = match (&going.external, delivery) {
+            (None, delivery) => delivery,
             (Some(name), DeliveryStatus::Failed(why)) => DeliveryStatus::Missed(format!("{name}: {why}")),
             (Some(_), _) => return,
         };
         let (conversation, seq) = (going.conversation, going.seq);
         let command = Command::UpdateDelivery {
             sent: SentMessage::Entry { conversation, seq },
-            status: fate.fit(),
+            status: delivery.fit(),
         };
         // If leadership ends first, the checkpoint still lists the message and the next leader settles it.
         while !self.leader.ended.is_cancelled() {

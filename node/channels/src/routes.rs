@@ -222,7 +222,7 @@ async fn record_receipt(
     (name, active): (&str, &ActiveChannel),
     receipt: DeliveryReceipt,
 ) -> Result<(), Problem> {
-    let fate = match receipt.status {
+    let status = match receipt.status {
         ReceiptStatus::Delivered => DeliveryStatus::Delivered,
         ReceiptStatus::Read => DeliveryStatus::Read,
         ReceiptStatus::Failed(why) => DeliveryStatus::Failed(why),
@@ -239,7 +239,7 @@ async fn record_receipt(
         .collect();
     // A campaign may have used this ID before the address was added to a profile.
     let generated = generated_customer_id(&active.channel_name, &address);
-    if !customers.contains(&generated) && (customers.is_empty() || matches!(fate, DeliveryStatus::Failed(_))) {
+    if !customers.contains(&generated) && (customers.is_empty() || matches!(status, DeliveryStatus::Failed(_))) {
         customers.push(generated);
     }
     let id = provider_id(name, &receipt.id);
@@ -248,7 +248,7 @@ async fn record_receipt(
             state,
             (tenant, name),
             SentMessage::ByProviderId { customer, id },
-            fate.clone(),
+            status.clone(),
         )
         .await?;
     }

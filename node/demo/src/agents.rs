@@ -35,7 +35,7 @@ pub(super) async fn play(fixture: Arc<Fixture>, name: String) {
         Err(error) => {
             return fixture
                 .ticker
-                .tell(Kind::Fault, format!("Cannot issue a token for {name}: {error}"));
+                .log_activity(Kind::Fault, format!("Cannot issue a token for {name}: {error}"));
         }
     };
     let mut desk = Desk {
@@ -114,8 +114,8 @@ impl Desk<'_> {
         self.todo.insert((Instant::now() + after, self.todo_count), todo);
     }
 
-    fn tell(&self, kind: Kind, text: String) {
-        self.fixture.ticker.tell(kind, text);
+    fn log_activity(&self, kind: Kind, text: String) {
+        self.fixture.ticker.log_activity(kind, text);
     }
 
     fn heard(&mut self, frame: ServerFrame) {
@@ -136,7 +136,7 @@ impl Desk<'_> {
                 ..
             } => {
                 let queue = self.fixture.queue(queue);
-                self.tell(
+                self.log_activity(
                     Kind::Offered,
                     format!("{customer} ({queue}) is offered to {}", self.name),
                 );
@@ -151,7 +151,7 @@ impl Desk<'_> {
                 ..
             } => {
                 let name = self.fixture.queue(queue);
-                self.tell(
+                self.log_activity(
                     Kind::Assigned,
                     format!("{} is assigned to {customer} ({name})", self.name),
                 );
@@ -238,14 +238,14 @@ impl Desk<'_> {
         match outcome {
             OfferOutcome::Accepted => {}
             OfferOutcome::TakenByAnother => {
-                self.tell(Kind::OfferEnded, format!("{} was not the first to accept", self.name));
+                self.log_activity(Kind::OfferEnded, format!("{} was not the first to accept", self.name));
             }
             OfferOutcome::Declined { reason } => {
-                self.tell(Kind::OfferEnded, format!("{} declines an offer: {reason}", self.name));
+                self.log_activity(Kind::OfferEnded, format!("{} declines an offer: {reason}", self.name));
             }
-            OfferOutcome::Expired => self.tell(Kind::OfferEnded, format!("An offer to {} expired", self.name)),
+            OfferOutcome::Expired => self.log_activity(Kind::OfferEnded, format!("An offer to {} expired", self.name)),
             OfferOutcome::Withdrawn { why } => {
-                self.tell(
+                self.log_activity(
                     Kind::OfferEnded,
                     format!("An offer to {} was withdrawn: {why}", self.name),
                 );
@@ -257,7 +257,7 @@ impl Desk<'_> {
         self.chats.remove(&conversation);
         match reason {
             UnassignReason::Closed | UnassignReason::Transferred => {}
-            other => self.tell(
+            other => self.log_activity(
                 Kind::Agent,
                 format!("{} is unassigned from a conversation: {other:?}", self.name),
             ),
@@ -268,15 +268,17 @@ impl Desk<'_> {
         if self.presence != presence {
             let name = self.name;
             match &presence {
-                Presence::Available => self.tell(Kind::Agent, format!("{name} is available")),
-                Presence::Away(reason) if reason.is_empty() => self.tell(Kind::Agent, format!("{name} is away")),
-                Presence::Away(reason) => self.tell(Kind::Agent, format!("{name} is away: {reason}")),
-                Presence::Draining => self.tell(
+                Presence::Available => self.log_activity(Kind::Agent, format!("{name} is available")),
+                Presence::Away(reason) if reason.is_empty() => {
+                    self.log_activity(Kind::Agent, format!("{name} is away"))
+                }
+                Presence::Away(reason) => self.log_activity(Kind::Agent, format!("{name} is away: {reason}")),
+                Presence::Draining => self.log_activity(
                     Kind::Agent,
                     format!("{name} is finishing their conversations before a break"),
                 ),
-                Presence::Offline => self.tell(Kind::Agent, format!("{name} is offline")),
-                Presence::Disconnected { .. } => self.tell(Kind::Agent, format!("{name} is disconnected")),
+                Presence::Offline => self.log_activity(Kind::Agent, format!("{name} is offline")),
+                Presence::Disconnected { .. } => self.log_activity(Kind::Agent, format!("{name} is disconnected")),
             }
         }
         let back = match &presence {
@@ -376,7 +378,7 @@ impl Desk<'_> {
         let passed = self.fixture.done(transfer).await;
         if passed.is_ok() {
             self.chats.remove(&conversation);
-            self.tell(
+            self.log_activity(
                 Kind::Transferred,
                 format!("{} transfers a conversation to {name}", self.name),
             );
@@ -395,7 +397,7 @@ impl Desk<'_> {
             .is_ok()
         {
             self.fixture.tracker.closed(conversation);
-            self.tell(Kind::Closed, format!("{} closes a conversation", self.name));
+            self.log_activity(Kind::Closed, format!("{} closes a conversation", self.name));
         }
     }
 }

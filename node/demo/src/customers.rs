@@ -64,7 +64,7 @@ async fn come(fixture: Arc<Fixture>, visitor: Visitor) {
         Err(error) => {
             return fixture
                 .ticker
-                .tell(Kind::Fault, format!("Cannot issue a customer token: {error}"));
+                .log_activity(Kind::Fault, format!("Cannot issue a customer token: {error}"));
         }
     };
     let mut lines: VecDeque<&'static str> = visitor.lines.iter().copied().collect();
@@ -77,7 +77,7 @@ async fn come(fixture: Arc<Fixture>, visitor: Visitor) {
     match started.await {
         Ok(Ok(ack)) => {
             let Some(conversation) = ack.conversation else {
-                return fixture.ticker.tell(
+                return fixture.ticker.log_activity(
                     Kind::Fault,
                     "The acknowledgment of a new conversation has no conversation ID",
                 );
@@ -85,7 +85,7 @@ async fn come(fixture: Arc<Fixture>, visitor: Visitor) {
             fixture.tracker.started(conversation, first, sent.elapsed());
             fixture
                 .ticker
-                .tell(Kind::Started, format!("{} starts a chat: {first}", visitor.name));
+                .log_activity(Kind::Started, format!("{} starts a chat: {first}", visitor.name));
             let chat = Chat {
                 fixture: &fixture,
                 client: &client,
@@ -103,8 +103,8 @@ async fn come(fixture: Arc<Fixture>, visitor: Visitor) {
         }
         Ok(Err(error)) => fixture
             .ticker
-            .tell(Kind::Fault, format!("{} could not start a chat: {error}", visitor.name)),
-        Err(_) => fixture.ticker.tell(
+            .log_activity(Kind::Fault, format!("{} could not start a chat: {error}", visitor.name)),
+        Err(_) => fixture.ticker.log_activity(
             Kind::Fault,
             format!("{} could not start a chat: timed out after 30 s", visitor.name),
         ),
@@ -252,7 +252,7 @@ impl Chat<'_> {
             Ok(_) => {
                 self.fixture.tracker.closed(self.conversation);
                 let kind = if self.answered { Kind::Closed } else { Kind::Left };
-                self.fixture.ticker.tell(kind, format!("{} {how}", self.name));
+                self.fixture.ticker.log_activity(kind, format!("{} {how}", self.name));
             }
             // The agent closed it first.
             Err(_) => self.fixture.tracker.closed(self.conversation),

@@ -130,7 +130,7 @@ impl Connected {
                 tracing::warn!(%conversation, have, prev, "a client detected a gap between transcript entries");
             }
             Some(ClientEvent::Refused { code, detail }) => {
-                fixture.ticker.tell(
+                fixture.ticker.log_activity(
                     Kind::Fault,
                     format!("A client connection was rejected: {code}: {detail}"),
                 );

@@ -52,8 +52,8 @@ use runtime::config::NodeConfig;
 mod agents;
 mod audit;
 mod customers;
+mod data_dir;
 mod fixture;
-mod folder;
 mod page;
 mod personas;
 pub mod practice;
@@ -116,7 +116,7 @@ impl Default for DemoOptions {
 ///
 /// Fails if the cluster does not start, a message is lost or duplicated, or a timed run completes no conversation.
 pub async fn run(options: DemoOptions, load_tenant: TenantLoader) -> Result<()> {
-    let folder = folder::prepare(&options.data, options.fresh)?;
+    let dir = data_dir::prepare(&options.data, options.fresh)?;
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut terminate = signal(SignalKind::terminate())?;
     let interrupted = CancellationToken::new();
@@ -137,7 +137,7 @@ pub async fn run(options: DemoOptions, load_tenant: TenantLoader) -> Result<()> 
         () = interrupted.cancelled() => Ok(()),
     };
     signals.abort();
-    drop(folder);
+    drop(dir);
     result
 }
 
@@ -153,20 +153,20 @@ struct RunningDemo {
 
 async fn open(options: &DemoOptions, load_tenant: TenantLoader) -> Result<RunningDemo> {
     let base = options.port_base;
-    let folder = options.data.display();
+    let dir = options.data.display();
     // The cluster's membership stores the nodes' addresses, so the ports cannot change.
     if let Ok(first) = NodeConfig::load(&options.data.join("node-1.toml"))
         && let Some(before) = first.node.cluster_listen.port().checked_sub(1)
         && before != base
     {
         bail!(
-            "the cluster in {folder} was created with different ports; use --port-base {before} to resume it, or --fresh to delete it and start over"
+            "the cluster in {dir} was created with different ports; use --port-base {before} to resume it, or --fresh to delete it and start over"
         );
     }
     let page = TcpListener::bind(("127.0.0.1", base)).await.with_context(|| {
         format!("cannot listen on port {base} (if it is in use, choose other ports with --port-base)")
     })?;
-    say(&format!("Starting {} nodes in {folder} …", options.nodes));
+    say(&format!("Starting {} nodes in {dir} …", options.nodes));
     let cluster = LocalCluster::start(LocalOptions {
         port_base: Some(base),
         shards: SHARDS,
@@ -272,7 +272,7 @@ impl RunningDemo {
         nodes.lock().await.stop_all(Duration::from_secs(10)).await?;
         let asked = verified.context("failed to verify all conversations")?;
         say(&account(fixture.tracker.totals(), &asked));
-        verdict(
+        check_totals(
             fixture.tracker.totals(),
             &fixture.tracker.faults(),
             options.run_time.is_some(),
@@ -344,7 +344,7 @@ fn account(totals: Totals, asked: &[u64]) -> String {
     )
 }
 
-fn verdict(totals: Totals, faults: &[String], timed: bool) -> Result<()> {
+fn check_totals(totals: Totals, faults: &[String], timed: bool) -> Result<()> {
     if totals.lost > 0 || totals.duplicated > 0 || !faults.is_empty() {
         bail!(
             "verification failed: {} acknowledged messages lost, {} duplicated:\n  {}",
@@ -379,16 +379,16 @@ mod tests {
             found: 27,
             ..Totals::default()
         };
-        assert!(verdict(good, &[], true).is_ok());
+        assert!(check_totals(good, &[], true).is_ok());
         assert!(
-            verdict(Totals::default(), &[], false).is_ok(),
+            check_totals(Totals::default(), &[], false).is_ok(),
             "an untimed run may be idle"
         );
-        assert!(verdict(Totals::default(), &[], true).is_err());
-        assert!(verdict(Totals { answered: 0, ..good }, &[], true).is_err());
-        assert!(verdict(Totals { lost: 1, ..good }, &[], false).is_err());
-        assert!(verdict(Totals { duplicated: 1, ..good }, &[], true).is_err());
-        assert!(verdict(good, &["replicas differ".to_owned()], true).is_err());
+        assert!(check_totals(Totals::default(), &[], true).is_err());
+        assert!(check_totals(Totals { answered: 0, ..good }, &[], true).is_err());
+        assert!(check_totals(Totals { lost: 1, ..good }, &[], false).is_err());
+        assert!(check_totals(Totals { duplicated: 1, ..good }, &[], true).is_err());
+        assert!(check_totals(good, &["replicas differ".to_owned()], true).is_err());
         assert!(account(good, &[1, 3]).contains("from nodes 1, 3"));
     }
 }

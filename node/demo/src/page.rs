@@ -235,7 +235,7 @@ async fn kill(State(page): State<Page>, Path(id): Path<u64>, headers: HeaderMap)
     drop(cluster);
     page.fixture
         .ticker
-        .tell(Kind::Node, format!("Node {id} was killed with kill -9"));
+        .log_activity(Kind::Node, format!("Node {id} was killed with kill -9"));
     answer(killed)
 }
 

@@ -41,7 +41,7 @@ pub struct Customer {
     name: String,
     begins: String,
     #[serde(default)]
-    tells: Vec<Tells>,
+    tells: Vec<ScriptedAnswer>,
     #[serde(default)]
     wants: Vec<String>,
     belongs_to: Option<String>,
@@ -53,7 +53,7 @@ pub struct Customer {
 /// A scripted answer. The customer sends `says` when the agent's message contains one of the `asked` keywords.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Tells {
+struct ScriptedAnswer {
     asked: Vec<String>,
     says: String,
 }
@@ -118,12 +118,12 @@ pub struct Practice {
 
 /// Builds the tenant file for a practice session. Only the `practice` queue is staffed. The others are transfer
 /// targets.
-fn file(wanted: &PracticeOptions, key: TenantKey) -> Result<TenantFile> {
-    let like = match &wanted.like {
+fn file(options: &PracticeOptions, key: TenantKey) -> Result<TenantFile> {
+    let like = match &options.like {
         Some(like) => like.clone(),
         None => TenantFile::parse("ops/demo-tenant.toml", SAMPLE, [])?,
     };
-    let elsewhere: BTreeSet<&str> = wanted
+    let elsewhere: BTreeSet<&str> = options
         .customers
         .iter()
         .filter_map(|one| one.belongs_to.as_deref())
@@ -133,7 +133,7 @@ fn file(wanted: &PracticeOptions, key: TenantKey) -> Result<TenantFile> {
     let quoted = |text: &str| toml::Value::String(text.to_owned()).to_string();
     let mut text = format!(
         "[tenant]\nname = {}\n[[queue]]\nname = \"practice\"\noffer_timeout = \"30s\"\nwrap_up = {{ manual_longest = \"3m\" }}\n",
-        quoted(&format!("Practice: {}", wanted.agent))
+        quoted(&format!("Practice: {}", options.agent))
     );
     for name in elsewhere {
         text += &format!("[[queue]]\nname = {}\n", quoted(name));
@@ -142,10 +142,10 @@ fn file(wanted: &PracticeOptions, key: TenantKey) -> Result<TenantFile> {
         format!(
             "[[agent]]\nname = {}\nchannels = {{ web_chat = {{ concurrent_max = {} }} }}\n{more}\n",
             quoted(name),
-            wanted.at_once
+            options.at_once
         )
     };
-    text += &agent(&wanted.agent, "queues = [\"practice\"]");
+    text += &agent(&options.agent, "queues = [\"practice\"]");
     text += &agent(COACH, "supervisor = true");
     text += "[fallback]\nqueues = [\"practice\"]\n";
     let mut file = TenantFile::parse("practice", &text, [])?;
@@ -249,7 +249,7 @@ impl Practice {
 mod tests {
     use super::*;
 
-    fn wanted(customers: Vec<Customer>) -> PracticeOptions {
+    fn practice_options(customers: Vec<Customer>) -> PracticeOptions {
         PracticeOptions {
             agent: "Mia \"the quick\"".to_owned(),
             at_once: 2,
@@ -265,7 +265,7 @@ mod tests {
             algorithm: KeyAlgorithm::Hs256,
             material: random_secret(),
         };
-        let file = file(&wanted(customers(None).unwrap()), key).unwrap();
+        let file = file(&practice_options(customers(None).unwrap()), key).unwrap();
         let served = |name: &str| {
             let place = file.queues.iter().position(|queue| queue.name == name).unwrap() as u128 + 1;
             file.agents

@@ -59,7 +59,7 @@ pub(super) struct Ticker {
 
 impl Ticker {
     /// Appends a line to the activity log, and drops the oldest line if the log is full.
-    pub(super) fn tell(&self, kind: Kind, text: impl Into<String>) {
+    pub(super) fn log_activity(&self, kind: Kind, text: impl Into<String>) {
         let mut lines = self.lines.lock();
         lines.0 += 1;
         let line = Line {
@@ -91,7 +91,7 @@ mod tests {
     fn after_returns_only_the_newest_lines() {
         let ticker = Ticker::default();
         for n in 1..=LINES_MAX + 5 {
-            ticker.tell(Kind::Started, n.to_string());
+            ticker.log_activity(Kind::Started, n.to_string());
         }
         let all = ticker.after(0, usize::MAX);
         assert_eq!((all.len(), all[0].text.as_str()), (LINES_MAX, "6"));

@@ -333,7 +333,7 @@ mod tests {
 
     const CONVERSATION: ConversationId = ConversationId(7);
 
-    fn said(seq: Seq, by: Side, text: &str) -> StoredMessage {
+    fn stored_message(seq: Seq, by: Side, text: &str) -> StoredMessage {
         ((by, text.to_owned()), seq)
     }
 
@@ -348,9 +348,9 @@ mod tests {
     fn complete_transcripts_pass_verification() {
         let tracker = tracker();
         let all = vec![
-            said(1, Side::Customer, "hello"),
-            said(3, Side::Agent, "how can I help?"),
-            said(4, Side::Customer, "never acknowledged, but there: allowed"),
+            stored_message(1, Side::Customer, "hello"),
+            stored_message(3, Side::Agent, "how can I help?"),
+            stored_message(4, Side::Customer, "never acknowledged, but there: allowed"),
         ];
         tracker.compare(CONVERSATION, &[(1, all.clone()), (2, all)]);
         let totals = tracker.totals();
@@ -364,11 +364,11 @@ mod tests {
     #[test]
     fn lost_duplicated_and_misplaced_messages_are_reported() {
         let tracker = tracker();
-        let missing = vec![said(1, Side::Customer, "hello")];
+        let missing = vec![stored_message(1, Side::Customer, "hello")];
         let twice = vec![
-            said(1, Side::Customer, "hello"),
-            said(2, Side::Customer, "hello"),
-            said(4, Side::Agent, "how can I help?"),
+            stored_message(1, Side::Customer, "hello"),
+            stored_message(2, Side::Customer, "hello"),
+            stored_message(4, Side::Agent, "how can I help?"),
         ];
         tracker.compare(CONVERSATION, &[(1, missing), (2, twice)]);
         let totals = tracker.totals();

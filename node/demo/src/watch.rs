@@ -175,19 +175,19 @@ impl Watch {
         let mut nodes = futures::future::join_all(looks).await;
         let leaders = leaders(&nodes);
         note_lag(&mut nodes);
-        self.tell_processes(&nodes);
-        self.tell_elections(&leaders);
+        self.log_process_changes(&nodes);
+        self.log_elections(&leaders);
         for (shard, index) in differing(&nodes) {
             let text = format!("replicas of shard {shard} differ at index {index}");
             self.fixture.tracker.fault(text.clone());
-            self.fixture.ticker.tell(Kind::Fault, text);
+            self.fixture.ticker.log_activity(Kind::Fault, text);
         }
         let mut view = self.view.lock();
         view.nodes = nodes;
         view.leaders = leaders;
     }
 
-    fn tell_processes(&mut self, nodes: &[NodeSeen]) {
+    fn log_process_changes(&mut self, nodes: &[NodeSeen]) {
         for node in nodes {
             match self.was_alive.insert(node.id, node.alive) {
                 Some(true) if !node.alive => {
@@ -197,19 +197,19 @@ impl Watch {
                         self.fixture.tracker.outage_begins(node.id, now_ms());
                         self.fixture.nudge.send_modify(|count| *count += 1);
                         let text = format!("Node {} has exited", node.id);
-                        self.fixture.ticker.tell(Kind::Node, text);
+                        self.fixture.ticker.log_activity(Kind::Node, text);
                     }
                 }
                 Some(false) if node.alive => {
                     let text = format!("Node {} was restarted", node.id);
-                    self.fixture.ticker.tell(Kind::Node, text);
+                    self.fixture.ticker.log_activity(Kind::Node, text);
                 }
                 _ => {}
             }
         }
     }
 
-    fn tell_elections(&mut self, leaders: &BTreeMap<u32, (u64, u64)>) {
+    fn log_elections(&mut self, leaders: &BTreeMap<u32, (u64, u64)>) {
         for (shard, (leader, term)) in leaders {
             let Some((old, old_term)) = self.led.insert(*shard, (*leader, *term)) else {
                 continue;
@@ -225,7 +225,7 @@ impl Watch {
             let pause = self.fixture.tracker.elected(*shard, old);
             let pause = pause.map_or(String::new(), |ms| format!(", {ms} ms after node {old} was killed"));
             let text = format!("Node {leader} is the new leader of {name} (term {term}){pause}");
-            self.fixture.ticker.tell(Kind::Election, text);
+            self.fixture.ticker.log_activity(Kind::Election, text);
         }
     }
 
@@ -272,7 +272,7 @@ impl Watch {
             }
             let yours = name == self.fixture.personas.yours;
             if yours {
-                self.tell_yours(&held);
+                self.log_user_conversations(&held);
             }
             seen.push(AgentSeen {
                 name,
@@ -289,7 +289,7 @@ impl Watch {
         Ok(())
     }
 
-    fn tell_yours(&mut self, held: &[&Value]) {
+    fn log_user_conversations(&mut self, held: &[&Value]) {
         let now: HashMap<String, String> = held
             .iter()
             .map(|conversation| {
@@ -306,7 +306,7 @@ impl Watch {
                     "wrap_up" => (Kind::Closed, format!("Your conversation with {customer} is in wrap-up")),
                     other => (Kind::Agent, format!("Your conversation with {customer}: {other}")),
                 };
-                self.fixture.ticker.tell(kind, text);
+                self.fixture.ticker.log_activity(kind, text);
             }
         }
         self.yours_told = now;

@@ -184,7 +184,7 @@ impl IntegrationClient {
                 (&lookup.url, lookup.body.as_ref()),
                 &lookup.headers,
                 lookup.encoding,
-                &over::ASKED,
+                &over::LOOKUP_VARIABLES,
             )?,
             cards: expression(&lookup.cards, &over::SHOWN)?,
             notes: notes.transpose()?,

@@ -238,7 +238,7 @@ pub fn read(
 ///
 /// # Errors
 /// Returns an error if the report exceeds [`REPORT_LINES_MAX`] lines.
-pub fn kept(tenant: &Tenant, question: &ReportQuery) -> Result<Vec<ReportLine>, EngineError> {
+pub fn from_state(tenant: &Tenant, question: &ReportQuery) -> Result<Vec<ReportLine>, EngineError> {
     Ok(ReportBuilder::of(tenant, question)?.lines(&Names::of(tenant)))
 }
 

@@ -405,7 +405,7 @@ mod tests {
     const TENANT: TenantId = TenantId(1);
 
     /// Returns the counts that would be reported to the leader now, as `(customers, staff)`.
-    fn told(subscriptions: &Subscriptions, key: Key) -> Vec<(u32, u32)> {
+    fn reported_counts(subscriptions: &Subscriptions, key: Key) -> Vec<(u32, u32)> {
         let followers = subscriptions.inner.followers.lock();
         let came = followers.shards[&ShardId(1)].came.clone();
         let changes = followers.changes(&key, &came);
@@ -430,17 +430,17 @@ mod tests {
         let key = (TENANT, Followed::Conversation(id));
 
         let staff = subscriptions.follow_conversation(TENANT, id, ListenAs::Staff, to.clone());
-        assert_eq!(told(&subscriptions, key), [(0, 1)]);
+        assert_eq!(reported_counts(&subscriptions, key), [(0, 1)]);
         let customer = subscriptions.follow_conversation(TENANT, id, ListenAs::Customer, to);
-        assert_eq!(told(&subscriptions, key), [(1, 1)]);
+        assert_eq!(reported_counts(&subscriptions, key), [(1, 1)]);
         drop(customer);
         assert_eq!(
-            told(&subscriptions, key),
+            reported_counts(&subscriptions, key),
             [(1, 1), (0, 1)],
             "connected, then disconnected"
         );
         drop(staff);
-        assert_eq!(told(&subscriptions, key), [(1, 0), (0, 0)]);
+        assert_eq!(reported_counts(&subscriptions, key), [(1, 0), (0, 0)]);
         let mut followers = subscriptions.inner.followers.lock();
         let listening = followers.shards.get_mut(&ShardId(1)).unwrap();
         listening.came.clear();

@@ -8,7 +8,7 @@
 //! as queues and skills, are not managed through SCIM.
 
 use axum::Router;
-use axum::extract::{Path, Query as Asked, Request, State};
+use axum::extract::{Path, Query as UrlQuery, Request, State};
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
@@ -280,9 +280,9 @@ impl ScimContext {
         Ok(self.state.query(self.who.tenant, question).await?)
     }
 
-    async fn list(&self, asked: &ListParams, wanted: &AttributeSelection) -> ScimResult {
-        let start = usize::try_from(asked.start_index).unwrap_or(1).max(1);
-        let found = match asked.filter.as_deref().map(parse_filter) {
+    async fn list(&self, params: &ListParams, wanted: &AttributeSelection) -> ScimResult {
+        let start = usize::try_from(params.start_index).unwrap_or(1).max(1);
+        let found = match params.filter.as_deref().map(parse_filter) {
             None => {
                 let (_, agents) = routing_config(&self.state, self.who.tenant).await?;
                 agents
@@ -305,7 +305,7 @@ impl ScimContext {
                 return Err(ScimError::new(StatusCode::BAD_REQUEST, Some("invalidFilter"), detail));
             }
         };
-        let count = usize::try_from(asked.count).unwrap_or(0).min(PAGE_MAX);
+        let count = usize::try_from(params.count).unwrap_or(0).min(PAGE_MAX);
         let shown = found.iter().skip(start - 1).take(count);
         let users = shown.map(|(agent, name)| wanted.of(self.user(*agent, name)));
         Ok(page(&users.collect::<Vec<_>>(), found.len(), start))
@@ -545,11 +545,11 @@ fn parse_filter(filter: &str) -> Option<(String, String)> {
 async fn list(
     State(state): State<AppState>,
     who: AuthenticatedIdentity,
-    Asked(asked): Asked<ListParams>,
-    Asked(wanted): Asked<AttributeSelection>,
+    UrlQuery(query): UrlQuery<ListParams>,
+    UrlQuery(params): UrlQuery<AttributeSelection>,
     headers: HeaderMap,
 ) -> ScimResult {
-    ScimContext::new(state, who, &headers).list(&asked, &wanted).await
+    ScimContext::new(state, who, &headers).list(&query, &params).await
 }
 
 /// Lists users with the parameters in the request body, which suits long or sensitive filters.
@@ -578,14 +578,14 @@ async fn show(
     State(state): State<AppState>,
     who: AuthenticatedIdentity,
     Path((_, user)): Path<(String, String)>,
-    Asked(wanted): Asked<AttributeSelection>,
+    UrlQuery(params): UrlQuery<AttributeSelection>,
     headers: HeaderMap,
 ) -> ScimResult {
     let desk = ScimContext::new(state, who, &headers);
     let record = desk.agent(&user).await?;
     Ok(answer(
         StatusCode::OK,
-        &wanted.of(desk.user(record.agent, &record.settings.name)),
+        &params.of(desk.user(record.agent, &record.settings.name)),
     ))
 }
 

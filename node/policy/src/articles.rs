@@ -26,7 +26,7 @@ const TITLE_WEIGHT: f64 = 3.0;
 /// The minimum fraction of the query's total term weight that an article must match.
 const SHARE_MIN: f64 = 0.3;
 /// The cap on the query's total term weight when applying `SHARE_MIN`, so that long queries can still match.
-const WORDS_MAX: f64 = 6.0;
+const QUERY_WEIGHT_MAX: f64 = 6.0;
 
 /// A knowledge base article that matches a search, in one of its languages.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
@@ -191,7 +191,7 @@ impl Index {
                 *share += weight * likeness * if is_subject { 2.2 } else { 1.0 };
             }
         }
-        let enough = SHARE_MIN * asked.values().sum::<f64>().min(WORDS_MAX);
+        let enough = SHARE_MIN * asked.values().sum::<f64>().min(QUERY_WEIGHT_MAX);
         let mut best: Vec<_> = scores.into_iter().filter(|(_, (_, share))| *share >= enough).collect();
         best.sort_by(|(_, (one, _)), (_, (other, _))| other.total_cmp(one));
         let mut seen = BTreeSet::new();

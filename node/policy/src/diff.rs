@@ -137,7 +137,7 @@ mod tests {
 
     use super::*;
 
-    fn said(before: &Value, after: &Value) -> Vec<String> {
+    fn change_lines(before: &Value, after: &Value) -> Vec<String> {
         changes(before, after).iter().map(ToString::to_string).collect()
     }
 
@@ -162,7 +162,7 @@ mod tests {
         );
         let (before, after) = (with_names(&before, &names), with_names(&after, &names));
         assert_eq!(
-            said(&before, &after),
+            change_lines(&before, &after),
             [
                 "- gone: null",
                 "~ list: [1,2] → [2,1]",
@@ -176,6 +176,6 @@ mod tests {
                 "~ rules (order): [\"a\",\"b\"] → [\"b\",\"a\"]",
             ]
         );
-        assert!(said(&after, &after).is_empty());
+        assert!(change_lines(&after, &after).is_empty());
     }
 }

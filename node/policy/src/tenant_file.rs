@@ -156,7 +156,7 @@ impl fmt::Display for TenantFileErrors {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let noun = if self.mistakes.len() == 1 { "error" } else { "errors" };
         write!(f, "{}: {} {noun}", self.source, self.mistakes.len())?;
-        self.mistakes.iter().try_for_each(|mistake| write!(f, "\n  {mistake}"))
+        self.mistakes.iter().try_for_each(|error| write!(f, "\n  {error}"))
     }
 }
 

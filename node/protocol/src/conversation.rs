@@ -237,13 +237,13 @@ pub enum EntryContent {
 
 impl TranscriptEntry {
     /// Converts a stored entry to its wire form for the given viewer. Returns `None` if the viewer may not see it.
-    pub fn of(entry: &Entry, eyes: Viewer) -> Option<Self> {
-        if !eyes.see(entry) {
+    pub fn of(entry: &Entry, viewer: Viewer) -> Option<Self> {
+        if !viewer.see(entry) {
             return None;
         }
         let content = match &entry.kind {
             EntryKind::Message { author, body } => EntryContent::Message {
-                author: eyes.writer(author).into(),
+                author: viewer.writer(author).into(),
                 body: body.into(),
             },
             EntryKind::Note { agent, body } => EntryContent::Note {
@@ -256,7 +256,7 @@ impl TranscriptEntry {
             },
             EntryKind::Left { agent, reason } => EntryContent::Left {
                 agent: *agent,
-                reason: eyes.leave_reason(reason).cloned(),
+                reason: viewer.leave_reason(reason).cloned(),
             },
             EntryKind::TookOver { agent } => EntryContent::TookOver { agent: *agent },
             EntryKind::Moved { queue } => EntryContent::Moved { queue: *queue },
@@ -295,7 +295,7 @@ impl TranscriptEntry {
                 media_type,
                 bytes,
             } => EntryContent::File {
-                author: eyes.writer(author).into(),
+                author: viewer.writer(author).into(),
                 file: *file,
                 name: name.clone(),
                 media_type: media_type.clone(),
@@ -314,7 +314,7 @@ impl TranscriptEntry {
         Some(Self {
             conversation: entry.conversation,
             seq: entry.seq,
-            prev: eyes.prev(entry),
+            prev: viewer.prev(entry),
             at_ms: entry.at_ms,
             content,
         })
@@ -503,8 +503,8 @@ pub struct ReadCursor {
 
 impl Conversation {
     /// Converts a conversation to its wire form, omitting the data that the viewer may not see.
-    pub fn of(view: &ConversationView, eyes: Viewer) -> Self {
-        let (view, staff) = (&*eyes.conversation(view), eyes == Viewer::Staff);
+    pub fn of(view: &ConversationView, viewer: Viewer) -> Self {
+        let (view, staff) = (&*viewer.conversation(view), viewer == Viewer::Staff);
         Self {
             conversation: view.conversation,
             channel: view.channel.clone(),

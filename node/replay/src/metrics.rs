@@ -100,18 +100,18 @@ impl Queues {
 }
 
 #[derive(Default)]
-struct Tally {
+struct Accumulator {
     numbers: Numbers,
     waits_ms: Vec<u64>,
 }
 
-impl Tally {
-    fn add(&mut self, waited_ms: u64, fate: WaitOutcome, target_ms: u64) {
+impl Accumulator {
+    fn add(&mut self, waited_ms: u64, status: WaitOutcome, target_ms: u64) {
         let n = &mut self.numbers;
         let within = u64::from(waited_ms <= target_ms);
         n.offered += 1;
         n.longest_ms = n.longest_ms.max(waited_ms);
-        match fate {
+        match status {
             WaitOutcome::Answered => {
                 n.answered += 1;
                 n.within_target += within;
@@ -143,8 +143,8 @@ pub struct Collector {
     queues: Queues,
     from_ms: Millis,
     until_ms: Millis,
-    all: Tally,
-    by_queue: BTreeMap<String, Tally>,
+    all: Accumulator,
+    by_queue: BTreeMap<String, Accumulator>,
     quarters: BTreeMap<Millis, (u64, u64, u64)>,
     /// Each agent's available time and busy time, in milliseconds.
     agents: BTreeMap<AgentId, (u64, u64)>,
@@ -160,7 +160,7 @@ impl Collector {
             queues,
             from_ms,
             until_ms,
-            all: Tally::default(),
+            all: Accumulator::default(),
             by_queue: BTreeMap::new(),
             quarters: BTreeMap::new(),
             agents: BTreeMap::new(),
@@ -169,18 +169,18 @@ impl Collector {
         }
     }
 
-    fn add(&mut self, arrived_at_ms: Millis, queue: Option<QueueId>, waited_ms: u64, fate: WaitOutcome) {
+    fn add(&mut self, arrived_at_ms: Millis, queue: Option<QueueId>, waited_ms: u64, status: WaitOutcome) {
         let target_ms = self.queues.target_ms(queue);
-        self.all.add(waited_ms, fate, target_ms);
+        self.all.add(waited_ms, status, target_ms);
         let tally = self.by_queue.entry(self.queues.name(queue)).or_default();
-        tally.add(waited_ms, fate, target_ms);
+        tally.add(waited_ms, status, target_ms);
         let quarter = self
             .quarters
             .entry(arrived_at_ms / INTERVAL_MS * INTERVAL_MS)
             .or_default();
         quarter.0 += 1;
-        quarter.1 += u64::from(fate == WaitOutcome::Answered && waited_ms <= target_ms);
-        quarter.2 += u64::from(fate == WaitOutcome::Left);
+        quarter.1 += u64::from(status == WaitOutcome::Answered && waited_ms <= target_ms);
+        quarter.2 += u64::from(status == WaitOutcome::Left);
     }
 
     /// Computes the final metrics and labels them with `name`.
@@ -223,8 +223,8 @@ impl Sink for Collector {
             End::Closed(how) => Some(how),
             End::Refused(_) | End::LeftOver => None,
         };
-        let fate = WaitOutcome::of(outcome.answered_at_ms, closed);
-        self.add(outcome.arrived_at_ms, outcome.queue, outcome.waited_ms, fate);
+        let status = WaitOutcome::of(outcome.answered_at_ms, closed);
+        self.add(outcome.arrived_at_ms, outcome.queue, outcome.waited_ms, status);
     }
 
     fn gives_up(&self) -> bool {
@@ -250,9 +250,9 @@ pub fn recorded(trace: &Trace) -> RunMetrics {
     let queues = Queues::of(&trace.setting.policy);
     let mut gatherer = Collector::new(queues, trace.from_ms, trace.until_ms);
     for conversation in &trace.conversations {
-        let fate = WaitOutcome::of(conversation.answered_at_ms, conversation.outcome);
+        let status = WaitOutcome::of(conversation.answered_at_ms, conversation.outcome);
         let waited_ms = wait_ms(conversation).unwrap_or(0);
-        gatherer.add(conversation.started_at_ms, conversation.entered, waited_ms, fate);
+        gatherer.add(conversation.started_at_ms, conversation.entered, waited_ms, status);
     }
     gatherer.finish("recorded".to_owned())
 }

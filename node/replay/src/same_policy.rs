@@ -167,14 +167,14 @@ fn agents() -> Vec<(AgentId, Arc<AgentSettings>)> {
 }
 
 /// The data that a cluster would store during the run, and the run's actual metrics.
-struct Kept {
+struct RecordedRun {
     entries: BTreeMap<ConversationId, Vec<Entry>>,
     archived: Vec<ConversationView>,
     presences: Vec<(AgentId, Millis, Presence)>,
     really: Collector,
 }
 
-impl Sink for Kept {
+impl Sink for RecordedRun {
     fn ended(&mut self, outcome: &Outcome) {
         // Rejected conversations have no transcript, so a trace cannot contain them.
         if !matches!(outcome.end, End::Refused(_)) {
@@ -267,7 +267,7 @@ fn three_times(of: &[Treatment]) -> [RunMetrics; 3] {
             .expect("the agent is valid");
     }
     let until_ms = FROM_MS + LASTS_MS;
-    let mut kept = Kept {
+    let mut kept = RecordedRun {
         entries: BTreeMap::new(),
         archived: Vec::new(),
         presences: Vec::new(),

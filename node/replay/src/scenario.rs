@@ -60,7 +60,7 @@ pub(super) fn extract(view: &ConversationView, entries: &[Entry]) -> Scenario {
             EntryKind::Joined { agent } if !extractor.was_there(at, agent) => 1,
             _ => 0,
         };
-        extractor.tell(at, entry);
+        extractor.record_entry(at, entry);
     }
     let Extractor {
         mut extracted,
@@ -104,7 +104,7 @@ impl Extractor<'_> {
         self.extracted.steps.push(Step { after_ms, what });
     }
 
-    fn tell(&mut self, at: usize, entry: &Entry) {
+    fn record_entry(&mut self, at: usize, entry: &Entry) {
         let at_ms = entry.at_ms;
         match &entry.kind {
             EntryKind::Joined { .. } | EntryKind::TookOver { .. } => {

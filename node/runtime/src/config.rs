@@ -246,7 +246,7 @@ impl fmt::Display for ConfigErrors {
             "configuration errors"
         };
         write!(f, "{}: {} {noun}", self.source, self.mistakes.len())?;
-        self.mistakes.iter().try_for_each(|mistake| write!(f, "\n  {mistake}"))
+        self.mistakes.iter().try_for_each(|error| write!(f, "\n  {error}"))
     }
 }
 
@@ -377,11 +377,11 @@ impl<'a> Draft<'a> {
         draft
     }
 
-    fn read_table(&mut self, table: &Table, mistakes: &mut InputErrors) {
+    fn read_table(&mut self, table: &Table, errors: &mut InputErrors) {
         for (section, (line, item)) in table {
             let Some((known, _)) = SECTIONS.iter().find(|(name, _)| name == section) else {
                 let names = SECTIONS.iter().map(|(name, _)| *name);
-                mistakes.add(
+                errors.add(
                     InputLocation::Line(*line),
                     section,
                     "unknown section",
@@ -391,29 +391,29 @@ impl<'a> Draft<'a> {
             };
             let RawValue::Table(keys) = &item.value else {
                 let wrong = format!("{} is not a section", item.value.describe());
-                mistakes.add(InputLocation::Line(*line), section, wrong, format!("write `[{known}]`"));
+                errors.add(InputLocation::Line(*line), section, wrong, format!("write `[{known}]`"));
                 continue;
             };
             for (key, (line, item)) in keys {
-                self.read_key(section, key, *line, item, mistakes);
+                self.read_key(section, key, *line, item, errors);
             }
         }
     }
 
-    fn read_key(&mut self, section: &str, key: &str, line: usize, item: &Item, mistakes: &mut InputErrors) {
+    fn read_key(&mut self, section: &str, key: &str, line: usize, item: &Item, errors: &mut InputErrors) {
         let path = format!("{section}.{key}");
         let place = InputLocation::Line(line);
         if let Some(new) = settings::renamed(section, key) {
-            mistakes.add(place, &path, "this key was renamed", format!("use `{}`", new.path()));
+            errors.add(place, &path, "this key was renamed", format!("use `{}`", new.path()));
             return;
         }
         match settings::find(section, key) {
-            Some(setting) => self.set(setting, &item.value, place, mistakes),
-            None => mistakes.add(place, &path, "unknown key", settings::suggest(section, key)),
+            Some(setting) => self.set(setting, &item.value, place, errors),
+            None => errors.add(place, &path, "unknown key", settings::suggest(section, key)),
         }
     }
 
-    fn read_environment(&mut self, mistakes: &mut InputErrors) {
+    fn read_environment(&mut self, errors: &mut InputErrors) {
         for (name, value) in self.environment {
             let Some((section, key)) = name.strip_prefix("KAIWA_").and_then(|rest| rest.split_once("__")) else {
                 continue;
@@ -422,15 +422,15 @@ impl<'a> Draft<'a> {
             let place = InputLocation::Env(name.clone());
             if let Some(new) = settings::renamed(&section, &key) {
                 let (path, right) = (format!("{section}.{key}"), format!("use {}", new.variable()));
-                mistakes.add(place, &path, "this variable was renamed", right);
+                errors.add(place, &path, "this variable was renamed", right);
                 continue;
             }
             match settings::find(&section, &key) {
                 Some(setting) => {
                     let value = setting.kind.from_variable(value);
-                    self.set(setting, &value, place, mistakes);
+                    self.set(setting, &value, place, errors);
                 }
-                None => mistakes.add(
+                None => errors.add(
                     place,
                     &format!("{section}.{key}"),
                     "unknown setting",
@@ -440,11 +440,11 @@ impl<'a> Draft<'a> {
         }
     }
 
-    fn set(&mut self, setting: &'static Setting, value: &RawValue, place: InputLocation, mistakes: &mut InputErrors) {
+    fn set(&mut self, setting: &'static Setting, value: &RawValue, place: InputLocation, errors: &mut InputErrors) {
         self.given.push((setting, place.clone()));
         match setting.kind.read(value, self) {
             Ok(()) => _ = self.config.given.insert(setting.path(), setting.kind.shown(value)),
-            Err(refusal) => mistakes.add(place, &setting.path(), refusal.wrong, refusal.right),
+            Err(refusal) => errors.add(place, &setting.path(), refusal.wrong, refusal.right),
         }
     }
 
@@ -454,29 +454,29 @@ impl<'a> Draft<'a> {
         last.map_or(InputLocation::File, |(_, place)| place.clone())
     }
 
-    fn finish(mut self, mistakes: &mut InputErrors) -> Option<NodeConfig> {
+    fn finish(mut self, errors: &mut InputErrors) -> Option<NodeConfig> {
         for setting in SETTINGS.iter().filter(|setting| setting.needed) {
             if !self.given.iter().any(|(given, _)| given.path() == setting.path()) {
                 let right = format!("this setting is required and must be {}", setting.kind.expected());
-                mistakes.add(InputLocation::File, &setting.path(), "missing", right);
+                errors.add(InputLocation::File, &setting.path(), "missing", right);
             }
         }
-        self.finish_addresses(mistakes);
-        self.finish_times(mistakes);
-        self.finish_origins(mistakes);
-        self.finish_files(mistakes);
-        self.finish_tls(mistakes);
-        mistakes.is_empty().then_some(self.config)
+        self.finish_addresses(errors);
+        self.finish_times(errors);
+        self.finish_origins(errors);
+        self.finish_files(errors);
+        self.finish_tls(errors);
+        errors.is_empty().then_some(self.config)
     }
 
-    fn finish_addresses(&mut self, mistakes: &mut InputErrors) {
+    fn finish_addresses(&mut self, errors: &mut InputErrors) {
         let node = &mut self.config.node;
         node.api_https = match self.api_https.clone() {
             (Some(certificate), Some(key)) => Some(HttpsFiles { certificate, key }),
             (None, None) => None,
             (given, _) => {
                 let missing = ["node.api_tls_cert_file", "node.api_tls_key_file"][usize::from(given.is_some())];
-                mistakes.add(
+                errors.add(
                     InputLocation::File,
                     missing,
                     "missing",
@@ -498,12 +498,12 @@ impl<'a> Draft<'a> {
             let wrong = format!("other nodes cannot connect to {listens}");
             let right = "set `node.cluster_advertise` to an address and port that they can reach";
             let place = self.place_of("node.cluster_listen");
-            mistakes.add(place, "node.cluster_advertise", wrong, right);
+            errors.add(place, "node.cluster_advertise", wrong, right);
         }
         if self.api_advertise.is_none() && (node.api_listen.ip().is_unspecified() || node.api_listen.port() == 0) {
             let wrong = format!("clients cannot connect to {}", node.api_listen);
             let right = "set `node.api_advertise` to the URL that clients use";
-            mistakes.add(self.place_of("node.api_listen"), "node.api_advertise", wrong, right);
+            errors.add(self.place_of("node.api_listen"), "node.api_advertise", wrong, right);
         }
         let listens = [
             ("node.cluster_listen", node.cluster_listen),
@@ -516,15 +516,15 @@ impl<'a> Draft<'a> {
                 .find(|(_, other)| other == address && address.port() != 0);
             if let Some((other, _)) = same {
                 let wrong = format!("{address} is already used by `{other}`");
-                mistakes.add(self.place_of(path), path, wrong, "give each listener its own port");
+                errors.add(self.place_of(path), path, wrong, "give each listener its own port");
             }
         }
     }
 
-    fn finish_times(&self, mistakes: &mut InputErrors) {
+    fn finish_times(&self, errors: &mut InputErrors) {
         let raft = &self.config.cluster.raft;
         if raft.election_min_ms < 2 * raft.heartbeat_ms {
-            mistakes.add(
+            errors.add(
                 self.place_of("cluster.election_min_ms"),
                 "cluster.election_min_ms",
                 format!(
@@ -535,7 +535,7 @@ impl<'a> Draft<'a> {
             );
         }
         if raft.election_max_ms <= raft.election_min_ms {
-            mistakes.add(
+            errors.add(
                 self.place_of("cluster.election_max_ms"),
                 "cluster.election_max_ms",
                 format!(
@@ -548,26 +548,26 @@ impl<'a> Draft<'a> {
     }
 
     /// Rejects origins that could never match, because browsers send only the scheme, host and port.
-    fn finish_origins(&self, mistakes: &mut InputErrors) {
+    fn finish_origins(&self, errors: &mut InputErrors) {
         for origin in &self.config.auth.allowed_origins {
             let host = origin.split_once("://").map(|(_, host)| host);
             if origin != "*" && host.is_none_or(|host| host.is_empty() || host.contains(['/', '?', '#'])) {
                 let path = "auth.allowed_origins";
                 let right =
                     "use only a scheme, host and optional port, such as `https://shop.example`, or `*` for any origin";
-                mistakes.add(self.place_of(path), path, format!("`{origin}` is not an origin"), right);
+                errors.add(self.place_of(path), path, format!("`{origin}` is not an origin"), right);
             }
         }
     }
 
-    fn finish_files(&self, mistakes: &mut InputErrors) {
+    fn finish_files(&self, errors: &mut InputErrors) {
         let files = &self.config.files;
         let keys = [
             ("files.access_key", files.access_key.is_some()),
             ("files.secret_key", files.secret_key.is_some()),
         ];
         for (path, _) in keys.iter().filter(|(_, given)| files.bucket.is_some() && !given) {
-            mistakes.add(
+            errors.add(
                 InputLocation::File,
                 path,
                 "missing",
@@ -580,7 +580,7 @@ impl<'a> Draft<'a> {
                 "files.clamd",
                 "use a host and port, such as \"127.0.0.1:3310\", or the absolute path of a Unix socket",
             );
-            mistakes.add(
+            errors.add(
                 self.place_of(path),
                 path,
                 format!("`{clamd}` is not a valid clamd address"),
@@ -589,7 +589,7 @@ impl<'a> Draft<'a> {
         }
     }
 
-    fn finish_tls(&mut self, mistakes: &mut InputErrors) {
+    fn finish_tls(&mut self, errors: &mut InputErrors) {
         let tls = self.tls.clone();
         let files = [
             ("ca_file", &tls.authority),
@@ -599,7 +599,7 @@ impl<'a> Draft<'a> {
         let any = files.iter().any(|(_, file)| file.is_some());
         if tls.insecure_plaintext {
             if any {
-                mistakes.add(
+                errors.add(
                     self.place_of("tls.insecure_plaintext"),
                     "tls.insecure_plaintext",
                     "plaintext mode conflicts with the configured TLS files",
@@ -611,7 +611,7 @@ impl<'a> Draft<'a> {
         for (key, _) in files.iter().filter(|(_, file)| file.is_none()) {
             let right =
                 "create the files with `kaiwa cluster certs`, or set `insecure_plaintext = true` to disable TLS";
-            mistakes.add(InputLocation::File, &format!("tls.{key}"), "missing", right);
+            errors.add(InputLocation::File, &format!("tls.{key}"), "missing", right);
         }
         if let TlsDraft {
             authority: Some(authority),

@@ -50,7 +50,7 @@ pub const REPLAY_DEADLINE: Duration = Duration::from_secs(60);
 /// The longest period of a feedback report, in hours.
 pub const FEEDBACK_HOURS_MAX: u64 = 400 * 24;
 /// The maximum number of free-text comments in a feedback report.
-pub const FEEDBACK_WORDS: usize = 200;
+pub const FEEDBACK_COMMENTS_MAX: usize = 200;
 /// How long a survey can be answered after its conversation ends, in milliseconds.
 pub const SURVEY_OPEN_MS: u64 = 30 * 86_400_000;
 /// How long after a conversation a customer's order is still attributed to it, in milliseconds.

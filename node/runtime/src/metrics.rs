@@ -5,11 +5,11 @@
 //! records the `raft`, `storage` and `link` metrics itself, but the table describes them too.
 
 pub mod counted;
+mod expiring;
 pub mod process;
 pub mod table;
 #[cfg(test)]
 mod tests;
-mod told;
 
 use std::fs::File;
 use std::io::{self, Read};
@@ -24,8 +24,8 @@ use policy::time_zones::current;
 use xxhash_rust::xxh3::Xxh3;
 
 use self::counted::{AtomicCounterVec, AtomicHistogram};
+use self::expiring::{ExpiringGauges, Recorders, SERIES_TTL};
 use self::table::{Kind, METRICS};
-use self::told::{ExpiringGauges, Recorders, SERIES_TTL};
 use crate::error::EngineError;
 
 /// The interval at which histogram samples are aggregated. The recorder buffers every sample until then.

@@ -51,7 +51,7 @@ impl Reloader {
     }
 
     fn read(&self, running: &mut NodeConfig, only_look: bool) -> Result<Vec<ChangeBody>, String> {
-        let read = NodeConfig::load(&self.file).map_err(|mistakes| mistakes.to_string())?;
+        let read = NodeConfig::load(&self.file).map_err(|errors| errors.to_string())?;
         let live = self.live();
         let changes = changes(running, &read, &live);
         // Load everything before applying anything. Peer certificates are loaded and applied in one step, so they come

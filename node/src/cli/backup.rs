@@ -421,11 +421,8 @@ pub(super) fn restore(args: &RestoreArgs) -> Result<(), CliError> {
     let streams = block_on(streams(&args.location, secret))??;
     let made = restore_node(&config.to_cluster_config(), &nodes, streams, part);
     let cluster = made.map_err(|error: RestoreError| CliError::Failed(error.into()))?;
-    let folder = config.node.data_dir.display();
-    print_line(&format!(
-        "{folder}: restored node {} of cluster {cluster}",
-        config.node.id
-    ));
+    let dir = config.node.data_dir.display();
+    print_line(&format!("{dir}: restored node {} of cluster {cluster}", config.node.id));
     print_line("restore the other nodes with the same --node options, then start all nodes");
     Ok(())
 }

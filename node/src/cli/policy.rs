@@ -9,7 +9,7 @@ use routing::settings::{AgentSettings, Policy};
 use serde_json::{Value, json};
 
 use super::admin::{Admin, AdminArgs, read};
-use super::tenant::{asked, escaped, existing, lint_file, named, parse, print_changes};
+use super::tenant::{escaped, existing, get_with_retry, lint_file, named, parse, print_changes};
 use super::{CliError, block_on, print_json, print_line};
 use policy::settings::PolicyBody;
 use policy::tenant_file::Named;
@@ -212,9 +212,11 @@ async fn diff(args: &DiffArgs) -> Result<(), CliError> {
             of.admin.call_until_done(Method::PUT, &path, Some(&body)).await?
         }
         None => {
-            let newest = asked(&of.admin, &of.base).await?["version"].as_u64().unwrap_or(0);
+            let newest = get_with_retry(&of.admin, &of.base).await?["version"]
+                .as_u64()
+                .unwrap_or(0);
             let since = args.from.map_or_else(String::new, |from| format!("?since={from}"));
-            asked(
+            get_with_retry(
                 &of.admin,
                 &format!("{}/versions/{}{since}", of.base, args.to.unwrap_or(newest)),
             )
@@ -271,7 +273,7 @@ async fn show(args: &ShowArgs) -> Result<(), CliError> {
         Some(version) => format!("{}/versions/{version}", of.base),
         None => of.base.clone(),
     };
-    let mut answer = asked(&of.admin, &path).await?;
+    let mut answer = get_with_retry(&of.admin, &path).await?;
     if args.json {
         return print_json(&answer);
     }
@@ -298,7 +300,7 @@ async fn show(args: &ShowArgs) -> Result<(), CliError> {
 
 async fn versions(args: &TenantArgs) -> Result<(), CliError> {
     let of = ask(args).await?;
-    let answer = asked(&of.admin, &format!("{}/versions", of.base)).await?;
+    let answer = get_with_retry(&of.admin, &format!("{}/versions", of.base)).await?;
     for one in answer["versions"].as_array().into_iter().flatten() {
         let at = one["at_ms"]
             .as_i64()
@@ -334,7 +336,7 @@ fn shortened(parts: &[&str]) -> String {
 
 async fn rollback(args: &RollbackArgs) -> Result<(), CliError> {
     let of = ask(&args.of).await?;
-    let answer = asked(&of.admin, &format!("{}/versions/{}", of.base, args.version_number)).await?;
+    let answer = get_with_retry(&of.admin, &format!("{}/versions/{}", of.base, args.version_number)).await?;
     let note = args.note.clone();
     let saving = [
         (

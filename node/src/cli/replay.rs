@@ -10,7 +10,7 @@ use routing::settings::AgentSettings;
 use routing::view::Presence;
 
 use super::admin::{Admin, AdminArgs, read};
-use super::tenant::{asked, named};
+use super::tenant::{get_with_retry, named};
 use super::{CliError, block_on, duration, print_json, print_line, read_file};
 use api::admin::history::HistoryExportPage;
 use api::admin::history::PresencePage;
@@ -106,13 +106,13 @@ async fn export(args: &ExportArgs) -> Result<(), CliError> {
     let admin = Admin::new(&args.admin)?;
     let tenant = named(&admin, &args.tenant).await?;
     let base = format!("/v1/admin/tenants/{}/history", tenant.id);
-    let setting: Setting = read(asked(&admin, &format!("{base}/settings")).await?)?;
+    let setting: Setting = read(get_with_retry(&admin, &format!("{base}/settings")).await?)?;
     let presences = presences(&admin, &base, until_ms).await?;
     let mut conversations = Vec::new();
     let mut cursor = String::new();
     loop {
         let path = format!("{base}/conversations?from_ms={from_ms}&until_ms={until_ms}&limit={PAGE}{cursor}");
-        let page: HistoryExportPage = read(asked(&admin, &path).await?)?;
+        let page: HistoryExportPage = read(get_with_retry(&admin, &path).await?)?;
         conversations.extend(page.conversations);
         let Some(next) = page.next_cursor else { break };
         cursor = format!("&cursor={next}");
@@ -148,7 +148,7 @@ async fn presences(admin: &Admin, base: &str, until_ms: Millis) -> Result<Vec<(A
     let mut from_ms = 0;
     loop {
         let path = format!("{base}/presences?from_ms={from_ms}&until_ms={until_ms}&limit={PAGE}");
-        let page: PresencePage = read(asked(admin, &path).await?)?;
+        let page: PresencePage = read(get_with_retry(admin, &path).await?)?;
         let last_ms = page.presences.last().map(|one| one.at_ms);
         all.retain(|(_, at_ms, _)| *at_ms < from_ms);
         all.extend(

@@ -37,9 +37,9 @@ pub(super) fn run(args: &StartArgs) -> Result<(), CliError> {
     )
 }
 
-fn configure(folder: &Path, file: &Path) -> std::io::Result<()> {
-    std::fs::create_dir_all(folder)?;
-    let data_dir = json!(folder.canonicalize()?.join("node").to_string_lossy());
+fn configure(dir: &Path, file: &Path) -> std::io::Result<()> {
+    std::fs::create_dir_all(dir)?;
+    let data_dir = json!(dir.canonicalize()?.join("node").to_string_lossy());
     let key = format!("{:032x}{:032x}", rand::random::<u128>(), rand::random::<u128>());
     let text = format!(
         "# Written by `kaiwa start`. Run `kaiwa config default` to see all settings.\n\n\

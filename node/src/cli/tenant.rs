@@ -161,7 +161,7 @@ async fn load(args: &LoadArgs) -> Result<(), CliError> {
 async fn export(tenant: &str, args: &AdminArgs) -> Result<(), CliError> {
     let admin = Admin::new(args)?;
     let row = named(&admin, tenant).await?;
-    let mut answer = asked(&admin, &format!("/v1/admin/tenants/{}/policy", row.id)).await?;
+    let mut answer = get_with_retry(&admin, &format!("/v1/admin/tenants/{}/policy", row.id)).await?;
     let policy: PolicyBody = read(answer["policy"].take())?;
     let mut said = Vec::new();
     let mut secrets = Vec::new();
@@ -411,7 +411,7 @@ async fn check_routable(
 ) -> Result<(), CliError> {
     let base = format!("/v1/admin/tenants/{tenant}/policy");
     let mut policy = json!(PolicyBody::from(&plan.policy));
-    keep_unnamed(&mut policy, &asked(admin, &base).await?["policy"], file);
+    keep_unnamed(&mut policy, &get_with_retry(admin, &base).await?["policy"], file);
     let agents = plan.agents.iter();
     let agents: BTreeMap<String, AgentBody> = agents.map(|(id, agent)| (id.to_string(), agent.into())).collect();
     let would_be = json!({ "policy": policy, "agents": agents });
@@ -499,7 +499,7 @@ async fn load_policy(
         return Ok(());
     }
     let mut body = json!(PolicyBody::from(&plan.policy));
-    let now = asked(admin, &format!("/v1/admin/tenants/{tenant}/policy")).await?;
+    let now = get_with_retry(admin, &format!("/v1/admin/tenants/{tenant}/policy")).await?;
     keep_unnamed(&mut body, &now["policy"], file);
     let path = format!("/v1/admin/tenants/{tenant}/policy?force=true&dry_run={dry_run}&note=kaiwa%20tenant%20load");
     let saved = admin
@@ -637,7 +637,7 @@ async fn agents<T: DeserializeOwned>(admin: &Admin, tenant: TenantId) -> Result<
 async fn listed<T: DeserializeOwned>(admin: &Admin, path: &str, rows: &str) -> Result<Vec<T>, CliError> {
     let (mut all, mut cursor) = (Vec::new(), String::new());
     loop {
-        let mut answer = asked(admin, &format!("{path}?limit={PAGE}{cursor}")).await?;
+        let mut answer = get_with_retry(admin, &format!("{path}?limit={PAGE}{cursor}")).await?;
         let page: Vec<T> = read(answer[rows].take())?;
         all.extend(page);
         match answer["next_cursor"].as_str() {
@@ -648,7 +648,7 @@ async fn listed<T: DeserializeOwned>(admin: &Admin, path: &str, rows: &str) -> R
 }
 
 pub(super) async fn existing(admin: &Admin, tenant: TenantId) -> Result<Existing, CliError> {
-    let mut answer = asked(admin, &format!("/v1/admin/tenants/{tenant}/policy")).await?;
+    let mut answer = get_with_retry(admin, &format!("/v1/admin/tenants/{tenant}/policy")).await?;
     let policy: PolicyBody = read(answer["policy"].take())?;
     let agents = agents::<Settings>(admin, tenant).await?.into_iter();
     Ok(Existing {
@@ -662,7 +662,7 @@ pub(super) async fn existing(admin: &Admin, tenant: TenantId) -> Result<Existing
 
 /// Sends a GET request, and retries for about five seconds on `unknown_tenant`. A newly created tenant may not be in
 /// the node's copy of the cluster metadata yet.
-pub(super) async fn asked(admin: &Admin, path: &str) -> Result<Value, CliError> {
+pub(super) async fn get_with_retry(admin: &Admin, path: &str) -> Result<Value, CliError> {
     let backoff = ConstantBuilder::new()
         .with_delay(std::time::Duration::from_millis(100))
         .with_max_times(50);
@@ -690,7 +690,7 @@ async fn show(tenant: Option<&str>, args: &AdminArgs) -> Result<(), CliError> {
         ("rules", "rules"),
         ("keys", "keys"),
     ] {
-        let answer = asked(&admin, &format!("{base}/{path}")).await?;
+        let answer = get_with_retry(&admin, &format!("{base}/{path}")).await?;
         whole[name] = if answer[name].is_null() {
             answer
         } else {

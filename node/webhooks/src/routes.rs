@@ -328,13 +328,13 @@ pub async fn deliveries(
     State(state): State<AppState>,
     _: Administrator,
     PathParams((tenant, name)): PathParams<(TenantId, String)>,
-    QueryParams(wanted): QueryParams<DeliveryListParams>,
+    QueryParams(params): QueryParams<DeliveryListParams>,
 ) -> Reply<DeliveryPage> {
-    let limit = page_limit(wanted.limit, PAGE_MAX)?;
+    let limit = page_limit(params.limit, PAGE_MAX)?;
     let found = DestinationState::named::<Webhook>(&state, tenant, &name).await?;
     let (types, progress) = (found.types, found.progress);
     let feed = Feed::of(tenant, state.backend.status().cluster);
-    let after = wanted.after.map_or(Ok(0), |cursor| parse_cursor(&feed, &cursor))?;
+    let after = params.after.map_or(Ok(0), |cursor| parse_cursor(&feed, &cursor))?;
     // Events from before the webhook was created were never sent to it.
     let after = after.max(found.checkpoint.begins_after);
     let page = state.query(tenant, query::Feed { after, limit }).await?;
@@ -391,9 +391,9 @@ pub async fn replay(
     admin: Administrator,
     PathParams((tenant, name)): PathParams<(TenantId, String)>,
     key: RequestKey,
-    JsonBody(wanted): JsonBody<RedeliveryRequest>,
+    JsonBody(request): JsonBody<RedeliveryRequest>,
 ) -> Reply<ReceiptBody> {
-    redeliver::<Webhook>(&state, (tenant, &name), admin, key, wanted).await
+    redeliver::<Webhook>(&state, (tenant, &name), admin, key, request).await
 }
 
 /// Resumes outbound delivery for a channel account.
@@ -414,9 +414,9 @@ pub async fn replay_channel(
     admin: Administrator,
     PathParams((tenant, name)): PathParams<(TenantId, String)>,
     key: RequestKey,
-    JsonBody(wanted): JsonBody<RedeliveryRequest>,
+    JsonBody(request): JsonBody<RedeliveryRequest>,
 ) -> Reply<ReceiptBody> {
-    redeliver::<ChannelAccount>(&state, (tenant, &name), admin, key, wanted).await
+    redeliver::<ChannelAccount>(&state, (tenant, &name), admin, key, request).await
 }
 
 async fn redeliver<T: Resource>(

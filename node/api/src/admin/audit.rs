@@ -50,9 +50,9 @@ pub async fn audit(
     State(state): State<AppState>,
     _: Administrator,
     PathParams(tenant): PathParams<TenantId>,
-    QueryParams(asked): QueryParams<AuditLogParams>,
+    QueryParams(params): QueryParams<AuditLogParams>,
 ) -> Result<Response, Problem> {
-    let (after, limit) = (asked.after.unwrap_or(0), page_limit(asked.limit, PAGE_MAX)?);
+    let (after, limit) = (params.after.unwrap_or(0), page_limit(params.limit, PAGE_MAX)?);
     let lines = state.query(tenant, query::AuditLog { after, limit }).await?;
     let lines: String = lines.into_iter().flat_map(|line| [line, "\n".to_owned()]).collect();
     Ok(([(header::CONTENT_TYPE, "application/jsonl")], lines).into_response())

@@ -45,10 +45,10 @@ pub async fn list(
     State(state): State<AppState>,
     admin: Administrator,
     PathParams(tenant): PathParams<TenantId>,
-    QueryParams(wanted): QueryParams<ConversationListParams>,
+    QueryParams(params): QueryParams<ConversationListParams>,
 ) -> Reply<ConversationPage> {
-    let filter = wanted.filter()?.unwrap_or(ConversationFilter::All);
-    page(&state, &admin.within(tenant), filter, &wanted).await
+    let filter = params.filter()?.unwrap_or(ConversationFilter::All);
+    page(&state, &admin.within(tenant), filter, &params).await
 }
 
 /// Retrieves a conversation.

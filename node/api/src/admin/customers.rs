@@ -59,9 +59,9 @@ pub async fn list(
     State(state): State<AppState>,
     _: Administrator,
     PathParams(tenant): PathParams<TenantId>,
-    QueryParams(wanted): QueryParams<ContactListParams>,
+    QueryParams(params): QueryParams<ContactListParams>,
 ) -> Reply<ContactPage> {
-    page(&state, tenant, wanted).await
+    page(&state, tenant, params).await
 }
 
 /// Retrieves a contact by its primary ID or any merged ID.

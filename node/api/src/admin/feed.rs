@@ -84,11 +84,11 @@ struct FeedReader {
 }
 
 impl FeedReader {
-    async fn new(state: AppState, tenant: TenantId, asked: &FeedParams, after: Option<&str>) -> Result<Self, Problem> {
-        let types = asked.types.as_deref().unwrap_or_default().split(',').map(str::trim);
+    async fn new(state: AppState, tenant: TenantId, params: &FeedParams, after: Option<&str>) -> Result<Self, Problem> {
+        let types = params.types.as_deref().unwrap_or_default().split(',').map(str::trim);
         let mut reader = Self {
             types: types.filter(|word| !word.is_empty()).map(str::to_owned).collect(),
-            limit: page_limit(asked.limit, PAGE_MAX)?,
+            limit: page_limit(params.limit, PAGE_MAX)?,
             feed: Feed::of(tenant, state.backend.status().cluster),
             after: 0,
             state,
@@ -199,20 +199,20 @@ pub async fn feed(
     State(state): State<AppState>,
     _: Administrator,
     PathParams(tenant): PathParams<TenantId>,
-    QueryParams(asked): QueryParams<FeedParams>,
+    QueryParams(params): QueryParams<FeedParams>,
     headers: HeaderMap,
     shutdown: Option<Extension<Shutdown>>,
     socket: Result<WebSocketUpgrade, WebSocketUpgradeRejection>,
 ) -> Result<Response, Problem> {
-    if asked.wait_s > WAIT_MAX_S {
+    if params.wait_s > WAIT_MAX_S {
         return Err(Problem::bad_request(
             "bad_parameter",
             format!("`wait_s` must be at most {WAIT_MAX_S}"),
         ));
     }
     let text = |name: HeaderName| headers.get(name).and_then(|value| value.to_str().ok());
-    let after = text(LAST_EVENT_ID).or(asked.after.as_deref());
-    let mut reader = FeedReader::new(state, tenant, &asked, after).await?;
+    let after = text(LAST_EVENT_ID).or(params.after.as_deref());
+    let mut reader = FeedReader::new(state, tenant, &params, after).await?;
     if let Ok(socket) = socket {
         let shutdown = ShutdownSignal::new(shutdown.as_deref());
         return Ok(socket.on_upgrade(|socket| serve_socket(socket, reader, shutdown)));
@@ -222,7 +222,7 @@ pub async fn feed(
             .keep_alive(KeepAlive::default())
             .into_response());
     }
-    let events = reader.next(Instant::now() + Duration::from_secs(asked.wait_s)).await?;
+    let events = reader.next(Instant::now() + Duration::from_secs(params.wait_s)).await?;
     let next = reader.feed.cursor(reader.after);
     Ok(axum::Json(FeedPageBody { events, next }).into_response())
 }

@@ -48,9 +48,9 @@ pub async fn tenant_report(
     _: Administrator,
     PathParams(tenant): PathParams<TenantId>,
     headers: HeaderMap,
-    QueryParams(wanted): QueryParams<ReportParams>,
+    QueryParams(params): QueryParams<ReportParams>,
 ) -> Result<Response, Problem> {
-    build_report(&state, tenant, &wanted, &headers).await
+    build_report(&state, tenant, &params, &headers).await
 }
 
 /// Retrieves a tenant's real-time KPIs.
@@ -107,9 +107,9 @@ pub async fn tenant_intraday(
     State(state): State<AppState>,
     _: Administrator,
     PathParams(tenant): PathParams<TenantId>,
-    QueryParams(wanted): QueryParams<IntradayParams>,
+    QueryParams(params): QueryParams<IntradayParams>,
 ) -> Reply<IntradayReport> {
-    intraday::build_report(&state, tenant, wanted).await
+    intraday::build_report(&state, tenant, params).await
 }
 
 /// Retrieves a tenant's customer satisfaction and conversion metrics.
@@ -128,9 +128,9 @@ pub async fn tenant_feedback(
     State(state): State<AppState>,
     _: Administrator,
     PathParams(tenant): PathParams<TenantId>,
-    QueryParams(wanted): QueryParams<FeedbackReportParams>,
+    QueryParams(params): QueryParams<FeedbackReportParams>,
 ) -> Reply<FeedbackReport> {
-    feedback::build_report(&state, tenant, wanted).await
+    feedback::build_report(&state, tenant, params).await
 }
 
 /// Simulates a tenant's past traffic under different routing policies.
@@ -150,7 +150,7 @@ pub async fn tenant_replay(
     State(state): State<AppState>,
     _: Administrator,
     PathParams(tenant): PathParams<TenantId>,
-    JsonBody(wanted): JsonBody<ReplayRequest, POLICY_MAX_BYTES>,
+    JsonBody(request): JsonBody<ReplayRequest, POLICY_MAX_BYTES>,
 ) -> Reply<ReplayResponse> {
-    replay::run_replay(&state, tenant, wanted).await
+    replay::run_replay(&state, tenant, request).await
 }

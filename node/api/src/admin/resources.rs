@@ -83,7 +83,7 @@ pub struct AnyResourceHistory {
 #[derive(Debug, Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
-pub struct ResourcesAsked {
+pub struct ResourceListParams {
     /// The `next_cursor` value of the previous page. Omit it to get the first page.
     pub cursor: Option<String>,
     /// The maximum number of results to return, from 1 to 500. Defaults to 100.
@@ -197,11 +197,11 @@ pub(crate) async fn page(
     state: &AppState,
     tenant: TenantId,
     kind: String,
-    wanted: ResourcesAsked,
+    params: ResourceListParams,
 ) -> Reply<AnyResourcePage> {
     find_kind(&kind)?;
-    let limit = page_limit(wanted.limit, PAGE_MAX)?;
-    let after = wanted.cursor.unwrap_or_default();
+    let limit = page_limit(params.limit, PAGE_MAX)?;
+    let after = params.cursor.unwrap_or_default();
     let resources = state.query(tenant, query::Resources { kind, after, limit }).await?;
     let next = resources.last().filter(|_| is_full(&resources, limit));
     Ok(axum::Json(AnyResourcePage {
@@ -216,16 +216,16 @@ pub(crate) async fn page(
 /// Returns `unknown_kind` if the kind does not exist. Returns `bad_parameter` if `limit` is out of range.
 #[utoipa::path(
     get, path = "/v1/admin/tenants/{tenant}/resources/{kind}", tag = "resources",
-    params(("tenant" = String, Path, description = "The ID of the tenant."), ("kind" = String, Path, description = "The kind of resource, such as `canned_response`."), ResourcesAsked),
+    params(("tenant" = String, Path, description = "The ID of the tenant."), ("kind" = String, Path, description = "The kind of resource, such as `canned_response`."), ResourceListParams),
     responses((status = 200, body = AnyResourcePage))
 )]
 pub async fn list(
     State(state): State<AppState>,
     _: Administrator,
     PathParams((tenant, kind)): PathParams<(TenantId, String)>,
-    QueryParams(wanted): QueryParams<ResourcesAsked>,
+    QueryParams(params): QueryParams<ResourceListParams>,
 ) -> Reply<AnyResourcePage> {
-    page(&state, tenant, kind, wanted).await
+    page(&state, tenant, kind, params).await
 }
 
 /// Retrieves a resource.
@@ -280,13 +280,13 @@ pub async fn versions(
     State(state): State<AppState>,
     _: Administrator,
     PathParams((tenant, kind, name)): PathParams<(TenantId, String, String)>,
-    QueryParams(wanted): QueryParams<VersionListParams>,
+    QueryParams(params): QueryParams<VersionListParams>,
 ) -> Reply<AnyResourceHistory> {
     find_kind(&kind)?;
-    let limit = page_limit(wanted.limit, PAGE_MAX)?;
+    let limit = page_limit(params.limit, PAGE_MAX)?;
     let question = query::ResourceVersions {
         id: ResourceId { kind, name },
-        after: wanted.cursor.unwrap_or(0),
+        after: params.cursor.unwrap_or(0),
         limit,
     };
     let versions = state.query(tenant, question).await?;

@@ -85,24 +85,24 @@ pub async fn test_rules(
     State(state): State<AppState>,
     _: Administrator,
     PathParams(tenant): PathParams<TenantId>,
-    JsonBody(wanted): JsonBody<RuleTestRequest, POLICY_MAX_BYTES>,
+    JsonBody(request): JsonBody<RuleTestRequest, POLICY_MAX_BYTES>,
 ) -> Reply<RuleTestResponse> {
     let (in_force, agents) = routing_config(&state, tenant).await?;
-    let given: Option<Policy> = wanted.policy.map(Into::into);
+    let given: Option<Policy> = request.policy.map(Into::into);
     let policy = given.as_ref().unwrap_or(&in_force);
     if let Some((_, wrong)) = check_all(&policy.rules, policy.fallback.as_ref()).first() {
         return Err(Problem::unprocessable("bad_rule", wrong.to_string()));
     }
-    let customer = CustomerId(wanted.customer);
+    let customer = CustomerId(request.customer);
     let identity = Identity {
         tenant,
         who: IdentityKind::Customer(customer.clone()),
-        signed: attributes_in(wanted.trusted).into(),
+        signed: attributes_in(request.trusted).into(),
     };
     let situation = RuleContext {
-        attributes: &identity.attributes(attributes_in(wanted.attributes))?,
+        attributes: &identity.attributes(attributes_in(request.attributes))?,
         tags: &Default::default(),
-        channel: &wanted.channel,
+        channel: &request.channel,
         customer: &customer,
     };
     let (fallback, wishes) = (fallback_of(policy), RoutingOverrides::default());
@@ -111,7 +111,7 @@ pub async fn test_rules(
     let asks = &found.classification;
     let (mut queue, mut availability) = (asks.queues.first().copied(), None);
     let question = query::Availability {
-        channel: wanted.channel.clone(),
+        channel: request.channel.clone(),
         classification: Box::new(asks.clone()),
     };
     if asks.queues.iter().all(|queue| in_force.queues.contains_key(queue)) {
@@ -122,7 +122,7 @@ pub async fn test_rules(
     let could = |agent: &AgentSettings| {
         let level = |skill| agent.skills.get(skill).copied().unwrap_or(0);
         queue.is_some_and(|queue| agent.queues.contains_key(&queue))
-            && agent.capacity.of(&wanted.channel).is_some()
+            && agent.capacity.of(&request.channel).is_some()
             && asks.required.iter().all(|one| level(&one.skill) >= one.level)
             && asks.selectors.iter().all(|one| one.holds(&agent.attributes))
     };

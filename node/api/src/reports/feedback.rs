@@ -11,7 +11,7 @@ use engine::{AppState, Reply, query};
 use routing::contacts::FeedbackKind;
 use routing::ids::{AgentId, ConversationId, Millis, QueueId, TenantId};
 use routing::report::Ratio;
-use runtime::limits::{FEEDBACK_HOURS_MAX, FEEDBACK_WORDS, REPORT_LINES_MAX, REPORT_ROWS_READ_MAX};
+use runtime::limits::{FEEDBACK_COMMENTS_MAX, FEEDBACK_HOURS_MAX, REPORT_LINES_MAX, REPORT_ROWS_READ_MAX};
 use runtime::problem::Problem;
 use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
@@ -167,15 +167,15 @@ fn or_empty(key: Option<impl ToString>) -> String {
 }
 
 impl FeedbackReport {
-    fn add(&mut self, heard: FeedbackRow, wanted: &FeedbackReportParams) {
-        let lines = match wanted.by.unwrap_or_default() {
+    fn add(&mut self, heard: FeedbackRow, params: &FeedbackReportParams) {
+        let lines = match params.by.unwrap_or_default() {
             FeedbackGrouping::Queue => vec![or_empty(heard.queue)],
             FeedbackGrouping::Channel => vec![heard.channel.0.clone()],
             FeedbackGrouping::Agent => vec![or_empty(heard.feedback.agent)],
             FeedbackGrouping::Topic if heard.topics.is_empty() => vec![String::new()],
             FeedbackGrouping::Topic => heard.topics.clone(),
         };
-        let is_looked_at = wanted.line.as_ref().is_none_or(|line| lines.contains(line));
+        let is_looked_at = params.line.as_ref().is_none_or(|line| lines.contains(line));
         self.all.add(&heard);
         for line in lines {
             self.lines.entry(line).or_default().add(&heard);
@@ -183,7 +183,7 @@ impl FeedbackReport {
         if !is_looked_at {
             return;
         }
-        let into_step_ms = (heard.started_at_ms - wanted.from_ms) % wanted.step_ms.unwrap_or(DAY_MS).max(1);
+        let into_step_ms = (heard.started_at_ms - params.from_ms) % params.step_ms.unwrap_or(DAY_MS).max(1);
         self.trend
             .entry(heard.started_at_ms - into_step_ms)
             .or_default()
@@ -205,7 +205,7 @@ impl FeedbackReport {
                 nps,
                 comments: words,
             });
-            self.comments.truncate(FEEDBACK_WORDS);
+            self.comments.truncate(FEEDBACK_COMMENTS_MAX);
         }
     }
 }
@@ -213,14 +213,14 @@ impl FeedbackReport {
 pub(crate) async fn build_report(
     state: &AppState,
     tenant: TenantId,
-    wanted: FeedbackReportParams,
+    params: FeedbackReportParams,
 ) -> Reply<FeedbackReport> {
-    let past = HistoryRange::new(state, tenant, (wanted.from_ms, wanted.until_ms), FEEDBACK_HOURS_MAX)?;
+    let past = HistoryRange::new(state, tenant, (params.from_ms, params.until_ms), FEEDBACK_HOURS_MAX)?;
     let (mut body, mut read) = (FeedbackReport::default(), 0);
     let take = |heard: FeedbackRow| {
         read += 1;
         if past.has(heard.started_at_ms) {
-            body.add(heard, &wanted);
+            body.add(heard, &params);
         }
         let lines = body.lines.len().max(body.trend.len());
         within("number of report rows for this time range", lines, REPORT_LINES_MAX)?;
@@ -234,7 +234,7 @@ pub(crate) async fn build_report(
     if body.all.orders > 0 {
         let of_all = answered(&past, None).await?.into_values().sum();
         body.all.conversion = part(body.all.converted, body.all.converted.max(of_all));
-        let by = wanted.by.unwrap_or_default();
+        let by = params.by.unwrap_or_default();
         if by != FeedbackGrouping::Topic {
             let served = answered(&past, Some(by)).await?;
             served

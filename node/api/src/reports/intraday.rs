@@ -95,8 +95,8 @@ impl IntradayWait {
     }
 }
 
-pub(crate) async fn build_report(state: &AppState, tenant: TenantId, wanted: IntradayParams) -> Reply<IntradayReport> {
-    let past = HistoryRange::new(state, tenant, (wanted.from_ms, wanted.until_ms), DAY_HOURS_MAX)?;
+pub(crate) async fn build_report(state: &AppState, tenant: TenantId, params: IntradayParams) -> Reply<IntradayReport> {
+    let past = HistoryRange::new(state, tenant, (params.from_ms, params.until_ms), DAY_HOURS_MAX)?;
     let open = |after: Option<ConversationId>| query::Conversations {
         filter: ConversationFilter::All,
         after: after.or(Some(past.ids().0)),

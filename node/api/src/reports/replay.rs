@@ -142,10 +142,10 @@ impl ReplayRun {
     }
 }
 
-pub(crate) async fn run_replay(state: &AppState, tenant: TenantId, wanted: ReplayRequest) -> Reply<ReplayResponse> {
-    let past = HistoryRange::new(state, tenant, (wanted.from_ms, wanted.until_ms), REPLAY_HOURS_MAX)?;
+pub(crate) async fn run_replay(state: &AppState, tenant: TenantId, request: ReplayRequest) -> Reply<ReplayResponse> {
+    let past = HistoryRange::new(state, tenant, (request.from_ms, request.until_ms), REPLAY_HOURS_MAX)?;
     let mut policies = Vec::new();
-    for (at, one) in wanted.policies.into_iter().enumerate() {
+    for (at, one) in request.policies.into_iter().enumerate() {
         let found = match one.policy {
             Some(given) => Some(given.into()),
             None => policy(state, tenant, one.version).await?.1,

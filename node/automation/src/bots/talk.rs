@@ -6,7 +6,7 @@ use engine::service::message_text::{RICH, text_and_choices};
 use protocol::attribute::Attribute;
 use protocol::attribute::origin::for_rules;
 use protocol::frames::Text;
-use routing::command::{Author, Body, Value as Kept};
+use routing::command::{Author, Body, Value as AttributeValue};
 use routing::event::{Entry, EntryKind};
 use routing::ids::{QueueId, TenantId};
 use routing::limits::ATTRIBUTE_VALUE_MAX_BYTES;
@@ -23,7 +23,7 @@ pub(crate) struct BotTurn {
     /// The customer's messages since the last answer.
     pub messages: Vec<String>,
     /// The conversation attributes, including this turn's changes.
-    pub attributes: BTreeMap<String, Kept>,
+    pub attributes: BTreeMap<String, AttributeValue>,
     pub moves: BotActions,
     /// The name of an article that the customer voted on, and whether they found it helpful.
     pub vote: Option<(String, bool)>,
@@ -47,8 +47,8 @@ impl BotTurn {
     pub(crate) fn set(&mut self, name: String, value: Value) -> Result<(), String> {
         let value: Option<Attribute> = serde_json::from_value(value)
             .map_err(|_| format!("attribute `{name}` must be a string, a number or a boolean"))?;
-        match value.map(Kept::from) {
-            Some(Kept::Text(text)) => self.attributes.insert(name, attribute(&text)),
+        match value.map(AttributeValue::from) {
+            Some(AttributeValue::Text(text)) => self.attributes.insert(name, attribute(&text)),
             Some(other) => self.attributes.insert(name, other),
             None => self.attributes.remove(&name),
         };
@@ -84,8 +84,8 @@ pub(crate) fn given_up(queue: QueueId, why: &str) -> BotActions {
 }
 
 /// Converts `text` to an attribute value, truncating it to the size limit.
-pub(crate) fn attribute(text: &str) -> Kept {
-    Kept::Text(text[..text.floor_char_boundary(ATTRIBUTE_VALUE_MAX_BYTES)].to_owned())
+pub(crate) fn attribute(text: &str) -> AttributeValue {
+    AttributeValue::Text(text[..text.floor_char_boundary(ATTRIBUTE_VALUE_MAX_BYTES)].to_owned())
 }
 
 /// Returns whether the customer wrote `entry`, and its text or file name.

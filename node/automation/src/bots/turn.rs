@@ -11,7 +11,7 @@ use engine::{AppState, query};
 use policy::language::{detect, folded, is_code};
 use policy::resources::{Bot, Flow, id_of};
 use protocol::attribute::origin::for_rules;
-use routing::command::{Command, Value as Kept};
+use routing::command::{Command, Value as AttributeValue};
 use routing::event::{ConversationView, Entry, Phase};
 use routing::features::{BotState, RunningFlow};
 use routing::ids::{AgentId, ConversationId, Seq, TenantId};
@@ -46,9 +46,9 @@ const HANDOFF_KEYWORDS: [&str; 12] = [
 ];
 
 /// Returns the language code in the conversation's `language` attribute, or `en` if it is missing or invalid.
-pub(crate) fn language_of(attributes: &BTreeMap<String, Kept>) -> &str {
+pub(crate) fn language_of(attributes: &BTreeMap<String, AttributeValue>) -> &str {
     match for_rules(attributes).0.get("language").copied() {
-        Some(Kept::Text(code)) if is_code(code) => code,
+        Some(AttributeValue::Text(code)) if is_code(code) => code,
         _ => "en",
     }
 }

@@ -4,15 +4,15 @@ use super::*;
 
 const MAILBOX: &str = "support@shop.example";
 
-fn said(raw: &[u8]) -> InboundMessage {
+fn parse_message(raw: &[u8]) -> InboundMessage {
     match read(raw, "hana@mail.example", (MAILBOX, None)) {
         Some(ParsedEmail::Message(came)) => *came,
         other => panic!("{other:?}"),
     }
 }
 
-fn text_of(came: &InboundMessage, name: &str) -> Option<String> {
-    match came.attributes.get(name) {
+fn text_of(inbound: &InboundMessage, name: &str) -> Option<String> {
+    match inbound.attributes.get(name) {
         Some(Attribute::Text(text)) => Some(text.clone()),
         _ => None,
     }
@@ -26,14 +26,14 @@ fn iso_2022_jp_email_is_decoded() {
     let head = format!(
         "From: {word} <Hana@mail.example>\r\nSubject: Re: {word}\r\nMessage-ID: <1@mail.example>\r\nContent-Type: text/plain; charset=ISO-2022-JP\r\n\r\n"
     );
-    let came = said(&[head.as_bytes(), text, b"\r\n"].concat());
+    let inbound = parse_message(&[head.as_bytes(), text, b"\r\n"].concat());
     let right = "髙橋 ㈱ ① ﾃｽﾄ";
-    assert_eq!(came.text.trim(), right);
-    assert_eq!(came.name.as_deref(), Some(right));
-    assert_eq!(text_of(&came, SUBJECT).as_deref(), Some(right));
-    assert_eq!(came.from, "hana@mail.example");
+    assert_eq!(inbound.text.trim(), right);
+    assert_eq!(inbound.name.as_deref(), Some(right));
+    assert_eq!(text_of(&inbound, SUBJECT).as_deref(), Some(right));
+    assert_eq!(inbound.from, "hana@mail.example");
     // The original bytes are stored as an attachment.
-    let (name, original) = came.files.last().unwrap();
+    let (name, original) = inbound.files.last().unwrap();
     assert_eq!(name, "mail.eml");
     assert!(original.ends_with(&[text, &b"\r\n"[..]].concat()));
 }
@@ -77,10 +77,10 @@ fn reply_is_matched_to_its_conversation() {
     let id = ConversationId(0x0193_0000_0000_7000_8000_0000_0000_002a);
     let known = message_id(id, 7, "shop.example");
     let raw = format!("From: a@b.example\r\nReferences: <other@b.example>\r\n {known}\r\n\r\nyes");
-    assert_eq!(said(raw.as_bytes()).thread, Some(id));
+    assert_eq!(parse_message(raw.as_bytes()).thread, Some(id));
     // Non-ASCII text before the host is not mistaken for a generated message ID.
     let raw = "From: a@b.example\r\nIn-Reply-To: <\u{e9}@shop.example>\r\n\r\nyes";
-    assert_eq!(said(raw.as_bytes()).thread, None);
+    assert_eq!(parse_message(raw.as_bytes()).thread, None);
     let tagged = format!("Support+{:032x}@Shop.example", { id.0 });
     assert_eq!(split_plus_address(&tagged), (MAILBOX.to_owned(), Some(id)));
     assert_eq!(
@@ -93,8 +93,11 @@ fn reply_is_matched_to_its_conversation() {
 fn reply_to_identifies_the_customer() {
     let raw =
         format!("From: Shop <{MAILBOX}>\r\nReply-To: Hana <hana@mail.example>\r\nSubject: A question\r\n\r\nhello");
-    let came = said(raw.as_bytes());
-    assert_eq!((&*came.from, came.name.as_deref()), ("hana@mail.example", Some("Hana")));
+    let inbound = parse_message(raw.as_bytes());
+    assert_eq!(
+        (&*inbound.from, inbound.name.as_deref()),
+        ("hana@mail.example", Some("Hana"))
+    );
 }
 
 #[test]
@@ -145,9 +148,9 @@ fn bounce_is_detected() {
 fn html_becomes_text_and_attachments_become_files() {
     let raw = b"From: a@b.example\r\nContent-Type: multipart/mixed; boundary=B\r\n\r\n--B\r\nContent-Type: text/html; charset=utf-8\r\n\r\n\
         <p>Where is <b>it</b>?</p><script>steal()</script>\r\n--B\r\nContent-Type: text/csv\r\nContent-Disposition: attachment; filename=\"order.csv\"\r\n\r\n1,2\r\n--B--\r\n";
-    let came = said(raw);
-    assert_eq!(came.text.trim(), "Where is it?");
-    assert_eq!(came.files[0], ("order.csv".to_owned(), Bytes::from_static(b"1,2")));
+    let inbound = parse_message(raw);
+    assert_eq!(inbound.text.trim(), "Where is it?");
+    assert_eq!(inbound.files[0], ("order.csv".to_owned(), Bytes::from_static(b"1,2")));
 }
 
 fn mailer() -> EmailChannel {
@@ -197,7 +200,7 @@ async fn outbound_reply_has_threading_headers() {
         "From: hana@mail.example\r\nIn-Reply-To: {}\r\n\r\nthanks",
         header("message-id").unwrap()
     );
-    assert_eq!(said(answer.as_bytes()).thread, Some(ConversationId(42)));
+    assert_eq!(parse_message(answer.as_bytes()).thread, Some(ConversationId(42)));
 }
 
 #[tokio::test]
@@ -227,7 +230,7 @@ fn text_after_inline_image_is_included() {
     let raw = b"From: a@b.example\r\nContent-Type: multipart/mixed; boundary=B\r\n\r\n--B\r\nContent-Type: text/plain\r\n\r\nLook:\r\n\
         --B\r\nContent-Type: image/png\r\nContent-Disposition: inline; filename=pot.png\r\n\r\nPNG\r\n\
         --B\r\nContent-Type: text/plain\r\n\r\nCan I have another?\r\n--B--\r\n";
-    let came = said(raw);
-    assert_eq!(came.text, "Look:\nCan I have another?");
-    assert_eq!(came.files[0].0, "pot.png");
+    let inbound = parse_message(raw);
+    assert_eq!(inbound.text, "Look:\nCan I have another?");
+    assert_eq!(inbound.files[0].0, "pot.png");
 }

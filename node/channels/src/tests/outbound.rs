@@ -239,8 +239,8 @@ async fn a_failure_receipt_finds_the_conversation_of_a_merged_customer() {
         conversation: id.parse().unwrap(),
         seq: 1,
     };
-    let fate = DeliveryStatus::Accepted(Some(provider_id("gateway", "m1")));
-    rig.run(OWN_TENANT, Command::UpdateDelivery { sent, status: fate });
+    let delivery = DeliveryStatus::Accepted(Some(provider_id("gateway", "m1")));
+    rig.run(OWN_TENANT, Command::UpdateDelivery { sent, status: delivery });
     assert_eq!(unsent(&rig, &id, 1), None);
     let merge = json!({"merged_id": "guest"});
     rig.post("/v1/contacts/kai/merge", &supervisor(), merge).await.ok();

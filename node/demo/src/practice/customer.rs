@@ -20,7 +20,7 @@ const SLOW: Duration = Duration::from_secs(45);
 const WRONG_MAX: u32 = 2;
 /// The range of a customer's simulated typing time, in milliseconds.
 const TYPING_MS: std::ops::Range<u64> = 1_500..4_000;
-const ASKED_EVERY: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The result of one conversation in a practice session.
 #[derive(Clone, Debug)]
@@ -78,7 +78,7 @@ impl Coach {
             if live["agents"]["available"].as_u64() > Some(0) {
                 return;
             }
-            tokio::time::sleep(ASKED_EVERY).await;
+            tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
 

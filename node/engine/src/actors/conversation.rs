@@ -43,7 +43,7 @@ pub enum ConversationMessage {
     /// The customer connected. Holds the presence change counter at that time, so the message is ignored if the
     /// customer has since disconnected. Nodes report recently departed customers to a new leader as a connect followed
     /// by a disconnect.
-    CustomerCame(u64),
+    CustomerConnected(u64),
     /// The grace period of a disconnected customer has expired. Holds the presence change counter from its start.
     CustomerGraceOver(u64),
     /// A side effect to run, such as an outbound delivery.
@@ -118,8 +118,8 @@ impl Conversation {
             self.customer_seen.store(true, Ordering::Relaxed);
             if before == 0 {
                 state.absences += 1;
-                let _ =
-                    Mailbox::new(myself.clone(), ACTOR_TYPE).post(ConversationMessage::CustomerCame(state.absences));
+                let _ = Mailbox::new(myself.clone(), ACTOR_TYPE)
+                    .post(ConversationMessage::CustomerConnected(state.absences));
             }
         } else if before > 0 {
             Self::start_grace(myself, state);
@@ -253,7 +253,7 @@ impl Actor for Conversation {
                 let nodes = state.nodes.keys().copied();
                 self.leader.fan_out.gather().push(nodes, &WirePushRef { tenant, what });
             }
-            ConversationMessage::CustomerCame(coming) => {
+            ConversationMessage::CustomerConnected(coming) => {
                 if coming == state.absences && state.customers() > 0 {
                     self.customer_reconnected();
                 }

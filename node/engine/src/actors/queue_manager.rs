@@ -44,7 +44,7 @@ pub enum QueueManagerMessage {
     /// The queue manager's next timer is due.
     Wake,
     /// A periodic request to update the queue metrics.
-    Figures,
+    UpdateMetrics,
     /// A request to explain why a conversation is still waiting, or why it is not offered to the given agent.
     Why(ConversationId, Option<AgentId>, oneshot::Sender<Option<WaitDiagnosis>>),
     /// A request for a conversation's queue position and estimated wait. The reply is `None` if it is not waiting.
@@ -289,7 +289,7 @@ impl Actor for QueueManager {
         let mailbox = Mailbox::new(myself.clone(), ACTOR_TYPE);
         let figures = tokio::spawn(async move {
             loop {
-                let _ = mailbox.post(QueueManagerMessage::Figures);
+                let _ = mailbox.post(QueueManagerMessage::UpdateMetrics);
                 tokio::time::sleep(METRICS_INTERVAL).await;
             }
         });
@@ -320,7 +320,7 @@ impl Actor for QueueManager {
             QueueManagerMessage::Events(batch) => self.events(&batch, state),
             QueueManagerMessage::Settled(id, settled) => self.settled(id, settled, state),
             QueueManagerMessage::Wake => state.wake = None,
-            QueueManagerMessage::Figures => {
+            QueueManagerMessage::UpdateMetrics => {
                 self.report(state);
                 return Ok(());
             }

@@ -2,7 +2,7 @@
 
 mod scan;
 
-pub use self::scan::has_words;
+pub use self::scan::has_search_terms;
 
 use std::collections::BTreeSet;
 

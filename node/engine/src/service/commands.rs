@@ -314,12 +314,12 @@ pub async fn note(core: &dyn CommandExecutor, identity: &Identity, command: Comm
 pub async fn execute(
     core: &dyn CommandExecutor,
     identity: &Identity,
-    mut asked: CommandRequest,
+    mut request: CommandRequest,
 ) -> Result<Receipt, Problem> {
-    let key = (asked.frame.number_mut()).map(|number| identity.key(asked.instance, *number));
-    let command = match asked.frame.conversation() {
-        Some(conversation) => on_conversation(core, identity, conversation, asked).await?,
-        None => of_agent(identity, asked.frame)?,
+    let key = (request.frame.number_mut()).map(|number| identity.key(request.instance, *number));
+    let command = match request.frame.conversation() {
+        Some(conversation) => on_conversation(core, identity, conversation, request).await?,
+        None => of_agent(identity, request.frame)?,
     };
     submit(core, identity, key, command).await
 }

@@ -15,7 +15,7 @@ use tokio::time::{Instant, timeout};
 
 use super::*;
 
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 const ASK: &[u8] = b"GET /small HTTP/1.1\r\nhost: here\r\n\r\n";
 /// A response size that exceeds the kernel's socket buffers.
 const LARGE: usize = 16 << 20;
@@ -23,9 +23,9 @@ const LARGE: usize = 16 << 20;
 fn limits() -> ListenerLimits {
     ListenerLimits {
         connections: 100,
-        head: PATIENCE,
-        idle: PATIENCE,
-        write: PATIENCE,
+        head: TIMEOUT,
+        idle: TIMEOUT,
+        write: TIMEOUT,
         max_buffered_response_bytes: usize::MAX,
         ..ListenerLimits::default()
     }
@@ -54,7 +54,7 @@ async fn connect(to: SocketAddr) -> TcpStream {
 /// Reads until the connection closes. Returns the data and the elapsed time.
 async fn rest(tcp: &mut TcpStream) -> (String, Duration) {
     let (began, mut text) = (Instant::now(), Vec::new());
-    let _ = timeout(PATIENCE, tcp.read_to_end(&mut text))
+    let _ = timeout(TIMEOUT, tcp.read_to_end(&mut text))
         .await
         .expect("connection closes");
     (String::from_utf8_lossy(&text).into_owned(), began.elapsed())
@@ -66,7 +66,7 @@ async fn ask(tcp: &mut TcpStream) -> Option<String> {
     let mut answer = Vec::new();
     while !answer.ends_with(b"here") {
         let mut some = [0; 1_024];
-        match timeout(PATIENCE, tcp.read(&mut some)).await.expect("response arrives") {
+        match timeout(TIMEOUT, tcp.read(&mut some)).await.expect("response arrives") {
             Ok(count) if count > 0 => answer.extend_from_slice(&some[..count]),
             _ => return None,
         }
@@ -88,7 +88,7 @@ async fn silent_and_slow_clients_hit_header_timeout() {
         let began = Instant::now();
         // The headers never complete, although bytes keep arriving.
         while tcp.write_all(b"G").await.is_ok() {
-            assert!(began.elapsed() < PATIENCE);
+            assert!(began.elapsed() < TIMEOUT);
             sleep(Duration::from_millis(50)).await;
         }
     };
@@ -157,7 +157,7 @@ async fn per_address_limit_returns_429_with_retry_after() {
     assert!(lower.contains("\r\nretry-after: 1\r\n"), "{said}");
     assert!(said.contains("\"code\":\"too_many_connections\""), "{said}");
     drop(first);
-    let until = Instant::now() + PATIENCE;
+    let until = Instant::now() + TIMEOUT;
     while ask(&mut connect(address).await)
         .await
         .is_none_or(|said| !said.starts_with("HTTP/1.1 200"))
@@ -185,7 +185,7 @@ async fn unread_response_hits_write_timeout() {
         .await
         .unwrap();
     let (mut count, mut some) = (0, vec![0; 1 << 20]);
-    while let Ok(more @ 1..) = timeout(PATIENCE, slow.read(&mut some)).await.unwrap() {
+    while let Ok(more @ 1..) = timeout(TIMEOUT, slow.read(&mut some)).await.unwrap() {
         count += more;
         sleep(Duration::from_millis(20)).await;
     }
@@ -254,7 +254,7 @@ async fn shutdown_finishes_requests_and_closes_idle_connections() {
     );
     go.notify_one();
     assert!(asking.await.unwrap().is_some());
-    timeout(PATIENCE, serving).await.expect("listener stops").unwrap();
+    timeout(TIMEOUT, serving).await.expect("listener stops").unwrap();
 }
 
 #[tokio::test]
@@ -273,7 +273,7 @@ async fn per_address_limit_uses_address_from_trusted_proxy() {
             format!("GET /small HTTP/1.1\r\nhost: here\r\nupgrade: websocket\r\nx-forwarded-for: {client}\r\n\r\n");
         tcp.write_all(head.as_bytes()).await.unwrap();
         let mut answer = [0; 12];
-        timeout(PATIENCE, tcp.read_exact(&mut answer))
+        timeout(TIMEOUT, tcp.read_exact(&mut answer))
             .await
             .expect("response arrives")
             .unwrap();
@@ -300,9 +300,9 @@ async fn per_address_limit_uses_address_from_trusted_proxy() {
 
 #[tokio::test]
 async fn tls_listener_serves_https_and_rejects_plain_http() {
-    let folder = tempfile::tempdir().unwrap();
-    make_authority(folder.path()).unwrap();
-    let files = issue_node(folder.path(), NodeId(1), &["chat.example".to_owned()]).unwrap();
+    let dir = tempfile::tempdir().unwrap();
+    make_authority(dir.path()).unwrap();
+    let files = issue_node(dir.path(), NodeId(1), &["chat.example".to_owned()]).unwrap();
     let https = TlsCertificateStore::load(&HttpsFiles {
         certificate: files.certificate,
         key: files.key,
@@ -334,7 +334,7 @@ async fn tls_listener_serves_https_and_rejects_plain_http() {
     let large = b"GET /large HTTP/1.1\r\nhost: here\r\nconnection: close\r\n\r\n";
     tls.write_all(large).await.unwrap();
     let mut answer = Vec::new();
-    let _ = timeout(PATIENCE, tls.read_to_end(&mut answer))
+    let _ = timeout(TIMEOUT, tls.read_to_end(&mut answer))
         .await
         .expect("connection closes");
     assert!(answer.starts_with(b"HTTP/1.1 200") && answer.len() > LARGE);

@@ -387,7 +387,7 @@ pub(super) fn fail(id: u64, problem: Problem, out: &mut OutboundQueue) {
     out.push(&problem.frame(Some(id)));
 }
 
-async fn start(backend: &dyn GatewayBackend, identity: &Identity, asked: CommandRequest) -> Result<Receipt, Problem> {
+async fn start(backend: &dyn GatewayBackend, identity: &Identity, request: CommandRequest) -> Result<Receipt, Problem> {
     let ClientFrame::Start {
         number,
         channel,
@@ -395,7 +395,7 @@ async fn start(backend: &dyn GatewayBackend, identity: &Identity, asked: Command
         message,
         schedule,
         callback,
-    } = asked.frame
+    } = request.frame
     else {
         return Err(Problem::internal());
     };
@@ -408,7 +408,7 @@ async fn start(backend: &dyn GatewayBackend, identity: &Identity, asked: Command
         ..Start::new(identity, customer.clone(), channel, attributes, schedule)?
     };
     let classification = backend.classify(identity.tenant, &mut start).await?;
-    let key = Some(identity.key(asked.instance, number));
+    let key = Some(identity.key(request.instance, number));
     commands::submit(backend, identity, key, start.command(classification)).await
 }
 

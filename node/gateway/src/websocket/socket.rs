@@ -46,10 +46,10 @@ impl CloseReason {
     /// The client sent a close frame, which must be answered.
     const CLIENT_CLOSED: Self = Self::gone("client_closed");
     /// The node is draining or stopping.
-    const DRAINING: Self = Self::told("draining", close::GOING_AWAY);
+    const DRAINING: Self = Self::graceful("draining", close::GOING_AWAY);
 
     /// Sends the queued frames, then a close frame.
-    const fn told(reason: &'static str, code: u16) -> Self {
+    const fn graceful(reason: &'static str, code: u16) -> Self {
         Self {
             reason,
             code: Some(code),
@@ -163,14 +163,14 @@ impl Socket {
         place: &mut AdmissionPermit,
     ) -> Result<(AuthenticatedClient, u64, Resume), CloseReason> {
         let deadline = Instant::now() + self.gateway.settings.handshake;
-        let late = |_| CloseReason::told("handshake_timeout", close::POLICY);
+        let late = |_| CloseReason::graceful("handshake_timeout", close::POLICY);
         let message = tokio::select! {
             message = tokio::time::timeout_at(deadline, self.stream.next()) => message.map_err(late)?,
             () = self.shutdown.fired() => return Err(CloseReason::DRAINING),
         };
         let text = match self.read(message)? {
             Some(text) => text,
-            None => return Err(CloseReason::told("handshake", close::POLICY)),
+            None => return Err(CloseReason::graceful("handshake", close::POLICY)),
         };
         let refuse = |socket: &mut Self, id, problem: Problem, ending| {
             fail(id, problem, &mut socket.out);
@@ -188,7 +188,7 @@ impl Socket {
             }) => (id, token, instance, resume),
             Ok(ClientEnvelope { id, .. }) => {
                 let problem = Problem::bad_request("hello_expected", "the first frame must be `hello`");
-                return refuse(self, id, problem, CloseReason::told("handshake", close::POLICY));
+                return refuse(self, id, problem, CloseReason::graceful("handshake", close::POLICY));
             }
             Err(bad) => {
                 metrics::frame_rejected(bad.code);
@@ -197,7 +197,7 @@ impl Socket {
                     self,
                     bad.id.unwrap_or(0),
                     problem,
-                    CloseReason::told("handshake", close::POLICY),
+                    CloseReason::graceful("handshake", close::POLICY),
                 );
             }
         };
@@ -205,7 +205,12 @@ impl Socket {
             metrics::auth_failure("missing");
             let problem =
                 Problem::unauthenticated("unauthenticated", "the token is missing; send it in the `hello` frame");
-            return refuse(self, id, problem, CloseReason::told("unauthenticated", close::POLICY));
+            return refuse(
+                self,
+                id,
+                problem,
+                CloseReason::graceful("unauthenticated", close::POLICY),
+            );
         };
         let backend = Arc::clone(&self.gateway.backend);
         let identified = tokio::time::timeout_at(deadline, backend.identify(&token))
@@ -214,22 +219,39 @@ impl Socket {
         let caller = match identified {
             Ok(caller) => caller,
             Err(problem) if problem.retry_after_ms.is_some() => {
-                return refuse(self, id, problem, CloseReason::told("unavailable", close::TRY_AGAIN));
+                return refuse(
+                    self,
+                    id,
+                    problem,
+                    CloseReason::graceful("unavailable", close::TRY_AGAIN),
+                );
             }
-            Err(problem) => return refuse(self, id, problem, CloseReason::told("unauthenticated", close::POLICY)),
+            Err(problem) => {
+                return refuse(
+                    self,
+                    id,
+                    problem,
+                    CloseReason::graceful("unauthenticated", close::POLICY),
+                );
+            }
         };
         if self.stranger.is_some() && self.stranger != caller.origin {
             metrics::auth_failure("origin");
             let detail = "this origin is not allowed; add it to `auth.allowed_origins` or to the token";
             let problem = Problem::new(StatusCode::FORBIDDEN, "origin_not_allowed", detail);
-            return refuse(self, id, problem, CloseReason::told("unauthenticated", close::POLICY));
+            return refuse(
+                self,
+                id,
+                problem,
+                CloseReason::graceful("unauthenticated", close::POLICY),
+            );
         }
         let principals = self.gateway.settings.connections_per_principal;
         if let Err(limit) = place.greeted(caller.identity.tenant, caller.identity.principal(), principals) {
             metrics::rate_limited(limit);
             let detail = "this user has too many open connections";
             let problem = Problem::new(StatusCode::TOO_MANY_REQUESTS, "too_many_connections", detail);
-            return refuse(self, id, problem, CloseReason::told("limit", close::TRY_AGAIN));
+            return refuse(self, id, problem, CloseReason::graceful("limit", close::TRY_AGAIN));
         }
         self.out.push(&ServerFrame::Welcome(self.welcome(&caller)));
         Ok(((caller, token), instance, resume))
@@ -276,7 +298,7 @@ impl Socket {
             }
             connection.start_reads(&self.out);
             if let Some(reason) = self.out.abort_reason() {
-                return CloseReason::told(reason, close::TRY_AGAIN);
+                return CloseReason::graceful(reason, close::TRY_AGAIN);
             }
             // Try to write without blocking. The `select!` below waits only if the socket is full.
             if self.writing() && self.write().now_or_never().is_some_and(|written| written.is_err()) {
@@ -311,7 +333,7 @@ impl Socket {
                                     offences += 1;
                                     metrics::rate_limited("frames");
                                     if offences > RATE_VIOLATIONS_MAX {
-                                        return CloseReason::told("rate_limited", close::TRY_AGAIN);
+                                        return CloseReason::graceful("rate_limited", close::TRY_AGAIN);
                                     }
                                     self.reject_rate_limited(&text, retry_after_ms);
                                 }
@@ -343,7 +365,7 @@ impl Socket {
                 () = &mut timer => {
                     let now = Instant::now();
                     if now >= token_ends {
-                        return CloseReason::told("token_expired", close::POLICY);
+                        return CloseReason::graceful("token_expired", close::POLICY);
                     }
                     if leave_at.is_some_and(|at| now >= at) || self.shutdown.has_fired() {
                         return CloseReason::DRAINING;
@@ -482,7 +504,7 @@ impl Socket {
             Some(Ok(Message::Close(_))) => Err(CloseReason::CLIENT_CLOSED),
             Some(Ok(Message::Binary(_))) => {
                 metrics::frame_rejected("binary");
-                Err(CloseReason::told("binary", close::UNSUPPORTED))
+                Err(CloseReason::graceful("binary", close::UNSUPPORTED))
             }
             Some(Err(error)) => {
                 self.unreadable = true;
@@ -490,7 +512,7 @@ impl Socket {
                 if code == close::TOO_LARGE {
                     metrics::frame_rejected("too_large");
                 }
-                Err(CloseReason::told(reason, code))
+                Err(CloseReason::graceful(reason, code))
             }
         }
     }

@@ -70,7 +70,7 @@ impl Linter<'_> {
             }
         }
         for (lost, days) in weekly {
-            let why = format!("{}: {}", days.join(", "), lost.words());
+            let why = format!("{}: {}", days.join(", "), lost.describe());
             self.warning(
                 "calendar_minute_lost",
                 spot(FindingSubject::Calendar(id), "weekly"),
@@ -79,7 +79,7 @@ impl Linter<'_> {
         }
         for (at, exception) in settings.exceptions.iter().enumerate() {
             for lost in lost_minutes(exception.hours.clone()) {
-                let why = format!("{}: {}", exception.date, lost.words());
+                let why = format!("{}: {}", exception.date, lost.describe());
                 self.warning(
                     "calendar_minute_lost",
                     step(FindingSubject::Calendar(id), "exceptions", at),
@@ -99,7 +99,7 @@ struct LostMinute {
 }
 
 impl LostMinute {
-    fn words(self) -> String {
+    fn describe(self) -> String {
         let hours = |(from, to)| format!("{}-{}", clock(from), clock(to));
         let (minute, written, right) = (clock(self.minute), hours(self.written), hours(self.right));
         format!("closed for one minute at {minute}; use \"{right}\" instead of \"{written}\"")

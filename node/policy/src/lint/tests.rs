@@ -5,7 +5,7 @@ use crate::tenant_file::TenantFile;
 const NOW_MS: Millis = 1_795_219_200_000;
 
 /// Lints a tenant file and returns the severity, code and subject of each finding, errors first.
-fn said(text: &str) -> Vec<String> {
+fn lint_summary(text: &str) -> Vec<String> {
     let text = format!("[tenant]\nname = \"t\"\n{text}");
     let file = TenantFile::parse("t", &text, []).unwrap_or_else(|errors| panic!("{errors}"));
     let plan = file.standalone_plan();
@@ -26,15 +26,15 @@ fn agent(name: &str, more: &str) -> String {
 #[test]
 fn valid_policy_has_no_findings() {
     assert_eq!(
-        said(&format!("{QUEUE}{FALLBACK}{}", agent("a", "queues = [\"q\"]"))),
+        lint_summary(&format!("{QUEUE}{FALLBACK}{}", agent("a", "queues = [\"q\"]"))),
         [""; 0]
     );
     assert_eq!(
-        said(&format!("{QUEUE}{FALLBACK}")),
+        lint_summary(&format!("{QUEUE}{FALLBACK}")),
         [""; 0],
         "agent checks are skipped for a policy file"
     );
-    assert_eq!(said(QUEUE), [""; 0], "a single queue needs no fallback");
+    assert_eq!(lint_summary(QUEUE), [""; 0], "a single queue needs no fallback");
 }
 
 #[test]
@@ -43,23 +43,23 @@ fn unsatisfiable_rule_is_reported() {
     let rule = "[[rule]]\nname = \"r\"\nwhen = \"attributes.x == 1\"\nqueues = [\"q\"]\nrequired = { billing = 5 }\n";
     let able = agent("a", "queues = [\"q\"]\nskills = { billing = 3 }");
     let base = |queue: &str| format!("{skills}{QUEUE}{queue}{rule}{FALLBACK}{able}");
-    assert_eq!(said(&base("")), ["Error rule_unsatisfiable: rule `r`"]);
+    assert_eq!(lint_summary(&base("")), ["Error rule_unsatisfiable: rule `r`"]);
     let relaxed = "relaxations = [{ after = \"1m\", skill = \"billing\", lower_by = 2 }]\n";
     assert_eq!(
-        said(&base(relaxed)),
+        lint_summary(&base(relaxed)),
         [""; 0],
         "relaxation lowers the level to the agent's"
     );
     let dropped = "relaxations = [{ after = \"1m\", drop = true }]\n";
-    assert_eq!(said(&base(dropped)), [""; 0]);
+    assert_eq!(lint_summary(&base(dropped)), [""; 0]);
     let closed = "escalations = [{ waited = \"5m\", close = \"Sorry.\" }]\n";
-    assert_eq!(said(&base(closed)), ["Warning rule_needs_escalation: rule `r`"]);
+    assert_eq!(lint_summary(&base(closed)), ["Warning rule_needs_escalation: rule `r`"]);
     let asked = "escalations = [{ waited = \"5m\", ask = { required = { billing = 3 } } }]\n";
-    assert_eq!(said(&base(asked)), ["Warning rule_needs_escalation: rule `r`"]);
+    assert_eq!(lint_summary(&base(asked)), ["Warning rule_needs_escalation: rule `r`"]);
     let tier = able.replace("[\"q\"]", "{ q = { tier = 1 } }");
     let in_ring = format!("{skills}{QUEUE}rings = [{{ after = \"1m\" }}]\n{rule}{FALLBACK}{tier}")
         .replace("billing = 5", "billing = 3");
-    assert_eq!(said(&in_ring), ["Warning queue_without_first_tier: queue `q`"]);
+    assert_eq!(lint_summary(&in_ring), ["Warning queue_without_first_tier: queue `q`"]);
 }
 
 #[test]
@@ -74,7 +74,7 @@ fn shadowed_rules_are_reported() {
         &rule("late", "attributes.y == 1"),
     ];
     assert_eq!(
-        said(&text.concat()),
+        lint_summary(&text.concat()),
         [
             "Warning rule_shadowed: rule `again`",
             "Warning rule_never: rule `never`",
@@ -82,7 +82,7 @@ fn shadowed_rules_are_reported() {
         ]
     );
     assert_eq!(
-        said(&format!("{QUEUE}{}", rule("r", "attributes.x == 1"))),
+        lint_summary(&format!("{QUEUE}{}", rule("r", "attributes.x == 1"))),
         ["Warning fallback_missing: fallback"]
     );
 }
@@ -93,7 +93,7 @@ fn queue_loops_are_reported() {
         format!("[[queue]]\nname = \"{name}\"\nescalations = [{{ waited = \"1m\", move_to = \"{to}\" }}]\n")
     };
     let text = format!("{}{}{}{FALLBACK}", queue("q", "b"), queue("b", "c"), queue("c", "b"));
-    assert_eq!(said(&text), ["Error escalation_loop: queue `b`"]);
+    assert_eq!(lint_summary(&text), ["Error escalation_loop: queue `b`"]);
     let calendar = "[[calendar]]\nname = \"k\"\ntime_zone = \"UTC\"\nweekly = { mon = \"09:00-10:00\" }\n\
                     [[calendar]]\nname = \"l\"\ntime_zone = \"UTC\"\nweekly = { tue = \"09:00-10:00\" }\n";
     let closed = |name: &str, to: &str, calendar: &str| {
@@ -102,13 +102,13 @@ fn queue_loops_are_reported() {
         )
     };
     let text = format!("{calendar}{}{}{FALLBACK}", closed("q", "b", "k"), closed("b", "q", "l"));
-    assert_eq!(said(&text), ["Error closed_loop: queue `q`"]);
+    assert_eq!(lint_summary(&text), ["Error closed_loop: queue `q`"]);
     let text = format!(
         "{calendar}{}{}calendar = \"l\"\n{FALLBACK}",
         closed("q", "b", "k"),
         queue("b", "q")
     );
-    assert_eq!(said(&text), ["Warning mixed_loop: queue `q`"]);
+    assert_eq!(lint_summary(&text), ["Warning mixed_loop: queue `q`"]);
 }
 
 #[test]
@@ -120,11 +120,11 @@ fn business_hours_problems_are_reported() {
     let fallback = "[fallback]\nqueues = [\"b\"]\n";
     let text = |calendars: &str| format!("{calendars}{QUEUE}{with}{fallback}");
     assert_eq!(
-        said(&text(&calendar("k", open))),
+        lint_summary(&text(&calendar("k", open))),
         ["Warning queue_without_hours: queue `q`"]
     );
     assert_eq!(
-        said(&text(
+        lint_summary(&text(
             &[
                 calendar("k", "exceptions = [{ date = \"2020-01-01\", hours = \"09:00-10:00\" }]"),
                 calendar("l", open)
@@ -139,10 +139,10 @@ fn business_hours_problems_are_reported() {
         ]
     );
     let closed = format!("{QUEUE}when_closed = \"wait\"\n{FALLBACK}");
-    assert_eq!(said(&closed), ["Warning closed_without_calendar: queue `q`"]);
+    assert_eq!(lint_summary(&closed), ["Warning closed_without_calendar: queue `q`"]);
     let same = "[[queue]]\nname = \"q\"\ncalendar = \"k\"\nwhen_closed = \"move\"\nclosed_move_to = \"b\"\n[[queue]]\nname = \"b\"\ncalendar = \"k\"\n";
     assert_eq!(
-        said(&format!("{}{same}{FALLBACK}", calendar("k", open))),
+        lint_summary(&format!("{}{same}{FALLBACK}", calendar("k", open))),
         ["Warning closed_moves_to_closed: queue `q`"]
     );
 }
@@ -185,7 +185,7 @@ fn one_minute_gaps_are_reported() {
 #[test]
 fn starvation_is_reported() {
     let rule = "[[rule]]\nname = \"r\"\nwhen = \"attributes.x == 1\"\nqueues = [\"q\"]\npriority = 9\n";
-    let of = |queue: &str| said(&format!("{QUEUE}{queue}\n{rule}{FALLBACK}"));
+    let of = |queue: &str| lint_summary(&format!("{QUEUE}{queue}\n{rule}{FALLBACK}"));
     let starves = ["Warning priority_may_starve: queue `q`"];
     let strict = "order = \"strict_priority\"\n";
     assert_eq!(of(strict), starves);
@@ -194,37 +194,37 @@ fn starvation_is_reported() {
     assert_eq!(of(&raised(8)), starves, "9 still goes first");
     assert_eq!(of(&raised(9)), [""; 0]);
     assert_eq!(
-        said(&format!("{QUEUE}{strict}{FALLBACK}")),
+        lint_summary(&format!("{QUEUE}{strict}{FALLBACK}")),
         [""; 0],
         "all conversations have the same priority"
     );
     let long = "escalations = [{ longer_than = 9, raise_priority = 7 }]\n";
-    assert_eq!(said(&format!("{QUEUE}{strict}{long}{FALLBACK}")), starves);
+    assert_eq!(lint_summary(&format!("{QUEUE}{strict}{long}{FALLBACK}")), starves);
     // The higher priority can also arrive by a move from another queue.
     let other = "[[queue]]\nname = \"b\"\nescalations = [{ waited = \"1m\", move_to = \"q\" }]\n";
     let moved = format!("{QUEUE}{strict}{other}{}{FALLBACK}", rule.replace("\"q\"", "\"b\""));
-    assert_eq!(said(&moved), starves);
+    assert_eq!(lint_summary(&moved), starves);
 
     let ranked =
         format!("[routing]\ncross_queue = \"strict_rank\"\n{QUEUE}rank = 2\n[[queue]]\nname = \"b\"\nrank = 1\n");
     let fallback = "[fallback]\nqueues = [\"q\", \"b\"]\n";
     let both = agent("a", "queues = [\"q\", \"b\"]");
     assert_eq!(
-        said(&format!("{ranked}{fallback}{both}")),
+        lint_summary(&format!("{ranked}{fallback}{both}")),
         ["Warning rank_may_starve: queue `q`"]
     );
     let own = agent("c", "queues = [\"q\"]");
-    assert_eq!(said(&format!("{ranked}{fallback}{both}{own}")), [""; 0]);
+    assert_eq!(lint_summary(&format!("{ranked}{fallback}{both}{own}")), [""; 0]);
 
     // The default cross-queue policy serves the higher priority first.
     let two = format!(
         "{QUEUE}[[queue]]\nname = \"b\"\n{}{FALLBACK}{both}",
         rule.replace("\"q\"", "\"b\"")
     );
-    assert_eq!(said(&two), starves);
-    assert_eq!(said(&format!("{two}{own}")), [""; 0]);
+    assert_eq!(lint_summary(&two), starves);
+    assert_eq!(lint_summary(&format!("{two}{own}")), [""; 0]);
     assert_eq!(
-        said(&format!("[routing]\ncross_queue = \"longest_wait\"\n{two}")),
+        lint_summary(&format!("[routing]\ncross_queue = \"longest_wait\"\n{two}")),
         [""; 0]
     );
 }
@@ -244,7 +244,7 @@ fn conflicting_timeouts_and_steps_are_reported() {
         agent("c", ""),
     ];
     assert_eq!(
-        said(&format!("{queue}{rule}{FALLBACK}{}", people.concat())),
+        lint_summary(&format!("{queue}{rule}{FALLBACK}{}", people.concat())),
         [
             "Warning queue_without_first_tier: queue `q`",
             "Warning priority_without_credit: queue `q`",
@@ -272,7 +272,7 @@ fn agent_problems_and_unknown_references_are_reported() {
     let rule = "[[rule]]\nname = \"r\"\nwhen = \"attributes.x == 1\"\nqueues = [\"q\"]\npreferred = { art = 3 }\n";
     let full = "[[agent]]\nname = \"a\"\ncapacity = 2\nqueues = [\"q\"]\nchannels = { voice = { concurrent_max = 1, cost = 3 } }\n";
     assert_eq!(
-        said(&format!(
+        lint_summary(&format!(
             "[routing]\ncross_queue = \"fixed_queue_ratio\"\n{skills}{QUEUE}ratio = 0\n[[queue]]\nname = \"alone\"\nratio = 0\n{rule}{FALLBACK}{full}"
         )),
         [

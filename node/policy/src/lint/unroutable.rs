@@ -39,7 +39,7 @@ pub fn find_unroutable(before: RoutingSetup<'_>, after: RoutingSetup<'_>, waitin
         };
         let asked: Vec<String> = match after.members(queue).is_empty() {
             true => Vec::new(),
-            false => view.required.iter().map(words).collect(),
+            false => view.required.iter().map(describe_requirement).collect(),
         };
         *found.entry((before.queue_name(queue), asked.join(", "))).or_default() += 1;
     }
@@ -57,7 +57,7 @@ pub fn find_unroutable(before: RoutingSetup<'_>, after: RoutingSetup<'_>, waitin
     found.into_iter().map(sentence).collect()
 }
 
-fn words(one: &Requirement) -> String {
+fn describe_requirement(one: &Requirement) -> String {
     format!("{} {}", one.skill.0, one.level)
 }
 

@@ -80,7 +80,7 @@ pub struct IntegrationNotes {
 /// The variables available to the CEL expressions of an integration.
 pub mod over {
     /// The variables of expressions that build the lookup request.
-    pub const ASKED: [&str; 2] = ["customer", "secrets"];
+    pub const LOOKUP_VARIABLES: [&str; 2] = ["customer", "secrets"];
     /// The variables of expressions that read a response: `cards` and `success_when`.
     pub const SHOWN: [&str; 3] = ["customer", "secrets", "answer"];
     /// The variables of expressions that build the request for a note.
@@ -101,7 +101,7 @@ impl Resource for Integration {
     fn validation_error(&self) -> Option<(&'static str, String)> {
         let lookup = &self.lookup;
         let asked = lookup.headers.values().chain([&lookup.url]).chain(&lookup.body);
-        let asked = asked.map(|text| ("lookup", text, &over::ASKED[..]));
+        let asked = asked.map(|text| ("lookup", text, &over::LOOKUP_VARIABLES[..]));
         let notes = self.notes.iter().flat_map(|notes| {
             let texts = notes.headers.values().chain([&notes.url, &notes.body]);
             let texts = texts.map(|text| ("notes", text, &over::NOTE[..]));

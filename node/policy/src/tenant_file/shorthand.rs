@@ -84,7 +84,9 @@ pub(super) fn expand(file: &mut Table, faults: &mut Vec<ValidationError>) {
         ] {
             for TableCursor { table: step, .. } in below(queue, list) {
                 apply(step, forms, faults);
-                under(step, &["action", "reclassify"]).into_iter().for_each(asked_for);
+                under(step, &["action", "reclassify"])
+                    .into_iter()
+                    .for_each(expand_skill_maps);
                 flags(step);
             }
         }
@@ -359,7 +361,7 @@ fn classified(mut said: Table, line: usize, path: String) -> Item {
 }
 
 fn classification(said: &mut Table) {
-    asked_for(said);
+    expand_skill_maps(said);
     let Some((line, mut given)) = said.remove("agent_where") else {
         return;
     };
@@ -401,7 +403,7 @@ fn selectors(given: &Item) -> Vec<Item> {
 }
 
 /// Expands skill maps such as `{ billing = 5, "language.ja" = 10 }` to lists of requirements.
-fn asked_for(table: &mut Table) {
+fn expand_skill_maps(table: &mut Table) {
     for key in ["required", "preferred"] {
         let Some((_, item)) = table.get_mut(key) else { continue };
         let RawValue::Table(levels) = &item.value else { continue };

@@ -12,7 +12,7 @@ fn demo() -> TenantFile {
     TenantFile::parse("ops/demo-tenant.toml", DEMO, NONE).unwrap_or_else(|errors| panic!("{errors}"))
 }
 
-fn mistakes(text: &str) -> String {
+fn error_text(text: &str) -> String {
     TenantFile::parse("t", text, NONE)
         .expect_err("the file must be rejected")
         .to_string()
@@ -89,7 +89,7 @@ fn renamed_objects_keep_their_ids() {
         queue("b", "old"),
         queue("c", "a")
     );
-    let said = mistakes(&twice);
+    let said = error_text(&twice);
     assert!(
         said.contains("another queue already has the previous name \"old\""),
         "{said}"
@@ -155,7 +155,7 @@ fn policy_file_can_prefer_existing_agents() {
     let preferred = plan.policy.rules[0].parts[0].1.preferred_agent.as_ref();
     assert_eq!(preferred.map(|preference| preference.agent), Some(AgentId(88)));
     let with_agent = format!("{text}[[agent]]\nname = \"ken\"\nchannels = {{}}\n");
-    assert!(mistakes(&with_agent).contains("agent \"hana\" is not declared in this file"));
+    assert!(error_text(&with_agent).contains("agent \"hana\" is not declared in this file"));
 }
 
 /// A tenant file that covers the routing settings, for round-trip tests.
@@ -243,8 +243,8 @@ fn line_of(text: &str) -> usize {
 }
 
 /// Asserts that the errors for the file `text` contain each expected string.
-fn said(text: &str, expected: &[&str]) {
-    let all = mistakes(text);
+fn assert_errors(text: &str, expected: &[&str]) {
+    let all = error_text(text);
     for one in expected {
         assert!(all.contains(one), "missing: {one}\nin:\n{all}");
     }
@@ -307,7 +307,7 @@ channels = { voice = { concurrent_max = 1, exclusive = true, interruptible = tru
         "queue \"r\" is not declared in this file",
         "line 31: `agent[0].rate.max`: the number 0 is out of range",
     ];
-    said(text, &expected);
+    assert_errors(text, &expected);
 }
 
 #[test]
@@ -340,7 +340,7 @@ fn inconsistent_settings_are_rejected() {
         ),
     ];
     for (more, expected) in cases {
-        said(&queue(more), &[expected]);
+        assert_errors(&queue(more), &[expected]);
     }
 }
 
@@ -440,8 +440,8 @@ secret = \"short\"
         "line 31: `key[0].algorithm`: unknown value \"RS256\"",
         "line 33: `kee`: unknown field `kee`; did you mean `key`?",
     ];
-    said(text, &expected);
-    assert!(!mistakes(text).contains("short"));
+    assert_errors(text, &expected);
+    assert!(!error_text(text).contains("short"));
 }
 
 #[test]
@@ -449,9 +449,9 @@ fn an_unquoted_dot_is_explained() {
     let text = "[tenant]\nname = \"t\"\n[[skill]]\nname = \"language.ja\"\n[[agent]]\nname = \"a\"\n\
                 channels = { web_chat = { concurrent_max = 1 } }\nskills = { language.ja = 5 }\n";
     assert!(
-        mistakes(text).contains("a name that contains a dot must be quoted"),
+        error_text(text).contains("a name that contains a dot must be quoted"),
         "{}",
-        mistakes(text)
+        error_text(text)
     );
 }
 
@@ -462,7 +462,7 @@ fn keys_come_from_the_file_or_a_variable() {
     let file = TenantFile::parse("t", text, environment).unwrap();
     assert_eq!(file.keys[0].material.len(), 32);
     assert!(!format!("{file:?}").contains("0123456789abcdef"));
-    assert!(mistakes(text).contains("the environment variable S is not set"));
+    assert!(error_text(text).contains("the environment variable S is not set"));
     let short = text.replace("secret_env = \"S\"", "secret = \"sesame\"");
-    assert!(mistakes(&short).contains("at least 32 bytes") && !mistakes(&short).contains("sesame"));
+    assert!(error_text(&short).contains("at least 32 bytes") && !error_text(&short).contains("sesame"));
 }

@@ -251,24 +251,24 @@ fn admin_keys(value: &RawValue, environment: &[(String, String)]) -> Result<Vec<
         ),
     )]
     .into();
-    let mut mistakes = InputErrors::default();
+    let mut errors = InputErrors::default();
     let mut outer = Reader::new("", 0, &holder);
     let mut keys: Vec<AdminKey> = Vec::new();
-    for mut reader in outer.tables("admin_keys", &mut mistakes) {
-        if let Some(key) = admin_key(&mut reader, environment, &mut mistakes) {
+    for mut reader in outer.tables("admin_keys", &mut errors) {
+        if let Some(key) = admin_key(&mut reader, environment, &mut errors) {
             if keys.iter().any(|other| other.name == key.name) {
                 reader.wrong(
                     "name",
-                    &mut mistakes,
+                    &mut errors,
                     format!("{:?} is used for more than one key", key.name),
                     "give each key a unique name",
                 );
             }
             keys.push(key);
         }
-        reader.finish(&mut mistakes);
+        reader.finish(&mut errors);
     }
-    let found = mistakes.into_sorted();
+    let found = errors.into_sorted();
     if found.is_empty() {
         return Ok(keys);
     }

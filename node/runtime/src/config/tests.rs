@@ -9,7 +9,7 @@ fn environment(pairs: &[(&str, &str)]) -> Vec<(String, String)> {
         .collect()
 }
 
-fn mistakes_of(text: &str, variables: &[(&str, &str)]) -> Vec<String> {
+fn errors_of(text: &str, variables: &[(&str, &str)]) -> Vec<String> {
     let errors = NodeConfig::parse("test.toml", text, environment(variables)).expect_err("must be rejected");
     errors.mistakes.iter().map(ToString::to_string).collect()
 }
@@ -72,7 +72,7 @@ filter = \"loud\"
 [nodes]
 x = 1
 ";
-    let found = mistakes_of(
+    let found = errors_of(
         text,
         &[("KAIWA_NODE__DRAIN_TIMEOUT_S", "soon"), ("KAIWA_NODE__IDD", "3")],
     );
@@ -102,13 +102,13 @@ fn a_renamed_key_is_rejected_with_its_new_name() {
     for (section, old, new) in settings::RENAMED {
         assert!(settings::find(section, old).is_none(), "{section}.{old} still exists");
 
-        let errors = mistakes_of(&format!("[{section}]\n{old} = 1\n"), &[]);
+        let errors = errors_of(&format!("[{section}]\n{old} = 1\n"), &[]);
         let expected = format!("line 2: `{section}.{old}`: this key was renamed; use `{section}.{new}`");
         assert!(errors.contains(&expected), "{expected} is not in {errors:?}");
 
         let [old_variable, new_variable] = [old, new].map(|key| format!("KAIWA_{section}__{key}").to_uppercase());
         assert_eq!(
-            mistakes_of(SMALLEST, &[(old_variable.as_str(), "1")]),
+            errors_of(SMALLEST, &[(old_variable.as_str(), "1")]),
             [format!(
                 "environment {old_variable}: `{section}.{old}`: this variable was renamed; use {new_variable}"
             )]
@@ -132,7 +132,7 @@ fn environment_overrides_the_file() {
 
 #[test]
 fn missing_required_settings_are_reported() {
-    let all = mistakes_of("", &[]).join("\n");
+    let all = errors_of("", &[]).join("\n");
     for path in [
         "node.id",
         "node.data_dir",
@@ -149,7 +149,7 @@ fn conflicting_settings_are_rejected() {
     let text = format!(
         "{SMALLEST}key_file = \"k.pem\"\n[cluster]\nheartbeat_ms = 200\nelection_max_ms = 300\n[auth]\nleeway_s = 1\n"
     );
-    let all = mistakes_of(
+    let all = errors_of(
         &text,
         &[
             ("KAIWA_NODE__API_LISTEN", "0.0.0.0:7000"),
@@ -178,10 +178,10 @@ fn admin_keys_come_from_the_file_or_a_variable_and_are_never_shown() {
     assert_eq!(config.auth.admin_keys[1].key, "fedcba9876543210");
     assert!(!format!("{config:?}").contains("0123456789abcdef"));
 
-    let all = mistakes_of(&text, &[]).join("\n");
+    let all = errors_of(&text, &[]).join("\n");
     assert!(all.contains("the environment variable CI_KEY is not set"), "{all}");
     let bad = format!("{SMALLEST}[auth]\nadmin_keys = [{{ name = \"ops\", key = \"sesame\", kye = \"x\" }}]\n");
-    let all = mistakes_of(&bad, &[]).join("\n");
+    let all = errors_of(&bad, &[]).join("\n");
     assert!(
         all.contains("the key is only 6 bytes long") && all.contains("did you mean `key`?"),
         "{all}"
@@ -192,7 +192,7 @@ fn admin_keys_come_from_the_file_or_a_variable_and_are_never_shown() {
 #[test]
 fn object_store_secret_is_redacted() {
     let text = format!("{SMALLEST}[files]\nbucket = \"files/ours\"\nclamd = \"localhost\"\n");
-    let all = mistakes_of(&text, &[]).join("\n");
+    let all = errors_of(&text, &[]).join("\n");
     for expected in [
         "`files.access_key`: missing",
         "`files.secret_key`: missing",
@@ -208,7 +208,7 @@ fn object_store_secret_is_redacted() {
     let config = NodeConfig::parse("t", &text, environment(&given)).unwrap();
     assert_eq!(config.files.secret_key, Some(Secret("sesame".to_owned())));
     assert!(!format!("{config:?}").contains("sesame"));
-    let all = mistakes_of(&format!("{SMALLEST}[files]\nsecret_key = 471147114711\n"), &[]).join("\n");
+    let all = errors_of(&format!("{SMALLEST}[files]\nsecret_key = 471147114711\n"), &[]).join("\n");
     assert!(all.contains("a number is not valid") && !all.contains("4711"), "{all}");
 }
 

@@ -178,9 +178,9 @@ fn metric_names_follow_conventions() {
     }
 }
 
-/// Collects the metric names used in the source files under `folder`.
-fn names_in(folder: &Path, found: &mut BTreeSet<String>) {
-    for entry in std::fs::read_dir(folder).unwrap() {
+/// Collects the metric names used in the source files under `dir`.
+fn names_in(dir: &Path, found: &mut BTreeSet<String>) {
+    for entry in std::fs::read_dir(dir).unwrap() {
         let path = entry.unwrap().path();
         if path.is_dir() {
             names_in(&path, found);
@@ -218,8 +218,8 @@ fn every_metric_in_the_sources_is_in_the_table() {
 /// An unused recording function means that a documented metric is never exported.
 #[test]
 fn every_recording_function_is_used() {
-    fn all(folder: &Path, text: &mut String) {
-        for entry in std::fs::read_dir(folder).unwrap() {
+    fn all(dir: &Path, text: &mut String) {
+        for entry in std::fs::read_dir(dir).unwrap() {
             let path = entry.unwrap().path();
             if path.is_dir() && !path.ends_with("tests") {
                 all(&path, text);

@@ -15,7 +15,7 @@ use protocol::frames::ClientFrame;
 use serde_json::{Value, json};
 use testing::{AIKO, API_KEY, BERT, QUEUE, StoredState, TestNode, TestResponse, agent, customer};
 
-use self::cast::{Line, PHASES, people, scene, strangers};
+use self::cast::{Line, PHASES, people, scene, unauthorized_callers};
 use super::authorization::body_for;
 
 /// Permissions for operations on a conversation (`/v1/conversations/{conversation}/…`), over REST and WebSocket.
@@ -130,7 +130,7 @@ const OF_FILES: [&str; 5] = [
 
 /// Sidebar routes, for staff who can see the conversation. Adding a note also requires permission to write one. Tested
 /// in `node/engagement/src/tests/sidebar.rs`.
-const BESIDE: [&str; 4] = [
+const SIDEBAR_ROUTES: [&str; 4] = [
     "POST /v1/conversations/{conversation}/transcript",
     "GET /v1/conversations/{conversation}/integration",
     "POST /v1/conversations/{conversation}/integration/notes",
@@ -241,7 +241,7 @@ fn every_route_and_frame_is_in_a_table() {
             .chain(OF_FILES)
             .chain(OF_CALLS)
             .chain(FORGETTING)
-            .chain(BESIDE)
+            .chain(SIDEBAR_ROUTES)
             .map(str::to_owned),
     );
     let all = routes();
@@ -436,7 +436,7 @@ async fn conversation_operations_match_the_matrix() {
                 *so_far = [so_far[0] | now[0], so_far[1] | now[1]];
             }
         }
-        for (who, token) in strangers() {
+        for (who, token) in unauthorized_callers() {
             let line = Line::open(&rig, &token).await;
             let mut tries = Tries {
                 rig: &rig,

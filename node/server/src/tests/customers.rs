@@ -15,7 +15,7 @@ async fn rig() -> TestNode {
     rig
 }
 
-async fn tell(rig: &TestNode, customer: &str, news: Value) -> Value {
+async fn update_contact(rig: &TestNode, customer: &str, news: Value) -> Value {
     let path = format!("/v1/contacts/{customer}");
     rig.call("PATCH", &path, &agent("aiko"), news).await.ok()
 }
@@ -29,8 +29,8 @@ async fn contact_updates_are_validated_and_stored() {
     let rig = rig().await;
     let mail = |name: &str| json!({ "channel": "email", "address": format!("{name}@example.org") });
     let news = json!({ "fields": { "plan": "free", "orders": 3 }, "add_addresses": [mail("ann"), mail("a.")] });
-    tell(&rig, "ann", news).await;
-    tell(
+    update_contact(&rig, "ann", news).await;
+    update_contact(
         &rig,
         "ann",
         json!({ "fields": { "plan": "gold", "orders": null }, "remove_addresses": [mail("a.")] }),
@@ -98,10 +98,10 @@ async fn contacts_are_updated_in_bulk_and_listed_in_pages() {
 async fn contacts_can_be_merged_and_unmerged() {
     let rig = rig().await;
     for (name, plan) in [("ann", "gold"), ("guest", "free")] {
-        tell(&rig, name, json!({ "fields": { "plan": plan } })).await;
+        update_contact(&rig, name, json!({ "fields": { "plan": plan } })).await;
         rig.post("/v1/conversations", &customer(name), json!({})).await.ok();
     }
-    tell(&rig, "guest", json!({ "fields": { "orders": 2 } })).await;
+    update_contact(&rig, "guest", json!({ "fields": { "orders": 2 } })).await;
     let merge = |act: &str, who: &str| {
         (
             format!("/v1/contacts/{who}/{act}"),

@@ -265,12 +265,12 @@ async fn document_is_served_on_both_listeners_without_a_key() {
 #[test]
 fn schema_names_are_unique() {
     let crates = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
-    let mut folders: Vec<_> = vec![crates.to_owned()];
+    let mut dirs: Vec<_> = vec![crates.to_owned()];
     let mut names = std::collections::BTreeMap::new();
-    while let Some(folder) = folders.pop() {
-        for path in std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().path()) {
+    while let Some(dir) = dirs.pop() {
+        for path in std::fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path()) {
             if path.is_dir() {
-                folders.push(path);
+                dirs.push(path);
                 continue;
             }
             let text = std::fs::read_to_string(&path).unwrap();

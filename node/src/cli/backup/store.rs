@@ -61,7 +61,7 @@ pub(super) struct PendingFile {
 }
 
 pub(super) enum Store {
-    Folder(PathBuf),
+    Directory(PathBuf),
     Bucket(Box<S3>),
 }
 
@@ -70,14 +70,14 @@ impl Store {
     pub(super) fn at(place: &str) -> Result<Self> {
         Ok(match place.strip_prefix("s3://") {
             Some(place) => Self::Bucket(Box::new(bucket_at(place)?)),
-            None => Self::Folder(place.into()),
+            None => Self::Directory(place.into()),
         })
     }
 
     /// Lists the backup files of each shard, oldest first.
     pub(super) async fn files(&self) -> Result<BTreeMap<ShardId, Vec<BackupFile>>> {
         let mut files = match self {
-            Self::Folder(folder) => files_in(folder)?,
+            Self::Directory(dir) => files_in(dir)?,
             Self::Bucket(bucket) => files_in_bucket(bucket).await?,
         };
         files.sort_unstable();
@@ -90,27 +90,27 @@ impl Store {
 
     /// Returns a temporary path for writing the next backup file of `shard`.
     pub(super) fn draft(&self, shard: ShardId) -> Result<PendingFile> {
-        let (folder, temporary) = match self {
-            Self::Folder(folder) => (folder.join(format!("shard-{shard}")), None),
+        let (dir, temporary) = match self {
+            Self::Directory(dir) => (dir.join(format!("shard-{shard}")), None),
             Self::Bucket(_) => {
-                let folder = tempfile::tempdir()?;
-                (folder.path().to_owned(), Some(folder))
+                let dir = tempfile::tempdir()?;
+                (dir.path().to_owned(), Some(dir))
             }
         };
-        fs::create_dir_all(&folder).with_context(|| folder.display().to_string())?;
+        fs::create_dir_all(&dir).with_context(|| dir.display().to_string())?;
         Ok(PendingFile {
-            path: folder.join("partial"),
+            path: dir.join("partial"),
             _gone_with_it: temporary,
         })
     }
 
     pub(super) async fn commit(&self, draft: PendingFile, file: &BackupFile) -> Result<()> {
         match self {
-            Self::Folder(folder) => {
-                let path = folder.join(file.to_string());
+            Self::Directory(dir) => {
+                let path = dir.join(file.to_string());
                 fs::rename(&draft.path, &path)?;
-                let folder = path.parent().unwrap_or(folder);
-                Ok(File::open(folder)?.sync_all()?)
+                let dir = path.parent().unwrap_or(dir);
+                Ok(File::open(dir)?.sync_all()?)
             }
             Self::Bucket(bucket) => bucket.put_file(&file.to_string(), &draft.path).await,
         }
@@ -120,7 +120,7 @@ impl Store {
     pub(super) async fn read_start(&self, file: &BackupFile, bytes: u64) -> Result<Vec<u8>> {
         let mut start = Vec::new();
         match self {
-            Self::Folder(_) => {
+            Self::Directory(_) => {
                 self.open(file).await?.take(bytes).read_to_end(&mut start)?;
             }
             Self::Bucket(bucket) => {
@@ -137,7 +137,7 @@ impl Store {
     /// Opens a backup file for reading. A file in a bucket is first downloaded to a temporary file.
     pub(super) async fn open(&self, file: &BackupFile) -> Result<File> {
         let opened = match self {
-            Self::Folder(folder) => File::open(folder.join(file.to_string())).map_err(anyhow::Error::from),
+            Self::Directory(dir) => File::open(dir.join(file.to_string())).map_err(anyhow::Error::from),
             Self::Bucket(bucket) => download(bucket, &file.to_string()).await,
         };
         opened.with_context(|| file.to_string())
@@ -145,12 +145,12 @@ impl Store {
 }
 
 /// Lists the backup files in a directory. The list is empty if the directory does not exist.
-fn files_in(folder: &Path) -> Result<Vec<BackupFile>> {
+fn files_in(dir: &Path) -> Result<Vec<BackupFile>> {
     let mut found = Vec::new();
-    if !folder.exists() {
+    if !dir.exists() {
         return Ok(found);
     }
-    for shard in fs::read_dir(folder).with_context(|| folder.display().to_string())? {
+    for shard in fs::read_dir(dir).with_context(|| dir.display().to_string())? {
         let shard = shard?;
         if !shard.file_type()?.is_dir() {
             continue;

@@ -36,7 +36,7 @@ fn fold_for_search(text: &str) -> String {
 }
 
 /// Returns whether `text` contains at least one search term.
-pub fn has_words(text: &str) -> bool {
+pub fn has_search_terms(text: &str) -> bool {
     !search_terms(text).is_empty()
 }
 

@@ -35,7 +35,7 @@ impl OnConversation<'_> {
         use ClientFrame as Frame;
         match frame {
             Frame::Message { .. } | Frame::Note { .. } | Frame::Read { .. } | Frame::Whisper { .. } => {
-                self.words(frame)
+                self.message_command(frame)
             }
             Frame::Close { .. }
             | Frame::Reopen { .. }
@@ -75,7 +75,7 @@ impl OnConversation<'_> {
     }
 
     /// Converts messages, notes, whispers and read receipts.
-    fn words(&self, frame: ClientFrame) -> Result<Command, Problem> {
+    fn message_command(&self, frame: ClientFrame) -> Result<Command, Problem> {
         let conversation = self.conversation;
         Ok(match frame {
             ClientFrame::Message { body, .. } => Command::PostMessage {

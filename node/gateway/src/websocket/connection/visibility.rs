@@ -33,8 +33,8 @@ impl Connection {
             .filter(|followed| !followed.cursor.is_visibility_stale())
             .map(|followed| followed.view.as_deref());
         match (view, self.caller.identity.viewer()) {
-            (Some(Some(view)), eyes) => eyes.notice(who, view),
-            (Some(None), eyes) => eyes == Viewer::Staff || who == Reader::Customer,
+            (Some(Some(view)), viewer) => viewer.notice(who, view),
+            (Some(None), viewer) => viewer == Viewer::Staff || who == Reader::Customer,
             (None, _) => false,
         }
     }

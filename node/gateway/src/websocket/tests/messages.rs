@@ -13,12 +13,12 @@ use tokio::time::timeout;
 use super::world::{Wire, World, serve};
 use crate::websocket::GatewaySettings;
 
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Waits for the first event for which `pick` returns `Some`.
 pub(super) async fn until<T>(events: &mut ClientEvents, mut pick: impl FnMut(&ClientEvent) -> Option<T>) -> T {
     let mut seen = Vec::new();
-    let found = timeout(PATIENCE, async {
+    let found = timeout(TIMEOUT, async {
         loop {
             let event = events.recv().await.expect("the client is still running");
             if let Some(found) = pick(&event) {
@@ -150,7 +150,7 @@ async fn collect(mut events: ClientEvents, expected: usize) -> BTreeMap<Conversa
     let mut got: BTreeMap<ConversationId, Vec<(Seq, String)>> = BTreeMap::new();
     let mut messages = 0;
     while messages < expected {
-        let event = timeout(PATIENCE, events.recv())
+        let event = timeout(TIMEOUT, events.recv())
             .await
             .unwrap_or_else(|_| panic!("received only {messages} of {expected} messages"));
         match event.expect("the client is still running") {

@@ -19,7 +19,7 @@ use super::world::{World, serve, serve_behind};
 use crate::listener::ListenerLimits;
 use crate::websocket::GatewaySettings;
 
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 pub(super) struct Raw(WebSocketStream<MaybeTlsStream<TcpStream>>);
 
@@ -49,7 +49,7 @@ impl Raw {
     pub(super) async fn until(&mut self, wanted: impl Fn(&Value) -> bool) -> Vec<Value> {
         let mut got: Vec<Value> = Vec::new();
         loop {
-            let message = timeout(PATIENCE, self.0.next())
+            let message = timeout(TIMEOUT, self.0.next())
                 .await
                 .unwrap_or_else(|_| panic!("timed out waiting for the frame; received: {got:?}"));
             if let Message::Text(text) = message.expect("open").expect("readable") {
@@ -74,7 +74,7 @@ impl Raw {
     /// Waits for the server's close frame and returns its code and reason.
     pub(super) async fn closed(&mut self) -> (u16, String) {
         loop {
-            match timeout(PATIENCE, self.0.next()).await.expect("connection closes") {
+            match timeout(TIMEOUT, self.0.next()).await.expect("connection closes") {
                 Some(Ok(Message::Close(Some(frame)))) => return (frame.code.into(), frame.reason.to_string()),
                 Some(Ok(_)) => {}
                 other => panic!("connection ended without a close frame: {other:?}"),
@@ -134,7 +134,7 @@ async fn a_close_frame_is_answered_before_and_after_authentication() {
         let (code, reason) = (4000.into(), "done".into());
         raw.0.close(Some(CloseFrame { code, reason })).await.unwrap();
         assert_eq!(raw.closed().await, (4000, "done".to_owned()));
-        assert!(timeout(PATIENCE, raw.0.next()).await.unwrap().is_none());
+        assert!(timeout(TIMEOUT, raw.0.next()).await.unwrap().is_none());
     }
 }
 
@@ -421,7 +421,7 @@ async fn only_unauthenticated_sockets_are_evicted() {
         greeted.send(json!({"v": 1, "id": 1, "type": "ping"})).await;
         greeted.frame("pong").await;
     }
-    let ended = timeout(PATIENCE, silent[0].0.next())
+    let ended = timeout(TIMEOUT, silent[0].0.next())
         .await
         .expect("the oldest unauthenticated socket is evicted");
     assert!(!matches!(ended, Some(Ok(Message::Text(_)))), "{ended:?}");
@@ -450,7 +450,7 @@ async fn slow_consumer_is_disconnected_and_resumes_without_loss() {
         while other.frame("ack").await["id"] != number {}
     }
     let mut last = 0;
-    let ended = timeout(PATIENCE, async {
+    let ended = timeout(TIMEOUT, async {
         loop {
             match slow.0.next().await {
                 Some(Ok(Message::Text(text))) => {
@@ -554,7 +554,7 @@ async fn maximum_size_content_fits_into_frames() {
         let mut again = Raw::greeted(node, "agent:1", 2).await;
         let (mut conversations, mut parts) = (0, 0);
         loop {
-            let Some(Ok(Message::Text(text))) = timeout(PATIENCE, again.0.next()).await.expect("snapshot arrives")
+            let Some(Ok(Message::Text(text))) = timeout(TIMEOUT, again.0.next()).await.expect("snapshot arrives")
             else {
                 panic!("disconnected before the snapshot");
             };

@@ -249,7 +249,7 @@ async fn stale_view_does_not_unsubscribe_assignee() {
     }
 }
 
-fn told(kind: EntryKind, eyes: Viewer) -> String {
+fn rendered_for(kind: EntryKind, viewer: Viewer) -> String {
     let entry = Entry {
         conversation: ConversationId(1),
         seq: 4,
@@ -257,7 +257,7 @@ fn told(kind: EntryKind, eyes: Viewer) -> String {
         at_ms: 5,
         kind,
     };
-    serde_json::to_string(&TranscriptEntry::of(&entry, eyes)).unwrap()
+    serde_json::to_string(&TranscriptEntry::of(&entry, viewer)).unwrap()
 }
 
 #[test]
@@ -275,9 +275,9 @@ fn staff_only_data_is_hidden_from_customers() {
         reason: UnassignReason::NoReply,
     };
     for (kind, secret) in [(from_above(), boss.to_string()), (left(), "no_reply".to_owned())] {
-        let text = told(kind.clone(), Viewer::Customer);
+        let text = rendered_for(kind.clone(), Viewer::Customer);
         assert!(text != "null" && !text.contains(&secret), "{text}");
-        let text = told(kind, Viewer::Staff);
+        let text = rendered_for(kind, Viewer::Staff);
         assert!(text.contains(&secret), "{text}");
     }
     let (agent, role) = (boss, Role::Monitor);
@@ -286,7 +286,7 @@ fn staff_only_data_is_hidden_from_customers() {
         EntryKind::Whisper { agent, body: body() },
         EntryKind::ParticipantJoined { agent, role },
     ] {
-        assert_eq!(told(hidden, Viewer::Customer), "null");
+        assert_eq!(rendered_for(hidden, Viewer::Customer), "null");
     }
 }
 

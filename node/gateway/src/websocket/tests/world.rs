@@ -183,13 +183,15 @@ impl World {
             inner.apply(None, command, 0).unwrap();
         }
         inner.followers = followers;
-        inner.tell(What::Conversation(conversation), &Push::Resync(conversation));
+        inner.push_to_followers(What::Conversation(conversation), &Push::Resync(conversation));
     }
 
     /// Pushes a view again, even if it is stale.
     pub(super) fn repeat(&self, view: ConversationView) {
         let what = What::Conversation(view.conversation);
-        self.inner.lock().tell(what, &Push::Conversation(Arc::new(view)));
+        self.inner
+            .lock()
+            .push_to_followers(what, &Push::Conversation(Arc::new(view)));
     }
 
     /// Returns the conversation with the given JSON-encoded ID.
@@ -305,7 +307,7 @@ impl World {
 }
 
 impl Inner {
-    fn tell(&self, what: What, push: &Push) {
+    fn push_to_followers(&self, what: What, push: &Push) {
         for follower in self.followers.iter().filter(|follower| follower.what == what) {
             follower.to.put(push.clone());
         }

@@ -62,7 +62,7 @@ pub(super) fn people() -> [(&'static str, String, &'static [&'static str]); 5] {
 }
 
 /// Returns a label and a token for each caller who has no access to Ann's conversation.
-pub(super) fn strangers() -> [(&'static str, String); 5] {
+pub(super) fn unauthorized_callers() -> [(&'static str, String); 5] {
     [
         ("another customer", customer("bob")),
         ("another agent", agent("dan")),

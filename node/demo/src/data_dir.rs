@@ -19,47 +19,47 @@ const MARK_TEXT: &str = "This directory belongs to `kaiwa demo`; `kaiwa demo --f
 /// file is dropped.
 ///
 /// Fails if the directory has contents but no marker file, holds data of another format, or is in use by another demo.
-pub(super) fn prepare(folder: &Path, fresh: bool) -> Result<File> {
-    let empty = match fs::read_dir(folder) {
+pub(super) fn prepare(dir: &Path, fresh: bool) -> Result<File> {
+    let empty = match fs::read_dir(dir) {
         Ok(mut entries) => entries.next().is_none(),
         Err(error) if error.kind() == io::ErrorKind::NotFound => true,
-        Err(error) => return Err(error).with_context(|| format!("cannot read {}", folder.display())),
+        Err(error) => return Err(error).with_context(|| format!("cannot read {}", dir.display())),
     };
-    if !empty && !folder.join(MARK).is_file() {
+    if !empty && !dir.join(MARK).is_file() {
         bail!(
             "{} is not empty and is not a demo directory (it has no `{MARK}` file); choose another directory with --data",
-            folder.display()
+            dir.display()
         );
     }
     if !empty && !fresh {
-        for entry in fs::read_dir(folder)? {
+        for entry in fs::read_dir(dir)? {
             let path = entry?.path();
             if path.is_dir() {
                 check_data_dir(&path, FORMAT).context("cannot reuse the demo's data (use --fresh to delete it)")?;
             }
         }
     }
-    private::create_directory(folder).with_context(|| format!("cannot create {}", folder.display()))?;
-    if let Err(open) = private::close(folder) {
+    private::create_directory(dir).with_context(|| format!("cannot create {}", dir.display()))?;
+    if let Err(open) = private::close(dir) {
         let _ = writeln!(io::stderr(), "kaiwa: {open}");
     }
-    fs::write(folder.join(MARK), MARK_TEXT).with_context(|| format!("cannot write to {}", folder.display()))?;
-    let mark = File::open(folder.join(MARK))?;
+    fs::write(dir.join(MARK), MARK_TEXT).with_context(|| format!("cannot write to {}", dir.display()))?;
+    let mark = File::open(dir.join(MARK))?;
     if flock(&mark, FlockOperation::NonBlockingLockExclusive).is_err() {
         bail!(
             "another demo is using {}; choose a different directory with --data",
-            folder.display()
+            dir.display()
         );
     }
     if fresh {
-        clear(folder).with_context(|| format!("cannot delete the contents of {}", folder.display()))?;
+        clear(dir).with_context(|| format!("cannot delete the contents of {}", dir.display()))?;
     }
     Ok(mark)
 }
 
 /// Deletes everything in the directory except the marker file, so that an interrupted attempt can be repeated.
-fn clear(folder: &Path) -> io::Result<()> {
-    for entry in fs::read_dir(folder)? {
+fn clear(dir: &Path) -> io::Result<()> {
+    for entry in fs::read_dir(dir)? {
         let entry = entry?;
         if entry.file_name() == MARK {
             continue;

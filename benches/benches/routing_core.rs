@@ -131,7 +131,7 @@ fn median(mut values: Vec<f64>) -> f64 {
 
 /// Prints the results that Criterion does not provide: latency percentiles of single decisions, their growth with the
 /// backlog, and memory use.
-fn figures() {
+fn print_measurements() {
     for (name, policies) in [
         ("longest idle, linear aging", Policies::Plain),
         ("four assignment methods and two queue orders", Policies::Mixed),
@@ -231,7 +231,7 @@ fn main() {
         return;
     }
     if !trial {
-        figures();
+        print_measurements();
     }
     let mut criterion = Criterion::default().configure_from_args();
     criteria(&mut criterion);

@@ -18,7 +18,7 @@ use crate::search::Search;
 /// The conversion from a scale factor to the search's unit, which is percent.
 const PERCENT: f64 = 100.0;
 /// The fraction of scheduled messages that the cluster must acknowledge for a trial to pass.
-const KEPT_UP: f64 = 0.95;
+const ACKNOWLEDGED_FRACTION_MIN: f64 = 0.95;
 
 /// The arguments of `kaiwa-bench find-max`.
 #[derive(Debug, Args)]
@@ -101,7 +101,7 @@ impl Slo {
             }
         }
         let count = |name: &str| report.counts.get(name).copied().unwrap_or(0) as f64;
-        if count("acknowledged") < KEPT_UP * count("messages") {
+        if count("acknowledged") < ACKNOWLEDGED_FRACTION_MIN * count("messages") {
             return Some(format!(
                 "only {} of {} messages were acknowledged in time",
                 count("acknowledged"),

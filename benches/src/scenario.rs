@@ -149,27 +149,27 @@ impl Scenario {
     }
 
     /// Parses a scenario from TOML. `source` names the input in error messages, and trace files are resolved relative
-    /// to `folder`.
+    /// to `dir`.
     ///
     /// # Errors
     ///
     /// Returns an error that lists every validation problem with its location.
-    pub(crate) fn parse(source: &str, text: &str, folder: &Path) -> Result<Self> {
-        let mut mistakes = InputErrors::default();
-        let table = toml_input::parse(text, &mut mistakes);
+    pub(crate) fn parse(source: &str, text: &str, dir: &Path) -> Result<Self> {
+        let mut errors = InputErrors::default();
+        let table = toml_input::parse(text, &mut errors);
         let mut root = Reader::new("", 1, &table);
-        let scenario = read::scenario(&mut root, text, folder, &mut mistakes);
-        root.finish(&mut mistakes);
-        if mistakes.is_empty() {
+        let scenario = read::scenario(&mut root, text, dir, &mut errors);
+        root.finish(&mut errors);
+        if errors.is_empty() {
             return Ok(scenario);
         }
-        let mistakes: Vec<String> = mistakes
+        let errors: Vec<String> = errors
             .into_sorted()
             .iter()
             .map(|mistake| format!("\n  {mistake}"))
             .collect();
-        let noun = if mistakes.len() == 1 { "error" } else { "errors" };
-        bail!("{source}: {} {noun}{}", mistakes.len(), mistakes.concat())
+        let noun = if errors.len() == 1 { "error" } else { "errors" };
+        bail!("{source}: {} {noun}{}", errors.len(), errors.concat())
     }
 
     /// Returns the total number of tenants that the scenario creates.

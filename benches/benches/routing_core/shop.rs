@@ -372,7 +372,7 @@ impl ContactCenter {
         self.observe(&event);
     }
 
-    fn tell(&mut self, agent: AgentId, kind: AgentItemKind) {
+    fn observe_agent(&mut self, agent: AgentId, kind: AgentItemKind) {
         self.observe(&Event::Agent(AgentItem {
             agent,
             agent_seq: 1,
@@ -430,7 +430,7 @@ impl ContactCenter {
             self.observe(&Event::DemandEnded { conversation });
             for agent in &agents {
                 self.hold(*agent, 1);
-                self.tell(
+                self.observe_agent(
                     *agent,
                     AgentItemKind::Offered {
                         conversation,

@@ -95,8 +95,8 @@ pub(crate) fn run() {
 }
 
 fn draw(all: &[(&str, &str, Costs)]) -> Result<(), Box<dyn std::error::Error>> {
-    if let Some(folder) = Path::new(OUT).parent() {
-        std::fs::create_dir_all(folder)?;
+    if let Some(dir) = Path::new(OUT).parent() {
+        std::fs::create_dir_all(dir)?;
     }
     let root = SVGBackend::new(OUT, (1_180, 820)).into_drawing_area();
     root.fill(&WHITE)?;

@@ -106,7 +106,7 @@ fn environment() -> Environment {
     }
 }
 
-fn words(before_ms: f64, after_ms: f64, runs: u64, seed: u64) -> Vec<Assessment> {
+fn assessments(before_ms: f64, after_ms: f64, runs: u64, seed: u64) -> Vec<Assessment> {
     let all = |ms: f64, seed: u64| (0..runs).map(|n| run(ms, seed + n)).collect::<Vec<_>>();
     let rows = compare(
         &all(before_ms, 1_000 * seed),
@@ -122,11 +122,11 @@ fn words(before_ms: f64, after_ms: f64, runs: u64, seed: u64) -> Vec<Assessment>
 fn injected_slowdown_is_detected_in_every_metric() {
     for runs in [1, 5] {
         let found = (0..20)
-            .filter(|seed| words(5.0, 6.5, runs, *seed) == [Assessment::Worse; 3])
+            .filter(|seed| assessments(5.0, 6.5, runs, *seed) == [Assessment::Worse; 3])
             .count();
         assert!(found >= 19, "{found} of 20 with {runs} runs");
         let found = (0..20)
-            .filter(|seed| words(6.5, 5.0, runs, *seed) == [Assessment::Better; 3])
+            .filter(|seed| assessments(6.5, 5.0, runs, *seed) == [Assessment::Better; 3])
             .count();
         assert!(found >= 19, "{found} of 20 with {runs} runs");
     }
@@ -136,7 +136,7 @@ fn injected_slowdown_is_detected_in_every_metric() {
 fn identical_builds_show_no_difference() {
     for runs in [1, 5] {
         let found = (0..100)
-            .filter(|seed| words(5.0, 5.0, runs, *seed) != [Assessment::Same; 3])
+            .filter(|seed| assessments(5.0, 5.0, runs, *seed) != [Assessment::Same; 3])
             .count();
         assert!(found <= 4, "{found} of 100 with {runs} runs");
     }

@@ -263,7 +263,7 @@ impl ConnectionTask {
                 .flatten();
         }
         let side = self.side;
-        self.board.tell(|recorder, run, now_us| {
+        self.board.with_recorder(|recorder, run, now_us| {
             for item in &news {
                 match item {
                     EventBatch::Acknowledged(of, id, seq) if *of == run => recorder.acknowledged(*id, *seq, now_us),

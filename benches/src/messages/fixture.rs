@@ -94,7 +94,7 @@ impl SharedRecorders {
     }
 
     /// Calls `act` with the current run's recorder, number and elapsed time in microseconds. Does nothing between runs.
-    pub(super) fn tell(&self, act: impl FnOnce(&mut Recorder, u64, u64)) {
+    pub(super) fn with_recorder(&self, act: impl FnOnce(&mut Recorder, u64, u64)) {
         self.with(|notes| {
             if let Some(current) = notes.current.as_mut() {
                 let now_us = current.started.elapsed().as_micros() as u64;

@@ -21,7 +21,7 @@ const CALLS_AT_ONCE: usize = 192;
 const REPEATED_FOR: Duration = Duration::from_secs(60);
 const REPEATED_EVERY: Duration = Duration::from_millis(200);
 /// The interval between progress messages.
-const TOLD_EVERY: Duration = Duration::from_secs(10);
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The time and memory needed to open the idle conversations.
 #[derive(Clone, Debug)]
@@ -59,7 +59,7 @@ pub(super) async fn open(stage: &MessageFixture, count: u64) -> Result<Cost> {
     let done = AtomicU64::new(0);
     let telling = async {
         loop {
-            tokio::time::sleep(TOLD_EVERY).await;
+            tokio::time::sleep(PROGRESS_INTERVAL).await;
             let done = done.load(Ordering::Relaxed);
             let per_second = done as f64 / started.elapsed().as_secs_f64();
             let _ = writeln!(

@@ -136,11 +136,11 @@ async fn count(args: &InstructionsArgs) -> Result<BTreeMap<&'static str, u64>> {
     };
     let stage = MessageFixture::set(options, crowd).await?;
     let pid = stage.cluster.pid(1).context("the node has exited")?;
-    tell(pid, "instrumentation on")?;
+    send_monitor_command(pid, "instrumentation on")?;
     waves(&stage, 1, WARM_UP_WAVES).await?;
-    tell(pid, "zero")?;
+    send_monitor_command(pid, "zero")?;
     let messages = waves(&stage, 2, args.waves.get()).await?;
-    tell(pid, "dump")?;
+    send_monitor_command(pid, "dump")?;
     let profile = profiles_of_the_workers(dir.path())?;
     if let Some(kept) = &args.profile {
         std::fs::write(kept, &profile).with_context(|| format!("failed to write {}", kept.display()))?;
@@ -179,7 +179,7 @@ async fn waves(stage: &MessageFixture, run: u64, waves: usize) -> Result<u64> {
 }
 
 /// Sends a monitor command to Callgrind through `vgdb` and waits for it to finish.
-fn tell(pid: u32, command: &str) -> Result<()> {
+fn send_monitor_command(pid: u32, command: &str) -> Result<()> {
     let told = Command::new("vgdb")
         .arg(format!("--pid={pid}"))
         .args(["--max-invoke-ms=0", command])

@@ -153,7 +153,7 @@ impl Service {
     }
 
     /// Delivers a message, retrying on successive nodes until it is accepted, and returns the time taken.
-    async fn tell(&self, customer: u64, number: usize, from: usize) -> Result<Duration> {
+    async fn deliver_message(&self, customer: u64, number: usize, from: usize) -> Result<Duration> {
         let began = Instant::now();
         for attempt in from.. {
             let Err(why) = self.bring(customer, number, attempt).await else {
@@ -184,17 +184,17 @@ impl Service {
             }
             tokio::time::sleep_until(due.into()).await;
             let at = customer as usize + number;
-            self.tell(customer, number, at).await?;
+            self.deliver_message(customer, number, at).await?;
             late.push(due.elapsed());
             if at.is_multiple_of(TWICE) {
-                self.tell(customer, number, at + 1).await?;
+                self.deliver_message(customer, number, at + 1).await?;
             }
         }
     }
 }
 
 /// Returns the text of every message that the cluster has stored from a customer.
-async fn said(http: &reqwest::Client, stage: &RunFixture, customer: &str) -> Result<Vec<String>> {
+async fn stored_messages(http: &reqwest::Client, stage: &RunFixture, customer: &str) -> Result<Vec<String>> {
     let token = stage.tenants[0].token(Role::Customer, &format!("web_chat:{customer}"))?;
     let url = stage.urls.last().context("the cluster has no nodes")?;
     let get = async |path: String| -> Result<Value> {
@@ -307,7 +307,7 @@ async fn make(args: &ChannelsArgs) -> Result<Finding> {
                     true => address(customer),
                     false => format!("P{customer}"),
                 };
-                let said = said(http, stage_read, &name).await?;
+                let said = stored_messages(http, stage_read, &name).await?;
                 let right = (0..late.len()).map(|number| number.to_string());
                 anyhow::Ok(u64::from(!said.into_iter().eq(right)))
             }

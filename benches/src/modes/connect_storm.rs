@@ -118,11 +118,11 @@ impl Generator {
             to,
             from: BufReader::new(from).lines(),
         };
-        generator.tell(share).await?;
+        generator.send_line(share).await?;
         Ok(generator)
     }
 
-    async fn tell(&mut self, what: &impl Serialize) -> Result<()> {
+    async fn send_line(&mut self, what: &impl Serialize) -> Result<()> {
         let line = serde_json::to_string(what)? + "\n";
         self.to
             .write_all(line.as_bytes())
@@ -198,7 +198,7 @@ async fn make(args: &ConnectStormArgs) -> Result<Finding> {
     let mut stage = RunFixture::set(&place, &scenario(args)?, nonce).await?;
     args.output.introduce(&stage)?;
     let storm = storm(args, &stage, nonce).await?;
-    let finding = tell(args, &storm, ModeEnvironment::of(&stage, &place, load_before));
+    let finding = build_finding(args, &storm, ModeEnvironment::of(&stage, &place, load_before));
     stage.end().await?;
     Ok(finding)
 }
@@ -244,7 +244,7 @@ async fn storm(args: &ConnectStormArgs, stage: &RunFixture, nonce: u32) -> Resul
     let at = SystemTime::now() + TOGETHER_AFTER;
     let at_us = at.duration_since(UNIX_EPOCH)?.as_micros() as u64;
     for generator in &mut generators {
-        generator.tell(&at_us).await?;
+        generator.send_line(&at_us).await?;
     }
     let mut reached = ConnectResult::default();
     for generator in &mut generators {
@@ -263,7 +263,7 @@ async fn storm(args: &ConnectStormArgs, stage: &RunFixture, nonce: u32) -> Resul
     let mut held = HoldResult::default();
     let count = generators.len();
     for mut generator in generators {
-        generator.tell(&"end").await?;
+        generator.send_line(&"end").await?;
         held.add(generator.hear().await?);
         let status = generator.child.wait().await?;
         if !status.success() {
@@ -319,7 +319,7 @@ fn summary(counted: &[(u64, u64)]) -> Summary {
     (&all).into()
 }
 
-fn tell(args: &ConnectStormArgs, storm: &Storm, setting: ModeEnvironment) -> Finding {
+fn build_finding(args: &ConnectStormArgs, storm: &Storm, setting: ModeEnvironment) -> Finding {
     let each = each(storm);
     let (reached, held) = (&storm.reached, &storm.held);
     let (greeted, lag) = (summary(&reached.greeted_us), summary(&reached.lag_us));

@@ -108,7 +108,7 @@ async fn make(args: &DrainArgs) -> Result<Finding> {
     let shop = AgentPool::open(args, started, agents, wire);
     let drained = tokio::task::spawn_blocking(move || shop.play(&news)).await?;
     let sample = watch.end()?;
-    let finding = tell(
+    let finding = build_finding(
         args,
         &drained,
         filling_s,
@@ -320,7 +320,13 @@ impl AgentPool {
     }
 }
 
-fn tell(args: &DrainArgs, drained: &DrainResult, filling_s: f64, sample: &Sample, setting: ModeEnvironment) -> Finding {
+fn build_finding(
+    args: &DrainArgs,
+    drained: &DrainResult,
+    filling_s: f64,
+    sample: &Sample,
+    setting: ModeEnvironment,
+) -> Finding {
     let mut against = Failures::default();
     let left = (drained.starts - drained.assigned.len()) as u64;
     let order: Vec<(u64, u64)> = drained

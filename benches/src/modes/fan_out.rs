@@ -78,12 +78,12 @@ async fn make(args: &FanOutArgs) -> Result<Finding> {
     let mut against = Failures::default();
     against.fault("not in the transcript", missing);
     let setting = ModeEnvironment::of(&stage, &place, load_before);
-    let finding = tell(args, &talked, &sample, against, setting);
+    let finding = build_finding(args, &talked, &sample, against, setting);
     stage.end().await?;
     Ok(finding)
 }
 
-fn tell(
+fn build_finding(
     args: &FanOutArgs,
     talked: &TrafficResult,
     sample: &Sample,

@@ -36,7 +36,7 @@ const BYTES_PER_S: f64 = 300e3;
 /// The maximum number of conversations that one connection may follow.
 const FOLLOWED_MAX: usize = 256;
 /// The memory growth allowed per slow client, in MiB. It is twice the default limit on a socket's queued output.
-const KEPT_MIB: f64 = 2.0;
+const GROWTH_PER_CLIENT_MIB: f64 = 2.0;
 /// The fixed memory growth allowed for all nodes beyond their growth in the first phase, in MiB.
 const GROWS_MIB: f64 = 48.0;
 /// The warm-up time before the first phase.
@@ -254,12 +254,12 @@ async fn make(args: &SlowConsumersArgs) -> Result<Finding> {
         memory_most,
         samples: [reading, sleeping],
     };
-    let finding = tell(args, &slowed, against, ModeEnvironment::of(&stage, &place, load_before));
+    let finding = build_finding(args, &slowed, against, ModeEnvironment::of(&stage, &place, load_before));
     stage.end().await?;
     Ok(finding)
 }
 
-fn tell(
+fn build_finding(
     args: &SlowConsumersArgs,
     slowed: &SlowConsumersResult,
     mut against: Failures,
@@ -282,7 +282,7 @@ fn tell(
     let mib = |from: Memory, to: Memory| (to.rss_kib - from.rss_kib) / 1_024.0;
     let usual_mib = mib(slowed.memory_first, slowed.memory_before).max(0.0);
     let grown_mib = mib(slowed.memory_before, slowed.memory_most);
-    let allowed_mib = usual_mib + GROWS_MIB + KEPT_MIB * args.slow as f64;
+    let allowed_mib = usual_mib + GROWS_MIB + GROWTH_PER_CLIENT_MIB * args.slow as f64;
     if grown_mib > allowed_mib {
         against.fails(format!(
             "node memory grew by {grown_mib:.0} MiB, compared with {usual_mib:.0} MiB in the baseline phase"

@@ -265,7 +265,7 @@ impl EventSender {
         )
     }
 
-    fn tell(&self, who: ClientId, what: ClientEventKind) {
+    fn emit(&self, who: ClientId, what: ClientEventKind) {
         // The receiver is dropped when the run ends.
         let _ = self.news.send(WorldEvent {
             at: Instant::now(),
@@ -292,7 +292,7 @@ impl EventSender {
                 Err(ClientError::TooMany) => Err("client_full".to_owned()),
                 Err(ClientError::Ended) => Err("client_ended".to_owned()),
             };
-            wire.tell(who, ClientEventKind::Answered { purpose, result });
+            wire.emit(who, ClientEventKind::Answered { purpose, result });
         });
     }
 
@@ -335,7 +335,7 @@ async fn read(mut events: ClientEvents, wire: EventSender, who: ClientId) {
             ClientEvent::Gap { .. } => ClientEventKind::Gap,
             ClientEvent::Refused { code, detail } => ClientEventKind::Ended(format!("{code}: {detail}")),
         };
-        wire.tell(who, what);
+        wire.emit(who, what);
     }
 }
 

@@ -20,7 +20,7 @@ pub(crate) const SHOWN: [Measure; 7] = [
 ];
 /// The number of past intervals stored for the live display's charts.
 const HISTORY: usize = 600;
-const NOT_ASKED: u64 = u64::MAX;
+const NOT_REQUESTED: u64 = u64::MAX;
 
 /// Shared flags for stopping a run early or aborting it.
 #[derive(Debug)]
@@ -32,7 +32,7 @@ pub(crate) struct Control {
 impl Default for Control {
     fn default() -> Self {
         Self {
-            stop_at_us: AtomicU64::new(NOT_ASKED),
+            stop_at_us: AtomicU64::new(NOT_REQUESTED),
             aborted: AtomicBool::new(false),
         }
     }
@@ -48,7 +48,7 @@ impl Control {
     /// Returns the earliest requested stop time in microseconds since the start of the run, or `None` if no stop was
     /// requested.
     pub(crate) fn stops_at(&self) -> Option<u64> {
-        Some(self.stop_at_us.load(Ordering::Relaxed)).filter(|at_us| *at_us != NOT_ASKED)
+        Some(self.stop_at_us.load(Ordering::Relaxed)).filter(|at_us| *at_us != NOT_REQUESTED)
     }
 
     /// Aborts the run immediately, without a report.

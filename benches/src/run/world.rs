@@ -395,7 +395,7 @@ impl World {
             .expect("the live statistics lock is not poisoned")
             .started = Some(self.started);
         self.wire.canary();
-        self.open_doors();
+        self.schedule_initial_tasks();
         loop {
             let now_us = self.now_us();
             ensure!(!self.control.aborted(), "the run was aborted");

@@ -163,28 +163,28 @@ pub(crate) fn read(
     reader: &mut Reader<'_>,
     key: &'static str,
     folder: &std::path::Path,
-    mistakes: &mut InputErrors,
+    errors: &mut InputErrors,
 ) -> Option<Arrivals> {
-    let mut table = reader.table(key, mistakes)?;
-    let kind = table.required_text("kind", mistakes).unwrap_or_default().to_owned();
-    let mut even = table.flag("even", mistakes).unwrap_or(kind == "constant");
-    let mut rate = |key: &'static str| needed(&mut table, key, Unit::Number, mistakes);
+    let mut table = reader.table(key, errors)?;
+    let kind = table.required_text("kind", errors).unwrap_or_default().to_owned();
+    let mut even = table.flag("even", errors).unwrap_or(kind == "constant");
+    let mut rate = |key: &'static str| needed(&mut table, key, Unit::Number, errors);
     let read = match kind.as_str() {
         "" => None,
         "constant" | "poisson" => Some(Rate::Flat(rate("rate"))),
         "ramp" => {
             let (from, to) = (rate("from"), rate("to"));
-            let over_s = needed(&mut table, "over", Unit::Time, mistakes) / 1e3;
+            let over_s = needed(&mut table, "over", Unit::Time, errors) / 1e3;
             Some(Rate::Profile(vec![(0.0, from), (over_s.max(1e-3), to)]))
         }
         "step" => {
             let (before, after) = (rate("before"), rate("after"));
-            let at_s = needed(&mut table, "at", Unit::Time, mistakes) / 1e3;
+            let at_s = needed(&mut table, "at", Unit::Time, errors) / 1e3;
             Some(Rate::Profile(vec![(at_s, before), (at_s + 1e-6, after)]))
         }
         "sine" => {
             let (mean, amplitude) = (rate("mean"), rate("amplitude"));
-            let period_s = needed(&mut table, "period", Unit::Time, mistakes) / 1e3;
+            let period_s = needed(&mut table, "period", Unit::Time, errors) / 1e3;
             Some(Rate::Sine {
                 mean,
                 amplitude,
@@ -193,7 +193,7 @@ pub(crate) fn read(
         }
         "spike" => {
             let (base, peak) = (rate("base"), rate("peak"));
-            let mut seconds = |key| needed(&mut table, key, Unit::Time, mistakes) / 1e3;
+            let mut seconds = |key| needed(&mut table, key, Unit::Time, errors) / 1e3;
             Some(Rate::Spike {
                 base,
                 peak,
@@ -201,54 +201,54 @@ pub(crate) fn read(
                 lasting_s: seconds("lasting"),
             })
         }
-        "profile" => Some(Rate::Profile(profile(&mut table, mistakes))),
+        "profile" => Some(Rate::Profile(profile(&mut table, errors))),
         "trace" => {
             even = false;
-            trace(&mut table, folder, mistakes).map(Rate::Trace)
+            trace(&mut table, folder, errors).map(Rate::Trace)
         }
         other => {
             table.wrong(
                 "kind",
-                mistakes,
+                errors,
                 format!("unknown arrival kind {other:?}"),
                 suggestion(other, KINDS),
             );
             return None;
         }
     };
-    table.finish(mistakes);
+    table.finish(errors);
     read.map(|rate| Arrivals { rate, even })
 }
 
-fn profile(table: &mut Reader<'_>, mistakes: &mut InputErrors) -> Vec<(f64, f64)> {
+fn profile(table: &mut Reader<'_>, errors: &mut InputErrors) -> Vec<(f64, f64)> {
     let mut points: Vec<(f64, f64)> = Vec::new();
-    for mut point in table.tables("points", mistakes) {
-        let at_s = needed(&mut point, "at", Unit::Time, mistakes) / 1e3;
-        let rate = needed(&mut point, "rate", Unit::Number, mistakes);
+    for mut point in table.tables("points", errors) {
+        let at_s = needed(&mut point, "at", Unit::Time, errors) / 1e3;
+        let rate = needed(&mut point, "rate", Unit::Number, errors);
         if points.last().is_some_and(|(last, _)| *last >= at_s) {
             point.wrong(
                 "at",
-                mistakes,
+                errors,
                 "not later than the previous point",
                 "list the points in chronological order",
             );
         }
         points.push((at_s, rate));
-        point.finish(mistakes);
+        point.finish(errors);
     }
     if points.is_empty() {
         let right = "expected a list such as [{ at = \"0s\", rate = 1 }, …]";
-        table.wrong("points", mistakes, "no points", right);
+        table.wrong("points", errors, "no points", right);
     }
     points
 }
 
 /// Reads sorted arrival times in seconds, either from the list `at` or from `file`, which has one time per line.
-fn trace(table: &mut Reader<'_>, folder: &std::path::Path, mistakes: &mut InputErrors) -> Option<Vec<f64>> {
+fn trace(table: &mut Reader<'_>, folder: &std::path::Path, errors: &mut InputErrors) -> Option<Vec<f64>> {
     let mut times: Vec<f64> = Vec::new();
     if let Some(item) = table.item("at") {
         let RawValue::List(list) = &item.value else {
-            table.wrong("at", mistakes, "not a list", "expected a list such as [\"1s\", \"2s\"]");
+            table.wrong("at", errors, "not a list", "expected a list such as [\"1s\", \"2s\"]");
             return None;
         };
         for item in list {
@@ -256,12 +256,12 @@ fn trace(table: &mut Reader<'_>, folder: &std::path::Path, mistakes: &mut InputE
                 Some(ms) => times.push(ms / 1e3),
                 None => {
                     let wrong = format!("{} is not a valid duration", item.value.describe());
-                    mistakes.add(InputLocation::Line(item.line), &table.path_of("at"), wrong, "");
+                    errors.add(InputLocation::Line(item.line), &table.path_of("at"), wrong, "");
                 }
             }
         }
     } else {
-        let name = table.required_text("file", mistakes)?;
+        let name = table.required_text("file", errors)?;
         match std::fs::read_to_string(folder.join(name)) {
             Ok(text) => {
                 for (n, line) in text.lines().enumerate().filter(|(_, line)| !line.trim().is_empty()) {
@@ -271,7 +271,7 @@ fn trace(table: &mut Reader<'_>, folder: &std::path::Path, mistakes: &mut InputE
                             let wrong = format!("line {} of {name} is not a valid time: {line:?}", n + 1);
                             table.wrong(
                                 "file",
-                                mistakes,
+                                errors,
                                 wrong,
                                 "each line must contain a number of seconds since the start of the run",
                             );
@@ -282,7 +282,7 @@ fn trace(table: &mut Reader<'_>, folder: &std::path::Path, mistakes: &mut InputE
             }
             Err(error) => table.wrong(
                 "file",
-                mistakes,
+                errors,
                 format!("failed to read {name}: {error}"),
                 "the path is relative to the scenario file",
             ),
@@ -294,12 +294,12 @@ fn trace(table: &mut Reader<'_>, folder: &std::path::Path, mistakes: &mut InputE
 
 /// Reads the percentage at `key` and returns it as a fraction, or 0 if the key is absent. A value above 100 adds an
 /// error to `mistakes`.
-pub(crate) fn share(reader: &mut Reader<'_>, key: &'static str, mistakes: &mut InputErrors) -> f64 {
-    let percent = optional(reader, key, Unit::Number, mistakes).unwrap_or(0.0);
+pub(crate) fn share(reader: &mut Reader<'_>, key: &'static str, errors: &mut InputErrors) -> f64 {
+    let percent = optional(reader, key, Unit::Number, errors).unwrap_or(0.0);
     if percent > 100.0 {
         reader.wrong(
             key,
-            mistakes,
+            errors,
             format!("{percent} is out of range"),
             "expected a percentage from 0 to 100",
         );

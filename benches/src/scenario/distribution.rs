@@ -83,7 +83,7 @@ pub(crate) fn scalar(item: &Item, unit: Unit) -> Option<f64> {
     .filter(|value| value.is_finite() && *value >= 0.0)
 }
 
-fn wanted(unit: Unit) -> &'static str {
+fn expected_message(unit: Unit) -> &'static str {
     match unit {
         Unit::Time => "expected a duration such as \"20s\", \"250ms\" or \"1m30s\"",
         Unit::Number => "expected a non-negative number",
@@ -91,15 +91,15 @@ fn wanted(unit: Unit) -> &'static str {
 }
 
 /// Reads the required duration (in milliseconds) or number at `key`. If it is missing or invalid, adds an error to
-/// `mistakes` and returns 0.
-pub(crate) fn needed(reader: &mut Reader<'_>, key: &'static str, unit: Unit, mistakes: &mut InputErrors) -> f64 {
+/// `errors` and returns 0.
+pub(crate) fn needed(reader: &mut Reader<'_>, key: &'static str, unit: Unit, errors: &mut InputErrors) -> f64 {
     let Some(item) = reader.item(key) else {
-        reader.wrong(key, mistakes, "missing", wanted(unit));
+        reader.wrong(key, errors, "missing", expected_message(unit));
         return 0.0;
     };
     scalar(item, unit).unwrap_or_else(|| {
         let wrong = format!("{} is not valid", item.value.describe());
-        reader.wrong(key, mistakes, wrong, wanted(unit));
+        reader.wrong(key, errors, wrong, expected_message(unit));
         0.0
     })
 }
@@ -109,33 +109,33 @@ pub(crate) fn optional(
     reader: &mut Reader<'_>,
     key: &'static str,
     unit: Unit,
-    mistakes: &mut InputErrors,
+    errors: &mut InputErrors,
 ) -> Option<f64> {
     reader.item(key)?;
-    Some(needed(reader, key, unit, mistakes))
+    Some(needed(reader, key, unit, errors))
 }
 
-/// Reads the constant or distribution at `key`, adding any errors to `mistakes`. Returns `None` if the key is absent or
+/// Reads the constant or distribution at `key`, adding any errors to `errors`. Returns `None` if the key is absent or
 /// contains no distribution.
 pub(crate) fn read(
     reader: &mut Reader<'_>,
     key: &'static str,
     unit: Unit,
-    mistakes: &mut InputErrors,
+    errors: &mut InputErrors,
 ) -> Option<Distribution> {
     let item = reader.item(key)?;
     if !matches!(item.value, RawValue::Table(_)) {
-        return Some(Distribution::Constant(needed(reader, key, unit, mistakes)));
+        return Some(Distribution::Constant(needed(reader, key, unit, errors)));
     }
     let line = reader.line_of(key);
     let path = reader.path_of(key);
-    let mut table = reader.table(key, mistakes)?;
+    let mut table = reader.table(key, errors)?;
     let mut found = Vec::new();
-    if let Some(mean) = optional(&mut table, "exponential", unit, mistakes) {
+    if let Some(mean) = optional(&mut table, "exponential", unit, errors) {
         found.push(Distribution::Exponential(mean));
     }
     if unit == Unit::Number
-        && let Some(mean) = optional(&mut table, "geometric", unit, mistakes)
+        && let Some(mean) = optional(&mut table, "geometric", unit, errors)
     {
         found.push(Distribution::Geometric(mean));
     }
@@ -148,30 +148,30 @@ pub(crate) fn read(
             Some((from, to)) if from <= to => found.push(Distribution::Uniform(from, to)),
             _ => table.wrong(
                 "uniform",
-                mistakes,
+                errors,
                 "invalid range",
                 "expected [from, to] with the smaller value first",
             ),
         }
     }
-    if let Some(mut law) = table.table("log_normal", mistakes) {
-        let median = needed(&mut law, "median", unit, mistakes);
-        let p90 = needed(&mut law, "p90", unit, mistakes);
+    if let Some(mut law) = table.table("log_normal", errors) {
+        let median = needed(&mut law, "median", unit, errors);
+        let p90 = needed(&mut law, "p90", unit, errors);
         if !(median > 0.0 && p90 > median) {
             law.wrong(
                 "p90",
-                mistakes,
+                errors,
                 "invalid log-normal parameters",
                 "`median` must be greater than 0, and `p90` must be greater than `median`",
             );
         }
-        law.finish(mistakes);
+        law.finish(errors);
         found.push(Distribution::LogNormal { median, p90 });
     }
-    table.finish(mistakes);
-    if found.len() != 1 && mistakes.is_empty() {
+    table.finish(errors);
+    if found.len() != 1 && errors.is_empty() {
         let right = "expected exactly one of: exponential, uniform, log_normal, geometric (numbers only)";
-        mistakes.add(
+        errors.add(
             InputLocation::Line(line),
             &path,
             format!("found {} distributions", found.len()),

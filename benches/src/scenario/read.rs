@@ -11,7 +11,7 @@ use super::{AgentPlan, ArrivalPattern, CustomerPlan, Disconnects, QueuePlan, Sce
 const DAY_MS: u64 = 24 * 3_600_000;
 const PEOPLE_MAX: u64 = 1_000_000;
 
-pub(super) fn scenario(root: &mut Reader<'_>, text: &str, folder: &Path, mistakes: &mut InputErrors) -> Scenario {
+pub(super) fn scenario(root: &mut Reader<'_>, text: &str, dir: &Path, errors: &mut InputErrors) -> Scenario {
     let mut scenario = Scenario {
         name: String::new(),
         about: String::new(),
@@ -28,60 +28,60 @@ pub(super) fn scenario(root: &mut Reader<'_>, text: &str, folder: &Path, mistake
         disconnects: Vec::new(),
         text: text.to_owned(),
     };
-    match root.table("scenario", mistakes) {
-        Some(head) => read_head(&mut scenario, head, mistakes),
+    match root.table("scenario", errors) {
+        Some(head) => read_head(&mut scenario, head, errors),
         None => root.wrong(
             "scenario",
-            mistakes,
+            errors,
             "missing",
             "add a [scenario] table with `name` and `length`",
         ),
     }
-    for mut reader in root.tables("tenant", mistakes) {
+    for mut reader in root.tables("tenant", errors) {
         let name = name_of(
             &mut reader,
             scenario.tenants.iter().map(|tenant| tenant.name.as_str()),
-            mistakes,
+            errors,
         );
-        let count = reader.integer("count", 1..=100_000, mistakes).unwrap_or(1) as usize;
+        let count = reader.integer("count", 1..=100_000, errors).unwrap_or(1) as usize;
         scenario.tenants.push(TenantPlan { name, count });
-        reader.finish(mistakes);
+        reader.finish(errors);
     }
     if scenario.tenants.is_empty() {
         let name = "bench".to_owned();
         scenario.tenants.push(TenantPlan { name, count: 1 });
     }
-    for mut reader in root.tables("skill", mistakes) {
-        let tenant = tenant(&mut reader, &scenario, mistakes);
+    for mut reader in root.tables("skill", errors) {
+        let tenant = tenant(&mut reader, &scenario, errors);
         let same = scenario.skills.iter().filter(|skill| skill.tenant == tenant);
-        let name = name_of(&mut reader, same.map(|skill| skill.name.as_str()), mistakes);
+        let name = name_of(&mut reader, same.map(|skill| skill.name.as_str()), errors);
         scenario.skills.push(SkillPlan { name, tenant });
-        reader.finish(mistakes);
+        reader.finish(errors);
     }
-    for reader in root.tables("queue", mistakes) {
-        let queue = read_queue(reader, &scenario, mistakes);
+    for reader in root.tables("queue", errors) {
+        let queue = read_queue(reader, &scenario, errors);
         scenario.queues.push(queue);
     }
-    for reader in root.tables("agents", mistakes) {
-        let agents = read_agents(reader, &scenario, mistakes);
+    for reader in root.tables("agents", errors) {
+        let agents = read_agents(reader, &scenario, errors);
         scenario.agents.push(agents);
     }
-    for reader in root.tables("customers", mistakes) {
-        let customers = read_customers(reader, &scenario, folder, mistakes);
+    for reader in root.tables("customers", errors) {
+        let customers = read_customers(reader, &scenario, dir, errors);
         scenario.customers.push(customers);
     }
-    for reader in root.tables("disconnect", mistakes) {
-        scenario.disconnects.push(read_disconnects(reader, mistakes));
+    for reader in root.tables("disconnect", errors) {
+        scenario.disconnects.push(read_disconnects(reader, errors));
     }
-    check_whole(&scenario, mistakes);
+    check_whole(&scenario, errors);
     scenario
 }
 
-fn read_head(scenario: &mut Scenario, mut head: Reader<'_>, mistakes: &mut InputErrors) {
-    scenario.name = head.required_text("name", mistakes).unwrap_or_default().to_owned();
-    scenario.about = head.text("about", mistakes).unwrap_or_default().to_owned();
+fn read_head(scenario: &mut Scenario, mut head: Reader<'_>, errors: &mut InputErrors) {
+    scenario.name = head.required_text("name", errors).unwrap_or_default().to_owned();
+    scenario.about = head.text("about", errors).unwrap_or_default().to_owned();
     let mut set = |key, value: &mut u64| {
-        if let Some(ms) = head.duration_ms(key, DAY_MS, mistakes) {
+        if let Some(ms) = head.duration_ms(key, DAY_MS, errors) {
             *value = ms;
         }
     };
@@ -89,19 +89,19 @@ fn read_head(scenario: &mut Scenario, mut head: Reader<'_>, mistakes: &mut Input
     set("length", &mut scenario.length_ms);
     set("settle", &mut scenario.settle_ms);
     set("service_level", &mut scenario.service_level_ms);
-    if let Some(seed) = head.integer("seed", 0..=u64::MAX >> 1, mistakes) {
+    if let Some(seed) = head.integer("seed", 0..=u64::MAX >> 1, errors) {
         scenario.seed = seed;
     }
     if scenario.length_ms < 1_000 {
-        head.wrong("length", mistakes, "too short", "expected at least \"1s\"");
+        head.wrong("length", errors, "too short", "expected at least \"1s\"");
     }
-    head.finish(mistakes);
+    head.finish(errors);
 }
 
-fn check_whole(scenario: &Scenario, mistakes: &mut InputErrors) {
+fn check_whole(scenario: &Scenario, errors: &mut InputErrors) {
     let mut needs = |there: bool, path: &str, right: &str| {
         if !there {
-            mistakes.add(InputLocation::File, path, "missing", right);
+            errors.add(InputLocation::File, path, "missing", right);
         }
     };
     needs(
@@ -130,13 +130,13 @@ fn check_whole(scenario: &Scenario, mistakes: &mut InputErrors) {
 }
 
 /// Reads the required `name` key, and checks that it uses only allowed characters and differs from all `others`.
-fn name_of<'a>(reader: &mut Reader<'_>, others: impl Iterator<Item = &'a str>, mistakes: &mut InputErrors) -> String {
-    let name = reader.required_text("name", mistakes).unwrap_or_default();
+fn name_of<'a>(reader: &mut Reader<'_>, others: impl Iterator<Item = &'a str>, errors: &mut InputErrors) -> String {
+    let name = reader.required_text("name", errors).unwrap_or_default();
     let plain = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
     if !name.chars().all(plain) {
         reader.wrong(
             "name",
-            mistakes,
+            errors,
             format!("{name:?} contains invalid characters"),
             "use only ASCII letters, digits, `-`, `_` and `.`",
         );
@@ -144,7 +144,7 @@ fn name_of<'a>(reader: &mut Reader<'_>, others: impl Iterator<Item = &'a str>, m
     if others.into_iter().any(|other| other == name) {
         reader.wrong(
             "name",
-            mistakes,
+            errors,
             format!("{name:?} is already defined"),
             "names must be unique",
         );
@@ -152,13 +152,13 @@ fn name_of<'a>(reader: &mut Reader<'_>, others: impl Iterator<Item = &'a str>, m
     name.to_owned()
 }
 
-fn tenant(reader: &mut Reader<'_>, scenario: &Scenario, mistakes: &mut InputErrors) -> usize {
+fn tenant(reader: &mut Reader<'_>, scenario: &Scenario, errors: &mut InputErrors) -> usize {
     let names = scenario.tenants.iter().map(|tenant| tenant.name.as_str());
-    match reader.text("tenant", mistakes) {
+    match reader.text("tenant", errors) {
         Some(wanted) => names.clone().position(|name| name == wanted).unwrap_or_else(|| {
             reader.wrong(
                 "tenant",
-                mistakes,
+                errors,
                 format!("unknown tenant {wanted:?}"),
                 suggestion(wanted, names),
             );
@@ -166,12 +166,7 @@ fn tenant(reader: &mut Reader<'_>, scenario: &Scenario, mistakes: &mut InputErro
         }),
         None => {
             if scenario.tenants.len() > 1 {
-                reader.wrong(
-                    "tenant",
-                    mistakes,
-                    "missing",
-                    "required when several tenants are defined",
-                );
+                reader.wrong("tenant", errors, "missing", "required when several tenants are defined");
             }
             0
         }
@@ -183,7 +178,7 @@ fn queue_named(
     tenant: usize,
     at: (InputLocation, String),
     scenario: &Scenario,
-    mistakes: &mut InputErrors,
+    errors: &mut InputErrors,
 ) -> Option<usize> {
     let of_tenant = |queue: &&QueuePlan| queue.tenant == tenant;
     let found = scenario
@@ -196,7 +191,7 @@ fn queue_named(
             .iter()
             .filter(of_tenant)
             .map(|queue| queue.name.as_str());
-        mistakes.add(
+        errors.add(
             at.0,
             &at.1,
             format!("unknown queue {wanted:?}"),
@@ -206,30 +201,25 @@ fn queue_named(
     found
 }
 
-fn read_queue(mut reader: Reader<'_>, scenario: &Scenario, mistakes: &mut InputErrors) -> QueuePlan {
-    let tenant = tenant(&mut reader, scenario, mistakes);
+fn read_queue(mut reader: Reader<'_>, scenario: &Scenario, errors: &mut InputErrors) -> QueuePlan {
+    let tenant = tenant(&mut reader, scenario, errors);
     let same = scenario.queues.iter().filter(|queue| queue.tenant == tenant);
     let queue = QueuePlan {
-        name: name_of(&mut reader, same.map(|queue| queue.name.as_str()), mistakes),
+        name: name_of(&mut reader, same.map(|queue| queue.name.as_str()), errors),
         tenant,
-        auto_accept: reader.flag("auto_accept", mistakes).unwrap_or(false),
-        order: reader.text("order", mistakes).map(str::to_owned),
-        assignment_method: reader.text("assignment_method", mistakes).map(str::to_owned),
-        offer_timeout: reader.text("offer_timeout", mistakes).map(str::to_owned),
+        auto_accept: reader.flag("auto_accept", errors).unwrap_or(false),
+        order: reader.text("order", errors).map(str::to_owned),
+        assignment_method: reader.text("assignment_method", errors).map(str::to_owned),
+        offer_timeout: reader.text("offer_timeout", errors).map(str::to_owned),
     };
-    reader.finish(mistakes);
+    reader.finish(errors);
     queue
 }
 
 /// Reads a table such as `skills = { de = 5 }` and returns each skill's name and level.
-fn skills(
-    reader: &mut Reader<'_>,
-    tenant: usize,
-    scenario: &Scenario,
-    mistakes: &mut InputErrors,
-) -> Vec<(String, u64)> {
+fn skills(reader: &mut Reader<'_>, tenant: usize, scenario: &Scenario, errors: &mut InputErrors) -> Vec<(String, u64)> {
     let path = reader.path_of("skills");
-    let Some(mut table) = reader.table("skills", mistakes) else {
+    let Some(mut table) = reader.table("skills", errors) else {
         return Vec::new();
     };
     let names = scenario
@@ -241,7 +231,7 @@ fn skills(
     for (name, line, item) in table.entries() {
         let place = InputLocation::Line(line);
         if !names.clone().any(|known| known == name) {
-            mistakes.add(
+            errors.add(
                 place,
                 &path,
                 format!("unknown skill {name:?}"),
@@ -251,7 +241,7 @@ fn skills(
         }
         match item.value {
             RawValue::Integer(level @ 1..=10) => skills.push((name.to_owned(), level as u64)),
-            _ => mistakes.add(
+            _ => errors.add(
                 place,
                 &path,
                 format!("{} is not a valid skill level", item.value.describe()),
@@ -268,24 +258,24 @@ fn drawn(
     key: &'static str,
     unit: Unit,
     absent: f64,
-    mistakes: &mut InputErrors,
+    errors: &mut InputErrors,
 ) -> Distribution {
-    distribution::read(reader, key, unit, mistakes).unwrap_or(Distribution::Constant(absent))
+    distribution::read(reader, key, unit, errors).unwrap_or(Distribution::Constant(absent))
 }
 
-fn bytes(reader: &mut Reader<'_>, mistakes: &mut InputErrors) -> Distribution {
-    let bytes = drawn(reader, "bytes", Unit::Number, 100.0, mistakes);
+fn bytes(reader: &mut Reader<'_>, errors: &mut InputErrors) -> Distribution {
+    let bytes = drawn(reader, "bytes", Unit::Number, 100.0, errors);
     if bytes.mean() > routing::limits::BODY_MAX_BYTES as f64 {
-        reader.wrong("bytes", mistakes, "too large", "a message is limited to 32 KiB");
+        reader.wrong("bytes", errors, "too large", "a message is limited to 32 KiB");
     }
     bytes
 }
 
-fn read_agents(mut reader: Reader<'_>, scenario: &Scenario, mistakes: &mut InputErrors) -> AgentPlan {
-    let tenant = tenant(&mut reader, scenario, mistakes);
+fn read_agents(mut reader: Reader<'_>, scenario: &Scenario, errors: &mut InputErrors) -> AgentPlan {
+    let tenant = tenant(&mut reader, scenario, errors);
     let path = reader.path_of("queues");
     let mut queues = Vec::new();
-    match reader.texts("queues", mistakes) {
+    match reader.texts("queues", errors) {
         Some(names) => {
             for (line, name) in names {
                 queues.extend(queue_named(
@@ -293,78 +283,73 @@ fn read_agents(mut reader: Reader<'_>, scenario: &Scenario, mistakes: &mut Input
                     tenant,
                     (InputLocation::Line(line), path.clone()),
                     scenario,
-                    mistakes,
+                    errors,
                 ));
             }
         }
         None => reader.wrong(
             "queues",
-            mistakes,
+            errors,
             "missing",
             "list the queues that these agents serve, such as [\"general\"]",
         ),
     }
     let same = scenario.agents.iter().filter(|agents| agents.tenant == tenant);
-    let name = name_of(&mut reader, same.map(|agents| agents.name.as_str()), mistakes);
-    let handle = distribution::read(&mut reader, "handle", Unit::Time, mistakes);
+    let name = name_of(&mut reader, same.map(|agents| agents.name.as_str()), errors);
+    let handle = distribution::read(&mut reader, "handle", Unit::Time, errors);
     if handle.is_none() && reader.line_of("handle") == reader.line() {
         reader.wrong(
             "handle",
-            mistakes,
+            errors,
             "missing",
             "set the time from assignment to close, such as { exponential = \"3m\" }",
         );
     }
     let mut transfer_share = 0.0;
     let mut transfer_to = None;
-    if let Some(mut transfer) = reader.table("transfer", mistakes) {
-        transfer_share = share(&mut transfer, "percent", mistakes);
+    if let Some(mut transfer) = reader.table("transfer", errors) {
+        transfer_share = share(&mut transfer, "percent", errors);
         let line = transfer.line_of("queue");
         let path = transfer.path_of("queue");
-        if let Some(name) = transfer.required_text("queue", mistakes) {
-            transfer_to = queue_named(name, tenant, (InputLocation::Line(line), path), scenario, mistakes);
+        if let Some(name) = transfer.required_text("queue", errors) {
+            transfer_to = queue_named(name, tenant, (InputLocation::Line(line), path), scenario, errors);
         }
-        transfer.finish(mistakes);
+        transfer.finish(errors);
     }
     let agents = AgentPlan {
         name,
         tenant,
-        count: reader.integer("count", 1..=PEOPLE_MAX, mistakes).unwrap_or(1) as usize,
+        count: reader.integer("count", 1..=PEOPLE_MAX, errors).unwrap_or(1) as usize,
         queues,
-        skills: skills(&mut reader, tenant, scenario, mistakes),
-        supervisor: reader.flag("supervisor", mistakes).unwrap_or(false),
-        concurrency: reader.integer("concurrency", 1..=1_000, mistakes).unwrap_or(1) as usize,
-        accept: drawn(&mut reader, "accept", Unit::Time, 0.0, mistakes),
+        skills: skills(&mut reader, tenant, scenario, errors),
+        supervisor: reader.flag("supervisor", errors).unwrap_or(false),
+        concurrency: reader.integer("concurrency", 1..=1_000, errors).unwrap_or(1) as usize,
+        accept: drawn(&mut reader, "accept", Unit::Time, 0.0, errors),
         handle: handle.unwrap_or(Distribution::Constant(0.0)),
-        wrap_up: distribution::read(&mut reader, "wrap_up", Unit::Time, mistakes),
-        messages: drawn(&mut reader, "messages", Unit::Number, 0.0, mistakes),
-        think: drawn(&mut reader, "think", Unit::Time, 10_000.0, mistakes),
-        bytes: bytes(&mut reader, mistakes),
-        break_every: distribution::read(&mut reader, "break_every", Unit::Time, mistakes),
-        break_length: drawn(&mut reader, "break_length", Unit::Time, 60_000.0, mistakes),
-        reconnect_every: distribution::read(&mut reader, "reconnect_every", Unit::Time, mistakes),
+        wrap_up: distribution::read(&mut reader, "wrap_up", Unit::Time, errors),
+        messages: drawn(&mut reader, "messages", Unit::Number, 0.0, errors),
+        think: drawn(&mut reader, "think", Unit::Time, 10_000.0, errors),
+        bytes: bytes(&mut reader, errors),
+        break_every: distribution::read(&mut reader, "break_every", Unit::Time, errors),
+        break_length: drawn(&mut reader, "break_length", Unit::Time, 60_000.0, errors),
+        reconnect_every: distribution::read(&mut reader, "reconnect_every", Unit::Time, errors),
         transfer_share,
         transfer_to,
     };
-    reader.finish(mistakes);
+    reader.finish(errors);
     agents
 }
 
-fn read_customers(
-    mut reader: Reader<'_>,
-    scenario: &Scenario,
-    folder: &Path,
-    mistakes: &mut InputErrors,
-) -> CustomerPlan {
-    let tenant = tenant(&mut reader, scenario, mistakes);
+fn read_customers(mut reader: Reader<'_>, scenario: &Scenario, dir: &Path, errors: &mut InputErrors) -> CustomerPlan {
+    let tenant = tenant(&mut reader, scenario, errors);
     let at = (InputLocation::Line(reader.line_of("queue")), reader.path_of("queue"));
-    let queue = reader.required_text("queue", mistakes).map(str::to_owned);
-    let queue = queue.and_then(|name| queue_named(&name, tenant, at, scenario, mistakes));
+    let queue = reader.required_text("queue", errors).map(str::to_owned);
+    let queue = queue.and_then(|name| queue_named(&name, tenant, at, scenario, errors));
     let same = scenario.customers.iter().filter(|customers| customers.tenant == tenant);
-    let name = name_of(&mut reader, same.map(|customers| customers.name.as_str()), mistakes);
-    let standing = reader.integer("standing", 1..=PEOPLE_MAX, mistakes);
-    let arriving = arrivals::read(&mut reader, "arrivals", folder, mistakes);
-    let talk = arrivals::read(&mut reader, "talk", folder, mistakes);
+    let name = name_of(&mut reader, same.map(|customers| customers.name.as_str()), errors);
+    let standing = reader.integer("standing", 1..=PEOPLE_MAX, errors);
+    let arriving = arrivals::read(&mut reader, "arrivals", dir, errors);
+    let talk = arrivals::read(&mut reader, "talk", dir, errors);
     let comes = match (standing, arriving) {
         (Some(count), None) => ArrivalPattern::Standing {
             count: count as usize,
@@ -374,7 +359,7 @@ fn read_customers(
             if talk.is_some() {
                 reader.wrong(
                     "talk",
-                    mistakes,
+                    errors,
                     "allowed only with `standing`",
                     "use `messages` and `think` for arriving customers",
                 );
@@ -390,7 +375,7 @@ fn read_customers(
                 };
                 reader.wrong(
                     "arrivals",
-                    mistakes,
+                    errors,
                     wrong,
                     "set exactly one of `arrivals = { kind = … }` and `standing = …`",
                 );
@@ -402,36 +387,36 @@ fn read_customers(
         name,
         tenant,
         queue: queue.unwrap_or(0),
-        skills: skills(&mut reader, tenant, scenario, mistakes),
+        skills: skills(&mut reader, tenant, scenario, errors),
         comes,
-        patience: distribution::read(&mut reader, "patience", Unit::Time, mistakes),
-        messages: drawn(&mut reader, "messages", Unit::Number, 0.0, mistakes),
-        think: drawn(&mut reader, "think", Unit::Time, 10_000.0, mistakes),
-        bytes: bytes(&mut reader, mistakes),
-        connect_ahead_ms: reader.duration_ms("connect_ahead", 60_000, mistakes).unwrap_or(1_000),
-        reconnect_every: distribution::read(&mut reader, "reconnect_every", Unit::Time, mistakes),
+        patience: distribution::read(&mut reader, "patience", Unit::Time, errors),
+        messages: drawn(&mut reader, "messages", Unit::Number, 0.0, errors),
+        think: drawn(&mut reader, "think", Unit::Time, 10_000.0, errors),
+        bytes: bytes(&mut reader, errors),
+        connect_ahead_ms: reader.duration_ms("connect_ahead", 60_000, errors).unwrap_or(1_000),
+        reconnect_every: distribution::read(&mut reader, "reconnect_every", Unit::Time, errors),
     };
-    reader.finish(mistakes);
+    reader.finish(errors);
     customers
 }
 
-fn read_disconnects(mut reader: Reader<'_>, mistakes: &mut InputErrors) -> Disconnects {
+fn read_disconnects(mut reader: Reader<'_>, errors: &mut InputErrors) -> Disconnects {
     const WHOM: [&str; 3] = ["agents", "customers", "everybody"];
-    let whom = reader.required_text("whom", mistakes).unwrap_or("everybody");
+    let whom = reader.required_text("whom", errors).unwrap_or("everybody");
     if !WHOM.contains(&whom) {
         reader.wrong(
             "whom",
-            mistakes,
+            errors,
             format!("unknown value {whom:?}"),
             suggestion(whom, WHOM),
         );
     }
     let disconnects = Disconnects {
-        at_ms: distribution::needed(&mut reader, "at", Unit::Time, mistakes) as u64,
-        share: share(&mut reader, "percent", mistakes),
+        at_ms: distribution::needed(&mut reader, "at", Unit::Time, errors) as u64,
+        share: share(&mut reader, "percent", errors),
         agents: whom != "customers",
         customers: whom != "agents",
     };
-    reader.finish(mistakes);
+    reader.finish(errors);
     disconnects
 }

@@ -222,7 +222,7 @@ impl Coordinator {
             let (name, child) = &mut self.children[n];
             if let Some(status) = child.try_wait()? {
                 let name = name.clone();
-                bail!("generator {name} exited ({status}){}", self.last_words(&name));
+                bail!("generator {name} exited ({status}){}", self.last_stderr_line(&name));
             }
         }
         Ok(())
@@ -230,7 +230,7 @@ impl Coordinator {
 
     /// Returns the last non-empty line of a child generator's standard error, prefixed with `: `, or an empty string if
     /// there is none.
-    fn last_words(&self, name: &str) -> String {
+    fn last_stderr_line(&self, name: &str) -> String {
         let text = std::fs::read_to_string(self.logs.path().join(name)).unwrap_or_default();
         let last = text.lines().rev().find(|line| !line.trim().is_empty());
         last.map_or_else(String::new, |line| format!(": {line}"))
@@ -309,7 +309,7 @@ impl Coordinator {
         sent.with_context(|| format!("generator {} disconnected", member.hello.name))
     }
 
-    fn tell_all(&self, frame: impl Fn() -> ToGenerator) -> Result<()> {
+    fn broadcast(&self, frame: impl Fn() -> ToGenerator) -> Result<()> {
         (0..self.members.len()).try_for_each(|number| self.send(number, frame()))
     }
 
@@ -335,7 +335,7 @@ impl Coordinator {
     fn take(&mut self, number: usize, heard: GeneratorEvent) -> Result<Option<FromGenerator>> {
         if let (GeneratorEvent::Gone(why), None) = (&heard, &self.members[number].outcome) {
             let name = &self.members[number].hello.name;
-            bail!("generator {name} disconnected: {why}{}", self.last_words(name));
+            bail!("generator {name} disconnected: {why}{}", self.last_stderr_line(name));
         }
         let member = &mut self.members[number];
         let name = &member.hello.name;
@@ -437,7 +437,7 @@ impl Coordinator {
     ) -> Result<FleetResult> {
         let begin = Instant::now() + AHEAD;
         let at_us = self.clock.at_us(begin);
-        self.tell_all(|| ToGenerator::Begin { at_us })?;
+        self.broadcast(|| ToGenerator::Begin { at_us })?;
         live.lock().expect("the live statistics lock is not poisoned").started = Some(begin);
         let mut together = MergedIntervals::new(self.members.len());
         let measured_us = (scenario.warm_up_ms + scenario.length_ms) * 1_000;
@@ -450,7 +450,7 @@ impl Coordinator {
                 let at_us = begin.elapsed().as_micros() as u64 + STOP_AHEAD_US;
                 stops_us = Some(at_us);
                 until = until.min(begin + Duration::from_micros(at_us));
-                self.tell_all(|| ToGenerator::Stop { at_us })?;
+                self.broadcast(|| ToGenerator::Stop { at_us })?;
             }
             let now = Instant::now();
             if now >= until {
@@ -472,7 +472,7 @@ impl Coordinator {
         }
         let patience = until + Duration::from_millis(scenario.settle_ms);
         let accounts = self.accounts(patience, control).await?;
-        self.tell_all(|| ToGenerator::End)?;
+        self.broadcast(|| ToGenerator::End)?;
         let late = Instant::now() + HANDED_OVER_WITHIN;
         while self.members.iter().any(|member| member.outcome.is_none()) {
             ensure!(
@@ -520,7 +520,7 @@ impl Coordinator {
     /// be in flight, until the deadline `patience`.
     async fn accounts(&mut self, patience: Instant, control: &Control) -> Result<HashMap<u32, TrackedConversation>> {
         loop {
-            self.tell_all(|| ToGenerator::Account)?;
+            self.broadcast(|| ToGenerator::Account)?;
             let late = Instant::now() + HANDED_OVER_WITHIN;
             let mut whole: HashMap<u32, TrackedConversation> = HashMap::new();
             let mut complete = vec![false; self.members.len()];

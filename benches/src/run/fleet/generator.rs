@@ -32,7 +32,7 @@ const LOOKED_FOR: Duration = Duration::from_secs(60);
 /// How long a generator waits for the `Welcome` frame. The coordinator may need to start a cluster first.
 const WELCOME_WITHIN: Duration = Duration::from_secs(600);
 const LOOK_EVERY: Duration = Duration::from_millis(200);
-const TELL_EVERY: Duration = Duration::from_secs(1);
+const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Arguments of `kaiwa-bench generate`.
 #[derive(Debug, Args)]
@@ -305,7 +305,7 @@ struct ResourceMonitor {
 impl ResourceMonitor {
     fn look(&mut self) {
         let now = Instant::now();
-        if self.last.as_ref().is_some_and(|(at, _)| now - *at < TELL_EVERY) {
+        if self.last.as_ref().is_some_and(|(at, _)| now - *at < REPORT_INTERVAL) {
             return;
         }
         let Ok(times) = CpuTimes::now(&[std::process::id()]) else {
@@ -324,7 +324,7 @@ impl ResourceMonitor {
         let live = live.lock().expect("the live statistics lock is not poisoned");
         if let Some((at, ticks)) = self.told
             && ticks == live.ticks
-            && at.elapsed() < TELL_EVERY
+            && at.elapsed() < REPORT_INTERVAL
         {
             return None;
         }

@@ -201,7 +201,7 @@ impl World {
         self.record.count(Count::Assigned, at_us);
         self.begins_to_serve(number, (agent, epoch.0), at_us);
         if first {
-            self.first_words(number, at_us);
+            self.schedule_first_message(number, at_us);
         }
     }
 

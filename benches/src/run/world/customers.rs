@@ -36,7 +36,7 @@ pub(super) mod kind {
 
 impl World {
     /// Schedules the initial tasks: arrivals, messages, disconnections, breaks and the reporting tick.
-    pub(super) fn open_doors(&mut self) {
+    pub(super) fn schedule_initial_tasks(&mut self) {
         let scenario = std::sync::Arc::clone(&self.scenario);
         for class in 0..self.classes.len() {
             let plan = &scenario.customers[self.classes[class].plan];
@@ -46,7 +46,7 @@ impl World {
             if plan.messages.mean() > 0.0 {
                 for number in self.classes[class].standing.clone() {
                     if self.has_customer(number) {
-                        self.first_words(number, 0);
+                        self.schedule_first_message(number, 0);
                     }
                 }
             }
@@ -261,7 +261,7 @@ impl World {
             (Turn::Joined, Phase::Waiting) => {
                 self.customer_phase(number, Phase::Served);
                 if self.answers(number, at_us) {
-                    self.first_words(number, at_us);
+                    self.schedule_first_message(number, at_us);
                 }
             }
             (Turn::Left(_), Phase::Served) => {
@@ -280,7 +280,7 @@ impl World {
     }
 
     /// Schedules the customer's first message for one think time after `at_us`.
-    pub(super) fn first_words(&mut self, number: u32, at_us: u64) {
+    pub(super) fn schedule_first_message(&mut self, number: u32, at_us: u64) {
         let conversation = &self.conversations[number as usize];
         if conversation.said[0] < conversation.to_say[0] {
             let next_us = at_us + self.thinks(number, Side::Customer);

@@ -113,19 +113,19 @@ impl ClientLog {
 
 impl ClientLog {
     /// Records an event that a customer's client received.
-    pub(crate) fn customer_told(&mut self, customer: &str, event: &ClientEvent) {
+    pub(crate) fn record_customer_event(&mut self, customer: &str, event: &ClientEvent) {
         match event {
             ClientEvent::Frame(ServerFrame::Entry(entry)) => {
                 self.deliveries.lock().customer_received(entry);
                 let seen = self.customers.entry(entry.conversation).or_default();
                 seen.push((entry.seq, entry.prev, text_of(entry)));
             }
-            trouble => self.trouble_told(customer, trouble),
+            trouble => self.record_unexpected(customer, trouble),
         }
     }
 
     /// Records an event that indicates a server bug: a gap in a transcript, or a permanently rejected connection.
-    fn trouble_told(&mut self, name: &str, event: &ClientEvent) {
+    fn record_unexpected(&mut self, name: &str, event: &ClientEvent) {
         match event {
             ClientEvent::Gap {
                 conversation,
@@ -142,7 +142,7 @@ impl ClientLog {
     }
 
     /// Records an event that an agent's client received. `subject` is the agent's ID from the welcome frame.
-    pub(crate) fn agent_told(&mut self, name: &str, subject: &str, event: &ClientEvent) {
+    pub(crate) fn record_agent_event(&mut self, name: &str, subject: &str, event: &ClientEvent) {
         match event {
             ClientEvent::Frame(ServerFrame::Entry(entry)) => {
                 self.deliveries.lock().agent_received(entry);
@@ -150,16 +150,16 @@ impl ClientLog {
                 seen.push((entry.seq, entry.prev, text_of(entry)));
             }
             ClientEvent::Frame(frame) => {
-                self.offer_told(name, frame);
-                self.ownership_told(name, subject, frame);
-                self.load_told(name, frame);
+                self.record_offer(name, frame);
+                self.record_ownership(name, subject, frame);
+                self.record_load(name, frame);
             }
-            trouble => self.trouble_told(name, trouble),
+            trouble => self.record_unexpected(name, trouble),
         }
     }
 
     /// Tracks the agent's peak load, which counts both open offers and assigned conversations.
-    fn load_told(&mut self, name: &str, frame: &ServerFrame) {
+    fn record_load(&mut self, name: &str, frame: &ServerFrame) {
         let open = self.open_offers.entry(name.to_owned()).or_default();
         match frame {
             ServerFrame::Offered {
@@ -185,7 +185,7 @@ impl ClientLog {
         *highest = load.max(*highest);
     }
 
-    fn offer_told(&mut self, name: &str, frame: &ServerFrame) {
+    fn record_offer(&mut self, name: &str, frame: &ServerFrame) {
         match frame {
             ServerFrame::Offered {
                 conversation,
@@ -227,7 +227,7 @@ impl ClientLog {
         }
     }
 
-    fn ownership_told(&mut self, name: &str, subject: &str, frame: &ServerFrame) {
+    fn record_ownership(&mut self, name: &str, subject: &str, frame: &ServerFrame) {
         let owned = self.owned.entry(name.to_owned()).or_default();
         let wrapping_up = self.wrapping_up.entry(name.to_owned()).or_default();
         match frame {

@@ -418,7 +418,7 @@ impl Fixture {
     ///
     /// # Errors
     /// Returns an error if the request fails or the response is malformed.
-    pub async fn figures(&self) -> Result<QueueMetrics> {
+    pub async fn queue_metrics(&self) -> Result<QueueMetrics> {
         let now_ms = now_ms();
         let path = format!(
             "/v1/reports?from_ms={}&until_ms={}&by=queue",

@@ -120,7 +120,7 @@ pub fn is_possible() -> Result<(), String> {
 
 fn is_installed(name: &str) -> bool {
     let path = env::var_os("PATH").unwrap_or_default();
-    env::split_paths(&path).any(|folder| folder.join(name).is_file())
+    env::split_paths(&path).any(|dir| dir.join(name).is_file())
 }
 
 /// Returns a command that creates the namespaces. The caller appends the program to run in them.

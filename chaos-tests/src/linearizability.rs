@@ -73,10 +73,10 @@ pub trait Model {
     }
 
     /// Returns a short description of an operation and its outcome for reports.
-    fn words(&self, input: &Self::Input, outcome: &Outcome<Self::Output>) -> String;
+    fn describe_operation(&self, input: &Self::Input, outcome: &Outcome<Self::Output>) -> String;
 
     /// Returns a short description of a state for reports.
-    fn state_words(&self, state: &Self::State) -> String;
+    fn describe_state(&self, state: &Self::State) -> String;
 }
 
 /// A recorded operation with the input and output types of the model `M`.

@@ -146,7 +146,7 @@ fn list() {
 }
 
 /// Returns the path of the binary called `name` in the directory of the current executable.
-fn beside(name: &str) -> Result<PathBuf> {
+fn sibling_binary(name: &str) -> Result<PathBuf> {
     let path = std::env::current_exe()?.with_file_name(name);
     ensure!(
         path.is_file(),
@@ -178,7 +178,7 @@ fn one(
     found.check_prerequisites()?;
     lab::enter()?;
     lab::raise_priority()?;
-    world::use_kaiwa(beside("kaiwa")?);
+    world::use_kaiwa(sibling_binary("kaiwa")?);
     tracing_subscriber::fmt()
         .with_env_filter(
             tracing_subscriber::EnvFilter::try_from_default_env()
@@ -279,8 +279,8 @@ fn keep_little(outcome: &Outcome, common: &CommonArgs) -> Result<()> {
     if !outcome.is_good() {
         return Ok(());
     }
-    let folder = common.out.join(format!("{}-{}", outcome.scenario, outcome.seed));
-    for entry in std::fs::read_dir(&folder)? {
+    let dir = common.out.join(format!("{}-{}", outcome.scenario, outcome.seed));
+    for entry in std::fs::read_dir(&dir)? {
         let path = entry?.path();
         if path.is_dir() {
             std::fs::remove_dir_all(&path)?;
@@ -293,7 +293,7 @@ fn keep_little(outcome: &Outcome, common: &CommonArgs) -> Result<()> {
 
 #[allow(clippy::print_stdout)]
 fn conclude(outcomes: &[Outcome], out: &Path) -> Result<()> {
-    let text = format!("{}\n{}", report::matrix(outcomes), report::figures(outcomes));
+    let text = format!("{}\n{}", report::matrix(outcomes), report::fault_statistics(outcomes));
     std::fs::write(out.join("report.md"), &text)?;
     println!("{text}");
     let violated: Vec<&Outcome> = outcomes

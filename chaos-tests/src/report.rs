@@ -173,7 +173,7 @@ fn cell(runs: &[&Outcome], kind: &faults::Kind, letter: char) -> String {
 
 /// Returns a Markdown table with statistics for each fault over several runs: the number of injections and affected
 /// items, the service stalls and the recovery time.
-pub fn figures(outcomes: &[Outcome]) -> String {
+pub fn fault_statistics(outcomes: &[Outcome]) -> String {
     let mut table = String::from(
         "| fault | injections | items affected | median stall | longest stall | longest recovery |\n|---|---|---|---|---|---|\n",
     );
@@ -219,7 +219,7 @@ pub fn figures(outcomes: &[Outcome]) -> String {
 mod tests {
     use std::collections::BTreeMap;
 
-    use super::{Fired, Outcome, figures, matrix};
+    use super::{Fired, Outcome, fault_statistics, matrix};
 
     fn outcome(met: u64) -> Outcome {
         let fired = Fired {
@@ -274,7 +274,7 @@ mod tests {
 
     #[test]
     fn statistics_aggregate_all_runs() {
-        let table = figures(&[outcome(1), outcome(2)]);
+        let table = fault_statistics(&[outcome(1), outcome(2)]);
         assert_eq!(
             row(&table, "pause")[2..7],
             ["2", "3", "30 ms", "30 ms", "20 ms"],

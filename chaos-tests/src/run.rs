@@ -223,7 +223,7 @@ impl RunState {
             let mut on = vec![first];
             // Sometimes add a concurrent fault that does not reduce availability.
             if !kind.alone && self.dice.random_bool(0.4) {
-                let beside = self.beside(kind);
+                let beside = self.concurrent_fault(kind);
                 self.pause(0..800).await;
                 if let Some(kind) = beside {
                     on.extend(self.strike(testbed, kind).await?);
@@ -251,7 +251,7 @@ impl RunState {
         }
     }
 
-    fn beside(&mut self, kind: &Kind) -> Option<&'static Kind> {
+    fn concurrent_fault(&mut self, kind: &Kind) -> Option<&'static Kind> {
         let others: Vec<_> = self
             .weights
             .iter()

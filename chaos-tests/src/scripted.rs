@@ -251,7 +251,7 @@ async fn listen(
             }
         }
         let subject = heard.subject.get().map(String::as_str).unwrap_or_default();
-        client_log.lock().await.agent_told(&name, subject, &event);
+        client_log.lock().await.record_agent_event(&name, subject, &event);
         let ClientEvent::Frame(frame) = event else { continue };
         if let ServerFrame::Offered {
             conversation, epoch, ..
@@ -307,7 +307,7 @@ impl Visitor {
         tokio::spawn(async move {
             let _stays = stays;
             while let Some(event) = events.recv().await {
-                theirs.lock().await.customer_told(&who, &event);
+                theirs.lock().await.record_customer_event(&who, &event);
             }
         });
         let text = format!("{name} says hello");

@@ -65,12 +65,12 @@ pub enum Disk {
 impl Disk {
     /// Returns the path of the node's data directory on this disk, or `None` for an ordinary directory.
     fn data(&self) -> Option<PathBuf> {
-        let folder = match self {
+        let dir = match self {
             Self::Plain => return None,
-            Self::Loop(disk) => disk.folder(),
-            Self::Faulty(layer) => layer.folder(),
+            Self::Loop(disk) => disk.dir(),
+            Self::Faulty(layer) => layer.dir(),
         };
-        Some(folder.join("data"))
+        Some(dir.join("data"))
     }
 }
 
@@ -144,9 +144,9 @@ impl Testbed {
             let disk = make_disk(&options, id, *kind)?;
             let mut place = place(&net, &options, id, &disk);
             if options.clocks.contains(&id) {
-                let folder = options.folder.join(format!("clock-{id}"));
-                std::fs::create_dir_all(&folder)?;
-                let mut clock = Clock::make(&folder, AffectedClocks::Wall)?;
+                let dir = options.folder.join(format!("clock-{id}"));
+                std::fs::create_dir_all(&dir)?;
+                let mut clock = Clock::make(&dir, AffectedClocks::Wall)?;
                 place.environment.extend(dressed(&mut clock)?);
                 clocks.insert(id, clock);
             }
@@ -443,8 +443,8 @@ impl Testbed {
     /// # Errors
     /// Returns an error if the backup does not succeed on any node within [`WAIT_TIMEOUT`].
     pub async fn back_up(&mut self) -> Result<String> {
-        let folder = self.backup();
-        let take = async |cluster: &LocalCluster, id| cluster.kaiwa(id, &["backup", "create", &folder]).await;
+        let dir = self.backup();
+        let take = async |cluster: &LocalCluster, id| cluster.kaiwa(id, &["backup", "create", &dir]).await;
         self.by_anybody(&[], take).await
     }
 

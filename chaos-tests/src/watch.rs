@@ -21,7 +21,7 @@ const SCRAPE_EVERY: u32 = 4;
 /// The timeout for each request to a node.
 const REQUEST_TIMEOUT: Duration = Duration::from_millis(900);
 /// The number of state digests that are retained per shard.
-const DIGESTS_KEPT: usize = 4_096;
+const RETAINED_DIGESTS: usize = 4_096;
 /// How long conversations may wait while an agent is free. The guarantee is one second, and the rest allows for the
 /// polling interval and stale gauges.
 const WAITING_MAX: Duration = Duration::from_millis(3_000);
@@ -173,7 +173,7 @@ impl Observations {
             shard.shard, shard.digest_index, shard.digest
         );
         self.digests_compared += u64::from(nodes.insert(node) && nodes.len() > 1);
-        while known.len() > DIGESTS_KEPT {
+        while known.len() > RETAINED_DIGESTS {
             known.pop_first();
         }
         if differs {

@@ -150,8 +150,8 @@ channels = {{ web_chat = {{ concurrent_max = 1 }} }}
     )
 }
 
-/// Returns the options for a cluster of `nodes` nodes on loopback, with all files in `folder`.
-fn local(folder: &TempDir, nodes: u64) -> LocalOptions {
+/// Returns the options for a cluster of `nodes` nodes on loopback, with all files in `dir`.
+fn local(dir: &TempDir, nodes: u64) -> LocalOptions {
     // Use a low threshold, so that a short run takes snapshots and purges logs.
     let environment = BTreeMap::from([("KAIWA_CLUSTER__SNAPSHOT_ENTRIES".to_owned(), "250".into())]);
     let place = |id| {
@@ -168,7 +168,7 @@ fn local(folder: &TempDir, nodes: u64) -> LocalOptions {
         shards: 4,
         more: READS_ALL.to_owned(),
         places: (1..=nodes).map(place).collect(),
-        ..LocalOptions::new(kaiwa(), folder.path(), nodes)
+        ..LocalOptions::new(kaiwa(), dir.path(), nodes)
     }
 }
 
@@ -179,9 +179,9 @@ impl World {
     /// # Errors
     /// Returns an error if the cluster does not start or the tenant cannot be loaded.
     pub async fn start(nodes: u64, agents: usize, concurrent: u16) -> Result<Self> {
-        let folder = tempfile::tempdir()?;
-        let mut world = Self::start_as(local(&folder, nodes), agents, concurrent).await?;
-        world._folder = Some(folder);
+        let dir = tempfile::tempdir()?;
+        let mut world = Self::start_as(local(&dir, nodes), agents, concurrent).await?;
+        world._folder = Some(dir);
         Ok(world)
     }
 
@@ -202,9 +202,9 @@ impl World {
     /// # Errors
     /// Returns an error if the cluster does not start or the tenant cannot be loaded.
     pub async fn with_tenant(nodes: u64, agents: Vec<String>, tenant: &str) -> Result<Self> {
-        let folder = tempfile::tempdir()?;
-        let mut world = Self::open(local(&folder, nodes), agents, usize::MAX, tenant).await?;
-        world._folder = Some(folder);
+        let dir = tempfile::tempdir()?;
+        let mut world = Self::open(local(&dir, nodes), agents, usize::MAX, tenant).await?;
+        world._folder = Some(dir);
         Ok(world)
     }
 

@@ -63,12 +63,12 @@ async fn nothing_is_lost_when_nodes_are_killed() -> Result<()> {
     assert!(verdict.messages > 2_000, "too few messages were sent: {verdict:?}");
     assert!(verdict.offers.1 > 0, "no offer expired: {verdict:?}");
     assert!(verdict.wrap_ups > 0, "no wrap-up ended: {verdict:?}");
-    everything_described_is_told(&world).await
+    assert_documented_metrics_exported(&world).await
 }
 
 /// Checks that the documented metrics are exported by at least one node. An alert on a metric that is never exported
 /// would never fire.
-async fn everything_described_is_told(world: &World) -> Result<()> {
+async fn assert_documented_metrics_exported(world: &World) -> Result<()> {
     let mut scrapes = Vec::new();
     for id in world.cluster.ids() {
         scrapes.push(world.cluster.metrics(id).await?);

@@ -182,7 +182,7 @@ fn seeds(decoder: &str) -> Vec<Vec<u8>> {
 /// is set.
 ///
 /// If `KAIWA_FUZZ` names no decoder, prints the names of all decoders and exits.
-fn wanted() -> Decoder {
+fn selected_decoder() -> Decoder {
     let name = std::env::var("KAIWA_FUZZ").unwrap_or_default();
     let Some((_, decoder)) = DECODERS.into_iter().find(|(known, _)| *known == name) else {
         for (name, _) in DECODERS {
@@ -190,9 +190,9 @@ fn wanted() -> Decoder {
         }
         std::process::exit(0);
     };
-    if let Some(folder) = std::env::var_os("KAIWA_FUZZ_SEEDS") {
+    if let Some(dir) = std::env::var_os("KAIWA_FUZZ_SEEDS") {
         for (number, seed) in seeds(&name).into_iter().enumerate() {
-            fs::write(Path::new(&folder).join(format!("seed-{number}")), seed)
+            fs::write(Path::new(&dir).join(format!("seed-{number}")), seed)
                 .expect("KAIWA_FUZZ_SEEDS is a writable directory");
         }
     }
@@ -206,7 +206,7 @@ mod fuzzing {
     static DECODER: OnceLock<super::Decoder> = OnceLock::new();
 
     libfuzzer_sys::fuzz_target!(
-        init: DECODER.set(super::wanted()).unwrap_or_default(),
+        init: DECODER.set(super::selected_decoder()).unwrap_or_default(),
         |bytes: &[u8]| {
             if let Some(decoder) = DECODER.get() {
                 decoder(bytes);

@@ -34,7 +34,10 @@ impl Agent {
                 subject.clone_from(&welcome.subject);
                 self.subjects.lock().insert(self.name.clone(), subject.clone());
             }
-            self.client_log.lock().await.agent_told(&self.name, &subject, &event);
+            self.client_log
+                .lock()
+                .await
+                .record_agent_event(&self.name, &subject, &event);
             match event {
                 ClientEvent::Frame(ServerFrame::Entry(entry)) => self.entry(entry, &subject, &mut replies).await,
                 ClientEvent::Frame(ServerFrame::Offered {

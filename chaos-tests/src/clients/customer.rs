@@ -37,7 +37,7 @@ impl Customer {
     pub(super) async fn read(self: Arc<Self>, mut events: ClientEvents) {
         let name = format!("customer {}", self.number);
         while let Some(event) = events.recv().await {
-            self.client_log.lock().await.customer_told(&name, &event);
+            self.client_log.lock().await.record_customer_event(&name, &event);
         }
     }
 

@@ -52,11 +52,11 @@ impl FsyncFailure {
     }
 
     fn paths(&self) -> (PathBuf, PathMatch) {
-        let folder = PathBuf::from(match self.place {
+        let dir = PathBuf::from(match self.place {
             SyncTarget::Log => format!("data/shards/{SHARD}/log"),
             SyncTarget::Rows => "data/rows".to_owned(),
         });
-        (folder.clone(), faulty_fs::under(folder))
+        (dir.clone(), faulty_fs::under(dir))
     }
 }
 
@@ -66,7 +66,7 @@ impl Fault for FsyncFailure {
         let faulty = testbed.with_disk(|disk| matches!(disk, Disk::Faulty(_)));
         let can = testbed.awake_among(faulty);
         let Some(node) = any(&can, dice) else { return Ok(None) };
-        let (folder, paths) = self.paths();
+        let (dir, paths) = self.paths();
         let Disk::Faulty(layer) = testbed.disk(node) else {
             return Ok(None);
         };
@@ -80,7 +80,7 @@ impl Fault for FsyncFailure {
         self.armed = Some((node, armed, faults.now()));
         Ok(Some(format!(
             "fsyncs of node {node} under {} fail: {times:?}",
-            folder.display()
+            dir.display()
         )))
     }
 
@@ -88,7 +88,7 @@ impl Fault for FsyncFailure {
         let Some((node, armed, since)) = self.armed.take() else {
             return Ok(FaultEffect::new(0, "nodes affected"));
         };
-        let (folder, _) = self.paths();
+        let (dir, _) = self.paths();
         let Disk::Faulty(layer) = testbed.disk(node) else {
             return Ok(FaultEffect::new(0, "nodes affected"));
         };
@@ -98,7 +98,7 @@ impl Fault for FsyncFailure {
         let syncs = faults.syncs();
         let of_this = syncs
             .iter()
-            .filter(|sync| sync.at >= since && sync.path.starts_with(&folder));
+            .filter(|sync| sync.at >= since && sync.path.starts_with(&dir));
         let mut failed_at = None;
         let mut retried = None;
         for sync in of_this {

@@ -69,7 +69,7 @@ impl NetworkFault {
     fn met(&self, testbed: &Testbed) -> u64 {
         let lines = self.lines.iter();
         lines
-            .map(|(from, to)| (self.count)(&testbed.router.tally(*from, *to)))
+            .map(|(from, to)| (self.count)(&testbed.router.counters(*from, *to)))
             .sum()
     }
 }

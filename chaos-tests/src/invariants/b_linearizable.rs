@@ -23,8 +23,8 @@ pub(super) fn check_within(evidence: &Evidence, budget: Budget) -> Result<Covera
         },
     };
     let findings = check_history(&evidence.history, &rules, budget);
-    if let Some(folder) = evidence.folder.as_ref().filter(|_| !findings.all_is_well()) {
-        findings.write(folder)?;
+    if let Some(dir) = evidence.folder.as_ref().filter(|_| !findings.all_is_well()) {
+        findings.write(dir)?;
     }
     if let Some(first) = findings.violations.first() {
         bail!(

@@ -305,7 +305,7 @@ fn entry(conversation: ConversationId, seq: u64, content: Value) -> TranscriptEn
     serde_json::from_value(entry).expect("invalid transcript entry")
 }
 
-fn said(conversation: ConversationId, seq: u64, role: &str, text: &str) -> TranscriptEntry {
+fn message_entry(conversation: ConversationId, seq: u64, role: &str, text: &str) -> TranscriptEntry {
     let content = json!({"kind": "message", "author": {"role": role}, "body": {"text": text}});
     entry(conversation, seq, content)
 }
@@ -320,7 +320,7 @@ fn violated_after_message(then: impl FnOnce(&mut Deliveries)) -> String {
 
 #[test]
 fn a_customer_message_must_reach_an_agent() {
-    let help = said(ONE, 3, "customer", "help");
+    let help = message_entry(ONE, 3, "customer", "help");
     assert_eq!(violated_after_message(|all| all.agent_received(&help)), "");
     assert_eq!(violated_after_message(|_| {}), "P");
     assert_eq!(violated_after_message(|all| all.customer_received(&help)), "P");
@@ -339,8 +339,8 @@ fn only_the_customer_or_a_rule_may_end_a_conversation_with_an_unseen_message() {
     assert_eq!(ended_at((ONE, 2)), "P", "the message reopened the conversation");
     assert_eq!(ended_at((TWO, 4)), "P", "another conversation");
     let observed = |entry| violated_after_message(|all| all.observer_received(&entry));
-    assert_eq!(observed(said(ONE, 4, "system", CLOSING_RULE_TEXT)), "");
-    assert_eq!(observed(said(ONE, 4, "system", "Goodbye.")), "P");
+    assert_eq!(observed(message_entry(ONE, 4, "system", CLOSING_RULE_TEXT)), "");
+    assert_eq!(observed(message_entry(ONE, 4, "system", "Goodbye.")), "P");
     let abandoned = json!({"kind": "closed", "outcome": "abandoned"});
     assert_eq!(observed(entry(ONE, 4, abandoned)), "P");
 }
@@ -353,7 +353,7 @@ fn a_reply_must_be_delivered_or_shown_as_failed() {
         then(&mut deliveries);
         violated(|evidence| evidence.deliveries = Some(deliveries))
     };
-    let reply = said(ONE, 3, "system", "sure");
+    let reply = message_entry(ONE, 3, "system", "sure");
     let failure = |id, of: u64| entry(id, 9, json!({"kind": "undelivered", "of": of, "why": "refused"}));
     assert_eq!(after_reply(&|all| all.customer_received(&reply)), "");
     assert_eq!(after_reply(&|all| all.agent_received(&failure(ONE, 3))), "");

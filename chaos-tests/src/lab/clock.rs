@@ -58,26 +58,25 @@ pub fn is_possible() -> Result<(), String> {
 }
 
 fn library() -> Option<PathBuf> {
-    let folders = ["/usr/lib", "/usr/lib64", "/usr/local/lib"].map(PathBuf::from);
-    let below = folders.iter().filter_map(|folder| fs::read_dir(folder).ok());
+    let dirs = ["/usr/lib", "/usr/lib64", "/usr/local/lib"].map(PathBuf::from);
+    let below = dirs.iter().filter_map(|dir| fs::read_dir(dir).ok());
     let below: Vec<_> = below.flatten().flatten().map(|entry| entry.path()).collect();
-    folders
-        .into_iter()
+    dirs.into_iter()
         .chain(below)
-        .map(|folder| folder.join(LIBRARY))
+        .map(|dir| dir.join(LIBRARY))
         .find(|path| path.is_file())
 }
 
 impl Clock {
-    /// Creates a clock with no offset or drift. Its control file is stored in the directory `folder`, which no other
+    /// Creates a clock with no offset or drift. Its control file is stored in the directory `dir`, which no other
     /// clock may use.
     ///
     /// # Errors
     /// Returns an error if libfaketime is not installed or the control file cannot be written.
-    pub fn make(folder: &Path, hands: AffectedClocks) -> Result<Self> {
+    pub fn make(dir: &Path, hands: AffectedClocks) -> Result<Self> {
         let clock = Self {
             library: library().context("libfaketime is not installed")?,
-            file: folder.join("faketime"),
+            file: dir.join("faketime"),
             hands,
             offset_us: 0,
             drift_ppm: 0,

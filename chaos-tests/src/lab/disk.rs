@@ -38,7 +38,7 @@ fn missing_tool(tools: &[&str]) -> Option<String> {
         return Some("root privileges are required".to_owned());
     }
     let path = std::env::var_os("PATH")?;
-    let is_there = |tool: &str| std::env::split_paths(&path).any(|folder| folder.join(tool).exists());
+    let is_there = |tool: &str| std::env::split_paths(&path).any(|dir| dir.join(tool).exists());
     let missing = tools.iter().find(|tool| !is_there(tool))?;
     Some(format!("{missing} is not installed"))
 }

@@ -401,7 +401,7 @@ impl Model for Agent {
         }
     }
 
-    fn words(&self, input: &Input, outcome: &Outcome<Output>) -> String {
+    fn describe_operation(&self, input: &Input, outcome: &Outcome<Output>) -> String {
         let operation = describe::operation(input, outcome);
         match input.conversation() {
             Some(conversation) => format!("{conversation}: {operation}"),
@@ -409,7 +409,7 @@ impl Model for Agent {
         }
     }
 
-    fn state_words(&self, state: &State) -> String {
+    fn describe_state(&self, state: &State) -> String {
         let here = state
             .conversations
             .iter()

@@ -454,11 +454,11 @@ impl Model for Conversation {
         }
     }
 
-    fn words(&self, input: &Input, outcome: &Outcome<Output>) -> String {
+    fn describe_operation(&self, input: &Input, outcome: &Outcome<Output>) -> String {
         describe::operation(input, outcome)
     }
 
-    fn state_words(&self, state: &State) -> String {
+    fn describe_state(&self, state: &State) -> String {
         describe::state(state)
     }
 }

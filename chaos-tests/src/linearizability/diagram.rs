@@ -176,7 +176,7 @@ fn draw<M: Model>(
             (Outcome::Unknown, _) => "unknown",
         };
         let (x, y, end) = (canvas.x(Some(operation.call)), canvas.y(at), canvas.x(operation.ends()));
-        let words = escaped(&model.words(&operation.input, &operation.outcome));
+        let words = escaped(&model.describe_operation(&operation.input, &operation.outcome));
         let why = why
             .get(&at)
             .map(|why| format!("\n{}", escaped(why)))

@@ -69,6 +69,6 @@ fn line<M: Model>(model: &M, operation: &OperationOf<M>) -> String {
         "{} – {returned}  {}: {}",
         Moment(operation.call),
         operation.client,
-        model.words(&operation.input, &operation.outcome)
+        model.describe_operation(&operation.input, &operation.outcome)
     )
 }

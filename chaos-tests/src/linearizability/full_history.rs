@@ -88,17 +88,17 @@ impl Findings {
         self.violations.is_empty() && self.undecided.is_empty()
     }
 
-    /// Writes the reports of each finding to `<id>.txt` and `<id>.html` in the directory `folder`. Characters of the ID
+    /// Writes the reports of each finding to `<id>.txt` and `<id>.html` in the directory `dir`. Characters of the ID
     /// other than ASCII letters and digits become `_`.
     ///
     /// # Errors
     /// Returns an error if the directory does not exist or a file cannot be written.
-    pub fn write(&self, folder: &Path) -> io::Result<()> {
+    pub fn write(&self, dir: &Path) -> io::Result<()> {
         for finding in self.violations.iter().chain(&self.undecided) {
             let safe = |c: char| if c.is_ascii_alphanumeric() { c } else { '_' };
             let name: String = finding.object.chars().map(safe).collect();
-            std::fs::write(folder.join(format!("{name}.txt")), &finding.text)?;
-            std::fs::write(folder.join(format!("{name}.html")), &finding.html)?;
+            std::fs::write(dir.join(format!("{name}.txt")), &finding.text)?;
+            std::fs::write(dir.join(format!("{name}.html")), &finding.html)?;
         }
         Ok(())
     }

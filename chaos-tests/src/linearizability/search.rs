@@ -330,7 +330,7 @@ impl<'a, M: Model> Search<'a, M> {
         }
         Verdict::Violation(Violation {
             stuck,
-            state: self.model.state_words(&self.best_state),
+            state: self.model.describe_state(&self.best_state),
             later: self.known.len() - self.best_known - known,
             order: self.best,
             steps: self.steps,

@@ -46,11 +46,11 @@ impl Model for Register {
         matches!(outcome, Outcome::Refused(_)) || (*input == Ask::Read && !self.forgets)
     }
 
-    fn words(&self, input: &Ask, outcome: &Outcome<u8>) -> String {
+    fn describe_operation(&self, input: &Ask, outcome: &Outcome<u8>) -> String {
         format!("{input:?} → {outcome:?}")
     }
 
-    fn state_words(&self, state: &u8) -> String {
+    fn describe_state(&self, state: &u8) -> String {
         state.to_string()
     }
 }
@@ -207,12 +207,12 @@ fn full_history_is_checked_per_object() {
         findings.to_string().contains("epoch 3 belongs to agt_2, not agt_3"),
         "{findings}"
     );
-    let folder = std::env::temp_dir().join(format!("findings-{}", std::process::id()));
-    std::fs::create_dir_all(&folder).expect("the temporary directory can be created");
-    findings.write(&folder).expect("the findings can be written");
-    let text = std::fs::read_to_string(folder.join("conv_1.txt"));
-    let html = std::fs::read_to_string(folder.join("conv_1.html"));
-    std::fs::remove_dir_all(&folder).expect("the temporary directory can be removed");
+    let dir = std::env::temp_dir().join(format!("findings-{}", std::process::id()));
+    std::fs::create_dir_all(&dir).expect("the temporary directory can be created");
+    findings.write(&dir).expect("the findings can be written");
+    let text = std::fs::read_to_string(dir.join("conv_1.txt"));
+    let html = std::fs::read_to_string(dir.join("conv_1.html"));
+    std::fs::remove_dir_all(&dir).expect("the temporary directory can be removed");
     assert_eq!(
         (text.ok(), html.ok()),
         (Some(finding.text.clone()), Some(finding.html.clone()))

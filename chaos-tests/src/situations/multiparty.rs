@@ -128,7 +128,7 @@ impl Warm {
     /// Returns an error if a command is rejected or an expected notification does not arrive in time.
     pub async fn begin(stage: &Fixture) -> Result<Self> {
         let (owner, consultant) = (stage.desk("owner"), stage.desk("consultant"));
-        let warm_before = stage.figures().await?.of("warm", "transferred_warm");
+        let warm_before = stage.queue_metrics().await?.of("warm", "transferred_warm");
         let visitors = stage.visitors("warm", 16).await?;
         let mut epochs = Vec::new();
         for (number, visitor) in visitors.iter().enumerate() {
@@ -199,7 +199,7 @@ impl Warm {
         for (visitor, before) in self.chatter.visitors.iter().zip(&self.epochs) {
             Self::handed_over(stage, visitor, *before).await?;
         }
-        let warm = stage.figures().await?.of("warm", "transferred_warm") - self.warm_before;
+        let warm = stage.queue_metrics().await?.of("warm", "transferred_warm") - self.warm_before;
         ensure!(
             warm == 16,
             "expected 16 warm transfers in the reports, but found {warm}"

@@ -16,7 +16,11 @@ struct OfferRecipients<'a> {
     deadline_ms: Millis,
 }
 
-async fn asked<'a>(desks: &[&'a ScriptedAgent], of: ConversationId, many: usize) -> Result<OfferRecipients<'a>> {
+async fn wait_for_offers<'a>(
+    desks: &[&'a ScriptedAgent],
+    of: ConversationId,
+    many: usize,
+) -> Result<OfferRecipients<'a>> {
     until(&format!("{of} is offered to {many} agents"), || {
         let asked: Vec<_> = desks
             .iter()
@@ -80,10 +84,10 @@ impl Parallel {
     /// # Errors
     /// Returns an error if a request fails or the offers do not arrive in time.
     pub async fn begin(stage: &Fixture) -> Result<Self> {
-        let taken_before = stage.figures().await?.of("parallel", "offers_taken");
+        let taken_before = stage.queue_metrics().await?.of("parallel", "offers_taken");
         let visitors = stage.visitors("parallel", 8).await?;
         for visitor in &visitors {
-            asked(&SEVERAL.map(|name| stage.desk(name)), visitor.conversation, 3).await?;
+            wait_for_offers(&SEVERAL.map(|name| stage.desk(name)), visitor.conversation, 3).await?;
         }
         Ok(Self {
             visitors,
@@ -98,7 +102,7 @@ impl Parallel {
     /// Returns an error if a conversation has not been offered to three agents.
     pub async fn reach_for_half(&mut self, stage: &Fixture) -> Result<()> {
         for visitor in &self.visitors[..4] {
-            let asked = asked(&SEVERAL.map(|name| stage.desk(name)), visitor.conversation, 3).await?;
+            let asked = wait_for_offers(&SEVERAL.map(|name| stage.desk(name)), visitor.conversation, 3).await?;
             for desk in asked.desks {
                 let ack = desk.client.accept(visitor.conversation, asked.epoch);
                 self.accepts.push((visitor.conversation, ack));
@@ -115,7 +119,10 @@ impl Parallel {
     pub async fn check(mut self, stage: &Fixture, tally: &mut SituationCounts) -> Result<()> {
         let desks = SEVERAL.map(|name| stage.desk(name));
         for visitor in &self.visitors[4..] {
-            let (id, asked) = (visitor.conversation, asked(&desks, visitor.conversation, 3).await?);
+            let (id, asked) = (
+                visitor.conversation,
+                wait_for_offers(&desks, visitor.conversation, 3).await?,
+            );
             let view = stage.view(id).await?;
             let beside = view["also_offered"].as_array().map_or(0, Vec::len);
             ensure!(view["phase"] == "offered" && beside == 2, "{id}: {view}");
@@ -139,11 +146,11 @@ impl Parallel {
             "expected one successful accept for each of {all:?}, but got {won:?}"
         );
         for id in all {
-            let asked = asked(&desks, id, 3).await?;
+            let asked = wait_for_offers(&desks, id, 3).await?;
             one_has_it(&asked.desks, id, asked.epoch).await?;
             stage.once(id, "joined").await?;
         }
-        let taken = stage.figures().await?.of("parallel", "offers_taken") - self.taken_before;
+        let taken = stage.queue_metrics().await?.of("parallel", "offers_taken") - self.taken_before;
         ensure!(
             taken == 16,
             "expected the reports to count 16 offers lost to another agent, but found {taken}"
@@ -169,7 +176,7 @@ impl Expiring {
         SLOW.iter().for_each(|name| stage.desk(name).accepts(false));
         let visitors = stage.visitors("expiring", 8).await?;
         for visitor in &visitors {
-            asked(&SLOW.map(|name| stage.desk(name)), visitor.conversation, 2).await?;
+            wait_for_offers(&SLOW.map(|name| stage.desk(name)), visitor.conversation, 2).await?;
         }
         Ok(Self { visitors })
     }
@@ -182,7 +189,7 @@ impl Expiring {
     pub async fn check(&self, stage: &Fixture, tally: &mut SituationCounts) -> Result<()> {
         let desks = SLOW.map(|name| stage.desk(name));
         for visitor in &self.visitors {
-            let first = asked(&desks, visitor.conversation, 2).await?;
+            let first = wait_for_offers(&desks, visitor.conversation, 2).await?;
             for desk in desks {
                 let of = (visitor.conversation, first.epoch);
                 until("an offer expires", || desk.offer_ends(of.0, of.1).first().cloned()).await?;

@@ -22,7 +22,7 @@ impl Scheduled {
     /// # Errors
     /// Returns an error if a request fails or a conversation is not snoozed.
     pub async fn begin(stage: &Fixture) -> Result<Self> {
-        let arrived_before = stage.figures().await?.of("later", "arrived");
+        let arrived_before = stage.queue_metrics().await?.of("later", "arrived");
         let mut visitors = Vec::new();
         for number in 0..8 {
             let due_ms = now_ms() + STEP_MS;
@@ -71,7 +71,7 @@ impl Scheduled {
             );
             stage.once(id, "scheduled").await?;
         }
-        let arrived = stage.figures().await?.of("later", "arrived") - self.arrived_before;
+        let arrived = stage.queue_metrics().await?.of("later", "arrived") - self.arrived_before;
         ensure!(
             arrived == self.visitors.len() as u64,
             "the reports count {arrived} arrivals instead of {}",

@@ -60,7 +60,7 @@ impl Relaxed {
     /// # Errors
     /// Returns an error if a request fails or a conversation is not waiting.
     pub async fn begin(stage: &Fixture) -> Result<Self> {
-        let steps_before = stage.figures().await?.of("relaxed", "relaxed");
+        let steps_before = stage.queue_metrics().await?.of("relaxed", "relaxed");
         let visitors = stage.visitors("relaxed", 8).await?;
         still_waiting(stage, &visitors).await?;
         Ok(Self { visitors, steps_before })
@@ -107,7 +107,7 @@ impl Relaxed {
             );
             steps += taken;
         }
-        let counted = stage.figures().await?.of("relaxed", "relaxed") - self.steps_before;
+        let counted = stage.queue_metrics().await?.of("relaxed", "relaxed") - self.steps_before;
         ensure!(
             counted == steps,
             "{steps} relaxation steps were applied, but the reports count {counted}"
@@ -208,7 +208,7 @@ impl Ringed {
     /// # Errors
     /// Returns an error if a request fails or a conversation is not waiting.
     pub async fn begin(stage: &Fixture) -> Result<Self> {
-        let opened_before = stage.figures().await?.of("ringed", "rings_opened");
+        let opened_before = stage.queue_metrics().await?.of("ringed", "rings_opened");
         let visitors = stage.visitors("ringed", 8).await?;
         still_waiting(stage, &visitors).await?;
         Ok(Self {
@@ -235,7 +235,7 @@ impl Ringed {
                 )
                 .await?;
         }
-        let opened = stage.figures().await?.of("ringed", "rings_opened") - self.opened_before;
+        let opened = stage.queue_metrics().await?.of("ringed", "rings_opened") - self.opened_before;
         ensure!(
             opened == self.visitors.len() as u64,
             "expected one opened ring per conversation, but the reports count {opened}"

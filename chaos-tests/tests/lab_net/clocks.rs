@@ -8,7 +8,7 @@ use anyhow::{Context, Result, ensure};
 use chaos_tests::lab::clock::{AffectedClocks, Clock};
 
 /// A Python script that prints the wall and monotonic times for each line of input.
-const TELL: &str = "
+const PRINT_CLOCKS: &str = "
 import sys, time
 for _ in sys.stdin: print(time.time(), time.monotonic(), flush=True)
 ";
@@ -22,18 +22,21 @@ struct ClockReporter {
 impl ClockReporter {
     fn start(clock: &mut Clock) -> Result<Self> {
         let mut python = Command::new("python3");
-        python.args(["-c", TELL]).stdin(Stdio::piped()).stdout(Stdio::piped());
+        python
+            .args(["-c", PRINT_CLOCKS])
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped());
         clock.dress(&mut python)?;
         let mut child = python.spawn()?;
         let ask = child.stdin.take().context("the child has no stdin pipe")?;
         let answer = BufReader::new(child.stdout.take().context("the child has no stdout pipe")?);
         let mut teller = Self { child, ask, answer };
-        teller.tells()?; // discard the first reading, which includes the startup time
+        teller.clock_offsets()?; // discard the first reading, which includes the startup time
         Ok(teller)
     }
 
     /// Returns the offsets of the child's wall clock and monotonic clock, in seconds.
-    fn tells(&mut self) -> Result<(f64, f64)> {
+    fn clock_offsets(&mut self) -> Result<(f64, f64)> {
         writeln!(self.ask)?;
         let mut line = String::new();
         self.answer.read_line(&mut line)?;
@@ -60,11 +63,11 @@ fn near(told: f64, expected: f64) -> bool {
 }
 
 pub(crate) fn wall_clock_faults_do_not_affect_monotonic_clock() -> Result<()> {
-    let folder = tempfile::tempdir()?;
-    let mut clock = Clock::make(folder.path(), AffectedClocks::Wall)?;
+    let dir = tempfile::tempdir()?;
+    let mut clock = Clock::make(dir.path(), AffectedClocks::Wall)?;
     let mut teller = ClockReporter::start(&mut clock)?;
     let expect = |clock: &Clock, teller: &mut ClockReporter, off: f64| {
-        let (wall, monotonic) = teller.tells()?;
+        let (wall, monotonic) = teller.clock_offsets()?;
         println!("  wall {wall:+.4} s, monotonic {monotonic:+.4} s");
         ensure!(
             near(wall, off) && near(monotonic, 0.0),
@@ -102,14 +105,14 @@ pub(crate) fn wall_clock_faults_do_not_affect_monotonic_clock() -> Result<()> {
 }
 
 pub(crate) fn all_clocks_drift() -> Result<()> {
-    let folder = tempfile::tempdir()?;
-    let mut clock = Clock::make(folder.path(), AffectedClocks::All)?;
+    let dir = tempfile::tempdir()?;
+    let mut clock = Clock::make(dir.path(), AffectedClocks::All)?;
     let mut teller = ClockReporter::start(&mut clock)?;
-    let (begin, before) = (Instant::now(), teller.tells()?);
+    let (begin, before) = (Instant::now(), teller.clock_offsets()?);
     clock.drift(500_000)?;
     std::thread::sleep(Duration::from_secs(1));
     let gained = begin.elapsed().as_secs_f64() * 0.5;
-    let after = teller.tells()?;
+    let after = teller.clock_offsets()?;
     let (wall, monotonic) = (after.0 - before.0, after.1 - before.1);
     println!("  gained: wall {wall:+.4} s, monotonic {monotonic:+.4} s");
     ensure!(near(wall, gained) && near(monotonic, gained), "{gained} expected");

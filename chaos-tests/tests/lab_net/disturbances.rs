@@ -32,13 +32,13 @@ pub(crate) fn a_stream_survives_loss_and_delay() -> Result<()> {
             begin.elapsed()
         );
         let (took, bytes) = (stream(&mut talk, 1 << 20)?, 1 << 20);
-        let (there, back) = (router.tally(from, N2), router.tally(N2, from));
+        let (there, back) = (router.counters(from, N2), router.counters(N2, from));
         println!("  {from}: {bytes} bytes in {took:?}; {there:?}; {back:?}");
         ensure!(share(there.lost, there.came) > 0.06 && share(there.lost, there.came) < 0.15);
         ensure!(back.lost > 0 && there.delayed == there.came - there.lost && there.reordered == 0);
         router.heal_all()?;
         ensure!(router.disturbed().is_empty());
-        let detours = || router.tally(from, N2).came + router.tally(N2, from).came;
+        let detours = || router.counters(from, N2).came + router.counters(N2, from).came;
         let before = detours();
         stream(&mut talk, 1 << 20)?;
         let late = detours() - before; // the last ACKs of the first stream may still have been in flight
@@ -120,17 +120,17 @@ pub(crate) fn datagrams_are_duplicated_and_reordered() -> Result<()> {
         Some(*max)
     });
     let late = heard.iter().zip(highest).filter(|(n, max)| *n < max).count();
-    let tally = router.tally(N1, N2);
-    println!("  of 2000 datagrams, {twice} were duplicated and {late} reordered; {tally:?}");
+    let counters = router.counters(N1, N2);
+    println!("  of 2000 datagrams, {twice} were duplicated and {late} reordered; {counters:?}");
     ensure!(
         different.len() == 2000,
         "only {} of 2000 datagrams arrived",
         different.len()
     );
-    ensure!((140..260).contains(&twice) && twice as u64 == tally.duplicated);
-    ensure!((60..160).contains(&late) && late as u64 == tally.reordered);
+    ensure!((140..260).contains(&twice) && twice as u64 == counters.duplicated);
+    ensure!((60..160).contains(&late) && late as u64 == counters.reordered);
     ensure!(
-        router.tally(N2, N1) == LineCounters::default(),
+        router.counters(N2, N1) == LineCounters::default(),
         "the opposite direction must not be affected"
     );
     let around = datagrams(&net, N1, N3, 100)?;
@@ -205,8 +205,8 @@ pub(crate) fn rate_limit_is_enforced_and_idle_router_sleeps() -> Result<()> {
     };
     router.disturb(N1, N2, &how)?;
     let took = stream(&mut talk, 1 << 20)?;
-    let tally = router.tally(N1, N2);
-    println!("  1 MiB at 512 KiB/s in {took:?}; {tally:?}");
+    let counters = router.counters(N1, N2);
+    println!("  1 MiB at 512 KiB/s in {took:?}; {counters:?}");
     ensure!(took >= Duration::from_millis(1950), "{took:?}");
     let before = router_cpu()?;
     std::thread::sleep(Duration::from_secs(1)); // long enough to see a busy loop
@@ -228,20 +228,20 @@ pub(crate) fn router_without_faults_forwards_all_packets() -> Result<()> {
     let before = router_cpu()?;
     let took = stream(&mut talk, BYTES)?;
     let cpu = Duration::from_millis((router_cpu()? - before) * 10);
-    let tally = router.tally(N1, N2);
+    let counters = router.counters(N1, N2);
     let speed = |took: Duration| BYTES as f64 / took.as_secs_f64() / 1e6;
     println!(
         "  over the bridge {:.0} MB/s, through the router {:.0} MB/s using {cpu:?} of CPU time in {took:?}",
         speed(direct),
         speed(took)
     );
-    println!("  {tally:?}, {} missed", router.missed(N1)?);
+    println!("  {counters:?}, {} missed", router.missed(N1)?);
     ensure!(
-        tally.passed_bytes as usize > BYTES,
+        counters.passed_bytes as usize > BYTES,
         "all data must pass through the router"
     );
-    let kept_back = tally.lost + tally.overflowed + tally.refused;
-    ensure!(kept_back == 0, "{tally:?}"); // `passed` may not yet include a packet that is in flight
+    let kept_back = counters.lost + counters.overflowed + counters.refused;
+    ensure!(kept_back == 0, "{counters:?}"); // `passed` may not yet include a packet that is in flight
     Ok(())
 }
 

@@ -145,9 +145,9 @@ fn sleepers() -> Result<usize> {
 
 /// Returns the named network namespaces that are visible outside the lab.
 fn name_spaces() -> Result<Vec<String>> {
-    let Ok(folder) = fs::read_dir("/run/netns") else {
+    let Ok(dir) = fs::read_dir("/run/netns") else {
         return Ok(Vec::new());
     };
-    let names = folder.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()));
+    let names = dir.map(|entry| Ok(entry?.file_name().to_string_lossy().into_owned()));
     names.collect()
 }

@@ -155,14 +155,14 @@ fn place(data: &Path, target: Target) -> Result<(PathBuf, Range<u64>)> {
     let (path, range) = match target {
         Target::LogRecords { shard } => log_records(data, shard)?,
         Target::LogLastRecord { shard } => {
-            let chunks = newest_first(data, &log_folder(shard), "wal")?;
+            let chunks = newest_first(data, &log_dir(shard), "wal")?;
             let path = chunks.into_iter().next().context("the log has no chunk file")?;
             let last = records::find(&fs::read(data.join(&path))?).pop();
             (path, last.context("the newest log chunk contains no record")?)
         }
         Target::Snapshot { shard } => {
-            let folder = Path::new("shards").join(shard.to_string()).join("snapshots");
-            let path = newest_first(data, &folder, "snapshot")?.into_iter().next();
+            let dir = Path::new("shards").join(shard.to_string()).join("snapshots");
+            let path = newest_first(data, &dir, "snapshot")?.into_iter().next();
             whole(data, path.context("the shard has no snapshot")?)?
         }
         Target::Rows => whole(data, "rows/sled/db".into())?,
@@ -174,7 +174,7 @@ fn place(data: &Path, target: Target) -> Result<(PathBuf, Range<u64>)> {
 
 fn log_records(data: &Path, shard: u32) -> Result<(PathBuf, Range<u64>)> {
     let mut is_newest = true;
-    for path in newest_first(data, &log_folder(shard), "wal")? {
+    for path in newest_first(data, &log_dir(shard), "wal")? {
         let records = records::find(&fs::read(data.join(&path))?);
         if let [first, .., last] = &records[..] {
             // The last record of an older chunk is followed by the records of newer chunks.
@@ -186,7 +186,7 @@ fn log_records(data: &Path, shard: u32) -> Result<(PathBuf, Range<u64>)> {
     anyhow::bail!("the log of shard {shard} contains fewer than two records")
 }
 
-fn log_folder(shard: u32) -> PathBuf {
+fn log_dir(shard: u32) -> PathBuf {
     Path::new("shards").join(shard.to_string()).join("log/wal")
 }
 
@@ -198,11 +198,11 @@ fn whole(data: &Path, path: PathBuf) -> Result<(PathBuf, Range<u64>)> {
 }
 
 /// Lists the files with `extension` in descending name order, which is newest first for chunks and snapshots.
-fn newest_first(data: &Path, folder: &Path, extension: &str) -> Result<Vec<PathBuf>> {
-    let entries = fs::read_dir(data.join(folder)).with_context(|| folder.display().to_string())?;
+fn newest_first(data: &Path, dir: &Path, extension: &str) -> Result<Vec<PathBuf>> {
+    let entries = fs::read_dir(data.join(dir)).with_context(|| dir.display().to_string())?;
     let mut paths = Vec::new();
     for entry in entries {
-        let path = folder.join(entry?.file_name());
+        let path = dir.join(entry?.file_name());
         if path.extension().is_some_and(|found| found == extension) {
             paths.push(path);
         }

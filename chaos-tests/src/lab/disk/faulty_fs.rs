@@ -126,7 +126,7 @@ impl FaultyFs {
     }
 
     /// Returns the canonical path of the mount point.
-    pub fn folder(&self) -> &Path {
+    pub fn dir(&self) -> &Path {
         &self.point
     }
 

@@ -112,7 +112,7 @@ impl LoopDisk {
     }
 
     /// Returns the mount point. On ext4 it contains a `lost+found` directory.
-    pub fn folder(&self) -> &Path {
+    pub fn dir(&self) -> &Path {
         &self.point
     }
 

@@ -111,7 +111,7 @@ impl LineState {
         self.disturbance = disturbance;
     }
 
-    pub(super) fn tally(&self) -> LineCounters {
+    pub(super) fn counters(&self) -> LineCounters {
         self.tally
     }
 
@@ -209,7 +209,7 @@ mod tests {
     }
 
     /// Sends `many` packets, one per millisecond, and returns the delay of each, or `None` if it was dropped.
-    fn fates(line: &mut LineState, many: u32) -> Vec<Option<Duration>> {
+    fn packet_delays(line: &mut LineState, many: u32) -> Vec<Option<Duration>> {
         let begin = Instant::now();
         let mut out = Vec::new();
         let late = (0..many).map(|n| {
@@ -237,14 +237,14 @@ mod tests {
             jitter_ms: 20,
             ..Disturbance::default()
         };
-        let once = fates(&mut line(7, how.clone()), 500);
-        assert_eq!(once, fates(&mut line(7, how.clone()), 500));
-        assert_ne!(once, fates(&mut line(8, how.clone()), 500));
+        let once = packet_delays(&mut line(7, how.clone()), 500);
+        assert_eq!(once, packet_delays(&mut line(7, how.clone()), 500));
+        assert_ne!(once, packet_delays(&mut line(8, how.clone()), 500));
         let mut back = LineState::new((LINE.1, LINE.0), 7);
         back.disturb(how);
         assert_ne!(
             once,
-            fates(&mut back, 500),
+            packet_delays(&mut back, 500),
             "each direction must have its own random sequence"
         );
     }
@@ -260,13 +260,13 @@ mod tests {
             ..Disturbance::default()
         };
         let mut line = line(1, how);
-        let late: Vec<_> = fates(&mut line, 10_000).into_iter().flatten().collect();
-        let tally = line.tally();
-        assert!((900..1100).contains(&tally.lost), "{tally:?}");
-        assert!((400..520).contains(&tally.duplicated), "{tally:?}");
-        assert_eq!(tally.passed, 10_000 - tally.lost + tally.duplicated);
+        let late: Vec<_> = packet_delays(&mut line, 10_000).into_iter().flatten().collect();
+        let counters = line.counters();
+        assert!((900..1100).contains(&counters.lost), "{counters:?}");
+        assert!((400..520).contains(&counters.duplicated), "{counters:?}");
+        assert_eq!(counters.passed, 10_000 - counters.lost + counters.duplicated);
         assert_eq!(
-            (tally.reordered, tally.overflowed, line.waiting),
+            (counters.reordered, counters.overflowed, line.waiting),
             (0, 0, 0),
             "jitter must not reorder packets"
         );
@@ -282,10 +282,10 @@ mod tests {
             ..Disturbance::default()
         };
         let mut line = line(1, how);
-        fates(&mut line, 1000);
-        let tally = line.tally();
-        assert!((60..140).contains(&tally.reordered), "{tally:?}");
-        assert_eq!(tally.passed, 1000);
+        packet_delays(&mut line, 1000);
+        let counters = line.counters();
+        assert!((60..140).contains(&counters.reordered), "{counters:?}");
+        assert_eq!(counters.passed, 1000);
     }
 
     #[test]
@@ -301,13 +301,17 @@ mod tests {
         let due: Vec<_> = fates.iter().filter_map(|fate| fate.due.map(|due| due - now)).collect();
         let even: Vec<_> = (1..=10).map(|n| millis(10) * n).collect();
         assert_eq!(due, even, "each KiB takes 10 ms, and the queue holds ten packets");
-        assert_eq!(line.tally().overflowed, 10);
+        assert_eq!(line.counters().overflowed, 10);
     }
 
     #[test]
     fn undisturbed_link_adds_no_delay() {
         let mut line = line(1, Disturbance::default());
-        assert!(fates(&mut line, 100).iter().all(|late| *late == Some(Duration::ZERO)));
-        assert_eq!(line.tally().delayed, 0);
+        assert!(
+            packet_delays(&mut line, 100)
+                .iter()
+                .all(|late| *late == Some(Duration::ZERO))
+        );
+        assert_eq!(line.counters().delayed, 0);
     }
 }

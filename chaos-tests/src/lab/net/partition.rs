@@ -66,7 +66,7 @@ impl Partition {
                 let (these, those) = others.split_at(others.len() / 2);
                 between(these, those)
             }
-            Self::Ring => strangers_in_a_ring(nodes),
+            Self::Ring => non_neighbors_in_ring(nodes),
         }
     }
 }
@@ -79,7 +79,7 @@ fn between(these: &[Host], those: &[Host]) -> BTreeSet<Line> {
     both_ways(these.iter().flat_map(|a| those.iter().map(|b| (*a, *b))))
 }
 
-fn strangers_in_a_ring(nodes: &[Host]) -> BTreeSet<Line> {
+fn non_neighbors_in_ring(nodes: &[Host]) -> BTreeSet<Line> {
     let count = nodes.len();
     let pairs = (0..count).flat_map(|a| (0..a).map(move |b| (a, b)));
     let strangers = pairs.filter(|(a, b)| !matches!(a - b, 1) && a - b != count - 1);

@@ -153,15 +153,23 @@ impl Router {
     }
 
     /// Returns the packet counters of a one-way link since the router started.
-    pub fn tally(&self, from: Host, to: Host) -> LineCounters {
+    pub fn counters(&self, from: Host, to: Host) -> LineCounters {
         let state = self.shared.state();
-        state.lines.get(&(from, to)).map(LineState::tally).unwrap_or_default()
+        state
+            .lines
+            .get(&(from, to))
+            .map(LineState::counters)
+            .unwrap_or_default()
     }
 
     /// Returns the packet counters of every link that has ever been disturbed.
-    pub fn tallies(&self) -> BTreeMap<Line, LineCounters> {
+    pub fn all_counters(&self) -> BTreeMap<Line, LineCounters> {
         let state = self.shared.state();
-        state.lines.iter().map(|(line, state)| (*line, state.tally())).collect()
+        state
+            .lines
+            .iter()
+            .map(|(line, state)| (*line, state.counters()))
+            .collect()
     }
 
     /// Returns the number of packets dropped because they were not IPv4 or had an unknown source or destination.

@@ -61,7 +61,7 @@ fn post(text: &str, by: By) -> Input {
 }
 
 /// Returns an acknowledged customer message.
-fn said(from: u64, to: u64, text: &str, seq: u64) -> Operation {
+fn customer_message(from: u64, to: u64, text: &str, seq: u64) -> Operation {
     done("customer", from, to, post(text, By::Customer), ack(Some(seq), None))
 }
 
@@ -151,33 +151,41 @@ fn bad_by(operations: &[Operation], rules: Rules, why: &str) {
 
 #[test]
 fn concurrent_messages_may_commit_in_either_order() {
-    good(&[said(0, 10, "a", 2), said(1, 9, "b", 1), read(20, 21, &["b", "a"])]);
     good(&[
-        said(0, 10, "a", 1),
-        said(1, 9, "b", 4),
+        customer_message(0, 10, "a", 2),
+        customer_message(1, 9, "b", 1),
+        read(20, 21, &["b", "a"]),
+    ]);
+    good(&[
+        customer_message(0, 10, "a", 1),
+        customer_message(1, 9, "b", 4),
         read(20, 21, &["a", "", "", "b", ""]),
     ]);
 }
 
 #[test]
 fn a_read_that_overlaps_may_come_before_or_after() {
-    good(&[said(0, 10, "a", 1), read(2, 3, &["a"]), read(4, 5, &["a"])]);
-    good(&[said(0, 10, "a", 1), read(2, 3, &[]), read(4, 5, &["a"])]);
+    good(&[customer_message(0, 10, "a", 1), read(2, 3, &["a"]), read(4, 5, &["a"])]);
+    good(&[customer_message(0, 10, "a", 1), read(2, 3, &[]), read(4, 5, &["a"])]);
 }
 
 #[test]
 fn stale_read_is_a_violation() {
     bad(
-        &[said(0, 10, "a", 1), read(2, 3, &["a"]), read(4, 5, &[])],
+        &[customer_message(0, 10, "a", 1), read(2, 3, &["a"]), read(4, 5, &[])],
         "the read is missing `a` at 1",
     );
     bad(
-        &[said(0, 1, "a", 1), said(2, 3, "b", 2), read(4, 5, &["a"])],
+        &[
+            customer_message(0, 1, "a", 1),
+            customer_message(2, 3, "b", 2),
+            read(4, 5, &["a"]),
+        ],
         "the read is missing `b` at 2",
     );
     // The read has every message but is missing the close entry.
     bad(
-        &[said(0, 1, "a", 1), close(2, 3, 2), read(4, 5, &["a"])],
+        &[customer_message(0, 1, "a", 1), close(2, 3, 2), read(4, 5, &["a"])],
         "the read ends at seq 1",
     );
 }
@@ -185,7 +193,11 @@ fn stale_read_is_a_violation() {
 #[test]
 fn lost_acknowledged_message_is_a_violation() {
     bad(
-        &[said(0, 1, "a", 1), said(2, 3, "b", 2), read(4, 5, &["", "b"])],
+        &[
+            customer_message(0, 1, "a", 1),
+            customer_message(2, 3, "b", 2),
+            read(4, 5, &["", "b"]),
+        ],
         "the read is missing `a` at 1",
     );
 }
@@ -193,11 +205,11 @@ fn lost_acknowledged_message_is_a_violation() {
 #[test]
 fn duplicate_message_or_seq_is_a_violation() {
     bad(
-        &[said(0, 1, "a", 1), read(4, 5, &["a", "a"])],
+        &[customer_message(0, 1, "a", 1), read(4, 5, &["a", "a"])],
         "the read shows `a` at 2",
     );
     bad(
-        &[said(0, 1, "a", 1), said(2, 3, "b", 1)],
+        &[customer_message(0, 1, "a", 1), customer_message(2, 3, "b", 1)],
         "the seq is 1, but 1 was already seen",
     );
 }
@@ -205,13 +217,13 @@ fn duplicate_message_or_seq_is_a_violation() {
 #[test]
 fn reading_an_unsent_or_rejected_message_is_a_violation() {
     bad(
-        &[said(0, 1, "a", 1), read(4, 5, &["a", "b"])],
+        &[customer_message(0, 1, "a", 1), read(4, 5, &["a", "b"])],
         "the read shows `b` at 2",
     );
     let refused = refused("customer", 2, 3, post("b", By::Customer), "rate_limited");
-    good(&[said(0, 1, "a", 1), refused.clone(), read(4, 5, &["a"])]);
+    good(&[customer_message(0, 1, "a", 1), refused.clone(), read(4, 5, &["a"])]);
     bad(
-        &[said(0, 1, "a", 1), refused, read(4, 5, &["a", "b"])],
+        &[customer_message(0, 1, "a", 1), refused, read(4, 5, &["a", "b"])],
         "the read shows `b` at 2",
     );
 }
@@ -219,12 +231,12 @@ fn reading_an_unsent_or_rejected_message_is_a_violation() {
 #[test]
 fn decreasing_seq_is_a_violation() {
     bad(
-        &[said(0, 1, "a", 2), said(2, 3, "b", 1)],
+        &[customer_message(0, 1, "a", 2), customer_message(2, 3, "b", 1)],
         "`b` at 1 has not been posted yet",
     );
     // A new `seq` must also exceed those that were only read.
     bad(
-        &[read(0, 1, &["", ""]), said(2, 3, "a", 2)],
+        &[read(0, 1, &["", ""]), customer_message(2, 3, "a", 2)],
         "entries exist up to 2, but `a` at 2 has not been posted yet",
     );
 }
@@ -234,16 +246,21 @@ fn message_with_unknown_outcome_appears_late_or_never() {
     let lost = unknown("customer", 0, post("u", By::Customer));
     good(&[
         lost.clone(),
-        said(1, 2, "a", 1),
+        customer_message(1, 2, "a", 1),
         read(3, 4, &["a"]),
-        said(5, 6, "b", 3),
+        customer_message(5, 6, "b", 3),
         read(7, 8, &["a", "u", "b"]),
     ]);
-    good(&[lost.clone(), said(1, 2, "a", 1), read(3, 4, &["a"]), read(7, 8, &["a"])]);
+    good(&[
+        lost.clone(),
+        customer_message(1, 2, "a", 1),
+        read(3, 4, &["a"]),
+        read(7, 8, &["a"]),
+    ]);
     bad(
         &[
             lost.clone(),
-            said(1, 2, "a", 1),
+            customer_message(1, 2, "a", 1),
             read(3, 4, &["a", "u"]),
             read(7, 8, &["a"]),
         ],
@@ -252,7 +269,7 @@ fn message_with_unknown_outcome_appears_late_or_never() {
     let mut early = lost;
     early.call = Duration::from_millis(5);
     bad(
-        &[said(1, 2, "a", 1), read(3, 4, &["a", "u"]), early],
+        &[customer_message(1, 2, "a", 1), read(3, 4, &["a", "u"]), early],
         "the read shows `u` at 2",
     );
 }
@@ -269,7 +286,11 @@ fn paginated_read_must_match_its_page() {
         }
         page
     };
-    let all = [said(0, 1, "a", 1), said(2, 3, "b", 2), said(4, 5, "c", 3)];
+    let all = [
+        customer_message(0, 1, "a", 1),
+        customer_message(2, 3, "b", 2),
+        customer_message(4, 5, "c", 3),
+    ];
     let with = |page: Operation| [all.to_vec(), vec![page]].concat();
     good(&with(page(6, 0, &["a", "b"], true)));
     good(&with(page(6, 2, &["c"], false)));
@@ -393,15 +414,15 @@ fn epoch_rejected_as_stale_stays_stale() {
 #[test]
 fn closed_conversation_accepts_no_messages() {
     bad(
-        &[close(0, 1, 1), said(2, 3, "a", 2)],
+        &[close(0, 1, 1), customer_message(2, 3, "a", 2)],
         "the conversation was already closed",
     );
-    good(&[close(0, 1, 1), reopen(2, 3, 2), said(4, 5, "a", 3)]);
+    good(&[close(0, 1, 1), reopen(2, 3, 2), customer_message(4, 5, "a", 3)]);
     // The rejection shows that the conversation was closed, and it must then stay closed.
     let refused = refused("customer", 0, 1, post("x", By::Customer), "wrong_state");
     good(std::slice::from_ref(&refused));
     bad(
-        &[refused.clone(), said(2, 3, "a", 1)],
+        &[refused.clone(), customer_message(2, 3, "a", 1)],
         "the conversation was already closed",
     );
     let strict = Rules {
@@ -411,7 +432,7 @@ fn closed_conversation_accepts_no_messages() {
     bad_by(&[refused], strict, "no client closed it");
     // A reopen with an unknown outcome can explain the later message.
     let reopening = unknown("customer", 0, reopen(0, 0, 0).input);
-    good(&[close(0, 1, 1), reopening, said(2, 3, "a", 3)]);
+    good(&[close(0, 1, 1), reopening, customer_message(2, 3, "a", 3)]);
 }
 
 #[test]
@@ -422,19 +443,23 @@ fn customer_message_reopens_a_closed_conversation() {
     };
     // The client gave up on this message while a node was starting, and it was applied after the close.
     let late = unknown("customer", 0, post("late", By::Customer));
-    let (next, all) = (said(4, 5, "a", 4), read(6, 7, &["", "", "late", "a"]));
+    let (next, all) = (customer_message(4, 5, "a", 4), read(6, 7, &["", "", "late", "a"]));
     good_by(&[late.clone(), close(2, 3, 1), next, all], rules);
     let waits = look(4, 5, Phase::Waiting, None, 1, 3);
     good_by(&[late, close(2, 3, 1), waits.clone()], rules);
     bad_by(&[close(2, 3, 1), waits], rules, "shown as open without being reopened");
     // No `seq` is left for the reopen entry.
-    bad_by(&[close(0, 1, 1), said(2, 3, "a", 2)], rules, "but 1 was already seen");
+    bad_by(
+        &[close(0, 1, 1), customer_message(2, 3, "a", 2)],
+        rules,
+        "but 1 was already seen",
+    );
     // An agent's message does not reopen the conversation, and reopening ends the previous owner's epoch.
     let ann = |from, seq| done("ann", from, from + 1, post("x", by("ann", 1)), ack(Some(seq), None));
     let (hers, closed) = (accept("ann", 0, 1, 1), close(2, 3, 1));
     bad_by(&[hers.clone(), closed.clone(), ann(4, 3)], rules, "already closed");
     bad_by(
-        &[hers, closed, said(4, 5, "a", 3), ann(6, 4)],
+        &[hers, closed, customer_message(4, 5, "a", 3), ann(6, 4)],
         rules,
         "epoch 1 is stale",
     );
@@ -443,11 +468,11 @@ fn customer_message_reopens_a_closed_conversation() {
 #[test]
 fn conversation_header_is_consistent_with_entries() {
     bad(
-        &[said(0, 1, "a", 4), look(2, 3, Phase::Waiting, None, 0, 3)],
+        &[customer_message(0, 1, "a", 4), look(2, 3, Phase::Waiting, None, 0, 3)],
         "the last seq is 3",
     );
     bad(
-        &[look(2, 3, Phase::Waiting, None, 0, 4), said(4, 5, "a", 4)],
+        &[look(2, 3, Phase::Waiting, None, 0, 4), customer_message(4, 5, "a", 4)],
         "`a` at 4 has not been posted yet",
     );
     bad(
@@ -460,10 +485,10 @@ fn conversation_header_is_consistent_with_entries() {
 fn violation_report_shows_clients_and_times() {
     let (_, text) = judged(
         &[
-            said(0, 1, "a", 1),
-            said(2, 3, "b", 2),
+            customer_message(0, 1, "a", 1),
+            customer_message(2, 3, "b", 2),
             read(4, 5, &["a"]),
-            said(6, 7, "c", 3),
+            customer_message(6, 7, "c", 3),
         ],
         Rules::default(),
     );

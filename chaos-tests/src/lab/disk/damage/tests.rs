@@ -24,7 +24,7 @@ fn data() -> TempDir {
 }
 
 fn everything(data: &Path) -> Vec<Vec<u8>> {
-    let chunks = newest_first(data, &log_folder(3), "wal").unwrap();
+    let chunks = newest_first(data, &log_dir(3), "wal").unwrap();
     let others = ["identity", "rows/sled/db", "shards/3/snapshots/2.snapshot"].map(PathBuf::from);
     let paths = chunks.into_iter().chain(others);
     paths.map(|path| fs::read(data.join(path)).unwrap()).collect()
@@ -32,8 +32,8 @@ fn everything(data: &Path) -> Vec<Vec<u8>> {
 
 #[test]
 fn corruption_hits_its_target_and_can_be_undone() {
-    let folder = data();
-    let data = folder.path();
+    let dir = data();
+    let data = dir.path();
     let sound = everything(data);
     let targets = [
         (Target::LogRecords { shard: 3 }, "shards/3/log/wal/r-084.wal", 0..84),
@@ -76,8 +76,8 @@ fn corruption_hits_its_target_and_can_be_undone() {
 
 #[test]
 fn truncation_and_torn_writes_can_be_undone() {
-    let folder = data();
-    let data = folder.path();
+    let dir = data();
+    let data = dir.path();
     let sound = everything(data);
     let newest = data.join("shards/3/log/wal/r-084.wal");
     let cut = cut_tail(data, Target::LogLastRecord { shard: 3 }, 30).unwrap();

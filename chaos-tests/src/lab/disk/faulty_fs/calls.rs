@@ -15,7 +15,7 @@ use std::time::Duration;
 use anyhow::Result;
 use rustix::io::Errno;
 
-use super::faults::{Call, Faults, SyncRecord, Verdict};
+use super::faults::{Call, Faults, Injection, SyncRecord};
 use super::held::{HeldFile, Survivors};
 use super::names::{Change, Names};
 use super::tree::{ROOT, Tree, below};
@@ -133,7 +133,7 @@ impl Shared {
     }
 
     /// Returns the path of inode `number`, and the delay and error that the armed faults inject into `call`.
-    fn judge(&self, call: Call, number: u64) -> io::Result<(PathBuf, Verdict)> {
+    fn judge(&self, call: Call, number: u64) -> io::Result<(PathBuf, Injection)> {
         let path = self.powered()?.tree.path(number)?;
         let verdict = self.faults.judge(call, &path);
         Ok((path, verdict))
@@ -206,7 +206,7 @@ impl Shared {
         self.attributes(number)
     }
 
-    fn make_folder(&self, parent: u64, name: &OsStr, mode: u32) -> io::Result<Found> {
+    fn make_dir(&self, parent: u64, name: &OsStr, mode: u32) -> io::Result<Found> {
         let mut state = self.powered()?;
         let path = self.judge_name(&state, parent, name)?;
         fs::DirBuilder::new().mode(mode & 0o7777).create(self.below(&path))?;
@@ -315,7 +315,7 @@ impl Shared {
 
     /// Syncs a file or directory, or fails as `verdict` requires, and records the result. `at` is the start time of the
     /// call.
-    fn sync(&self, number: u64, is_data_only: bool, at: Duration, path: PathBuf, verdict: Verdict) -> io::Result<()> {
+    fn sync(&self, number: u64, is_data_only: bool, at: Duration, path: PathBuf, verdict: Injection) -> io::Result<()> {
         let synced = match verdict.error {
             None => self.sync_underneath(number, &path, is_data_only),
             Some(error) => {
@@ -363,9 +363,9 @@ impl Shared {
 
     fn list(&self, number: u64) -> io::Result<Vec<(u64, FileType, OsString)>> {
         let mut state = self.powered()?;
-        let folder = self.below(&state.tree.path(number)?);
+        let dir = self.below(&state.tree.path(number)?);
         let mut entries = Vec::new();
-        for entry in fs::read_dir(folder)? {
+        for entry in fs::read_dir(dir)? {
             let entry = entry?;
             let found = state.tree.child(number, &entry.file_name(), &entry.metadata()?)?;
             entries.push((found, entry.file_type()?, entry.file_name()));
@@ -377,7 +377,7 @@ impl Shared {
         self.listings.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn open_folder(&self) -> u64 {
+    fn open_dir(&self) -> u64 {
         let mut listings = self.listings();
         listings.last += 1;
         listings.last

@@ -110,7 +110,7 @@ pub(super) enum Call {
 
 /// The delay and error to inject into one call.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Verdict {
+pub(super) struct Injection {
     pub delay: Duration,
     pub error: Option<Errno>,
 }
@@ -218,9 +218,9 @@ impl Faults {
     }
 
     /// Returns the delay and error to inject into a call, and records that the matching faults have fired.
-    pub(super) fn judge(&self, call: Call, path: &Path) -> Verdict {
+    pub(super) fn judge(&self, call: Call, path: &Path) -> Injection {
         let at = self.now();
-        let mut verdict = Verdict::default();
+        let mut verdict = Injection::default();
         let mut state = self.lock();
         let State { rules, firings, .. } = &mut *state;
         for (number, rule) in rules.iter_mut().enumerate() {

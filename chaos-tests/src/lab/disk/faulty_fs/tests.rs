@@ -30,14 +30,14 @@ impl TestMount {
     }
 
     fn path(&self, name: &str) -> PathBuf {
-        self.fs.folder().join(name)
+        self.fs.dir().join(name)
     }
 
     fn under(&self, name: &str) -> PathBuf {
         self.folder.path().join("under").join(name)
     }
 
-    fn sync_folder(&self, name: &str) {
+    fn sync_dir(&self, name: &str) {
         File::open(self.path(name)).unwrap().sync_all().unwrap();
     }
 }
@@ -103,7 +103,7 @@ fn serves_a_node(keeping: WriteBuffering) {
     assert_eq!(fs::read(place.path("identity")).unwrap(), b"new");
     fs::rename(place.path("shards"), place.path("aside")).unwrap();
     assert_eq!(fs::read(place.path("aside/1/log/chunk")).unwrap(), b"one two four");
-    let mut names: Vec<_> = fs::read_dir(place.fs.folder())
+    let mut names: Vec<_> = fs::read_dir(place.fs.dir())
         .unwrap()
         .map(|e| e.unwrap().file_name())
         .collect();
@@ -115,7 +115,7 @@ fn serves_a_node(keeping: WriteBuffering) {
     let many: Vec<_> = (0..3_000).map(|n| format!("a-file-with-a-long-name-{n:040}")).collect();
     many.iter()
         .for_each(|name| drop(File::create(place.path(name)).unwrap()));
-    assert_eq!(fs::read_dir(place.fs.folder()).unwrap().count(), 3_001);
+    assert_eq!(fs::read_dir(place.fs.dir()).unwrap().count(), 3_001);
 
     drop(nameless);
     let under = place.under("identity");
@@ -159,7 +159,7 @@ fn power_loss_rolls_back_unsynced_directory_changes() {
     fs::create_dir(place.path("folder")).unwrap();
     drop(synced(&place.path("folder/a"), b"a"));
     drop(synced(&place.path("b"), b"b"));
-    place.sync_folder("");
+    place.sync_dir("");
     // None of these changes is synced, so all are rolled back.
     fs::rename(place.path("b"), place.path("folder/a")).unwrap();
     fs::rename(place.path("folder"), place.path("moved")).unwrap();
@@ -173,7 +173,7 @@ fn power_loss_rolls_back_unsynced_directory_changes() {
     // Syncing a directory makes its changes and all earlier ones durable.
     fs::create_dir(place.path("earlier")).unwrap();
     fs::rename(place.path("b"), place.path("c")).unwrap();
-    place.sync_folder("");
+    place.sync_dir("");
     fs::remove_file(place.path("c")).unwrap();
     place.fs.drop_unsynced(Survivors::None).unwrap();
     assert_eq!(fs::read(place.path("c")).unwrap(), b"b");
@@ -281,7 +281,7 @@ fn slow_sync_does_not_block_other_calls() {
 #[ignore = "needs root and /dev/fuse: cargo xtask suite chaos"]
 fn a_panic_leaves_no_mount() {
     let place = TestMount::new(WriteBuffering::UntilSynced);
-    let point = place.fs.folder().to_owned();
+    let point = place.fs.dir().to_owned();
     let ended = thread::spawn(move || {
         fs::write(place.path("file"), "content").unwrap();
         let _place = place;
@@ -297,7 +297,7 @@ fn a_panic_leaves_no_mount() {
 #[ignore = "needs root and /dev/fuse: cargo xtask suite chaos"]
 fn drop_unmounts_despite_open_files() {
     let place = TestMount::new(WriteBuffering::UntilSynced);
-    let point = place.fs.folder().to_owned();
+    let point = place.fs.dir().to_owned();
     let mut file = synced(&place.path("file"), b"content");
     place.fs.faults().arm(Fault::SyncFails, Times::Always, any_path());
     drop(place);

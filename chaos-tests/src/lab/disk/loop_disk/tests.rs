@@ -18,12 +18,12 @@ fn disk(file_system: FileSystem) -> (LoopDisk, TempDir) {
 fn power_fails_on(file_system: FileSystem) {
     require(why_not_possible(file_system));
     let (mut disk, _place) = disk(file_system);
-    let synced = disk.folder().join("synced");
-    let unsynced = disk.folder().join("unsynced");
+    let synced = disk.dir().join("synced");
+    let unsynced = disk.dir().join("unsynced");
     let mut file = File::create(&synced).unwrap();
     file.write_all(b"kept").unwrap();
     file.sync_all().unwrap();
-    File::open(disk.folder()).unwrap().sync_all().unwrap();
+    File::open(disk.dir()).unwrap().sync_all().unwrap();
     file.write_all(b" and more").unwrap();
     fs::write(&unsynced, "lost").unwrap();
 
@@ -62,24 +62,24 @@ fn fills_up(file_system: FileSystem) {
     let left = disk.free_bytes().unwrap();
     assert!((3 << 20..=5 << 20).contains(&left), "{left} left of {free}");
 
-    let written = fs::write(disk.folder().join("big"), vec![7; 16 << 20]).unwrap_err();
+    let written = fs::write(disk.dir().join("big"), vec![7; 16 << 20]).unwrap_err();
     assert_eq!(written.kind(), std::io::ErrorKind::StorageFull);
-    fs::remove_file(disk.folder().join("big")).unwrap();
+    fs::remove_file(disk.dir().join("big")).unwrap();
     disk.fill(0).unwrap();
-    let written = fs::write(disk.folder().join("small"), vec![7; 1 << 20]).unwrap_err();
+    let written = fs::write(disk.dir().join("small"), vec![7; 1 << 20]).unwrap_err();
     assert_eq!(written.kind(), std::io::ErrorKind::StorageFull);
 
     disk.make_room().unwrap();
     disk.make_room().unwrap();
     // XFS frees space in the background and keeps some for inodes.
     let until = Instant::now() + Duration::from_secs(10);
-    while let Err(error) = fs::write(disk.folder().join("big"), vec![7; 16 << 20]) {
+    while let Err(error) = fs::write(disk.dir().join("big"), vec![7; 16 << 20]) {
         assert!(Instant::now() < until, "{error}");
         thread::yield_now();
     }
-    fs::remove_file(disk.folder().join("big")).unwrap();
+    fs::remove_file(disk.dir().join("big")).unwrap();
     // On XFS there may not have been enough space to create the inode.
-    let _ = fs::remove_file(disk.folder().join("small"));
+    let _ = fs::remove_file(disk.dir().join("small"));
     while disk.free_bytes().unwrap() + (4 << 20) < free {
         assert!(Instant::now() < until, "{} of {free}", disk.free_bytes().unwrap());
         thread::yield_now();

@@ -13,7 +13,7 @@ const SYNCS: u32 = 20;
 
 /// Returns the median time that `fdatasync` takes after a 4 KiB append by this process.
 fn sync_median(disk: &LoopDisk) -> Duration {
-    let mut file = File::create(disk.folder().join("file")).unwrap();
+    let mut file = File::create(disk.dir().join("file")).unwrap();
     let mut took: Vec<Duration> = (0..SYNCS)
         .map(|_| {
             file.write_all(&[7; 4096]).unwrap();
@@ -81,7 +81,7 @@ fn a_process_in_the_group_writes_under_its_limit() {
             "-c",
             "read go; exec dd if=/dev/zero of=\"$0\" bs=512k count=4 conv=fdatasync",
         ])
-        .arg(disk.folder().join("file"))
+        .arg(disk.dir().join("file"))
         .stdin(Stdio::piped())
         .stderr(Stdio::null())
         .spawn()

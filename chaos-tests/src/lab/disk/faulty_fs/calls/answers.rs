@@ -18,7 +18,7 @@ use super::super::faults::Call;
 use super::{Found, Layer, Shared};
 
 /// A TTL of zero, which stops the kernel from caching names and attributes.
-const NOT_KEPT: Duration = Duration::ZERO;
+const NO_CACHE_TTL: Duration = Duration::ZERO;
 /// The generation of every inode. One is enough because inode numbers are never reused.
 const GENERATION: Generation = Generation(0);
 /// A placeholder file handle. Open files are identified by inode number instead.
@@ -59,14 +59,14 @@ fn answer_empty(result: io::Result<()>, reply: ReplyEmpty) {
 
 fn answer_entry(found: io::Result<Found>, reply: ReplyEntry) {
     match found {
-        Ok(found) => reply.entry(&NOT_KEPT, &attributes(&found), GENERATION),
+        Ok(found) => reply.entry(&NO_CACHE_TTL, &attributes(&found), GENERATION),
         Err(error) => reply.error(error.into()),
     }
 }
 
 fn answer_attributes(found: io::Result<Found>, reply: ReplyAttr) {
     match found {
-        Ok(found) => reply.attr(&NOT_KEPT, &attributes(&found)),
+        Ok(found) => reply.attr(&NO_CACHE_TTL, &attributes(&found)),
         Err(error) => reply.error(error.into()),
     }
 }
@@ -128,7 +128,7 @@ impl Filesystem for Layer {
     }
 
     fn mkdir(&self, _: &Request, parent: INodeNo, name: &OsStr, mode: u32, _umask: u32, reply: ReplyEntry) {
-        answer_entry(self.0.make_folder(parent.0, name, mode), reply);
+        answer_entry(self.0.make_dir(parent.0, name, mode), reply);
     }
 
     fn unlink(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
@@ -178,7 +178,7 @@ impl Filesystem for Layer {
     ) {
         match self.0.create(parent.0, name, mode) {
             Ok(found) => reply.created(
-                &NOT_KEPT,
+                &NO_CACHE_TTL,
                 &attributes(&found),
                 GENERATION,
                 NO_HANDLE,
@@ -250,7 +250,7 @@ impl Filesystem for Layer {
     }
 
     fn opendir(&self, _: &Request, _: INodeNo, _: OpenFlags, reply: ReplyOpen) {
-        reply.opened(FileHandle(self.0.open_folder()), FopenFlags::empty());
+        reply.opened(FileHandle(self.0.open_dir()), FopenFlags::empty());
     }
 
     fn readdir(&self, _: &Request, node: INodeNo, handle: FileHandle, offset: u64, mut reply: ReplyDirectory) {

@@ -25,17 +25,19 @@ mod sampler;
 
 const REGENERATE: &str = "run `KAIWA_UPDATE=1 cargo test --workspace format_identifier`";
 
-/// The newest log version that a cluster may have enabled. Its commands must not change.
+/// The newest version of the replicated log's format that a cluster may have enabled. The commands of versions up to
+/// this one are frozen, which means that their encoding must not change.
 const FROZEN: u16 = 1;
 const _: () = assert!(
     FROZEN <= VERSION && VERSION <= FROZEN + 1,
     "freeze the open version before starting another"
 );
 
-/// A function that returns the log version that introduced a command.
+/// A function that returns the log format version that introduced a command.
 type Since<T> = fn(&T) -> u16;
 
-/// Returns the current schema of the frozen parts of `T`, and the violations among the samples of `T`.
+/// Returns the current schema of the parts of `T` whose format must not change, and a message for each sample value of
+/// `T` that is assigned to the wrong log format version.
 fn inspect<T>(frozen: Option<&Schema>, since: Since<T>) -> (Schema, Vec<String>)
 where
     T: Debug + Serialize + DeserializeOwned,
@@ -82,9 +84,10 @@ fn violations<T: Debug + Serialize + DeserializeOwned>(frozen: &Schema, since: S
     violations
 }
 
-/// Returns the lines that `file` records for [`FORMAT`] at log version `version`.
+/// Returns the lines of the generated file `file`, which describes data format [`FORMAT`] at the log format `version`.
 ///
-/// If the file is of another format or version and `KAIWA_UPDATE` is set, writes `current` to it first.
+/// If the file describes another format or version and `KAIWA_UPDATE` is set, it is first rewritten with the result of
+/// `current`.
 fn recorded(file: &str, version: u16, current: impl FnOnce() -> Vec<String>) -> Vec<String> {
     let path = format!("{}/tests/frozen_format/{file}", env!("CARGO_MANIFEST_DIR"));
     let header = format!("# Format {FORMAT}, log version {version}.\n");

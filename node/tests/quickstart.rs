@@ -6,7 +6,8 @@ use std::process::{Command, Stdio};
 
 const PAGE: &str = include_str!("../../docs/getting-started/quickstart.md");
 
-/// Shell functions that do what the reader does by hand.
+/// Shell functions for the steps that a reader of the quickstart performs by hand: starting a command, stopping it and
+/// copying its output.
 const READER: &str = r#"
 set -euo pipefail
 trap 'kill $(jobs -p) 2> /dev/null || true; wait; cat terminal.log' EXIT

@@ -90,7 +90,7 @@ pub struct Capabilities {
     /// Whether messages have a subject, and replies and bounces identify their conversation, as in email. Otherwise the
     /// address alone must identify the customer.
     pub threaded: bool,
-    /// Whether the account emails replies to customers who have left a live chat.
+    /// Whether the account can continue a live chat by email, by emailing replies to a customer who has left the page.
     pub email_continuity: bool,
     /// Whether messages are sent as SMS segments.
     pub sms: bool,
@@ -99,7 +99,8 @@ pub struct Capabilities {
 }
 
 impl Capabilities {
-    /// Returns whether the channel only notifies customers of a live chat. Staff cannot address messages to it.
+    /// Returns whether the channel is used only to notify customers of live chat replies, as Web Push is. Staff cannot
+    /// address messages to such a channel.
     pub fn is_notification_only(&self) -> bool {
         self.address_kind == AddressKind::PushSubscription
     }

@@ -260,8 +260,10 @@ fn is_stop_keyword(attributes: &BTreeMap<String, routing::command::Value>, text:
     }
 }
 
-/// Withdraws a customer's consent to the campaigns of `account`. Returns `true` if the account has campaigns and this
-/// stops all of them. Otherwise an agent must handle the request.
+/// Withdraws a customer's consent to the campaigns of `account`.
+///
+/// Returns `true` if this stops all of the account's campaigns. Returns `false` if the account has no campaigns, or if
+/// one has no consent field. An agent must then handle the opt-out.
 async fn opt_out(state: &AppState, customer: &Identity, account: &str) -> Result<bool, Problem> {
     let tenant = customer.tenant;
     let IdentityKind::Customer(known) = &customer.who else {

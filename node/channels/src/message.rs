@@ -80,7 +80,7 @@ pub struct MessagePart {
 }
 
 impl MessagePart {
-    /// The position of a message that is not split.
+    /// The part number and count (1 of 1) of a message that is sent without splitting.
     pub const WHOLE: Self = Self {
         number: 1,
         count: 1,
@@ -111,7 +111,8 @@ impl OutboundMessage {
         uuid::Uuid::from_u128(self.conversation.0 ^ position).to_string()
     }
 
-    /// Returns the provider's ID of the sticker, after [`Self::downgrade`] has removed those of other channels.
+    /// Returns the provider's ID of the message's sticker, if any. Call [`Self::downgrade`] first, which removes the
+    /// sticker IDs of other channels.
     pub fn sticker(&self) -> Option<&str> {
         self.extras.sticker.values().next().map(String::as_str)
     }

@@ -384,8 +384,8 @@ impl ChannelSender {
             .map_err(SendResult::Rejected)
     }
 
-    /// Sends parts in order until one is not accepted. The result has the provider's ID of the last part, and `ids`
-    /// receives the others.
+    /// Sends the parts of a split message in order, and stops at the first that is not accepted. On success, the result
+    /// holds the provider's message ID of the last part, and the IDs of the earlier parts are appended to `ids`.
     async fn send_parts(&self, active: &ActiveChannel, parts: &[OutboundMessage], ids: &mut Vec<String>) -> SendResult {
         for message in parts {
             match active.channel.send(message).await {

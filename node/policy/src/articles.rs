@@ -14,9 +14,9 @@ use utoipa::ToSchema;
 use crate::language::{detect, folded, is_han, is_stop_word, is_unspaced, strip_diacritics};
 use crate::resources::Article;
 
-/// The length to which queries are truncated.
+/// The length in bytes to which search queries are truncated.
 const QUESTION_MAX_BYTES: usize = 1_000;
-/// The longest word that is matched fuzzily.
+/// The maximum length in bytes of a word that is matched fuzzily.
 const WORD_MAX_BYTES: usize = 40;
 /// The BM25 parameters `k1` and `b`, at their customary values.
 const K1: f64 = 1.2;

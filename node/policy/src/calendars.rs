@@ -233,9 +233,10 @@ pub fn prepare(policy: &mut Policy, in_force: Option<&Policy>, now_ms: Millis) -
     Ok(())
 }
 
-/// Computes further open intervals for a calendar that covers fewer than [`CALENDAR_DAYS_LEFT`] more days.
+/// Extends a calendar's precomputed opening hours if they end less than [`CALENDAR_DAYS_LEFT`] days from now.
 ///
-/// Returns the new intervals and the new end of coverage, or `None` if there is nothing to add.
+/// Returns the additional open intervals and the time up to which the hours are now computed, or `None` if there is
+/// nothing to add.
 ///
 /// # Errors
 /// Returns an error if the calendar's settings are invalid or a date is outside the supported range.
@@ -328,7 +329,8 @@ pub fn day_starts(zone_name: &str, now_ms: Millis) -> Result<Vec<Millis>, Calend
     days(&current(), zone_name, now_ms, now_ms)
 }
 
-/// Computes further day start times if `known` ends less than [`CALENDAR_DAYS_LEFT`] days after `now_ms`.
+/// Extends `known`, a list of the start times of local days, if it ends less than [`CALENDAR_DAYS_LEFT`] days after
+/// `now_ms`.
 ///
 /// The returned list begins with the last entry of `known`. Returns `None` if no extension is needed, or if that entry
 /// is not the start of a day in the time zone.

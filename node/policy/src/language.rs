@@ -10,7 +10,7 @@ use std::sync::LazyLock;
 use encoding_rs::{BIG5, Encoding, GBK, SHIFT_JIS};
 use icu_normalizer::ComposingNormalizerBorrowed;
 
-/// The length of the prefix that detection examines.
+/// The number of bytes at the start of a text that language detection examines.
 const READ_MAX_BYTES: usize = 2_000;
 /// The Latin-script languages that can be detected. The other lists in `words.txt` only prevent false matches.
 const LATIN: [&str; 3] = ["en", "de", "es"];

@@ -318,8 +318,8 @@ impl<'a> Linter<'a> {
         self.members.get(&queue).map_or(&[], Vec::as_slice)
     }
 
-    /// Returns whether any agent in the queue meets the `required` skills once all relaxations apply and all rings are
-    /// open.
+    /// Returns whether any agent in the queue, including its backup agents, has the `required` skills after the queue
+    /// has relaxed the requirements as far as it can.
     fn can_serve(&self, queue: QueueId, settings: &QueueSettings, required: &[Requirement]) -> bool {
         let relaxed = relaxed(settings, required);
         self.members(queue).iter().any(|(agent, how)| {

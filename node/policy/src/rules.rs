@@ -112,8 +112,8 @@ pub fn split_draw(conversation: ConversationId) -> u64 {
 
 /// Returns the classification for conversations that match no rule.
 ///
-/// This is the configured fallback `said`, if there is one. A tenant with no rules and exactly one queue falls back to
-/// that queue. Otherwise the result is `None`.
+/// If the tenant has configured a fallback, pass it as `said`, and it is returned. Without one, a tenant with no rules
+/// and exactly one queue falls back to that queue. Otherwise the result is `None`.
 pub fn fallback(
     rules: &[Rule],
     said: Option<&Classification>,
@@ -221,7 +221,7 @@ impl Classifier {
     }
 }
 
-/// Selects a part of the rule by weight, using `draw` as the random number.
+/// Selects one of a rule's weighted outcomes, using `draw` as the random number.
 fn part(rule: &Rule, draw: u64) -> Option<&Classification> {
     let total: u64 = rule.parts.iter().map(|(weight, _)| u64::from(*weight)).sum();
     let mut left = draw.checked_rem(total)?;

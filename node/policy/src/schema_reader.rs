@@ -167,7 +167,8 @@ impl Schema {
     }
 }
 
-/// The name, minimum and maximum of enum variants that hold an integer. Derived schemas cannot express these bounds.
+/// The allowed range of each enum variant that holds an integer, as `(variant name, minimum, maximum)`. Derived schemas
+/// cannot express these bounds.
 const FORMS: [(&str, u64, u64); 5] = [
     ("raise_priority", 0, PRIORITY_MAX as u64),
     ("priority", 0, PRIORITY_MAX as u64),

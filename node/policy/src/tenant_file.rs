@@ -62,8 +62,8 @@ pub struct TenantFile {
     pub resources: Vec<DeclaredResource>,
     /// The previous names declared with `was`.
     pub were: PreviousNames,
-    /// The names of agents that a policy file refers to without declaring them. Their provisional IDs follow those of
-    /// [`TenantFile::agents`].
+    /// The names of agents that a policy file refers to without declaring them. Until the file is applied, they have
+    /// placeholder IDs that are numbered after the declared [`TenantFile::agents`].
     pub agents_elsewhere: Vec<String>,
     /// The line number of each setting in the file.
     pub places: LineIndex,

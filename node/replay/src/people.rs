@@ -36,7 +36,7 @@ pub struct People {
 
 #[derive(Debug, Default)]
 struct Sample {
-    /// The observed handling times, in ascending order.
+    /// The observed handling times in milliseconds, in ascending order.
     served_ms: Vec<u64>,
     /// The observed waits in milliseconds, in ascending order, each with whether the customer abandoned.
     waits: Vec<(u64, bool)>,

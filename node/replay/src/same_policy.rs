@@ -35,7 +35,7 @@ const EXPERT: AgentId = AgentId(99);
 const FROM_MS: Millis = (7 * 24 + 9) * HOUR_MS;
 const HOUR_MS: u64 = 3_600_000;
 const LASTS_MS: u64 = 2 * HOUR_MS;
-/// How long agents take to answer an offer.
+/// How long agents take to answer an offer, in milliseconds.
 const ACCEPT_MS: u64 = 2_000;
 
 /// The name of a test case, and a function that applies it to an arrival.

@@ -5,8 +5,8 @@ use routing::event::{CloseOutcome, ConversationView, Entry, EntryKind, UnassignR
 use routing::ids::{AgentId, Millis};
 use routing::simulation::{Step, StepAction};
 
-/// How long a transferred conversation waits exclusively for the target agent. Transcripts do not record the actual
-/// value.
+/// How long a transferred conversation waits exclusively for the target agent, in milliseconds. Transcripts do not
+/// record the actual value.
 const TRANSFER_WAIT_MS: u64 = 60_000;
 
 /// What happened in one conversation, as [`extract`] reads it from the transcript.
@@ -26,12 +26,12 @@ struct Extractor<'a> {
     entries: &'a [Entry],
     /// The time from which the next step's delay is measured, or `None` while no agent is assigned.
     since_ms: Option<Millis>,
-    /// Handling time since the last step from assignments that ended involuntarily. It is added to the next step's
-    /// delay.
+    /// The milliseconds of handling time since the last step that were spent in assignments that ended involuntarily,
+    /// for example by a lost connection. They are added to the next step's delay.
     over_ms: u64,
     /// The time at which the conversation started waiting.
     waits_since_ms: Millis,
-    /// The total time assigned to agents so far.
+    /// The total time for which the conversation has been assigned to agents so far, in milliseconds.
     held_ms: u64,
     /// Whether the conversation is closed. Participants who leave because it closed do not produce steps.
     closed: bool,

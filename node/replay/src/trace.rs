@@ -14,7 +14,8 @@ use utoipa::ToSchema;
 
 use super::scenario;
 
-/// The current version of the trace file format. Version 1 has no `story` steps, so pauses count as handling time.
+/// The current version of the trace file format. Version 1 does not record agent actions (the `story` field), so it
+/// counts pauses as handling time.
 pub const TRACE_FORMAT: u16 = 2;
 
 /// A tenant's routing history for one period, as exported to a file for replay.

@@ -37,15 +37,16 @@ pub struct ClusterSettings {
     /// The default number of tenant shards, excluding the metadata shard. It is used only when the cluster is
     /// initialized.
     pub shard_count: u32,
-    /// The seconds after which an upgrade that all nodes support is finalized automatically. 0 leaves this to an
-    /// operator.
+    /// How long the cluster waits to finalize an upgrade automatically once all nodes support it, in seconds. With 0,
+    /// an operator must finalize it.
     pub auto_upgrade_after_s: u64,
-    /// The seconds between comparisons of the full state of a shard's replicas. 0 disables them.
+    /// The interval between comparisons of the full state of a shard's replicas, in seconds. A value of 0 disables the
+    /// comparisons.
     pub consistency_check_interval_s: u64,
     /// The seconds within which erased data is removed from logs and snapshots. 0 means no deadline. See
     /// [`cluster::config::Config::erasure_deadline`].
     pub erasure_deadline_s: u64,
-    /// The seconds for which a node must be unreachable before its replicas are recreated on other nodes.
+    /// How long a node must be unreachable before its replicas are recreated on other nodes, in seconds.
     pub replace_after_s: u64,
 }
 

@@ -37,14 +37,15 @@ pub enum EngineError {
     /// work.
     #[error("the cluster is out of disk space; try again later")]
     DiskFull,
-    /// The command requires a log version that the cluster has not enabled yet. It had no effect.
+    /// The command uses a feature of a newer release, and the cluster's upgrade to that release has not been finalized.
+    /// The command had no effect.
     #[error(
         "this feature requires version {needs}, but the cluster is at version {on}; upgrade all nodes, then run `kaiwa cluster upgrade`"
     )]
     NotSwitchedOn {
-        /// The log version that the command requires.
+        /// The version of the replicated log's format that the command requires.
         needs: u16,
-        /// The log version that is currently enabled.
+        /// The version of the replicated log's format that the cluster has enabled.
         on: u16,
     },
 }

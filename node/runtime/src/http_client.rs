@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(15);
 /// The timeout for connecting. A request that fails at this stage was not sent and is safe to retry.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-/// The maximum size of a response body.
+/// The maximum size of a response body, in bytes.
 const RESPONSE_MAX_BYTES: usize = 1024 * 1024;
 /// The characters to percent-encode in URLs: all except the unreserved ones (RFC 3986, section 2.3).
 const IN_ADDRESSES: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
@@ -64,11 +64,11 @@ pub struct HttpResponse {
 
 /// Why a [`Request`] got no response.
 pub enum RequestError {
-    /// The expressions do not produce a request.
+    /// The request could not be built, because one of its expressions failed or gave an invalid value.
     Invalid(String),
     /// The request was not sent, so it is safe to retry.
     NotSent(String),
-    /// The request may have arrived.
+    /// No response was received. The service may still have processed the request.
     NoResponse(String),
 }
 

@@ -4,14 +4,16 @@ use std::time::Duration;
 
 use protocol::limits::{FRAME_MAX_BYTES, FRAME_REST_MAX_BYTES};
 
-/// The tolerated skew between a gateway's clock and the log's, in milliseconds. Time ranges are widened by this much
-/// when conversations are looked up by the timestamp in their IDs.
+/// The tolerated difference between the clock of the node that creates a conversation ID and the replicated log's
+/// clock, in milliseconds. Time ranges are widened by this much when conversations are looked up by the timestamp in
+/// their IDs.
 pub const GATEWAY_CLOCK_SKEW_MS: u64 = 300_000;
 /// The default maximum size of an HTTP request body, in bytes.
 pub const REQUEST_MAX_BYTES: usize = FRAME_MAX_BYTES;
 /// The maximum size of an HTTP request line and headers, in bytes.
 pub const HEAD_MAX_BYTES: usize = 64 << 10;
-/// The time allowed for receiving each MiB of a request body, rounded up. It corresponds to 280 kbit/s.
+/// The time allowed for receiving a request body, per MiB or part of one. It corresponds to a minimum rate of 280
+/// kbit/s.
 pub const BODY_DEADLINE: Duration = Duration::from_secs(30);
 /// The maximum number of over-limit connections that are sent an error response at the same time. Others are closed
 /// silently.
@@ -39,7 +41,7 @@ pub const WALLBOARD_LONGEST_WAITS: usize = 10;
 pub const DAY_HOURS_MAX: u64 = 25;
 /// The number of longest waits listed in an intraday report.
 pub const DAY_LONGEST: usize = 50;
-/// How far before a report's period presence changes are read to find each agent's initial presence, in milliseconds.
+/// How far back from the start of a report's period to search for each agent's initial presence, in milliseconds.
 pub const PRESENCES_BEFORE_MS: u64 = 31 * 86_400_000;
 /// The longest period of recorded traffic that a node replays, in hours.
 pub const REPLAY_HOURS_MAX: u64 = 32 * 24;
@@ -82,17 +84,18 @@ pub const TENANT_MAX_BYTES: usize = 16 << 20;
 /// The maximum number of waiting conversations per queue that are checked for whether a configuration change makes them
 /// unroutable.
 pub const UNROUTABLE_SCAN_MAX: usize = 10_000;
-/// The maximum number of event batches queued for a shard's dispatcher. On overflow, subscribers must reload their
-/// state.
+/// The maximum number of batches of committed events that can wait to be dispatched to a shard's subscribers. On
+/// overflow, the subscribers must reload their state.
 pub const EVENTS_PENDING_MAX: usize = 4_096;
 /// The maximum uncompressed size of the JSON settings in one command, in bytes.
 pub const JSON_COMMAND_MAX_BYTES: usize = 8 << 20;
-/// The maximum uncompressed size of a query reply that carries settings between nodes, in bytes. It fits the maximum
-/// number of agents.
+/// The maximum uncompressed size of a query reply that carries settings between nodes, in bytes. It is large enough for
+/// a tenant with the maximum number of agents.
 pub const REPLY_MAX_BYTES: usize = 128 << 20;
-/// The maximum number of routing decisions that one queue manager has proposed and is awaiting.
+/// The maximum number of routing decisions that one queue manager can have submitted to the log without knowing their
+/// results yet.
 pub const DECISIONS_IN_FLIGHT: usize = 256;
-/// The capacity of an actor's mailbox. Further messages are rejected.
+/// The maximum number of messages queued in an actor's mailbox. Further messages are rejected.
 pub const MAILBOX_MAX: usize = 4_096;
 /// The time without a heartbeat after which a shard's leader assumes that a subscribed node has lost its client
 /// connections.
@@ -102,8 +105,8 @@ pub const LISTENER_HEARTBEAT: Duration = Duration::from_millis(750);
 /// The retry delay suggested after a `disk_full` error, in milliseconds. It is long because an operator must free
 /// space.
 pub const DISK_FULL_RETRY_MS: u64 = 5_000;
-/// How long a node remembers a customer's disconnect in order to report it to a new leader, in case the old one missed
-/// it.
+/// How long a node remembers that a customer disconnected. If the shard's leader changes in that time, the node reports
+/// the disconnect again, in case the old leader missed it.
 pub const RECENTLY_LEFT_TTL: Duration = Duration::from_secs(10);
 /// The maximum number of recent customer disconnects remembered per shard. The oldest are evicted first.
 pub const RECENTLY_LEFT_MAX: usize = 16_384;
@@ -118,7 +121,8 @@ pub const READ_PAGE: usize = 50;
 pub const READS_IN_FLIGHT_MAX: usize = 4;
 /// The number of unsent bytes at which a WebSocket connection pauses fetching transcript entries.
 pub const READ_BUFFER_BYTES: usize = 512 << 10;
-/// The maximum number of cursors that a connection remembers for conversations that it does not currently follow.
+/// The maximum number of conversations for which a WebSocket connection remembers its transcript position while it is
+/// not subscribed to them.
 pub const REMEMBERED_MAX: usize = 1_024;
 /// The minimum interval between updates of a waiting conversation's queue position. The interval is normally a tenth of
 /// the estimated wait.
@@ -127,7 +131,7 @@ pub const WAIT_STATUS_INTERVAL_MIN: Duration = Duration::from_secs(5);
 pub const WAIT_STATUS_INTERVAL_MAX: Duration = Duration::from_secs(60);
 /// The maximum number of conversation and customer encryption keys cached per shard.
 pub const CIPHER_CACHE_MAX: usize = 16_384;
-/// The maximum number of merged IDs that are resolved for one customer.
+/// The maximum number of customer IDs that a query follows when it looks up a contact that was merged from several.
 pub const MERGED_MAX: usize = 100;
 /// The maximum number of concurrent requests per webhook.
 pub const WEBHOOK_CONCURRENCY: usize = 8;

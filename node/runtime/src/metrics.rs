@@ -166,7 +166,7 @@ pub fn queue_oldest_wait_seconds(tenant: &str, queue: &str, wait: Duration) {
         .set(wait.as_secs_f64());
 }
 
-/// Sets the number of free capacity slots of the agents who are eligible for a queue.
+/// Sets the unused conversation capacity, in slots, of the agents who are currently eligible for a queue.
 pub fn queue_eligible_free_slots(tenant: &str, queue: &str, slots: u64) {
     gauge!("kaiwa_queue_eligible_free_slots", "tenant" => tenant.to_owned(), "queue" => queue.to_owned())
         .set(slots as f64);
@@ -178,7 +178,7 @@ pub fn queue_agents(tenant: &str, queue: &str, state: &'static str, agents: u64)
         .set(agents as f64);
 }
 
-/// Sets the number of capacity slots of a queue's agents, by `state`: `free` or `used`.
+/// Sets the conversation capacity of a queue's agents, in slots, by `state`: `free` or `used`.
 pub fn queue_slots(tenant: &str, queue: &str, state: &'static str, slots: u64) {
     gauge!("kaiwa_queue_slots", "tenant" => tenant.to_owned(), "queue" => queue.to_owned(), "state" => state)
         .set(slots as f64);
@@ -207,14 +207,14 @@ pub fn abandonment_ratio(tenant: &str, queue: &str, ratio: f64) {
     gauge!("kaiwa_abandonment_ratio", "tenant" => tenant.to_owned(), "queue" => queue.to_owned()).set(ratio);
 }
 
-/// Sets the fraction of answered conversations that waited no longer than the estimate for `percentile` (`50` or `90`).
-/// NaN means no data and omits the series.
+/// Sets the accuracy of a queue's wait time estimates: the fraction of answered conversations that waited no longer
+/// than the estimated `percentile` (`50` or `90`). NaN means no data and omits the series.
 pub fn estimate_coverage_ratio(tenant: &str, queue: &str, percentile: &'static str, ratio: f64) {
     gauge!("kaiwa_estimate_coverage_ratio", "tenant" => tenant.to_owned(), "queue" => queue.to_owned(), "percentile" => percentile)
         .set(ratio);
 }
 
-/// Sets the recent improvement of batch matching over one-by-one matching in a queue.
+/// Sets the match score that a queue recently gained by assigning conversations in batches instead of one at a time.
 pub fn batch_gain(tenant: &str, queue: &str, gain: u64) {
     gauge!("kaiwa_batch_gain", "tenant" => tenant.to_owned(), "queue" => queue.to_owned()).set(gain as f64);
 }
@@ -333,7 +333,7 @@ pub fn answered_in_threshold(tenant: &str, queue: &str) {
 
 // ---- routing
 
-/// Records the average time per decision in one run of a queue manager.
+/// Records the average time per routing decision in one round of assignments, labeled by the assignment policy.
 pub fn assign_duration(policy: &'static str, took: Duration) {
     histogram!("kaiwa_assign_duration_seconds", "policy" => policy).record(took.as_secs_f64());
 }
@@ -353,7 +353,8 @@ pub fn reassignment(reason: &'static str) {
     counter!("kaiwa_reassignments_total", "reason" => reason).increment(1);
 }
 
-/// Counts a violation of the routing invariant identified by `letter`. Any violation is a bug.
+/// Counts a failed consistency check of the routing state. `letter` identifies the check and becomes the `invariant`
+/// label. Any failure is a bug.
 pub fn invariant_violation(letter: char) {
     counter!("kaiwa_invariant_violations_total", "invariant" => letter.to_string()).increment(1);
 }
@@ -395,38 +396,40 @@ pub fn actor_mailbox_rejected(actor_type: &'static str) {
     counter!("kaiwa_actor_mailbox_rejected_total", "actor_type" => actor_type).increment(1);
 }
 
-/// Creates the effect series of one kind of sink, so that dashboards show zero and alerts see the first panic.
+/// Creates the pending and panic metrics for one kind of side effect, such as `bot`, so that dashboards show zero and
+/// alerts see the first panic.
 pub fn register_effects(kind: &'static str) {
     effects_pending(kind, 0.0);
     counter!("kaiwa_effect_panics_total", "kind" => kind).increment(0);
 }
 
-/// Changes the number of effects that wait for a conversation actor or are running.
+/// Adds `change` to the number of side effects, such as bot turns or channel deliveries, that are queued or running.
 pub fn effects_pending(kind: &'static str, change: f64) {
     gauge!("kaiwa_effects_pending", "kind" => kind).increment(change);
 }
 
-/// Counts an attempt of an effect that panicked.
+/// Counts a panic during an attempt to run a side effect, such as a bot turn or a channel delivery.
 pub fn effect_panicked(kind: &'static str) {
     counter!("kaiwa_effect_panics_total", "kind" => kind).increment(1);
 }
 
-/// Counts an effect that its sink gave up on.
+/// Counts a side effect, such as sending a survey, that failed and will not be retried.
 pub fn effect_skipped(kind: &'static str) {
     counter!("kaiwa_effects_skipped_total", "kind" => kind).increment(1);
 }
 
-/// Counts restarts of a background worker. Zero creates the series, so that alerts see the first restart.
+/// Counts restarts of a background worker. Passing 0 creates the time series in advance, so that alerts see the first
+/// restart.
 pub fn worker_restarts(worker: &'static str, restarts: u64) {
     counter!("kaiwa_worker_restarts_total", "worker" => worker).increment(restarts);
 }
 
-/// Changes the number of running workers with this name.
+/// Adds `change` to the gauge of running background workers named `worker`.
 pub fn workers_running(worker: &'static str, change: f64) {
     gauge!("kaiwa_workers_running", "worker" => worker).increment(change);
 }
 
-/// Changes the number of workers with this name that keep failing.
+/// Adds `change` to the gauge of repeatedly failing background workers named `worker`.
 pub fn workers_failing(worker: &'static str, change: f64) {
     gauge!("kaiwa_workers_failing", "worker" => worker).increment(change);
 }

@@ -22,20 +22,21 @@ use routing::command::VERSION;
 /// The first byte of a command in the next format. It is neither a log codec schema nor a `MetadataCommand` variant.
 const MARKER: u8 = 250;
 
-/// Returns the version from which this process uses the next format, if it does.
+/// Returns the log format version from which this process writes the test-only next format, or `None` if it never does.
 fn since() -> Option<u16> {
     fail::fail_point!("format::next_build", |_| Some(VERSION + 1));
     fail::fail_point!("format::unversioned_change", |_| Some(VERSION));
     None
 }
 
-/// Returns the log versions that this process reads. They end at [`VERSION`] unless it runs as the next build.
+/// Returns the versions of the replicated log's format that this process can read. The newest is [`VERSION`], or one
+/// more if a test makes the process simulate the next release.
 pub fn supported_versions() -> Versions {
     Versions::up_to(since().unwrap_or(VERSION))
 }
 
-/// Converts an encoded command to the test-only next log format, if this process simulates a build that uses it. `on`
-/// returns the enabled log version.
+/// Converts an encoded command to the test-only next log format, if this process simulates a build that uses it. The
+/// closure `on` must return the format version that the cluster has enabled.
 pub fn encode(command: Bytes, on: impl FnOnce() -> u16) -> Bytes {
     match since() {
         Some(since) if on() >= since => [&[MARKER], &command[..]].concat().into(),

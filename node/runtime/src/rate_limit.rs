@@ -100,9 +100,9 @@ impl Bucket {
     }
 }
 
-/// The address under which a client's requests are rate limited. The listener adds it to each request's extensions.
+/// The IP address under which a client's requests are rate limited. The listener adds it to each request's extensions.
 ///
-/// An IPv6 address stands for its network.
+/// IPv6 clients in the same network share one address.
 #[derive(Clone, Copy, Debug)]
 pub struct ClientAddress(pub std::net::IpAddr);
 

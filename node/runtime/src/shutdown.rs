@@ -45,11 +45,12 @@ impl Shutdown {
     }
 }
 
-/// One socket's view of [`Shutdown`]. The node waits until it is dropped.
+/// A WebSocket handler's subscription to [`Shutdown`]. A stopping node waits for this value to be dropped, so hold it
+/// until the socket is closed.
 pub struct ShutdownSignal(Option<watch::Receiver<bool>>);
 
 impl ShutdownSignal {
-    /// Subscribes to `shutdown`. Without one, the signal never fires.
+    /// Subscribes to the node's shutdown. If `shutdown` is `None`, the signal never fires.
     pub fn new(shutdown: Option<&Shutdown>) -> Self {
         Self(shutdown.map(|shutdown| shutdown.0.subscribe()))
     }
@@ -59,7 +60,7 @@ impl ShutdownSignal {
         self.0.as_ref().is_some_and(|stopping| *stopping.borrow())
     }
 
-    /// Waits until the node stops. Cancel safe.
+    /// Waits until the node starts closing its sockets. This method is cancel safe.
     pub async fn fired(&mut self) {
         match &mut self.0 {
             Some(stopping) => _ = stopping.wait_for(|stopping| *stopping).await,

@@ -94,7 +94,8 @@ impl Workers {
         self.spawn(name, move || run(arguments.clone()));
     }
 
-    /// Returns a group that stops with this one, and also when `stop` is called on it. Its failing workers count as this group's.
+    /// Returns a child group of workers, which stops with this group and can also be stopped on its own. Both groups
+    /// share one list of failing workers.
     pub fn child(&self) -> Self {
         Self {
             stop: self.stop.child_token(),
@@ -155,7 +156,7 @@ impl Worker {
         }
     }
 
-    /// Runs one actor to its end. Returns `false` if it failed, which drops the reply channel.
+    /// Runs the worker once, in a new actor. Returns `false` if the actor failed or did not start.
     async fn run_actor(&self) -> bool {
         let (done, ended) = oneshot::channel();
         match Actor::spawn(None, self.clone(), ()).await {

@@ -27,9 +27,11 @@ use protocol::status::StatusBody;
 use runtime::config::NodeConfig;
 
 const SECRET_MIN_BYTES: usize = 32;
-/// The size up to which `create` reads a shard's newest backup file in full before adding to the backup.
+/// The size in bytes up to which `kaiwa backup create` reads a shard's newest backup file in full before adding to the
+/// backup.
 const SMALL_FILE_BYTES: u64 = 4 << 20;
-/// The number of bytes that `create` reads from a larger backup file. It is enough for the encryption header.
+/// The number of bytes that `kaiwa backup create` reads from a backup file that is too large to read in full. It is
+/// enough for the encryption header.
 const HEADER_BYTES: u64 = 4 << 10;
 
 #[derive(Debug, Subcommand)]

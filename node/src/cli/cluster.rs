@@ -55,11 +55,11 @@ pub(super) enum ClusterCommand {
         #[command(flatten)]
         admin: AdminArgs,
     },
-    /// Finalize a rolling upgrade by enabling a new log version.
+    /// Finalize a rolling upgrade by enabling a new version of the replicated log's format.
     ///
     /// Every node must support the version. Afterward, nodes cannot be rolled back to a build that does not support it.
     Upgrade {
-        /// Log version to enable. Defaults to the newest version that the node at `--admin` supports
+        /// Log format version to enable. Defaults to the newest version that the node at `--admin` supports
         #[arg(long, value_name = "VERSION")]
         to: Option<u16>,
         #[command(flatten)]

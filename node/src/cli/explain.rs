@@ -92,10 +92,10 @@ async fn agent_named(admin: &Admin, tenant: TenantId, wanted: &str) -> Result<Ag
         .ok_or_else(|| CliError::Usage(format!("the tenant has no agent named {wanted:?}")))
 }
 
-/// Formats a routing explanation as text. If it has no sentences, the summary, queue position and filters are used
-/// instead.
+/// Formats a routing explanation as text. If the response has no explanatory sentences, the text shows its summary, the
+/// queue position and the filters that excluded agents.
 ///
-/// `about_one` is set if the explanation concerns a single agent, in which case the counts of excluded agents are
+/// Set `about_one` if the explanation concerns a single agent. The number of agents that each filter excluded is then
 /// omitted.
 pub(super) fn render(answer: &ExplainResponse, about_one: bool) -> String {
     let mut lines = if answer.sentences.is_empty() {

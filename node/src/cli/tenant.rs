@@ -26,8 +26,8 @@ use runtime::clock;
 
 /// The number of rows to request per page of a list endpoint.
 const PAGE: usize = 500;
-/// The maximum number of resources saved per request. A request becomes one log command, which fits this many resources
-/// of several kilobytes each.
+/// The maximum number of resources saved per request. Each request becomes one log command, which has space for this
+/// many resources of several kilobytes each.
 const RESOURCES_AT_ONCE: usize = 50;
 
 #[derive(Debug, Subcommand)]

@@ -10,19 +10,23 @@ use serde::de::{self, DeserializeOwned, DeserializeSeed, IntoDeserializer, Visit
 /// Descriptions of types, variants and fields by name, such as `Body.text` → `string`.
 pub(super) type Schema = BTreeMap<String, String>;
 
-/// An invented value and the parts of it that are not frozen.
+/// A generated sample value, with a record of which of its parts are new, meaning absent from the frozen schema.
 pub(super) struct Sample<T> {
     pub value: T,
-    /// Whether the value has a new variant outside of any new field.
+    /// Whether the value contains an enum variant that the frozen schema lacks. Variants inside newly added fields do
+    /// not count.
     pub has_new_variant: bool,
-    /// The names of the new fields in the value's frozen structs, whether the sample sets them or not.
+    /// The names of the fields that were added to the value's structs after the schema was frozen, whether the sample
+    /// sets them or not.
     pub new_fields: BTreeSet<&'static str>,
-    /// The names of all frozen fields in the value, with repeats.
+    /// The names of the value's fields that are in the frozen schema, once per occurrence.
     pub frozen_fields: Vec<&'static str>,
 }
 
-/// Returns the current schema of the frozen parts of `T`, and samples with every variant and every new field in every
-/// position where it can occur. `None` treats everything as frozen. All booleans in the samples equal `flag`.
+/// Generates sample values of `T` that cover every variant, and every field that the `frozen` schema lacks, in every
+/// position where they can occur. Also returns the current schema of the parts of `T` that `frozen` covers.
+///
+/// If `frozen` is `None`, the schema covers all of `T`. All booleans in the samples equal `flag`.
 pub(super) fn explore<T: DeserializeOwned>(frozen: Option<&Schema>, flag: bool) -> (Schema, Vec<Sample<T>>) {
     let mut walk = Walk {
         frozen,
@@ -63,7 +67,8 @@ pub(super) fn explore<T: DeserializeOwned>(frozen: Option<&Schema>, flag: bool) 
     (walk.schema, samples)
 }
 
-/// The variant to choose at a path, or 1 to set the new field at a path. The default is 0.
+/// The choices that produce one sample, by path within the value: the index of an enum variant, or 1 to set a newly
+/// added field. The default is 0.
 type Plan = BTreeMap<String, usize>;
 
 #[derive(Default)]
@@ -146,7 +151,8 @@ impl<'a> Node<'_, 'a> {
         visitor.visit_seq(Items(self, 0..length))
     }
 
-    /// Offers the frozen fields, as stored JSON would, plus the new field that the plan asks for.
+    /// Passes a struct's frozen fields to `visitor`, as stored JSON would, plus the newly added field that the current
+    /// sample sets.
     fn fields<'de, V: Visitor<'de>>(mut self, all: &'static [&'static str], visitor: V) -> Result<V::Value, Error> {
         let (mut frozen, mut offered) = (Vec::new(), Vec::new());
         for &field in all {

@@ -7,9 +7,10 @@ use std::str::FromStr;
 
 use rlibphonenumber::{NumberLengthType, PHONE_NUMBER_UTIL, PhoneNumber, PhoneNumberFormat, PhoneNumberType, Region};
 
-/// Shorter numbers without a `+` are usually SMS short codes or extensions.
+/// The minimum number of digits in a phone number without a `+`. Shorter numbers are usually SMS short codes or
+/// extensions.
 const SUBSCRIBER_DIGITS_MIN: usize = 7;
-/// Japanese input methods produce this letter for the hyphen key.
+/// The katakana long vowel mark, which Japanese input methods produce for the hyphen key.
 const LONG_VOWEL_MARK: char = 'ー';
 
 /// The country that is assumed for numbers without a country calling code.

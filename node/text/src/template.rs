@@ -9,20 +9,22 @@ use minijinja::syntax::SyntaxConfig;
 use minijinja::{Environment, ErrorKind, UndefinedBehavior, Value, filters};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
-/// The longest rendered text, which is also the limit of a message body.
+/// The maximum size of a rendered text in bytes, which is also the limit of a message body.
 const OUTPUT_MAX_BYTES: usize = 32 << 10;
-/// Bounds the time and memory of one rendering. One unit pays for an instruction or for 64 bytes of data.
+/// The work budget that bounds the time and memory of one rendering. Each instruction, and each 64 bytes of data, costs
+/// one unit.
 const FUEL: u64 = 5_000;
-/// The compiler recurses over chains of operators and of `elif`s. These two limits keep it from overflowing the stack.
+/// The maximum number of tokens in one template tag. The compiler recurses over chains of operators and of `elif`s, so
+/// this limit and `STATEMENTS_MAX` keep it from overflowing the stack.
 const TAG_TOKENS_MAX: usize = 64;
 const STATEMENTS_MAX: usize = 64;
 
 const STATEMENTS: [&str; 4] = ["if", "elif", "else", "endif"];
-/// Must match [`environment`].
+/// The names of the filters that templates may use. They must match the filters that [`environment`] registers.
 const FILTERS: [&str; 7] = ["default", "upper", "lower", "title", "capitalize", "trim", "urlencode"];
 const TESTS: [&str; 2] = ["defined", "undefined"];
 
-/// Everything except the unreserved characters of RFC 3986.
+/// The characters that `urlencode` escapes: all except the unreserved characters of RFC 3986.
 const URL_COMPONENT: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
 /// The reason that a template is invalid or cannot be rendered.
@@ -163,7 +165,8 @@ fn environment<'source>() -> Environment<'source> {
     environment
 }
 
-/// Unlike the built-in filter, this one escapes `/` and rejects a missing value.
+/// Percent-encodes a value. Unlike the template engine's built-in filter, this one escapes `/` and rejects a missing
+/// value.
 fn urlencode(value: String) -> String {
     utf8_percent_encode(&value, URL_COMPONENT).to_string()
 }

@@ -70,7 +70,8 @@ fn url_path(file: &str) -> String {
 }
 
 impl Asset {
-    /// Returns `None` for a file of an unknown type, such as an editor's backup.
+    /// Creates the asset that serves `file` at the URL `path`. Returns `None` for a file of an unknown type, such as an
+    /// editor's backup.
     fn new(file: &str, path: String) -> Option<Self> {
         let media_type = match file.rsplit_once('.')?.1 {
             "html" => HTML,

@@ -49,7 +49,8 @@ fn id_of(started: TestResponse) -> String {
     started.ok()["receipt"]["conversation"].as_str().unwrap().to_owned()
 }
 
-/// Returns `account address` if the entry is waiting to be sent.
+/// Returns the channel account and the recipient's address, separated by a space, if message `seq` is waiting to be
+/// sent.
 fn unsent(rig: &TestNode, conversation: &str, seq: u64) -> Option<String> {
     let state = rig.node.state.read();
     match state

@@ -12,8 +12,10 @@ use crate::rules::{Classifier, RoutingOverrides, RuleContext, fallback_of};
 /// The resource name and settings of a channel account.
 pub type Account = (String, ChannelAccount);
 
-/// Returns the warning `channel_without_agents` for each account whose messages no agent would be offered, in the order of
-/// `accounts`. Presence is ignored. Rules are evaluated for a message without attributes.
+/// Returns a `channel_without_agents` warning for each channel account whose messages cannot reach any agent, in the
+/// order of `accounts`.
+///
+/// The check ignores whether agents are online, and evaluates the routing rules for a message without attributes.
 pub fn lint_channels(policy: &Policy, agents: &Agents, accounts: &[Account]) -> Vec<Finding> {
     let mut look = Linter::new(policy, agents);
     let (classifier, fallback) = (Classifier::default(), fallback_of(policy));
@@ -60,7 +62,8 @@ impl Linter<'_> {
         members.any(|(agent, _)| agent.capacity.serves(channel))
     }
 
-    /// Returns whether an agent takes `channel` in `first`, or in a queue that escalations move it to.
+    /// Returns whether an agent accepts conversations on `channel` in the queue `first`, or in a queue that escalations
+    /// lead to from there.
     fn reaches_agent(&self, first: QueueId, channel: &Channel) -> bool {
         let (mut seen, mut pending) = (BTreeSet::new(), vec![first]);
         while let Some(queue) = pending.pop() {

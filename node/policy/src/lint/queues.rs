@@ -1,4 +1,5 @@
-//! Lints for individual queues: conflicting timeouts, unreachable steps, rings and weights.
+//! Lints for individual queues: conflicting timeouts, unreachable steps, overflow rings (groups of backup agents) and
+//! weights.
 
 use routing::ids::QueueId;
 use routing::settings::{

@@ -164,8 +164,8 @@ impl Linter<'_> {
         settings.is_some_and(|settings| self.can_serve(id, settings, required))
     }
 
-    /// Returns whether the conversation can reach a qualified agent, directly or through escalations, or is closed by
-    /// one.
+    /// Returns whether a conversation in the queue `id` can reach an agent with the `required` skills, directly or
+    /// through escalations. Also returns `true` if an escalation closes the conversation.
     pub(super) fn moves_on(&self, id: QueueId, required: &[Requirement]) -> bool {
         let mut seen: BTreeSet<(QueueId, Vec<Requirement>)> = BTreeSet::new();
         let mut to_see = vec![(id, required.to_vec())];

@@ -107,8 +107,8 @@ impl Linter<'_> {
     }
 }
 
-/// Returns whether a time-based escalation raises waiting conversations to at least `high` or moves them to another
-/// queue.
+/// Returns whether a time-based escalation raises the priority of waiting conversations to at least `high`, or moves
+/// them to another queue.
 fn has_relief(id: QueueId, settings: &QueueSettings, high: u8) -> bool {
     let waited = |step: &&Escalation| matches!(step.when, EscalateWhen::WaitedMs(_));
     settings

@@ -1,7 +1,7 @@
 use super::*;
 use crate::tenant_file::TenantFile;
 
-/// 2026-11-21.
+/// The current time in these tests: 2026-11-21, in Unix milliseconds.
 const NOW_MS: Millis = 1_795_219_200_000;
 
 /// Lints a tenant file and returns the severity, code and subject of each finding, errors first.

@@ -13,8 +13,8 @@ pub type RoutingSetup<'a> = (&'a Policy, &'a Agents);
 
 /// Returns whether a change to an agent could make waiting conversations unroutable.
 ///
-/// This is the case if the agent leaves a queue, moves to a later tier, loses a skill or skill level, or has any
-/// attribute changed.
+/// This is the case if the agent leaves a queue, moves to a higher backup tier in a queue, loses a skill or skill
+/// level, or has any attribute changed.
 pub fn reduces_eligibility(before: &AgentSettings, after: &AgentSettings) -> bool {
     let queues = before.queues.iter().all(|(queue, how)| {
         let now = after.queues.get(queue);

@@ -37,7 +37,8 @@ pub struct Assistant {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(maximum = 9)]
     pub negative_sentiment_priority: Option<u8>,
-    /// The maximum time that a new conversation waits for classification before it is routed without labels.
+    /// The maximum time that a new conversation waits for the LLM to classify it, in milliseconds. It is then routed
+    /// without labels.
     #[serde(default = "classification_timeout_ms")]
     #[schema(minimum = 100, maximum = 60_000)]
     pub classification_timeout_ms: u64,

@@ -24,11 +24,11 @@ pub struct Bot {
     pub secret: Option<String>,
     /// The queue to which the bot hands off conversations, including when the bot fails.
     pub handoff_queue: QueueId,
-    /// The maximum time for the bot to respond before the conversation is handed off to human agents.
+    /// The maximum time for the bot to respond, in milliseconds. The conversation is then handed off to human agents.
     #[serde(default = "timeout_ms")]
     #[schema(minimum = 100, maximum = 300_000)]
     pub timeout_ms: u64,
-    /// The time without a customer reply after which the bot closes the conversation.
+    /// The time without a customer reply after which the bot closes the conversation, in milliseconds.
     #[serde(default = "close_after_ms")]
     #[schema(minimum = 1000, maximum = 2_000_000_000)]
     pub close_after_ms: u64,

@@ -104,7 +104,7 @@ pub struct Signature {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 2048)]
     pub signed_prefix: Option<String>,
-    /// The alias in `secrets` of the signing secret.
+    /// The secret that signs the provider's requests, given as an alias from the account's `secrets` table.
     #[schema(min_length = 1, max_length = 64)]
     pub secret: String,
 }
@@ -237,7 +237,8 @@ pub struct OutboundMapping {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 2048)]
     pub success_when: Option<String>,
-    /// An expression over the response, `answer`, and `key` for the provider's ID of the sent message.
+    /// An expression that returns the provider's ID of the sent message. It can use `answer` (the provider's response)
+    /// and `key` (the idempotency key).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 2048)]
     pub id: Option<String>,

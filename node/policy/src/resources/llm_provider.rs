@@ -18,7 +18,7 @@ pub struct LlmProvider {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schema(max_length = 64)]
     pub key: Option<String>,
-    /// The maximum time to wait for the model's response.
+    /// The maximum time to wait for the model's response, in milliseconds.
     #[serde(default = "timeout_ms")]
     #[schema(minimum = 100, maximum = 600_000)]
     pub timeout_ms: u64,

@@ -4,8 +4,8 @@ use utoipa::ToSchema;
 
 use super::Resource;
 
-/// The maximum size of a compiled pattern, which also bounds matching time. The worst pattern within this limit takes
-/// 1.7 s on a crafted message of maximum length. Typical patterns take microseconds.
+/// The maximum size in bytes of a compiled pattern, which also bounds matching time. The worst pattern within this
+/// limit takes 1.7 s on a crafted message of maximum length. Typical patterns take microseconds.
 const PATTERN_MAX_BYTES: usize = 256 << 10;
 /// The possible lengths of a payment card number.
 const CARD_DIGITS: std::ops::RangeInclusive<usize> = 13..=19;

@@ -28,8 +28,8 @@ pub struct RetentionRule {
 }
 
 impl RetentionRule {
-    /// Returns the number that is embedded in the IDs of conversations under this rule. It is derived from the rule's
-    /// `name`, except that a catch-all rule uses the default number.
+    /// Returns the number that identifies this retention rule within the IDs of the conversations that it applies to.
+    /// The number is derived from `name`, except that a rule without queues or channels uses the default number.
     pub fn number(&self, name: &str) -> RuleNumber {
         match self.queues.is_empty() && self.channels.is_empty() {
             true => RuleNumber::default(),

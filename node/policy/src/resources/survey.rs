@@ -60,7 +60,7 @@ pub enum SurveyQuestionType {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SurveyDelay {
-    /// The delay between the end of the conversation and the survey message. At most five days.
+    /// The delay between the end of the conversation and the survey message, in milliseconds. The maximum is five days.
     // The event feed that triggers surveys is retained for seven days.
     #[schema(minimum = 0, maximum = 432_000_000)]
     pub after_ms: u64,

@@ -23,7 +23,7 @@ pub struct VoiceLine {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schema(max_items = 64, example = json!(["+8190", "+813"]))]
     pub callback_prefixes: Vec<String>,
-    /// The interval between announcements to a waiting caller.
+    /// The interval between announcements to a waiting caller, in milliseconds.
     #[serde(default = "announce_every_ms")]
     #[schema(minimum = 1000, maximum = 3_600_000)]
     pub announce_every_ms: u64,

@@ -98,10 +98,10 @@ pub enum RuleError {
     /// The expression failed in a trial evaluation. Holds the reason.
     #[error("the expression cannot be evaluated: {0}")]
     Failing(String),
-    /// The rule has no part with a weight above zero.
+    /// The rule cannot route anything, because none of its weighted outcomes (`parts`) has a weight above zero.
     #[error("a rule needs at least one part with a weight above zero")]
     NoParts,
-    /// The rule part at this zero-based index has no queue. The fallback is reported as part 0.
+    /// One of the rule's weighted outcomes (`parts`) names no queue. Holds its zero-based index, or 0 for the fallback.
     #[error("part {0} must specify at least one queue")]
     NoQueue(usize),
     /// An earlier rule has the same name.

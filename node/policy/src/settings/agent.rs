@@ -34,20 +34,20 @@ pub struct AgentBody {
     /// Whether the agent is a supervisor, who may assign conversations manually, override routing and act on other
     /// agents' conversations.
     pub supervisor: bool,
-    /// The time for which the agent's conversations stay assigned after the agent's last connection closes.
+    /// How long the agent's conversations stay assigned after the agent's last connection closes, in milliseconds.
     #[schema(value_type = Duration)]
     pub disconnect_grace_ms: u64,
-    /// The agent's tier, position and weight in each queue where they differ from the defaults. The agent serves these
-    /// queues even if they are not in `queues`.
+    /// The agent's per-queue settings (backup tier, position and weight), for queues where they differ from the
+    /// defaults. The agent serves these queues even if they are not in `queues`.
     pub memberships: BTreeMap<QueueId, Membership>,
     /// A limit on how quickly new conversations are assigned to the agent.
     pub rate: Option<AssignmentRate>,
-    /// The time after sign-in over which the agent's capacity ramps up from one conversation to its full value. 0
-    /// disables the ramp.
+    /// The time after sign-in over which the agent's capacity ramps up from one conversation to its full value, in
+    /// milliseconds. A value of 0 disables the ramp.
     #[schema(value_type = Duration)]
     pub warm_up_ms: u64,
-    /// Attributes that routing selectors test. Use them for properties that agents share, such as a site or license,
-    /// and not for unique identifiers.
+    /// The agent's attributes, on which routing rules can set conditions. Use them for properties that agents share,
+    /// such as a site or license, and not for unique identifiers.
     #[serde(deserialize_with = "without_nulls")]
     #[schema(value_type = BTreeMap<String, AttributeOrNull>)]
     pub attributes: Attributes,

@@ -22,15 +22,15 @@ pub struct RoutingBody {
     /// at a time.
     #[schema(maximum = 64)]
     pub batch_max: u8,
-    /// The IANA time zone that defines the tenant's days. Empty means UTC.
+    /// The IANA time zone that determines when the tenant's days begin. An empty string selects UTC.
     #[schema(example = "Asia/Tokyo")]
     pub time_zone: String,
-    /// The window for first contact resolution (FCR). A conversation counts as resolved if the customer does not return
-    /// within it. 0 means seven days.
+    /// The window for first contact resolution (FCR), in milliseconds. A conversation counts as resolved if the
+    /// customer does not return within the window. A value of 0 selects seven days.
     #[schema(value_type = Duration)]
     pub fcr_window_ms: u64,
-    /// The maximum number of open conversations per customer and channel. 0 means 1. At the limit, starting a
-    /// conversation continues the newest one instead.
+    /// The maximum number of open conversations per customer and channel. A value of 0 is treated as 1. At the limit, a
+    /// request to start a conversation continues the customer's newest one instead.
     #[serde(skip_serializing_if = "routing::json_encoding::is_default")]
     #[schema(maximum = 65535)]
     pub open_per_channel: u16,

@@ -53,7 +53,7 @@ impl Plan {
     }
 }
 
-/// An error returned when a policy file prefers an agent who does not exist. Holds the agent's name.
+/// An error returned when a policy file names a preferred agent who does not exist. Holds the agent's name.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("preferred agent {0:?} is not declared in the file and does not exist in the tenant")]
 pub struct PlanError(pub String);

@@ -443,7 +443,8 @@ fn secrets_of_login(file: &mut Table, environment: &BTreeMap<String, String>, fa
     }
 }
 
-/// Finds the field named `what` anywhere below `item`, to locate a rejection. Falls back to `item`.
+/// Finds the field named `what` anywhere below `item`, so that a validation error can point to its line. Returns `item`
+/// if there is no such field.
 fn place<'t>(item: &'t Item, what: &str) -> &'t Item {
     fn find<'t>(item: &'t Item, key: &str) -> Option<&'t Item> {
         let below = |one: &'t Item| find(one, key);

@@ -303,8 +303,8 @@ fn by_priority(slots: &mut Item, faults: &mut Vec<ValidationError>) {
     slots.value = RawValue::List(list);
 }
 
-/// Fills in an omitted `total` or `interruptible` capacity with the sum of `concurrent_max * cost` over that pool's
-/// channels.
+/// Fills in an agent's omitted `total` or `interruptible` capacity with the sum of `concurrent_max * cost` over the
+/// channels that count toward that capacity.
 fn totals(capacity: &mut Table) {
     let Some((
         line,

@@ -22,7 +22,8 @@ pub struct Named<'a> {
     pub tenant: &'a str,
     /// The routing policy to export.
     pub policy: &'a Policy,
-    /// The agents to export. Must include every agent that the policy prefers, even if `with_agents` is false.
+    /// The agents to export. Must include every agent that the policy names as a preferred agent, even if `with_agents`
+    /// is false.
     pub agents: &'a BTreeMap<AgentId, AgentSettings>,
     /// Whether to write `[[agent]]` tables. Without them, the output is a policy file.
     pub with_agents: bool,

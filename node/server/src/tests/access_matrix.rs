@@ -365,8 +365,9 @@ struct Tries<'a> {
 }
 
 impl Tries<'_> {
-    /// Attempts the row's operation with and without the epoch, and returns whether it succeeded over REST and over
-    /// WebSocket. If `hidden` is set, also asserts that the response equals that for a missing conversation.
+    /// Attempts the operation in `row` with and without the conversation's assignment epoch, and returns whether it
+    /// succeeded over REST and over WebSocket. If `hidden` is set, also asserts that the response is the same as for a
+    /// nonexistent conversation.
     async fn at(&mut self, row: &Row, hidden: bool, who: &str) -> [bool; 2] {
         let mut done = [false; 2];
         // The epoch makes no difference to a caller who cannot see the conversation.

@@ -110,8 +110,8 @@ async fn another_customer_is_rejected_on_every_operation() {
     );
 }
 
-/// The state machine's rejections reveal a conversation's status, so only agents who can see it or once had it receive
-/// them.
+/// The reason for a rejection reveals the conversation's status. Only agents who can see the conversation, or were once
+/// assigned to it, may receive that reason.
 #[tokio::test]
 async fn another_agent_is_rejected_on_every_operation() {
     let rig = crate::tests::rig().await;

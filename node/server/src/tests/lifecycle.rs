@@ -289,7 +289,7 @@ async fn unroutable_conversation_is_rejected() {
     assert!(before == rig.node.rows_hash());
 }
 
-/// Commands without an idempotency key take up almost none of the caller's stored keys.
+/// Sending many commands without an idempotency key must not make the server forget the caller's earlier keys.
 #[tokio::test]
 async fn commands_without_a_key_do_not_evict_idempotency_keys() {
     let rig = crate::tests::rig().await;

@@ -16,7 +16,8 @@ const PRE_RELEASE_MAGIC: &[u8; 8] = b"kaiwa-en";
 /// The base 2 logarithm of scrypt's cost. age's default takes a second per file to protect weak passphrases. A backup key is long
 /// and random, and a backup can have thousands of files.
 const WORK_FACTOR: u8 = 12;
-/// Allows files that the `age` tool encrypted. The default limit depends on how fast the machine happens to be.
+/// The highest scrypt work factor (base 2 logarithm of the cost) accepted for decryption. It admits files that the
+/// `age` tool encrypted, and unlike age's default limit it does not depend on the machine's speed.
 const WORK_FACTOR_MAX: u8 = 20;
 
 /// Returns a writer that encrypts to `output`. The file is incomplete until [`StreamWriter::finish`] is called.
@@ -66,7 +67,7 @@ mod tests {
     use super::*;
 
     const KEY: &str = "a secret of at least thirty-two bytes";
-    /// The sizes of a chunk of content and of its tag, from the age specification.
+    /// The size in bytes of one chunk of content, from the age specification.
     const CHUNK_BYTES: usize = 64 << 10;
     const TAG_BYTES: usize = 16;
 

@@ -44,7 +44,8 @@ const HEAD: u8 = 1;
 const ROWS: u8 = 2;
 const STATE: u8 = 3;
 const END: u8 = 4;
-/// Maximum size of a chunk. A page of rows can exceed [`SNAPSHOT_CHUNK_BYTES`], so this limit is generous.
+/// Maximum size of one chunk of a backup stream, in bytes. It is generous because a page of exported rows can exceed
+/// [`SNAPSHOT_CHUNK_BYTES`].
 const CHUNK_MAX_BYTES: usize = 64 << 20;
 /// Timeout for the local replica to apply all acknowledged commands.
 const BARRIER: Duration = Duration::from_secs(30);
@@ -58,7 +59,7 @@ pub struct BackupInfo {
     pub shard: ShardId,
     /// The stream contains only rows written after this log index. It is 0 for a full backup.
     pub after: u64,
-    /// The last log index that the state and the rows include.
+    /// The index of the last log entry whose effects the backup includes.
     pub index: u64,
     /// The time of the backup, in Unix milliseconds.
     pub at_ms: u64,

@@ -22,7 +22,8 @@ pub(crate) type WallClock = Arc<dyn Fn() -> u64 + Send + Sync>;
 /// This node's wall clock and its measured offset from the other nodes' clocks.
 pub(crate) struct NodeClock {
     wall: WallClock,
-    /// How far this clock is ahead of the cluster's. It is 0 while the skew is within the limit.
+    /// The number of milliseconds by which this node's clock is ahead of the cluster's, or 0 while the skew is within
+    /// the allowed limit.
     off_ms: Arc<AtomicI64>,
     /// The last wall time that the nodes agreed on, in Unix milliseconds, and when it was measured.
     agreed: Mutex<Option<(u64, Instant)>>,
@@ -48,7 +49,8 @@ impl NodeClock {
         Arc::new(move || wall().saturating_add_signed(-off_ms.load(Ordering::Relaxed)))
     }
 
-    /// Records that this clock, which read `wall_ms` at `at`, was `off_ms` ahead of the cluster's.
+    /// Records a clock comparison: at the instant `at`, this node's clock read `wall_ms` (Unix milliseconds) and was
+    /// `off_ms` milliseconds ahead of the cluster's.
     pub(crate) fn agree(&self, wall_ms: u64, at: Instant, off_ms: i64) {
         self.off_ms.store(off_ms, Ordering::Relaxed);
         *self.agreed.lock() = Some((wall_ms.saturating_add_signed(-off_ms), at));

@@ -55,12 +55,12 @@ pub struct Config {
     /// The number of log entries to retain before the second-newest snapshot, so that slightly lagging followers can
     /// catch up from the log.
     pub retained_log_entries: u64,
-    /// The data format of this build; see [`crate::format`].
+    /// The number of the data format that this build stores and sends. See [`crate::format`].
     pub format: u16,
-    /// The log versions that this build supports; see [`crate::version`].
+    /// The range of log format versions that this build can read. See [`crate::version`].
     pub reads: Versions,
-    /// How long all nodes must have supported a newer log version before it is enabled automatically. If `None`, only
-    /// an operator can enable it.
+    /// How long all nodes must have supported a newer version of the log format before it is enabled automatically. If
+    /// `None`, only an operator can enable it.
     pub auto_upgrade_after: Option<Duration>,
     /// The interval at which the replicas of a shard compare their full states. `None` disables the check.
     pub consistency_check_interval: Option<Duration>,

@@ -2,8 +2,7 @@
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-/// Maximum number of descriptors withheld from clients. Even if the node needs more, clients never take the last half
-/// of the reserve.
+/// Maximum number of file descriptors reserved for storage, peer connections and administration instead of clients.
 const RESERVED_MAX: u64 = 1_024;
 
 /// The process's file descriptor budget.
@@ -52,7 +51,8 @@ impl Descriptors {
         self.limit - self.reserved()
     }
 
-    /// Returns the file descriptor number from which new client connections are rejected.
+    /// Returns the threshold for rejecting clients: a new connection is rejected if its file descriptor number is this
+    /// high or higher.
     ///
     /// The kernel assigns the lowest free number, so a descriptor this high means that the process is close to its
     /// limit.
@@ -65,7 +65,7 @@ impl Descriptors {
         (self.limit / 16).max(1)
     }
 
-    /// Returns the file descriptor number from which new admin connections are rejected. It is above
+    /// Returns the lowest file descriptor number at which a new admin connection is rejected. It is above
     /// [`Self::client_fd_ceiling`].
     pub fn admin_fd_ceiling(self) -> u64 {
         self.limit - self.reserved() / 4

@@ -94,9 +94,9 @@ pub trait SnapshotFiles: Send + Sync + 'static {
 /// The data that a replica must fetch from the leader when it resynchronizes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Resync {
-    /// Only the state machine's state. The replica's output so far was correct, so its rows are kept.
+    /// Only the in-memory state. The replica keeps its rows in the key-value store, which are still correct.
     State,
-    /// The state machine's state and all of the shard's rows.
+    /// Both the in-memory state and all of the shard's rows in the key-value store.
     StateAndRows,
 }
 

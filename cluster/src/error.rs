@@ -22,9 +22,9 @@ pub enum StartError {
     IncompatibleFormat {
         /// The data directory.
         dir: PathBuf,
-        /// The format of the directory.
+        /// The data format number recorded in the data directory.
         found: u16,
-        /// The format of this build.
+        /// The data format number that this build requires.
         expected: u16,
     },
     /// Peer networking could not start, for example because the port is in use or a certificate is unreadable.
@@ -107,12 +107,12 @@ pub enum InvalidCommand {
     /// The leader's build cannot decode the command. Holds the decoder's error.
     #[error("the leader cannot decode the command ({0})")]
     Undecodable(String),
-    /// The command requires a log version that is not enabled yet.
+    /// The command requires a newer version of the log format than the cluster has enabled.
     #[error("the command requires log version {needs}, but the enabled version is {on}")]
     VersionNotEnabled {
-        /// The first log version that supports the command.
+        /// The oldest version of the log format that supports the command.
         needs: u16,
-        /// The log version that is enabled on the leader.
+        /// The version of the log format that is enabled on the leader.
         on: u16,
     },
 }
@@ -161,7 +161,7 @@ pub enum MembershipError {
     /// delay.
     #[error("shard {0}: the change timed out: {1}")]
     Timeout(ShardId, String),
-    /// A node's build does not support the log version that is enabled or is about to be enabled.
+    /// A node's build is too old for the version of the log format that is enabled or is about to be enabled.
     #[error("shard {shard}: {reason}")]
     TooOld {
         /// The shard that rejected the change.

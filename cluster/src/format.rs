@@ -14,7 +14,7 @@ use crate::version::UNRECORDED;
 
 /// The file in a data directory that holds its format as decimal text.
 const FILE: &str = "format";
-/// A directory with one of these entries holds data.
+/// The names of the files and subdirectories whose presence shows that a data directory already holds data.
 const DATA: [&str; 3] = ["identity", "rows", "shards"];
 
 /// Checks that a build with data format `format` may use the data directory `dir`, without modifying it.

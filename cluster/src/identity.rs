@@ -13,9 +13,10 @@ use crate::state_machine::ShardId;
 use crate::status::ClusterId;
 use crate::transport::{NodeId, PeerAddress};
 
-/// Starts the file. A CRC-32 of the content follows.
+/// The magic number at the start of the identity file. A CRC-32 of the content follows it.
 ///
-/// Builds of format 1 do not check the format of a data directory. They fail here, because they do not know this marker.
+/// Old builds (data format 1) do not check a data directory's format. They fail to start because they do not recognize
+/// this magic number.
 const MAGIC: &[u8; 4] = b"KAI2";
 const MAX_BYTES: usize = 1 << 20;
 
@@ -75,7 +76,8 @@ impl Identity {
         self.replace(&mut self.known.lock(), wanted)
     }
 
-    /// Modifies the identity with `how` and saves it. Returns `None` if this node belongs to no cluster.
+    /// Applies the closure `how` to this node's identity and saves the result. Returns `None` if this node belongs to
+    /// no cluster.
     pub(crate) fn change<T>(&self, how: impl FnOnce(&mut Membership) -> T) -> io::Result<Option<T>> {
         let mut known = self.known.lock();
         let Some(mut wanted) = known.clone() else {

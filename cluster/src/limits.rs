@@ -91,11 +91,12 @@ pub const ROWS_EXPORT_SCAN_MAX: usize = 50_000;
 pub const ROWS_CACHE_BYTES: u64 = 32 << 20;
 /// Minimum number of dummy reads after each write batch. sled reclaims memory only once per this many operations.
 pub const ROWS_OPERATIONS_MIN: usize = 128;
-/// Interval at which other nodes are polled for the log versions that they support.
+/// Interval at which other nodes are polled for the versions of the log format that they support.
 pub const VERSION_POLL_INTERVAL: Duration = Duration::from_secs(10);
 /// Interval at which the state digests of a shard's replicas are compared.
 pub const DIGEST_CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// Minimum time between resyncs of a replica. Repeated divergence suggests a fault that a resync cannot repair.
+/// Minimum time between two rebuilds of a replica from the leader. Repeated divergence suggests a fault that rebuilding
+/// cannot repair.
 pub const RESYNC_BACKOFF: Duration = Duration::from_secs(600);
 /// Number of recent state digests that a replica retains for comparison with other replicas.
 pub const DIGESTS_RETAINED: usize = 4_096;
@@ -103,10 +104,10 @@ pub const DIGESTS_RETAINED: usize = 4_096;
 pub const DISK_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// Interval at which the data directory's size is measured. Each measurement visits every file.
 pub const DISK_USAGE_INTERVAL: Duration = Duration::from_secs(10);
-/// Divisor of the disk's size that gives the low-space threshold, which is clamped to [`DISK_LOW_MIN_BYTES`] and
-/// [`DISK_LOW_MAX_BYTES`].
+/// The disk's size is divided by this number to get the low-space threshold, which is then clamped between
+/// [`DISK_LOW_MIN_BYTES`] and [`DISK_LOW_MAX_BYTES`].
 ///
-/// A node with less free space leads a shard only if no other node can.
+/// A node with less free space than the threshold leads a shard only if no other node can.
 pub const DISK_LOW_DIVISOR: u64 = 100;
 /// Lower bound of the low disk space threshold, in bytes. It leaves space for several new log files and a row store
 /// segment.

@@ -19,7 +19,7 @@ use crate::transport::{NodeId, PeerAddress};
 
 /// Maximum number of entries by which a learner may lag when it is promoted.
 const CAUGHT_UP_ENTRIES: u64 = 64;
-/// Timeout for committing one step.
+/// Timeout for committing one step of a membership change.
 const STEP: Duration = Duration::from_secs(10);
 /// Minimum number of voters that tolerates one failure.
 const SAFE_VOTERS: usize = 3;
@@ -56,7 +56,7 @@ impl Replica {
         tokio::time::timeout(STEP, change).await.unwrap_or(failed)
     }
 
-    /// Proposes an empty entry with the given log version and waits until it is applied locally.
+    /// Proposes an empty log entry with the given log format version, and waits until it is applied locally.
     pub(crate) async fn checkpoint(&self, version: u16) -> ChangeResponse {
         let entry = CommandBatch::new(version, self.clock.now_ms(), std::iter::empty());
         done(self.raft.client_write(entry).await.map(drop))

@@ -11,10 +11,12 @@ use std::ops::Range;
 use parking_lot::Mutex;
 use rand::Rng;
 
-/// Below the ephemeral range of Linux (32768 and up), and disjoint from the ranges of the Python and browser tests.
+/// The ports that can be reserved. The range is below the ephemeral ports of Linux (32768 and up), and does not overlap
+/// the ports of the Python and browser tests.
 const PORTS: Range<u16> = 29_500..31_000;
 
-/// Each reservation costs a file descriptor, and the default limit is 1,024.
+/// Maximum number of ports that one process keeps reserved. Each reservation uses a file descriptor, and the default
+/// open file limit is 1,024.
 const RESERVATIONS_MAX: usize = 200;
 
 /// Returns a free TCP address on loopback, reserved against other callers in any process.

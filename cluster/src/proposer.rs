@@ -45,7 +45,8 @@ struct Waiting {
 pub(crate) enum Answer {
     /// A caller on this node.
     Here(oneshot::Sender<ProposeResponse>),
-    /// A position in a bundle of commands from another node. That node enforces the deadline, so no task waits here.
+    /// A command that another node forwarded as part of a bundle. Holds the bundle's responses and the command's index
+    /// among them. The forwarding node enforces the deadline.
     InBundle(Arc<BundleReplies>, usize),
 }
 
@@ -74,7 +75,7 @@ pub(crate) async fn answer_within(deadline: Instant, answered: oneshot::Receiver
 }
 
 impl Answer {
-    /// Returns one destination for each command of a bundle.
+    /// Returns one response destination for each command in a bundle that another node forwarded.
     pub(crate) fn of_bundle(shard: ShardId, commands: usize, reply: Reply) -> impl Iterator<Item = Self> {
         let all = Arc::new(BundleReplies {
             shard,
@@ -97,7 +98,7 @@ impl Answer {
 struct Queues {
     decisions: VecDeque<Waiting>,
     groups: BTreeMap<u64, VecDeque<Waiting>>,
-    /// The groups that have queued commands, in round-robin order.
+    /// The client groups (typically tenants) that have queued commands, in round-robin order.
     turns: VecDeque<u64>,
     commands: usize,
     bytes: usize,
@@ -137,8 +138,8 @@ impl Queues {
         waiting
     }
 
-    /// Removes the next batch and rejects expired commands. Decisions come first, but take at most half of the batch
-    /// while clients are waiting.
+    /// Takes the next batch of commands from the queue and rejects expired ones. Routing decisions and timers come
+    /// first, but fill at most half of the batch while client commands are waiting.
     fn take_batch(&mut self, now: Instant) -> Vec<Waiting> {
         let mut batch = Vec::with_capacity(self.commands.min(BATCH_MAX_COMMANDS));
         let mut bytes = 0;
@@ -298,8 +299,8 @@ impl Instruments {
     }
 }
 
-/// Submits a batch to openraft with the given log version and timestamp. The returned future waits for the outcome and
-/// responds to every caller.
+/// Submits a batch of commands to openraft with the given log format version and timestamp. The returned future waits
+/// for the outcome and responds to every caller.
 async fn propose(
     raft: &Raft,
     (version, at_ms): (u16, u64),

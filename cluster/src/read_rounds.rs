@@ -1,4 +1,4 @@
-//! Batches the concurrent reads of a shard into rounds that share one answer.
+//! Batches the concurrent reads of a shard, so that one leadership check (a round) serves all of them.
 
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
@@ -6,20 +6,21 @@ use tokio::sync::oneshot;
 use crate::raft::frames::ReadResponse;
 use crate::scheduling::yield_now;
 
-/// The reads of one shard that are waiting for the next round.
+/// The reads of one shard that are waiting to share the next leadership check (a round).
 #[derive(Default)]
 pub(crate) struct Rounds(Mutex<Waiting>);
 
 #[derive(Default)]
 struct Waiting {
     reads: Vec<oneshot::Sender<ReadResponse>>,
-    /// Whether a task is running rounds. It starts another one if any reads are waiting.
+    /// Whether a task is already performing leadership checks. That task starts another check as long as reads are
+    /// waiting.
     runs: bool,
 }
 
 impl Rounds {
-    /// Registers a read for the next round. Returns the receiver of its response, and whether the caller must start
-    /// [`Self::run`].
+    /// Registers a read for the next leadership check. Returns a receiver for the response, and whether the caller must
+    /// start [`Self::run`].
     pub(crate) fn join(&self) -> (oneshot::Receiver<ReadResponse>, bool) {
         let (read, answer) = oneshot::channel();
         let waiting = &mut *self.0.lock();
@@ -27,7 +28,8 @@ impl Rounds {
         (answer, !std::mem::replace(&mut waiting.runs, true))
     }
 
-    /// Takes the reads for the round that starts now. Returns `None` if there are none, which ends the rounds.
+    /// Takes the waiting reads for the leadership check that starts now. Returns `None` if no reads are waiting, in
+    /// which case the caller must stop checking.
     pub(crate) fn next(&self) -> Option<Vec<oneshot::Sender<ReadResponse>>> {
         let waiting = &mut *self.0.lock();
         waiting.reads.retain(|read| !read.is_closed());
@@ -35,7 +37,7 @@ impl Rounds {
         waiting.runs.then(|| std::mem::take(&mut waiting.reads))
     }
 
-    /// Runs one round after another until no reads are waiting.
+    /// Calls `round` once per batch of waiting reads and sends its response to all of them, until no reads are waiting.
     pub(crate) async fn run<Round: Future<Output = ReadResponse>>(&self, mut round: impl FnMut() -> Round) {
         yield_now().await;
         while let Some(reads) = self.next() {

@@ -38,7 +38,7 @@ pub enum RecoveryError {
     Io(#[from] io::Error),
 }
 
-/// The extent of a shard's log on a surviving node.
+/// The last stored and last committed index of a shard's log, on a node that survived the loss of quorum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SurvivingLog {
     /// The index of the last entry, or 0 if there is none.

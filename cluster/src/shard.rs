@@ -37,7 +37,8 @@ use crate::version::Versions;
 /// The reason for a leadership transfer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum TransferReason {
-    /// An operator, a membership change or a repeatedly failing actor requested the transfer.
+    /// The transfer was requested by an operator, by a membership change, or because an application task on the leader
+    /// keeps failing.
     Requested,
     /// The leader is draining.
     Drain,
@@ -82,9 +83,10 @@ pub(crate) struct Parts {
     pub(crate) streams: Arc<AtomicU64>,
     pub(crate) tasks: TaskTracker,
     pub(crate) stop: CancellationToken,
-    /// The log versions that this build supports.
+    /// The versions of the log format that this build supports.
     pub(crate) reads: Versions,
-    /// Outlives the replica, so that subscriptions survive when it is reopened.
+    /// The channel that publishes the shard's leader and term. It outlives the replica, so that subscriptions survive
+    /// when the replica is reopened.
     pub(crate) leadership: watch::Sender<Leadership>,
     /// Notified when a Raft instance stops unexpectedly.
     pub(crate) ended: Arc<tokio::sync::Notify>,
@@ -114,11 +116,13 @@ pub(crate) struct Replica {
     pub(crate) questions: Rounds,
     pub(crate) digests: Digests,
     pub(crate) links: Links,
-    /// A weak reference, so that it does not keep the log open.
+    /// The shard's Raft log. The reference is weak so that it does not keep the log open.
     pub(crate) log: Weak<dyn LogEngine>,
-    /// Alive while openraft uses the storage, which can continue after a stop.
+    /// A token that stays alive while openraft uses the replica's storage, which it may still do after the replica is
+    /// stopped.
     in_use: Weak<()>,
-    /// Serializes adding a member and enabling a log version, because each checks what the other changes.
+    /// A lock that prevents adding a member and enabling a new log format version at the same time, because the member
+    /// must support that version.
     pub(crate) one_step: tokio::sync::Mutex<()>,
     /// Whether the Raft instance stopped unexpectedly.
     ended: AtomicBool,
@@ -305,7 +309,7 @@ impl Replica {
         self.in_use.clone()
     }
 
-    /// Returns the log version that is enabled as of the last applied entry.
+    /// Returns the version of the log format that is enabled as of the last applied entry.
     pub(crate) fn version(&self) -> u16 {
         self.mark.borrow().version
     }
@@ -342,8 +346,8 @@ impl Replica {
         }
     }
 
-    /// Checks that every build that supports the enabled log version can decode a command. Applies to both local and
-    /// forwarded commands.
+    /// Checks that a local or forwarded command can be decoded and does not need a newer log format version than the
+    /// enabled one.
     fn validate(&self, command: &[u8]) -> Result<(), InvalidCommand> {
         // The proposer rejects oversized commands.
         if command.len() > COMMAND_MAX_BYTES {
@@ -368,8 +372,8 @@ impl Replica {
         matches!(tokio::time::timeout_at(deadline, applied).await, Ok(Ok(_)))
     }
 
-    /// Returns whether this node is in the membership that it knows. A node that has received the shard's data but has
-    /// not been added yet is not.
+    /// Returns whether the replica's latest Raft membership lists this node. It is `false` on a node that has received
+    /// the shard's data but has not been added yet.
     pub(crate) fn is_member(&self) -> bool {
         let metrics = self.raft.server_metrics();
         has(&metrics.borrow_watched().membership_config, self.node)

@@ -727,7 +727,7 @@ impl Shards {
             .collect()
     }
 
-    /// Returns the log version that is enabled in a shard, as applied on this node.
+    /// Returns the [log format version](crate::version) that is enabled in a shard, as applied on this node.
     ///
     /// If the shard has no open replica here, returns the highest version among the local replicas, because all shards
     /// are upgraded together.
@@ -735,13 +735,14 @@ impl Shards {
         self.inner.version(shard)
     }
 
-    /// Returns the log versions that a node's build supports, or `None` if the node did not respond to the latest poll.
+    /// Returns the versions of the log format that a node's build supports, or `None` if the node did not respond to
+    /// the latest poll.
     pub fn reads(&self, node: NodeId) -> Option<Versions> {
         self.inner.versions.reported_versions().remove(&node)
     }
 
-    /// Enables log version `to` in all shards and returns the version that is then enabled. `None` selects the newest
-    /// version that this build supports.
+    /// Upgrades all shards to [log format version](crate::version) `to`, and returns the version that is then enabled.
+    /// `None` selects the newest version that this build supports.
     ///
     /// The upgrade cannot be rolled back. An interrupted call can be retried.
     ///

@@ -25,8 +25,8 @@ pub struct Batch<'a> {
     pub term: u64,
     /// The leader's timestamp in Unix milliseconds. It never decreases from one entry to the next.
     pub at_ms: u64,
-    /// The [log version](crate::version) that is enabled at this entry. It never decreases, and this build always
-    /// supports it.
+    /// The [version of the log format](crate::version) that is enabled at this entry. It never decreases, and this
+    /// build always supports it.
     pub version: u16,
     /// The encoded commands, in order. Empty for a consistency check or a version change.
     pub commands: &'a [Bytes],
@@ -55,7 +55,7 @@ pub struct Row {
 pub struct Applied {
     /// One reply per command, in order.
     pub replies: Vec<Bytes>,
-    /// Rows to write, in order.
+    /// The writes to the node's key-value store, in order.
     pub rows: Vec<Row>,
 }
 
@@ -63,8 +63,8 @@ pub struct Applied {
 /// [`StateMachine::apply`].
 pub type SnapshotWriter = Box<dyn FnOnce(&mut dyn Write) -> io::Result<()> + Send>;
 
-/// A function that decodes a command without applying it. Returns the first log version that supports the command, or
-/// the decoder's error.
+/// A function that decodes a command without applying it. Returns the oldest version of the log format that supports
+/// the command, or the decoder's error.
 pub type Validator = Arc<dyn Fn(&[u8]) -> Result<u16, CodecError> + Send + Sync>;
 
 /// The application state of one replica.

@@ -98,10 +98,10 @@ impl Closed {
     }
 }
 
-/// A newer log version that all nodes support but that is not yet enabled on every shard.
+/// A newer version of the log format that all nodes support but that is not yet enabled on every shard.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Upgrade {
-    /// The log version that can be enabled.
+    /// The version of the log format that can be enabled.
     pub to: u16,
     /// Milliseconds until the version is enabled automatically, or `None` if an operator must enable it.
     pub due_ms: Option<u64>,
@@ -145,7 +145,7 @@ pub struct ShardStatus {
     pub digest_index: u64,
     /// The hash of the state at `digest_index`, for comparison with other replicas.
     pub digest: u64,
-    /// The enabled [log version](crate::version).
+    /// The enabled [version of the log format](crate::version).
     pub version: u16,
     /// The reason why the replica is closed, or `None` if it is open.
     pub closed: Option<Closed>,
@@ -189,9 +189,9 @@ pub struct ClusterStatus {
     pub cluster: Option<ClusterId>,
     /// The address of every known node, including this one.
     pub nodes: BTreeMap<NodeId, PeerAddress>,
-    /// The log versions that each responding node supports.
+    /// The versions of the log format that each responding node supports.
     pub versions: BTreeMap<NodeId, Versions>,
-    /// The log version upgrade that is available, if any.
+    /// The available upgrade to a newer version of the log format, if any.
     pub upgrade: Option<Upgrade>,
     /// The replicas on this node.
     pub shards: Vec<ShardStatus>,

@@ -113,7 +113,8 @@ pub fn flushed(call: impl FnOnce(OnFlushed) -> io::Result<()>) -> io::Result<()>
     is_done.recv().map_err(io::Error::other)?
 }
 
-/// Runs the callback before the flush if that bug is injected (see [`crate::known_bugs`]).
+/// If the `cluster::ack_before_fsync` test bug is enabled (see [`crate::known_bugs`]), calls `flushed` immediately and
+/// returns a no-op callback. Otherwise returns `flushed` unchanged.
 fn early_if_bug_enabled(flushed: OnFlushed) -> OnFlushed {
     if !put_in("cluster::ack_before_fsync") {
         return flushed;
@@ -266,9 +267,11 @@ pub trait RowStore: Send + Sync + 'static {
             }
         }
     }
-    /// Blocks until all rows of `shard` up to log index `index` are durable and [`Self::durable_index`] has reached it.
+    /// Blocks until all rows that `shard` wrote up to log index `index` are durable and [`Self::durable_index`] is at
+    /// least `index`.
     ///
-    /// All those rows must already have been passed to `write` or `import`. Indexes without rows may be skipped.
+    /// These rows must already have been passed to `write` or `import`. Log entries that produced no rows need no
+    /// `write` call.
     ///
     /// # Errors
     ///

@@ -15,18 +15,19 @@ use std::io;
 
 use serde::{Deserialize, Serialize};
 
-/// The format of builds from before formats were recorded. Their backups and handshakes contain this number.
+/// The data format number of old builds that did not record a format in the data directory. Their backups and
+/// handshakes contain this number.
 pub(crate) const UNRECORDED: u16 = 1;
 
-/// The log version at which every cluster starts.
+/// The version of the log format at which every new cluster starts.
 pub const FIRST: u16 = 1;
 
-/// The inclusive range of log versions that a build supports.
+/// The inclusive range of log format versions that a build supports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Versions {
-    /// The oldest supported log version.
+    /// The oldest supported version of the log format.
     pub oldest: u16,
-    /// The newest supported log version.
+    /// The newest supported version of the log format.
     pub newest: u16,
 }
 
@@ -74,9 +75,9 @@ pub enum Unreadable {
         "the log has version {needs}, but this build supports {reads}: the data is kept; run a build that reads {needs}"
     )]
     Version {
-        /// The version of the entry or snapshot.
+        /// The log format version in which the entry or snapshot was written.
         needs: u16,
-        /// The versions that this build supports.
+        /// The log format versions that this build supports.
         reads: Versions,
     },
     /// A committed entry has a supported version, but one of its commands does not decode.

@@ -9,7 +9,7 @@ mod harness;
 
 use harness::run::{Settings, run_all};
 
-/// The number of seeds within which each bug must be detected.
+/// The maximum number of simulation runs, each with its own seed, that may be needed to detect a bug.
 const SEEDS: u64 = 300;
 
 /// A bug that can be injected into the simulation.

@@ -265,8 +265,8 @@ async fn stale_append_responses_do_not_confirm_a_read() {
     let _ = proposing.await.unwrap();
 }
 
-/// Runs `one` in a loop on `in_flight` concurrent clients for three seconds, and returns the operations per second.
-/// `one` receives the client's number and its iteration count.
+/// Measures an operation's throughput by running it in a loop on `in_flight` concurrent clients for three seconds.
+/// Returns operations per second. The operation `one` receives the client's number and its iteration count.
 async fn rate<F: Future<Output: Send> + Send + 'static>(
     in_flight: u32,
     one: impl Fn(u32, u64) -> F + Clone + Send + 'static,

@@ -124,7 +124,7 @@ fn main() -> ExitCode {
     }
 }
 
-/// Returns whether the task passed.
+/// Runs a task and returns whether it passed.
 fn run(task: Task) -> Result<bool> {
     let workspace = Workspace::load()?;
     // `--all-targets` leaves out the test binaries that only long suites run.

@@ -65,11 +65,12 @@ impl fmt::Display for Step {
 /// How a check shares the machine with other checks.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum Load {
-    /// Has no real-time deadlines. Runs at the lowest CPU priority, so it only uses time that other checks leave idle.
+    /// The check has no real-time deadlines. It runs at the lowest CPU priority, so it only uses time that other checks
+    /// leave idle.
     Background,
-    /// Runs real processes or sockets. At most one such check runs per core.
+    /// The check runs real processes or sockets. At most one such check runs per core.
     Shared,
-    /// Asserts on real-time deadlines. Only background checks run beside it.
+    /// The check asserts on real-time deadlines. Only background checks run at the same time.
     Exclusive,
 }
 
@@ -209,7 +210,8 @@ fn run_checks(workspace: &Workspace, title: &str, mut checks: Vec<Check>, is_ci:
     Ok(totals)
 }
 
-/// Calls `work` for each check on its own thread as the machine has capacity, and `report` on this thread when it ends.
+/// Runs `work` for each check on a separate thread, starting checks as the machine has capacity. Calls `report` on the
+/// current thread with each result.
 fn schedule<T: Send>(
     checks: &[Check],
     work: impl Fn(&Check) -> T + Sync,
@@ -248,7 +250,8 @@ fn fits(load: Load, running: &[Load], cores: usize) -> bool {
     }
 }
 
-/// Runs a check with its output in `log`. Returns its number of Rust tests, or else its last line of output.
+/// Runs a check and writes its output to the file `log`. Returns a summary: the number of Rust tests that passed or,
+/// for other checks, the last line of output.
 fn execute(workspace: &Workspace, check: &Check, log: &Path) -> Result<String> {
     let file = File::create(log)?;
     for step in &check.steps {

@@ -21,7 +21,7 @@ const MDBOOK: Prerequisite = Conda("mdbook", "mdbook=0.5.2");
 const LYCHEE: Prerequisite = Conda("lychee", "lychee=0.23.0");
 const STANDARD_WEBHOOKS: Prerequisite = PyPi("standardwebhooks==1.4.2");
 const AXE: Prerequisite = Npm("axe-core@4.14.1");
-/// Network namespaces, loop devices and fake clocks.
+/// The prerequisites of checks that use network namespaces, loop devices and fake clocks.
 const LAB: &[Prerequisite] = &[
     Root,
     Debian("nft", "nftables iproute2"),
@@ -104,7 +104,7 @@ impl Suite {
     }
 }
 
-/// Test binaries that do not have the default load, [`Load::Shared`].
+/// The test binaries that are scheduled differently from the default, [`Load::Shared`].
 pub(crate) const TEST_LOADS: &[(&str, Load)] = &[
     ("kaiwa-routing/routing", Load::Background),
     ("kaiwa-routing/lib", Load::Background),
@@ -156,7 +156,8 @@ fn cargo_test(name: &str, target: &str, filter: &str) -> Check {
     Check::new(name, [test]).after(Step::new(&format!("cargo test {target} --no-run")))
 }
 
-/// Like [`cargo_test`], but optimizes the two simulated crates. Dependencies are reused, and assertions stay enabled.
+/// Like [`cargo_test`], but compiles `kaiwa-routing` and `kaiwa-cluster` with optimizations. Dependencies are not
+/// rebuilt, and assertions stay enabled.
 fn optimized_test(name: &str, target: &str, filter: &str) -> Check {
     let optimize = |package| format!("--config profile.dev.package.{package}.opt-level=1");
     let target = format!("{} {} {target}", optimize("kaiwa-routing"), optimize("kaiwa-cluster"));
@@ -429,7 +430,8 @@ impl Suites<'_> {
     }
 
     fn release(&self) -> Vec<Check> {
-        /// Instructions per message in the debug build: 20% above the measurement, and 50% where batch sizes matter.
+        /// The maximum number of CPU instructions per message for each processing step in the debug build. Each limit
+        /// is 20% above the measured value, or 50% where the count depends on batch sizes.
         const BOUNDS: &str = "read=55000,engine=88000,apply=555000,apply.state=56000,hub=9000,write=108000";
         let target = |path| self.workspace.target(path);
         let instructions = [

@@ -15,8 +15,8 @@ use crate::suites::{self, Suite};
 
 /// The workspace crates that each crate may depend on, without the `kaiwa-` prefix.
 ///
-/// `engine` includes the crates that the engine may depend on. Tests may also depend on [`TEST_SUPPORT`], and those of crates
-/// above the engine on [`FEATURES`].
+/// Listing `engine` also allows the engine's own dependencies. Any crate's tests may also depend on [`TEST_SUPPORT`].
+/// The tests of crates built on the engine may also depend on [`FEATURES`].
 const ALLOWED_DEPENDENCIES: &[(&str, &str)] = &[
     ("routing", ""),
     ("cluster", ""),
@@ -56,7 +56,8 @@ const ALLOWED_DEPENDENCIES: &[(&str, &str)] = &[
     ("workspace-hack", ""),
 ];
 
-/// The crates that plug into the engine. `api` and `gateway` do too, but no feature may depend on them.
+/// The feature crates that plug into the engine. `api` and `gateway` are not listed, because no feature crate may
+/// depend on them.
 const FEATURES: &str = "automation channels engagement files identity voice webhooks";
 
 /// The crates that any crate's tests may depend on.

@@ -21,9 +21,11 @@ pub(crate) enum Prerequisite {
     Root,
     /// A program that is not installed automatically, and where to get it.
     Program(&'static str, &'static str),
-    /// Debian packages, separated by spaces. On other systems, the program in the first field stands for all of them.
+    /// A program and the space-separated Debian packages to install for it. On other systems, only the program's
+    /// presence is checked.
     Debian(&'static str, &'static str),
-    /// A program and the Debian package to extract it from. Installing that package would start a server.
+    /// A program and the Debian package that contains it. The package is unpacked instead of installed, because
+    /// installing it would start a server.
     Extracted(&'static str, &'static str),
     /// A program and its conda-forge package.
     Conda(&'static str, &'static str),
@@ -52,7 +54,8 @@ fn search_path(workspace: &Workspace) -> Vec<PathBuf> {
     directories
 }
 
-/// Installs whatever is missing. Returns the needs that are still unmet, each with a description of what to install.
+/// Installs the missing prerequisites. Returns the ones that are still missing, each with a description of what to
+/// install.
 pub(crate) fn install<'a>(
     workspace: &Workspace,
     needs: impl Iterator<Item = &'a Prerequisite>,

@@ -38,10 +38,11 @@ use crate::transport::Transport;
 use crate::transport::tcp::TcpTransport;
 use crate::transport::tls::TlsError;
 
-/// A file that explains why the rows cannot be rebuilt. The first start quarantines the damaged store, so later starts
-/// rely on this file.
+/// The name of the file that records why the key-value store cannot be rebuilt. Later startups rely on this file,
+/// because the first one moves the damaged store aside.
 const ROWS_LOST: &str = "rows-lost";
-/// A file next to a shard's snapshot directory that holds the scope of a pending resync.
+/// The name of the file that marks a replica as needing to be rebuilt from the leader, and records which data to fetch.
+/// It is next to the shard's snapshot directory.
 const RESYNC_MARKER: &str = "refill";
 const RESYNC_STATE: &str = "state";
 const RESYNC_ALL: &str = "state and rows";

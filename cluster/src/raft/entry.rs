@@ -6,7 +6,7 @@
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use serde::{Deserialize, Serialize};
 
-/// The size of a batch header: log version (`u16`), timestamp (`u64`) and command count (`u32`).
+/// The size of a batch header in bytes: log format version (`u16`), timestamp (`u64`) and command count (`u32`).
 const HEADER_BYTES: usize = 2 + 8 + 4;
 
 /// A timestamped batch of commands. The proposer encodes it once, and it is stored and replicated as opaque bytes.
@@ -14,7 +14,8 @@ const HEADER_BYTES: usize = 2 + 8 + 4;
 pub(crate) struct CommandBatch(Bytes);
 
 impl CommandBatch {
-    /// Encodes `commands` with the enabled log `version` and the leader's timestamp `at_ms` in Unix milliseconds.
+    /// Encodes `commands` as one batch. `version` is the enabled log format version, and `at_ms` is the leader's
+    /// timestamp in Unix milliseconds.
     pub(crate) fn new<'a>(
         version: u16,
         at_ms: u64,
@@ -32,7 +33,8 @@ impl CommandBatch {
         Self(out.freeze())
     }
 
-    /// Returns the log version that the batch was encoded with, or `None` if the batch is too short to contain one.
+    /// Returns the log format version that the batch was encoded with, or `None` if the batch is too short to contain
+    /// one.
     pub(crate) fn version(&self) -> Option<u16> {
         self.0.first_chunk().copied().map(u16::from_le_bytes)
     }

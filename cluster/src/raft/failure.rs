@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use crate::storage::is_full;
 use crate::version::Unreadable;
 
-/// A slot that holds the first failure of a replica's storage or state machine. Clones share the same slot.
+/// A shared cell that records the first failure of a replica's storage or state machine.
 #[derive(Clone, Default)]
 pub(crate) struct FailureSlot(Arc<Mutex<Option<FailureCause>>>);
 
@@ -17,7 +17,7 @@ pub(crate) struct FailureSlot(Arc<Mutex<Option<FailureCause>>>);
 pub(crate) enum FailureCause {
     /// The disk is full. The replica can reopen once space is available.
     Full,
-    /// This build cannot decode a log entry or a snapshot. A build that can decode it resumes from there.
+    /// This build cannot decode a log entry or a snapshot. The replica resumes once the node runs a build that can.
     Unreadable(Unreadable),
     /// An internal error, such as a panic in the state machine. The storage is intact.
     Fault,
@@ -31,7 +31,7 @@ pub(crate) enum FailureCause {
 pub(crate) struct Panicked;
 
 impl FailureSlot {
-    /// Records the error in `result` if it is the first one, and returns `result` unchanged.
+    /// Records the error in `result` unless an earlier failure is already recorded, and returns `result` unchanged.
     pub(crate) fn note<T>(&self, result: io::Result<T>) -> io::Result<T> {
         if let Err(error) = &result {
             self.0.lock().get_or_insert_with(|| FailureCause::of(error));

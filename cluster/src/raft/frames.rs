@@ -44,7 +44,7 @@ pub(crate) mod kind {
     pub(crate) const FLUSHES: u16 = 106;
     /// A request for the highest term in which the peer's replica has voted or accepted a leader.
     pub(crate) const PROMISED: u16 = 107;
-    /// A request for the log versions that the peer's build supports.
+    /// A request for the versions of the log format that the peer's build supports.
     pub(crate) const VERSIONS: u16 = 108;
     /// A request for the peer's state digest at a log index and its full-state hash at the last checkpoint.
     pub(crate) const DIGESTS: u16 = 109;
@@ -171,7 +171,7 @@ pub(crate) enum OpenResponse {
     Failed(String),
 }
 
-/// One step of a membership, leadership or log version change, performed by the shard's leader.
+/// One step that a shard's leader performs to change the membership, the leadership or the log format version.
 #[derive(Clone, Serialize, Deserialize)]
 pub(crate) enum ChangeFrame {
     /// Adds the node as a learner, unless it is already a member.
@@ -182,7 +182,7 @@ pub(crate) enum ChangeFrame {
     Remove(NodeId),
     /// Transfers leadership to the given voter.
     Transfer(NodeId),
-    /// Enables the given log version.
+    /// Enables the given version of the log format.
     Switch(u16),
     /// Updates a member's address in the membership.
     Move(NodeId, PeerAddress),
@@ -237,7 +237,8 @@ pub(crate) enum ChangeResponse {
     QuorumAtRisk(String),
     /// The change failed for the given reason and may be retried.
     Failed(String),
-    /// The change was rejected because a node's build does not support the enabled or requested log version.
+    /// The change was rejected because a node's build does not support the enabled or requested version of the log
+    /// format.
     TooOld(String),
 }
 
@@ -258,8 +259,8 @@ pub(crate) struct FlushesResponse {
     pub(crate) took_ms: Option<u64>,
     /// Whether the node has enough disk space and is not draining.
     pub(crate) has_disk_space: bool,
-    /// The milliseconds since the node last gave up leadership of the shard because of a slow disk, or `None` if it has
-    /// not.
+    /// The time in milliseconds since the node last gave up leadership of the shard because of a slow disk, or `None`
+    /// if it never has.
     pub(crate) stepped_down_ms_ago: Option<u64>,
 }
 

@@ -150,7 +150,7 @@ fn unreadable(what: String) -> io::Error {
 
 /// Returns a flush callback that records and logs errors, for operations that openraft does not wait for.
 ///
-/// The log engine is fail-stop, so every later operation fails too.
+/// The error still reaches openraft, because the log engine fails every operation after its first failure.
 fn unawaited(what: &'static str, failure: FailureSlot) -> OnFlushed {
     Box::new(move |result| {
         if let Err(error) = failure.note(result) {

@@ -32,7 +32,7 @@ use crate::state_machine::{Batch, ShardId, SnapshotWriter, StateMachine};
 use crate::storage::{LogPosition, RowStore};
 use crate::version::{self, Unreadable, Versions};
 
-/// The maximum size of a snapshot header, which is ample for a membership of several hundred nodes.
+/// The maximum size of a snapshot header in bytes, which is ample for a membership of several hundred nodes.
 const HEAD_MAX_BYTES: usize = 256 << 10;
 
 /// The header that precedes the application's data in a snapshot: the enabled log version, the Raft metadata and the
@@ -50,7 +50,7 @@ pub(crate) struct AppliedMark {
     pub(crate) at_ms: u64,
     /// The state digest after the last applied entry.
     pub(crate) digest: u64,
-    /// The log version that is enabled as of the last applied entry.
+    /// The version of the log format that is enabled as of the last applied entry.
     pub(crate) version: u16,
 }
 
@@ -86,7 +86,7 @@ pub(crate) struct Stores {
     pub(crate) snapshots: Arc<dyn SnapshotFiles>,
     pub(crate) blocking: Blocking,
     pub(crate) failure: FailureSlot,
-    /// The log versions that this build supports.
+    /// The versions of the log format that this build supports.
     pub(crate) reads: Versions,
     pub(crate) digests: Digests,
     /// A token held by everything that may still write to the replica's storage. The storage is released when the last
@@ -102,7 +102,7 @@ pub(crate) struct Machine {
     last_applied: Option<LogId>,
     membership: StoredMembership,
     at_ms: u64,
-    /// The enabled log version. See [`crate::version`].
+    /// The enabled version of the log format. See [`crate::version`].
     version: u16,
     mark: watch::Sender<AppliedMark>,
     instruments: Instruments,

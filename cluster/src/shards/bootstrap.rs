@@ -309,7 +309,7 @@ impl Inner {
         }))
     }
 
-    /// Adds `node` as a voter of every shard for which `of` returns `true`.
+    /// Adds `node` as a voter of every shard that the predicate `of` selects.
     pub(super) async fn add_node(
         self: &Arc<Self>,
         node: NodeId,

@@ -20,8 +20,8 @@ use crate::scheduling::yield_now;
 use crate::state_machine::ShardId;
 use crate::transport::NodeId;
 
-/// The key that commands are bundled by: leader, shard, fairness group and lane. Separate bundles prevent groups and
-/// lanes from delaying each other.
+/// The key by which forwarded commands are bundled: leader, shard, client group (typically a tenant) and priority
+/// class. Separate bundles keep one group or class from delaying another.
 type Way = (NodeId, ShardId, u64, Lane);
 
 /// Bundles of forwarded commands that have not been sent yet.

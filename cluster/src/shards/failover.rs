@@ -28,8 +28,8 @@ use super::Inner;
 use crate::shard::Replica;
 use crate::transport::{CallError, LinkEvent, NodeId, Purpose};
 
-/// The delay between the elections of two survivors with adjacent ranks. It is slightly longer than two vote round
-/// trips and a log flush.
+/// The delay between the election attempts of successive surviving nodes, which take turns in node ID order. It is
+/// slightly longer than two vote round trips and a log flush.
 const RANK_DELAY: Duration = Duration::from_millis(25);
 /// The additional election delay for a node whose disk is nearly full, which lets other nodes win.
 const LOW_DELAY: Duration = Duration::from_secs(1);
@@ -37,14 +37,14 @@ const LOW_DELAY: Duration = Duration::from_secs(1);
 /// timeout.
 const ATTEMPTS: u32 = 8;
 
-/// The last known process incarnation of each peer, used to detect restarts.
+/// The last known incarnation of each peer, a number that changes whenever the peer's process restarts.
 #[derive(Default)]
 struct Peers {
     incarnations: Mutex<BTreeMap<NodeId, u64>>,
 }
 
 impl Peers {
-    /// Records a peer's incarnation and returns whether it differs from a previously recorded one.
+    /// Records a peer's incarnation number and returns whether it has changed, which means that the peer has restarted.
     fn is_new(&self, peer: NodeId, incarnation: u64) -> bool {
         let before = self.incarnations.lock().insert(peer, incarnation);
         before.is_some_and(|before| before != incarnation)

@@ -101,8 +101,8 @@ pub(super) async fn watch_skew(inner: Arc<Inner>, stop: CancellationToken) {
 }
 
 impl Inner {
-    /// Sets the clocks of follower replicas to the cluster's time if `is_agreed`. All other replica clocks converge on
-    /// it gradually.
+    /// Adjusts the clocks of the local replicas. If this node's wall clock agrees with the cluster's (`is_agreed`),
+    /// followers jump to it. In all other cases, a clock converges on it gradually.
     fn sync_clocks(&self, is_agreed: bool) {
         for replica in self.replicas() {
             if is_agreed && replica.leader() != Some(self.node) {

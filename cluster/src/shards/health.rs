@@ -18,7 +18,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 const CHECK_INTERVAL_PER_SHARD: Duration = Duration::from_millis(10);
 /// The interval between availability checks while a shard is unavailable.
 const RECHECK_DELAY: Duration = Duration::from_millis(500);
-/// The timeout for the probing read. It is longer than an election takes.
+/// The timeout for the read that tests a shard's availability. It is longer than an election takes.
 const RPC_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Periodically checks the availability of the local shards and logs each change.

@@ -128,7 +128,8 @@ impl Inner {
         ReadResponse::NotLeader(replica.leader().filter(|&leader| leader != self.node))
     }
 
-    /// Returns whether a quorum confirms, after the reads started, that it has not voted in a term higher than `term`.
+    /// Returns whether a quorum of voters confirms that they have not voted in a term higher than `term`. Only
+    /// confirmations given after the waiting reads started count.
     async fn is_followed(&self, replica: &Replica, term: u64, vouched: Option<(NodeId, u64)>) -> bool {
         let follows = move |promised: u64| promised <= term;
         let mut follow = BTreeSet::from([self.node]);
@@ -139,7 +140,8 @@ impl Inner {
                 .await
     }
 
-    /// Queries the voters that are not yet in `agree`, and returns whether those that agree form a quorum.
+    /// Returns whether a quorum of voters agrees to a query. `agree` holds the voters that have already agreed, and
+    /// only the others are asked.
     ///
     /// `is_yes` decides whether a response counts as agreement. No query is sent if `agree` is already a quorum.
     pub(super) async fn quorum_confirms<T: DeserializeOwned>(

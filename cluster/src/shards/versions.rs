@@ -22,22 +22,22 @@ use crate::status::Upgrade;
 use crate::transport::NodeId;
 use crate::version::{FIRST, Versions};
 
-/// The timeout for a node to report its supported versions.
+/// The timeout for a node to report the versions of the log format that it supports.
 const RPC_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The polling interval while a node is not responding. It is short because the node may be starting.
 const UNREACHABLE_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The timeout for enabling a version in one shard, including the wait for unresponsive nodes.
+/// The timeout for enabling a log format version in one shard, including the wait for unresponsive nodes.
 pub(super) const UPGRADE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The log versions that the nodes of this cluster support.
+/// The versions of the log format that each node of this cluster supports.
 pub(super) struct KnownVersions {
-    /// The versions that this build supports.
+    /// The versions of the log format that this build supports.
     pub(super) reads: Versions,
     /// See [`crate::config::Config::auto_upgrade_after`].
     auto_upgrade_after: Option<Duration>,
-    /// The versions that each node last reported, and the time since which they are unchanged. Unresponsive nodes are
+    /// The log format versions that each node last reported, and when that report last changed. Unresponsive nodes are
     /// omitted.
     told: Mutex<BTreeMap<NodeId, (Versions, Instant)>>,
 }
@@ -68,7 +68,7 @@ impl KnownVersions {
     }
 }
 
-/// Returns the newest version that all of the given ranges reach, or `None` if there are no ranges.
+/// Returns the lowest upper bound of the given version ranges, or `None` if there are no ranges.
 fn common(all: impl IntoIterator<Item = Versions>) -> Option<u16> {
     all.into_iter().map(|versions| versions.newest).min()
 }
@@ -123,7 +123,7 @@ impl Inner {
         nodes > 0 && self.versions.told.lock().len() >= nodes
     }
 
-    /// Asks `node` for the log versions that it supports. Returns `None` if it does not respond.
+    /// Asks `node` for the versions of the log format that it supports. Returns `None` if it does not respond.
     async fn versions_of(&self, node: NodeId) -> Option<Versions> {
         if node == self.node {
             return Some(self.versions.reads);
@@ -197,7 +197,7 @@ impl Inner {
         Ok(())
     }
 
-    /// Checks that a joining node supports the shard's enabled log version. Otherwise its replica would stop
+    /// Checks that a joining node supports the log format version that the shard uses. Otherwise its replica would stop
     /// immediately.
     pub(super) async fn may_join(&self, replica: &Replica, node: NodeId) -> Result<(), ChangeResponse> {
         let on = replica.version();

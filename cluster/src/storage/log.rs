@@ -40,13 +40,13 @@ struct Shared {
     /// Buffered writes that will share the next flush. Never lock `inner` while holding this lock.
     waiting: Mutex<Vec<Waiter>>,
     fail_stop: FailStop,
-    /// Bytes given to `append` and not yet flushed.
+    /// The number of bytes passed to `append` that are not yet flushed to disk.
     unflushed_bytes: Mutex<usize>,
     flushed_some: Condvar,
 }
 
 struct Inner {
-    /// `None` once closed.
+    /// The underlying `raft-log` instance, or `None` once the log is closed.
     log: Option<RaftLog>,
     in_flight: bool,
 }

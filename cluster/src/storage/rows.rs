@@ -91,10 +91,10 @@ struct Queue {
     /// Complete batches, oldest first. Each remains here until it is written to sled.
     closed: VecDeque<Arc<WriteBatch>>,
     bytes: usize,
-    /// The sequence numbers of the last queued write and of the last write stored in sled.
+    /// The sequence number of the last queued write.
     queued: u64,
     written: u64,
-    /// Each shard's applied index, as of the queued writes and as of those stored in sled.
+    /// The log index of each shard's last queued write.
     applied_queued: BTreeMap<ShardId, u64>,
     applied_written: BTreeMap<ShardId, u64>,
     /// The number of callers that are waiting for the queue to be written.
@@ -120,7 +120,8 @@ impl Queue {
 struct Found<'a> {
     from: &'a [u8],
     until: &'a [u8],
-    /// `rows` is complete only up to this many live rows.
+    /// The number of rows that the scan must return, not counting deleted ones. Beyond that number, `rows` may be
+    /// incomplete.
     limit: usize,
     rows: BTreeMap<Vec<u8>, Bytes>,
 }
@@ -335,7 +336,7 @@ impl Shared {
     }
 }
 
-/// Returns the table's last run that starts at or before `key`.
+/// Returns the last run (consecutive rows stored as one value) that starts at or before `key` in the same table.
 fn run_before(db: &sled::Db, key: &[u8]) -> sled::Result<Option<(sled::IVec, sled::IVec)>> {
     db.range(&key[..5]..=key).next_back().transpose()
 }
@@ -417,7 +418,7 @@ impl RowStore for SledRows {
         Ok(self.shared.durable.read().get(&shard).copied().unwrap_or(0))
     }
 
-    /// Reads only the rows stored in sled, so call `barrier` with `up_to` first.
+    /// Exports a page of rows. Queued rows are not included, so first call `barrier` for the log index `up_to`.
     fn export(
         &self,
         shard: ShardId,

@@ -23,7 +23,8 @@ pub(super) const SCHEMA_KEY: &[u8] = b"k";
 pub(super) const SCHEMA: u16 = 2;
 const EXPORT_SCHEMA: u16 = 1;
 const REMOVED: u64 = 1 << 63;
-/// The size of the sequence number and length that precede each row in a run.
+/// The size in bytes of the sequence number and length that precede each row in a run (consecutive rows stored as one
+/// value).
 pub(super) const IN_RUN_HEAD_BYTES: usize = 12;
 
 pub(super) fn applied_key(shard: ShardId) -> [u8; 4] {
@@ -36,7 +37,7 @@ pub(super) fn row_key(shard: ShardId, table: u8, key: &[u8]) -> Vec<u8> {
     row_key
 }
 
-/// Replaces the content of `room` with a row's full key.
+/// Replaces the content of the buffer `room` with a row's full key: shard, table and `key`.
 pub(super) fn put_row_key(room: &mut Vec<u8>, shard: ShardId, table: u8, key: &[u8]) {
     room.clear();
     room.extend_from_slice(&applied_key(shard));
@@ -49,12 +50,13 @@ pub(super) fn shard_end(shard: ShardId) -> Option<[u8; 4]> {
     shard.0.checked_add(1).map(u32::to_be_bytes)
 }
 
-/// Returns whether the row with this full key belongs to a table of runs.
+/// Returns whether `key`, which includes the shard and table, belongs to a table that packs consecutive rows into one
+/// value.
 pub(super) fn is_in_run(key: &[u8]) -> bool {
     key.get(4).is_some_and(|table| *table >= RUN_TABLES_FROM)
 }
 
-/// Splits a key into the prefix that the rows of a run share and the row's sequence number.
+/// Splits a row's key into its prefix, which consecutive rows share, and its trailing sequence number.
 pub(super) fn split_run_key(key: &[u8]) -> io::Result<(&[u8], u64)> {
     match key.split_last_chunk::<8>() {
         Some((shared, number)) if shared.len() >= 5 => Ok((shared, u64::from_be_bytes(*number))),
@@ -62,7 +64,8 @@ pub(super) fn split_run_key(key: &[u8]) -> io::Result<(&[u8], u64)> {
     }
 }
 
-/// Appends a row to a run. The stored value is passed in two parts.
+/// Appends a row to `run`, a value that packs consecutive rows. The row is stored as its sequence number, its length,
+/// `head` and `value`.
 pub(super) fn add_to_run(run: &mut Vec<u8>, number: u64, [head, value]: [&[u8]; 2]) {
     let length = head.len() + value.len();
     run.reserve(IN_RUN_HEAD_BYTES + length);
@@ -73,7 +76,7 @@ pub(super) fn add_to_run(run: &mut Vec<u8>, number: u64, [head, value]: [&[u8]; 
     run.extend_from_slice(value);
 }
 
-/// Returns the sequence number and stored value of each row of a run, in order.
+/// Decodes a value that packs consecutive rows, and returns each row's sequence number and stored value in order.
 fn read_run(mut run: &[u8]) -> impl Iterator<Item = io::Result<(u64, &[u8])>> {
     std::iter::from_fn(move || {
         if run.is_empty() {
@@ -131,7 +134,8 @@ pub(super) fn stored_parts(index: u64, row: &Row) -> ([u8; 8], &[u8]) {
     }
 }
 
-/// Checks a row against the size limits and the rules for tables of runs.
+/// Checks a row against the size limits and, if its table packs consecutive rows into one value, against that table's
+/// restrictions.
 pub(super) fn check(row: &Row) -> io::Result<()> {
     let value_len = row.value.as_ref().map_or(0, |value| value.len());
     if value_len > limits::ROW_VALUE_MAX_BYTES || row.key.len() > limits::ROW_KEY_MAX_BYTES {

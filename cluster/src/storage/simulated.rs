@@ -55,9 +55,9 @@ pub struct SimulatedDisk {
 struct Disk {
     behavior: DiskBehavior,
     random: SmallRng,
-    /// Incremented by every crash, which invalidates the engines opened before it.
+    /// The number of crashes so far. A log or row store that was opened before the latest crash is invalid.
     lives: u64,
-    /// Whether flushes fail, which stops their engine.
+    /// Whether flushes fail. A failed flush stops the log or row store that requested it.
     fail_flushes: bool,
     /// Whether the disk is full.
     full: bool,

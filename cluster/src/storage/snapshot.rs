@@ -57,7 +57,7 @@ pub struct SnapshotStore {
 struct Inner {
     folder: PathBuf,
     shard: ShardId,
-    /// Oldest first.
+    /// The complete snapshots on disk, oldest first.
     published: Mutex<Vec<SnapshotInfo>>,
     partial_count: AtomicU64,
     fail_stop: FailStop,

@@ -6,7 +6,7 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Serialize};
 
-/// The maximum length of a DNS name.
+/// The maximum length of a DNS name, in bytes.
 const NAME_MAX_BYTES: usize = 253;
 
 /// The address at which a peer listens, such as `10.0.0.1:7000` or `kaiwa-1.example:7000`.

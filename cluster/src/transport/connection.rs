@@ -17,7 +17,8 @@ use super::tls::TlsContext;
 use crate::transport::{NodeId, PeerAddress, Purpose};
 use crate::version::UNRECORDED;
 
-/// The prefix of the message with which builds of format [`UNRECORDED`] reject a hello of a different format.
+/// The prefix of the message with which old builds (data format [`UNRECORDED`]) reject a handshake from a build with a
+/// different format.
 const UNRECORDED_REFUSAL: &[u8] = b"the peer speaks protocols";
 
 /// The timeouts and retry intervals of a link to a peer.
@@ -25,11 +26,12 @@ const UNRECORDED_REFUSAL: &[u8] = b"the peer speaks protocols";
 pub(super) struct LinkTimeouts {
     /// The time limit for the TCP connect, the TLS handshake and the hello exchange combined.
     pub handshake: Duration,
-    /// The interval between liveness checks. The connecting side sends a ping on every second tick.
+    /// The interval between liveness checks. The connecting side sends a ping on every other check.
     pub tick: Duration,
-    /// The number of ticks without data from the peer after which the connection is closed.
+    /// The number of liveness checks without data from the peer after which the connection is closed.
     ///
-    /// Ticks are counted instead of elapsed time so that a process that was suspended does not consider its peers dead.
+    /// Checks are counted instead of elapsed time so that a process that was suspended does not consider its peers
+    /// dead.
     pub silent_ticks: u32,
     /// The initial delay between connection attempts.
     pub backoff_min: Duration,
@@ -109,8 +111,8 @@ impl Identity {
         }
     }
 
-    /// Returns whether a peer's cluster ID is compatible with the local one. It is if they are equal or either is
-    /// unset.
+    /// Returns whether a peer's cluster ID is compatible with the local one, which means that they are equal or either
+    /// is unset.
     pub(super) fn same_cluster(&self, theirs: Option<[u8; 16]>) -> bool {
         match (*self.cluster.read(), theirs) {
             (Some(ours), Some(theirs)) => ours == theirs,

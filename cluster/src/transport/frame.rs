@@ -18,7 +18,7 @@ use crate::transport::Purpose;
 
 /// The version of the frame header's layout.
 pub(super) const SCHEMA: u16 = 1;
-/// The size of a frame header, including the length prefix.
+/// The size of a frame header in bytes, including the length prefix.
 pub(super) const HEADER_BYTES: usize = 18;
 const MAGIC: [u8; 8] = *b"kaiwalnk";
 /// The purpose value of a probe connection, which is closed right after the handshake.
@@ -27,7 +27,8 @@ pub(super) const PURPOSE_PROBE: u8 = 255;
 const READ_BYTES: usize = 64 << 10;
 /// The read buffer grows when its spare capacity falls below this many bytes.
 const READ_SPARE_MIN: usize = 4 << 10;
-/// The largest body that is copied out of the read buffer. Larger bodies share the buffer's allocation.
+/// The size in bytes of the largest frame body that is copied out of the read buffer. Larger bodies share the buffer's
+/// allocation.
 const COPY_MAX_BYTES: usize = 16 << 10;
 
 /// The type of a frame. The numeric values are part of the wire format and must never change.
@@ -274,7 +275,8 @@ pub(super) enum HelloError {
     Body(#[from] codec::CodecError),
 }
 
-/// Returns the start of every hello. Its layout never changes, so that any two builds can tell whether their formats differ.
+/// Returns the prefix of every handshake message: a magic number and the data format. Its layout never changes, so that
+/// any two builds can tell whether their formats differ.
 fn hello_prefix(format: u16) -> BytesMut {
     let mut body = BytesMut::new();
     body.put_slice(&MAGIC);
@@ -285,14 +287,15 @@ fn hello_prefix(format: u16) -> BytesMut {
 }
 
 impl Hello {
-    /// Encodes the hello of a build of `format`.
+    /// Encodes this handshake message as a frame. `format` is the sender's data format number.
     pub(super) fn to_frame(&self, format: u16) -> Frame {
         let mut body = hello_prefix(format);
         body.put_slice(&codec::encode(self));
         Frame::control(FrameType::Hello, 0, body.freeze())
     }
 
-    /// Encodes the answer to a peer with another format. It reveals nothing but `format`.
+    /// Encodes the handshake response for a peer whose data format differs. It reveals nothing but this node's
+    /// `format`.
     pub(super) fn format_only(format: u16) -> Frame {
         Frame::control(FrameType::Hello, 0, hello_prefix(format).freeze())
     }

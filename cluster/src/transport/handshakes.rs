@@ -17,7 +17,7 @@ use tokio_util::sync::CancellationToken;
 use crate::limits::{HANDSHAKES_MAX, HANDSHAKES_OF_MEMBERS_MAX, INBOUND_MAX};
 use crate::transport::{NodeId, PeerAddress};
 
-/// The handshake slots of one listener, and the addresses known to belong to cluster members.
+/// One listener's handshakes in progress, and the addresses known to belong to cluster members.
 #[derive(Default)]
 pub(super) struct Handshakes {
     known: RwLock<KnownPeers>,
@@ -30,7 +30,7 @@ struct KnownPeers {
     nodes: BTreeSet<NodeId>,
     /// The IP addresses that members advertise.
     told: BTreeSet<IpAddr>,
-    /// Other IP addresses from which members have completed a handshake.
+    /// IP addresses that members do not advertise but from which they have completed a handshake.
     seen: BTreeMap<IpAddr, NodeId>,
 }
 
@@ -41,7 +41,7 @@ struct Slots {
     taken: BTreeMap<u64, CancellationToken>,
 }
 
-/// A guard for a handshake in progress. Dropping it frees its slot.
+/// A guard that counts a handshake toward the concurrency limit until it is dropped.
 pub(super) struct Handshake {
     handshakes: Arc<Handshakes>,
     of_member: bool,
@@ -81,7 +81,8 @@ impl Handshakes {
         known.told.contains(&from) || known.seen.contains_key(&from)
     }
 
-    /// Acquires a slot for a connection from `from`. Returns the guard and whether an older handshake was evicted.
+    /// Registers a handshake from the address `from`. Returns its guard, and whether an older handshake was canceled to
+    /// stay within the concurrency limit.
     pub(super) fn begin(self: &Arc<Self>, from: IpAddr) -> (Handshake, bool) {
         let of_member = self.is_known(from.to_canonical());
         let release = CancellationToken::new();

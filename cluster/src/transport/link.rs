@@ -408,7 +408,7 @@ impl Link {
     }
 }
 
-/// Sends a ping on every second tick and records the round-trip time.
+/// Sends a ping to the peer on every other liveness check and records the round-trip time.
 struct Pings {
     sent: u64,
     sent_at: Instant,

@@ -12,7 +12,8 @@ use super::frame::{Frame, HEADER_BYTES};
 
 /// The number of bytes that the writer dequeues per batch. The last frame of a batch may exceed it.
 const ROUND_BYTES: usize = 256 << 10;
-/// The largest body that is copied into the write buffer. Larger bodies are written directly.
+/// The size in bytes of the largest frame body that is copied into the write buffer. Larger bodies are written
+/// directly.
 const COPY_MAX_BYTES: usize = 16 << 10;
 
 /// The reason a frame could not be queued for sending.
@@ -115,8 +116,8 @@ impl Outbox {
         self.filled.notify_one();
     }
 
-    /// Waits for frames and moves about [`ROUND_BYTES`] of them at most into `round`. Returns `false` once the queue is
-    /// closed and empty.
+    /// Waits for queued frames and moves them into `round`, stopping at about [`ROUND_BYTES`] bytes. Returns `false`
+    /// once the queue is closed and empty.
     async fn take(&self, round: &mut Vec<Frame>) -> bool {
         loop {
             {

@@ -138,7 +138,8 @@ impl Truth {
         life.is_some_and(|life| !life.is_dead && !life.stops && life.deaths == deaths && life.incarnation > 0)
     }
 
-    /// Records a frame received by node `at`, and checks that it is in order and not a duplicate.
+    /// Records that a node received a frame, and checks that the frame is in order and not a duplicate. `at` is the
+    /// receiver's node ID.
     pub(super) fn record_received(&self, at: u64, from: Caller, purpose: Purpose, number: u64) {
         let state = &mut *self.0.lock();
         state.note("came", &[at, from.node.0, number]);
@@ -216,7 +217,8 @@ impl Truth {
         });
     }
 
-    /// Records that a flooded link accepted `taken` frames, and checks this against the queue limit `most`.
+    /// Records how many frames a flooded link accepted (`taken`), and checks that number against the queue limit
+    /// (`most`).
     pub(super) fn flooded(&self, from: u64, taken: usize, most: usize) {
         let state = &mut *self.0.lock();
         state.note("flooded", &[from, taken as u64]);
@@ -229,7 +231,8 @@ impl Truth {
         self.0.lock().note("busy", &[]);
     }
 
-    /// Checks that every node received a reply from every other node within the period `lately` before `now`.
+    /// Checks that every node has recently received a reply from every other node. `lately` is how far before `now` the
+    /// reply may be.
     pub(super) fn demand_service(&self, lately: Duration, now: Duration) {
         let state = &mut *self.0.lock();
         for from in super::NODES {

@@ -37,7 +37,8 @@ struct Files {
 pub(super) struct NodeFiles(Arc<Mutex<Files>>);
 
 impl NodeFiles {
-    /// Returns a handle to the files for one run of the node's process. Operations fail once `lives` is false.
+    /// Returns a handle to the files for one run of the node's process. Its operations fail once the process has
+    /// crashed, which clears the `lives` flag.
     pub(super) fn in_life(&self, lives: Arc<AtomicBool>, disk: SimulatedDisk, oracle: Oracle) -> LifeFiles {
         LifeFiles {
             files: self.clone(),
@@ -57,8 +58,8 @@ impl NodeFiles {
         newest.map(|newest| newest.damaged = true).is_some()
     }
 
-    /// Discards the newest snapshots while they are corrupt, as the real store does on open. Returns the position of
-    /// the newest intact one.
+    /// Discards corrupt snapshots, newest first, until it finds an intact one, as the real store does on open. Returns
+    /// the log position of that snapshot.
     pub(super) fn set_damaged_aside(&self, shard: ShardId) -> Option<LogPosition> {
         let mut files = self.0.lock();
         let snapshots = files.snapshots.entry(shard).or_default();

@@ -1,7 +1,7 @@
 //! The simulated cluster, shared by the simulation tests and the known-bug tests.
 //!
 //! ```text
-//!   run (a seed) ──► world: nodes on simulated disks, links and clocks ──► oracle ──► invariants, A to K
+//!   run (a seed) ──► world: nodes on simulated disks, links and clocks ──► oracle ──► invariant checks
 //!                      ▲            ▲
 //!                   clients       faults
 //! ```

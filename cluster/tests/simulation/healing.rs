@@ -20,8 +20,7 @@ const CHANGES_WITHIN: Duration = Duration::from_secs(40);
 const AGAIN: Duration = Duration::from_millis(50);
 
 impl World {
-    /// Removes all faults, and checks that the cluster recovers (invariant I) and that every replica has the expected
-    /// data.
+    /// Removes all faults, and checks that the cluster recovers and that every replica has the expected data.
     pub(super) async fn heal(&self, changes: JoinHandle<()>) {
         self.take_faults_away().await;
         if tokio::time::timeout(CHANGES_WITHIN, changes).await.is_err() {

@@ -104,7 +104,7 @@ pub(super) struct Pieces {
 struct State {
     random: SmallRng,
     endpoints: BTreeMap<NodeId, Endpoint>,
-    /// The number of active faults that cut each `(from, to)` direction. `held` counts holds in the same way.
+    /// The number of active faults that drop all frames in each `(from, to)` direction.
     cut: BTreeMap<(NodeId, NodeId), u32>,
     held: BTreeMap<(NodeId, NodeId), u32>,
     connections: BTreeMap<(NodeId, NodeId, Purpose), Connection>,
@@ -116,7 +116,7 @@ struct State {
 #[derive(Clone)]
 pub(super) struct Net {
     state: Arc<Mutex<State>>,
-    /// Wakes waiting frames when a held link is released.
+    /// Wakes delayed frames when a stalled link resumes.
     let_go: Arc<watch::Sender<()>>,
     pub(super) pieces: Arc<watch::Sender<Pieces>>,
     oracle: Oracle,
@@ -451,7 +451,8 @@ impl State {
         self.numbers
     }
 
-    /// Returns whether two nodes can connect, which requires that neither direction is cut or held.
+    /// Returns whether two nodes can connect, which requires that no fault drops or stalls the frames in either
+    /// direction.
     fn reaches(&self, from: NodeId, to: NodeId) -> bool {
         let stopped = |way| self.cut.contains_key(&way) || self.held.contains_key(&way);
         !stopped((from, to)) && !stopped((to, from))

@@ -118,7 +118,8 @@ impl Oracle {
         self.judge(seen, verdict);
     }
 
-    /// Records that a replica applied a batch of commands, and checks the Raft, origin and agreement invariants.
+    /// Records that a replica applied a batch of commands. Checks that Raft's safety properties hold, that each command
+    /// came from a client and is applied once, and that the replicas agree.
     pub(super) fn applied(&self, node: u64, index: u64, term: u64, digest: u64, commands: &[CommandId]) {
         let seen = &mut *self.seen.lock();
         self.note(seen, &[4, node, index, digest]);
@@ -264,7 +265,8 @@ impl Oracle {
         seen.reads.seen_up_to(index);
     }
 
-    /// Checks that a node's final state contains every acknowledged command and matches its `rows`.
+    /// Checks that a node's final state contains every acknowledged command and matches `rows`, the commands found in
+    /// its key-value store.
     pub(super) fn ends_with(&self, node: u64, rows: &BTreeSet<CommandId>) {
         let seen = &mut *self.seen.lock();
         let state = seen.states.get(&node).cloned().unwrap_or_default();

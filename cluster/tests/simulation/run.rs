@@ -40,8 +40,8 @@ impl Settings {
         }
     }
 
-    /// Returns the initial number of nodes. Every fourth seed uses five, so that bridge and ring partitions are
-    /// meaningful.
+    /// Returns the initial number of nodes. Every fourth seed uses five, which allows partial network partitions that
+    /// three nodes cannot form.
     pub(crate) fn nodes(&self) -> u64 {
         if self.seed % 4 == 3 { 5 } else { 3 }
     }

@@ -34,7 +34,8 @@ pub(crate) struct Ledger {
     lacks_new_commands: bool,
 }
 
-/// Returns the first version that has a ledger command. `garbage` never decodes, and `new…` decodes only in some builds.
+/// Returns the oldest log format version that supports a test command. Always fails for the command `garbage`, and for
+/// commands that start with `new` if `lacks_new_commands` is set.
 fn decode(command: &[u8], lacks_new_commands: bool) -> Result<u16, CodecError> {
     if command == b"garbage" || (lacks_new_commands && command.starts_with(b"new")) {
         return Err(CodecError::Malformed("unknown command".to_owned()));
@@ -372,8 +373,8 @@ pub(crate) async fn propose_each(shards: &Shards, shard: ShardId, numbers: std::
     commands
 }
 
-/// Proposes a command, retrying on any error until [`DEADLINE`]. Retries are safe because ledger commands are
-/// idempotent.
+/// Proposes a command, retrying on any error until [`DEADLINE`]. Retries are safe because the test state machine's
+/// commands are idempotent.
 pub(crate) async fn propose_surely(shards: &Shards, shard: ShardId, command: &str) -> Proposed {
     let started = Instant::now();
     loop {

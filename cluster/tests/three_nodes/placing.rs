@@ -43,7 +43,8 @@ async fn settled(
     }
 }
 
-/// Asserts that each shard's voters have all commands in `said`, and that no other node has rows for the shard.
+/// Asserts that each shard's voters have all the expected commands (`said`), and that no other node stores rows for the
+/// shard.
 async fn all_is_where_it_belongs(cluster: &Cluster, voters: &BTreeMap<ShardId, BTreeSet<NodeId>>, said: &[String]) {
     for (shard, voters) in voters {
         let holders: Vec<u64> = voters.iter().map(|node| node.0).collect();

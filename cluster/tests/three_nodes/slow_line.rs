@@ -24,7 +24,8 @@ struct State {
     is_cut: bool,
     /// The nodes whose withheld replies are delivered anyway.
     let_through: BTreeSet<NodeId>,
-    /// The reply handles of inbound calls received during the cut. Holding them keeps the callers waiting.
+    /// The reply handles of calls received while the node is cut off from its peers. Holding them keeps the callers
+    /// waiting.
     inbound: Vec<Reply>,
     /// The number of replies withheld so far, by peer and frame kind.
     kept: BTreeMap<(NodeId, u16), usize>,
@@ -39,7 +40,7 @@ impl Line {
         Self(Arc::new(watch::channel(State::default()).0))
     }
 
-    /// Wraps the transport of `environment`, so that the node's calls pass through this line.
+    /// Wraps the transport of `environment`, so that this handle controls the node's calls.
     pub(super) fn under(&self, environment: &mut Environment) {
         let line = self.clone();
         let connect = std::mem::replace(&mut environment.connect, Box::new(|_| unreachable!("replaced below")));

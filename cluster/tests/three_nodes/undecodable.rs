@@ -9,7 +9,8 @@ use super::harness::{Cluster, propose, propose_each, propose_surely};
 
 const SHARD: ShardId = ShardId(1);
 
-/// Starts the stopped node 3 as a build with or without the `new…` commands.
+/// Starts the stopped node 3. If `lacks_new_commands` is set, it simulates a build that cannot decode commands that
+/// start with `new`.
 async fn start_third(cluster: &mut Cluster, lacks_new_commands: bool) {
     cluster.nodes.get_mut(&3).unwrap().lacks_new_commands = lacks_new_commands;
     cluster.open(3).await;

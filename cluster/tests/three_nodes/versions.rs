@@ -12,7 +12,8 @@ use super::harness::{Cluster, Spoil, propose_surely};
 
 const SHARD: ShardId = ShardId(1);
 
-/// Starts a cluster of builds that read only version 1, and replaces each with a build that also reads version 2.
+/// Starts a cluster that supports only version 1 of the log format, then restarts each node as a build that also
+/// supports version 2.
 async fn with_newer_builds(auto_upgrade_after: Option<Duration>) -> Cluster {
     let mut cluster = Cluster::start_changed(1, move |config| {
         config.snapshot_entries = 30;
@@ -27,7 +28,7 @@ async fn with_newer_builds(auto_upgrade_after: Option<Duration>) -> Cluster {
     cluster
 }
 
-/// Restarts `node` as a build that supports the log versions in `reads`.
+/// Restarts `node` as a build that supports the given range of log format versions.
 async fn replace(cluster: &mut Cluster, node: u64, reads: Versions) {
     cluster.close(node).await;
     if let Some(node) = cluster.nodes.get_mut(&node) {

@@ -110,7 +110,8 @@ impl<'a> Index<'a> {
         }
     }
 
-    /// Records the `use` tree that starts `tokens` and continues `path`. Returns the number of its tokens.
+    /// Records the `use` tree at the start of `tokens`, with `path` as its prefix. Returns the number of tokens in the
+    /// tree.
     fn scan_use(&mut self, module: &[&'a str], mut path: Path<'a>, tokens: &[&'a str]) -> usize {
         match *tokens {
             ["{", ..] => {

@@ -1,2 +1,3 @@
-//! Enables the union of the features that the workspace uses of each dependency, so that `cargo test --package X` reuses the
-//! workspace build. Every crate has it as a dev-dependency. See <https://docs.rs/cargo-hakari/latest/cargo_hakari/about/>.
+//! Enables every dependency feature that any workspace crate uses, so that `cargo test --package X` reuses the
+//! workspace build. Every crate has this one as a dev-dependency. See
+//! <https://docs.rs/cargo-hakari/latest/cargo_hakari/about/>.

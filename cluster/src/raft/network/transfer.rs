@@ -62,8 +62,8 @@ enum TransferFrame {
 /// The receiver's response to a snapshot transfer message.
 #[derive(Serialize, Deserialize)]
 enum TransferResponse {
-    /// The message was accepted. In response to `Begin`, contains the index up to which the receiver's rows are
-    /// durable.
+    /// The message was accepted. In response to `Begin`, contains the log index up to which the receiver's key-value
+    /// rows are already on disk.
     Continue(u64),
     /// The response to `Finish`. The snapshot was installed, or was rejected because the receiver has a higher vote.
     Installed(SnapshotResponse<TypeConfig>),
@@ -121,7 +121,7 @@ async fn send_frame(route: &Route<'_>, piece: TransferFrame) -> Result<TransferR
     }
 }
 
-/// Sends a snapshot with the rows that the receiver lacks.
+/// Sends a snapshot to a peer, along with the key-value rows that the peer lacks.
 pub(crate) async fn send(
     links: &Links,
     target: NodeId,

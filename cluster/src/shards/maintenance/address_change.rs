@@ -175,8 +175,8 @@ impl Inner {
         Ok(true)
     }
 
-    /// Writes new node addresses to the memberships of the shards that this node leads, and stops tracking those that
-    /// all local shards have.
+    /// Writes changed node addresses to the memberships of the shards that this node leads. Stops tracking an address
+    /// once every local shard has recorded it.
     async fn write_addresses(&self) {
         let moved = self.addresses.moved.lock().clone();
         for (node, address) in moved {

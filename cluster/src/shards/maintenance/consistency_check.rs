@@ -38,11 +38,11 @@ struct CheckState {
     next: u64,
     /// The last log index at which all members had the same digest.
     agreed: u64,
-    /// The last checkpoint index at which all members had the same full-state hash.
+    /// The last log index at which all members reported the same hash of their entire state.
     full_agreed: u64,
     /// The time of the last mismatch. Checks pause afterward, to let a resync start and to limit repeated alerts.
     differed: Option<Instant>,
-    /// The time of the last checkpoint and the applied index after it.
+    /// When the leader last requested a full-state comparison (a checkpoint), and its applied log index afterward.
     checkpoint: Option<(Instant, u64)>,
 }
 
@@ -101,7 +101,8 @@ fn compare_digests(digests: &BTreeMap<NodeId, u64>, voters: &BTreeSet<NodeId>) -
 }
 
 impl Inner {
-    /// Writes a checkpoint entry if the check interval has elapsed and entries were applied since the last checkpoint.
+    /// Writes an empty log entry (a checkpoint) that makes every replica hash its full state. Does nothing unless the
+    /// check interval has elapsed and entries were applied since the last checkpoint.
     async fn write_checkpoint(&self, replica: &Replica, compared: &mut CheckState) {
         let (Some(every), applied) = (self.consistency_check_interval, replica.mark.borrow().index) else {
             return;

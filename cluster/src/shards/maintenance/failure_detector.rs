@@ -22,12 +22,14 @@ use crate::shard::Replica;
 use crate::shards::Inner;
 use crate::transport::NodeId;
 
-/// The number of polls per `election_min_ms`. A leader that is silent for this many polls is considered dead.
+/// The number of liveness checks per minimum election timeout. A leader that is not heard from for this many checks is
+/// considered dead.
 const CHECKS: u32 = 12;
-/// The number of silent polls after which the leader is probed on every poll.
+/// The number of liveness checks without a message from the leader after which this node probes the leader on every
+/// check.
 const SUSPECT_AFTER: u32 = CHECKS / 2;
-/// The number of silent polls after which this node confirms a leader's failure. It is below `CHECKS` because nodes do
-/// not poll in sync.
+/// The number of liveness checks without a message from the leader after which this node agrees with a peer that the
+/// leader has failed. It is below `CHECKS` because nodes do not check at the same moment.
 const CONFIRM_AFTER: u32 = CHECKS - 2;
 
 /// A detector of unresponsive leaders that counts the polls since each leader was last heard from.
@@ -43,7 +45,8 @@ impl FailureDetector {
         self.0.lock().get(&node).is_some_and(|looks| *looks >= CONFIRM_AFTER)
     }
 
-    /// Increments the silent poll count of each of `leaders`, stops tracking all other nodes, and returns the counts.
+    /// Adds one missed liveness check to the count of each node in `leaders`, stops tracking all other nodes, and
+    /// returns the counts.
     fn check(&self, leaders: BTreeSet<NodeId>) -> BTreeMap<NodeId, u32> {
         let mut all = self.0.lock();
         let one_more = |leader| (leader, all.get(&leader).map_or(1, |looks| looks.saturating_add(1)));

@@ -19,7 +19,8 @@ use tokio::time::{MissedTickBehavior, interval};
 
 use crate::shards::Inner;
 
-/// Triggers the heartbeats of all local leaders and pauses unneeded ticks, once per `heartbeat_interval`.
+/// Once per `heartbeat_interval`, sends the heartbeats of all shards that this node leads, and pauses openraft's own
+/// timer on replicas that do not need it.
 pub(crate) async fn run(inner: Arc<Inner>, heartbeat_interval: Duration) {
     let mut rounds = interval(heartbeat_interval);
     rounds.set_missed_tick_behavior(MissedTickBehavior::Delay);

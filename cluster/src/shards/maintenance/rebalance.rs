@@ -102,8 +102,8 @@ mod tests {
 
     use super::*;
 
-    /// Returns the `(shard, target)` that node `own` would transfer, given three voters and the leaders of shards 0, 1
-    /// and so on.
+    /// Returns the shard whose leadership node `own` would transfer, and the target node. The cluster has three voters,
+    /// and `leaders[i]` leads shard `i`.
     fn handed(own: u64, leaders: &[u64]) -> Option<(u32, u64)> {
         let led = |leader: &u64| {
             let voters = [1, 2, 3].map(NodeId).into();

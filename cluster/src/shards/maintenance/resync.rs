@@ -75,8 +75,8 @@ impl Resyncs {
 }
 
 impl Inner {
-    /// Closes a replica that has diverged from the majority and starts rebuilding it, including its rows if `with_rows`
-    /// is set.
+    /// Closes a replica that has diverged from the majority and starts rebuilding it from the leader. If `with_rows` is
+    /// set, its rows in the key-value store are rebuilt too.
     pub(crate) async fn resync(self: &Arc<Self>, shard: ShardId, with_rows: bool) {
         let Some(replica) = self.replica(shard) else {
             return;

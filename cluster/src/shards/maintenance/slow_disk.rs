@@ -89,8 +89,8 @@ impl Inner {
     }
 }
 
-/// Chooses the voter with the fastest disk to replace a leader whose log flushes take `own`. Ties go to the first in
-/// `answers`.
+/// Chooses the voter with the fastest disk as the next leader. `own` is the current leader's log flush latency. Ties go
+/// to the first voter in `answers`.
 ///
 /// Returns `None` if no voter is much faster, or if any voter recently gave up the shard because of a slow disk.
 fn successor(own: Duration, answers: &[(NodeId, FlushesResponse)]) -> Option<NodeId> {

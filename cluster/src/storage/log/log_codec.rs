@@ -15,7 +15,8 @@ use crate::storage::LogPosition;
 
 const POSITION_MARK: u8 = b'P';
 const ENTRY_MARK: u8 = b'E';
-/// Long enough that the shortest vote is no shorter than a position; see [`read_header`].
+/// The marker at the start of an encoded vote. Its length ensures that a vote is never shorter than an encoded log
+/// position, which [`read_header`] relies on.
 pub(super) const VOTE_MARK: [u8; 8] = *b"kaiwa-vo";
 
 /// Reads and verifies a fixed-size header whose last four bytes are a CRC-32 of the rest.
@@ -115,12 +116,13 @@ impl Decode for WalEntry {
 /// `raft-log` requires ordered votes, but the vote's bytes are opaque, so each record carries an increasing number.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct WalVote {
-    /// The vote counter in the high bits, and the flush counter in the low [`FLUSH_BITS`].
+    /// A counter of saved votes in the high bits, and a counter of log flushes in the low [`FLUSH_BITS`] bits.
     number: u64,
     pub bytes: Bytes,
 }
 
-/// Enough for a thousand flushes a second over 34 years.
+/// The width in bits of the flush counter in a vote record. It is enough for a thousand flushes per second for 34
+/// years.
 const FLUSH_BITS: u32 = 40;
 
 impl WalVote {

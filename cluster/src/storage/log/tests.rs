@@ -185,7 +185,7 @@ fn purged_files_are_deleted() {
 
 #[test]
 fn torn_tail_is_truncated() {
-    /// The size of a flush marker: record type, header, one-byte vote and checksum.
+    /// The size in bytes of the record that ends each flush: record type, header, one-byte vote and checksum.
     const MARK_BYTES: u64 = 4 + 24 + 1 + 8;
     let dir = temp_dir();
     let (file, whole) = {
@@ -222,7 +222,8 @@ fn torn_tail_is_truncated() {
     }
 }
 
-/// A power failure persists only some unsynced pages. The same holes in older records are corruption.
+/// Pages that a power failure left unwritten in the last flush are truncated. Zeroed pages in earlier flushes are
+/// reported as corruption.
 #[test]
 fn torn_flush_is_truncated_but_corruption_is_reported() {
     const PAGE: usize = 4096;

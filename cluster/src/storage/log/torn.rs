@@ -26,10 +26,10 @@ use raft_log::{RaftLogAction, RaftLogRecord, WALRecord};
 use super::RaftLog;
 use super::log_codec::{VOTE_MARK, WalTypes, WalVote};
 
-/// The page size, which is assumed to be the unit of atomic disk writes.
+/// The page size in bytes. A page is assumed to be the unit of atomic disk writes.
 const PAGE: usize = 4096;
-/// The size of a record's type field. It is mostly zeros, so this many zeros at the end of a page do not indicate a
-/// hole.
+/// The size of a record's type field in bytes. The field is mostly zeros, so this many zeros at the end of a page do
+/// not indicate a lost write.
 const TYPE_BYTES: usize = 4;
 
 /// Opens the log, truncating the last flush if a power failure tore it.
@@ -88,7 +88,8 @@ fn whole_records(bytes: &[u8]) -> Option<(usize, u64)> {
     None
 }
 
-/// Returns whether a zeroed page, or the zeroed rest of one, lies at or after `start` and is followed by more data.
+/// Returns whether `bytes` shows a lost page write at or after offset `start`: zeros up to a page boundary, followed by
+/// more data.
 fn lacks_a_page(bytes: &[u8], mut start: usize) -> bool {
     loop {
         let end = (start / PAGE + 1) * PAGE;
@@ -102,7 +103,8 @@ fn lacks_a_page(bytes: &[u8], mut start: usize) -> bool {
     }
 }
 
-/// Returns the highest flush number found by scanning partly unreadable records.
+/// Scans `bytes`, which may contain unreadable records, for the markers that end each flush, and returns the highest
+/// flush number.
 fn newest_flush(bytes: &[u8]) -> Option<u64> {
     let starts = (0..bytes.len()).filter(|at| bytes[*at..].starts_with(&VOTE_MARK));
     starts

@@ -1,4 +1,5 @@
-//! Pending rows, held in the layout that sled will store. A row of a run is copied only once, onto the end of that run.
+//! Rows that are waiting to be written, held in the layout that sled will store. Consecutive rows that share one value
+//! (a run) are appended to it in place, so each is copied only once.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -12,26 +13,26 @@ use crate::state_machine::ShardId;
 /// The approximate memory overhead per key, in bytes.
 const ROW_OVERHEAD_BYTES: usize = 128;
 
-/// The writes for one sled batch, and the applied indexes that they reach.
+/// The writes for one sled batch, and the last log index that they cover in each shard.
 #[derive(Default)]
 pub(super) struct WriteBatch {
     /// The sequence number of the batch's last write, or 0 if it is empty.
     pub(super) last_write: u64,
     pub(super) applied: BTreeMap<ShardId, u64>,
-    /// The approximate memory use.
+    /// The approximate memory use of the batch, in bytes.
     pub(super) bytes: usize,
-    /// The size that counts toward [`limits::ROWS_BATCH_MAX`].
+    /// The weighted number of keys in the batch, which is compared with [`limits::ROWS_BATCH_MAX`].
     weight: usize,
     /// Maps each sled key to its index in `values`.
     places: BTreeMap<Vec<u8>, usize>,
     values: Vec<Value>,
-    /// Maps a run's key prefix to the index of the run with the highest sequence numbers.
+    /// For each key prefix, the index in `values` of its newest run (consecutive rows stored as one value).
     runs: HashMap<Vec<u8>, usize>,
 }
 
 struct Value {
     kept: Vec<u8>,
-    /// For a run, the sequence number of its last row.
+    /// The sequence number of the last row, if this value packs several consecutive rows.
     last: u64,
 }
 
@@ -45,7 +46,8 @@ impl WriteBatch {
         self.weight >= limits::ROWS_BATCH_MAX || self.bytes >= limits::ROWS_BATCH_MAX_BYTES
     }
 
-    /// Adds a row, given its full key and its stored value in two parts.
+    /// Adds a row to the batch. `key` includes the shard and table, and the two slices of `stored` are concatenated to
+    /// form the value.
     pub(super) fn put(&mut self, key: &[u8], stored: [&[u8]; 2]) {
         self.bytes += rows_codec::IN_RUN_HEAD_BYTES + stored[0].len() + stored[1].len();
         match rows_codec::is_in_run(key).then(|| rows_codec::split_run_key(key)) {
@@ -60,8 +62,8 @@ impl WriteBatch {
         }
     }
 
-    /// Appends a row to its run. A gap or the size limit starts a new run, so a row is always in the last run that
-    /// starts at or before it.
+    /// Appends a row to the run (consecutive rows stored as one value) that it continues. Starts a new run if the row's
+    /// sequence number is not the next one or the run is full.
     fn put_in_run(&mut self, key: &[u8], (shared, number): (&[u8], u64), stored: [&[u8]; 2]) {
         let highest = self.runs.get(shared).map(|&place| (place, &self.values[place]));
         let has_disk_space = |run: &Value| run.kept.len() + stored[1].len() <= limits::ROWS_RUN_MAX_BYTES;

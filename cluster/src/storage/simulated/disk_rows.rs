@@ -1,4 +1,4 @@
-//! The row store of a simulated disk. A barrier makes all pending rows durable at once.
+//! The key-value row store of a simulated disk. A call to `barrier` makes all pending rows durable at once.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::io;

@@ -58,8 +58,8 @@ async fn cut_off(world: &World, random: &mut SmallRng) {
     cut_for(&world.net, ways, random).await;
 }
 
-/// Returns the `(from, to)` pairs of members that `stays` rejects. `stays` receives both members' positions and the
-/// member count.
+/// Returns the `(from, to)` links between members for which the predicate `stays` returns `false`. Its arguments are
+/// both members' positions in the member list and the member count.
 fn ways_except(world: &World, stays: impl Fn(usize, usize, usize) -> bool) -> Vec<Way> {
     let all: Vec<u64> = world.members.all().into_iter().collect();
     let places = 0..all.len();

@@ -21,8 +21,8 @@ pub(in super::super) fn a_failed_replica_stops(node: u64, failed_for: Duration, 
     })
 }
 
-/// Checks that a replica stops only if `troubled`, which means that its disk has been full or has failed since the
-/// process started.
+/// Checks that a replica has not stopped without cause. `troubled` is whether its disk has been full or has failed
+/// since the process started.
 pub(in super::super) fn no_replica_stops_by_itself(node: u64, has_stopped: bool, troubled: bool) -> CheckResult {
     demand(!has_stopped || troubled, || {
         format!("K: the Raft core of node {node} stopped without a disk fault")

@@ -24,8 +24,8 @@ pub(in super::super) struct Mirror {
     /// The entries reported as flushed, which must be present when the log is reopened.
     pub(in super::super) promised: BTreeMap<u64, (u64, u64)>,
     pub(in super::super) promised_vote: Option<SavedVote>,
-    /// A counter that increases whenever the log is truncated or reopened. Flushes that began before an increase are
-    /// ignored.
+    /// The number of times that the log was truncated or reopened. A flush is ignored if this number changed while it
+    /// was in progress.
     pub(in super::super) cuts: u64,
 }
 

@@ -1,7 +1,9 @@
-//! Computes the next step toward the desired replica count, spread over all zones and balanced across nodes.
+//! Plans replica moves, one at a time, so that each shard has the desired number of replicas, spread over zones and
+//! balanced across nodes.
 //!
-//! The cost of a placement is first the sum of the squares of each shard's replicas per zone, and then the sum of the squares of each node's
-//! replicas. A replica moves only if that lowers the cost, so the moves terminate.
+//! A placement has two costs. The primary cost sums the squares of each shard's replica count per zone. Ties are broken
+//! by the sum of the squares of each node's replica count. A replica moves only if that lowers the cost, so the moves
+//! terminate.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -30,8 +32,8 @@ pub(super) struct Node {
 pub(super) type Nodes = BTreeMap<NodeId, Node>;
 type Placed = BTreeMap<ShardId, BTreeSet<NodeId>>;
 
-/// The marginal cost of one replica, as the change in the squared replica count of its zone and of its node, compared
-/// in that order.
+/// The cost of placing one replica on a node, as `(zone cost, node cost)`. Each is the change in the squared replica
+/// count, and the zone cost is compared first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct NodeLoad(i64, i64);
 

@@ -1,5 +1,5 @@
-//! The workload for invariants P and Q: customers who write while no agent is available, and replies that cannot be
-//! sent.
+//! A workload of customers who write while no agent is available, and of replies that cannot be sent. It tests that
+//! every message reaches an agent (invariant P) and that every reply is delivered or shown as failed (invariant Q).
 //!
 //! It runs in the messaging provider's tenant, which has no agent while faults are injected. An agent is added after
 //! the last fault, and every message that was accepted in the meantime must reach that agent's client.
@@ -26,11 +26,12 @@ use crate::world::SUPERVISOR;
 
 const AGENT: &str = "late";
 const ARRIVAL_INTERVAL: Duration = Duration::from_millis(700);
-/// Keeps the backlog within the agent's capacity and within what one socket may follow.
+/// The maximum number of conversations in the backlog. It stays within the agent's capacity and the number of
+/// conversations that one WebSocket may follow.
 const ARRIVALS_MAX: usize = 90;
 
-/// Returns the tenant's queues, rules and calendar in the tenant file format. Unless `staffed`, no agent
-/// serves any queue and the queue `after-hours` is closed.
+/// Returns the tenant's queues, rules and calendar in the tenant file format. If `staffed` is false, no agent serves
+/// any queue and the queue `after-hours` is closed.
 pub(crate) fn settings(staffed: bool) -> String {
     // The Unix epoch was a Thursday.
     const DAYS: [&str; 7] = ["thu", "fri", "sat", "sun", "mon", "tue", "wed"];
@@ -117,7 +118,7 @@ struct Arrivals {
     deliveries: SharedDeliveries,
     /// The names of the chat visitors who reconnect at the end of the run to read their reply.
     visitors: Vec<String>,
-    /// Conversations that may never be offered to an agent. The supervisor follows them instead.
+    /// The conversations that the supervisor follows, because routing might never offer them to an agent.
     observed: Vec<ConversationId>,
 }
 

@@ -40,7 +40,8 @@ pub struct ClientLog {
     pub customers: BTreeMap<ConversationId, Seen>,
     /// The entries that agents received, by agent name and conversation.
     pub agents: BTreeMap<(String, ConversationId), Seen>,
-    /// Offers by agent name, conversation and epoch. Parallel offers to several agents share an epoch.
+    /// The offers that agents received, by agent name, conversation and assignment epoch. Parallel offers to several
+    /// agents share an epoch.
     pub offers: BTreeMap<(String, ConversationId, Epoch), OfferNote>,
     /// The conversations whose customer disconnected permanently, and may therefore have received only a prefix of the
     /// transcript.
@@ -69,7 +70,8 @@ pub struct ClientLog {
     pub(crate) open_offers: BTreeMap<String, BTreeSet<(ConversationId, Epoch)>>,
     /// The history of client operations, for the linearizability check.
     pub recorder: Recorder,
-    /// The record of acknowledged and delivered messages, for invariants P and Q.
+    /// The record of acknowledged and delivered messages, used to check that every message and reply reached its
+    /// recipient.
     pub deliveries: SharedDeliveries,
 }
 

@@ -39,8 +39,8 @@ pub struct Pace {
     pub between: Duration,
     /// The number of clients that continuously read conversations and agents over REST.
     pub readers: usize,
-    /// How often customers use REST instead of their WebSocket: one in this many messages, or never if 0. REST requests
-    /// are not retried after a timeout.
+    /// How often customers send a message over REST instead of their WebSocket. A value of `n` selects one in `n`
+    /// messages, and 0 disables REST. REST requests are not retried after a timeout.
     pub rest_one_in: u64,
 }
 
@@ -195,8 +195,8 @@ impl Clients {
         }
     }
 
-    /// Stops all clients from sending messages, but keeps them connected. Returns whether every pending command got a
-    /// response before the timeout `within`.
+    /// Stops all clients from sending messages, but keeps them connected. Waits at most `within` for pending commands,
+    /// and returns whether all of them got a response.
     pub async fn fall_silent(&self, within: Duration) -> bool {
         self.writing.store(false, Ordering::Relaxed);
         self.stop_flapping();
@@ -208,7 +208,8 @@ impl Clients {
         tokio::time::timeout(within, settled).await.is_ok()
     }
 
-    /// Signs every agent in again. An outage longer than an agent's lease signs the agent out, and the queue would never empty.
+    /// Signs every agent in again. This is needed after a long outage, because the cluster signs out agents whose
+    /// presence lease has expired.
     pub fn sign_agents_in(&self) {
         for (agent, client) in self.connected_agents() {
             tokio::spawn(record(sign_in(&self.recorder, agent), client.sign_in()));
@@ -246,7 +247,7 @@ impl Clients {
         self.client_log.lock().await.ledger.acknowledgements()
     }
 
-    /// Returns the IDs of up to `most` conversations, newest first.
+    /// Returns the IDs of the most recent conversations, newest first. `most` limits the number of IDs.
     pub async fn newest_conversations(&self, most: usize) -> Vec<String> {
         let client_log = self.client_log.lock().await;
         let newest = client_log.conversations.keys().rev().take(most);

@@ -1,4 +1,5 @@
-//! The record that invariants P and Q check: acknowledged messages and replies, and which of them reached a client.
+//! A record of the acknowledged messages and replies, and of which ones reached their recipient. It is used to check
+//! that none was silently dropped (invariants P and Q).
 //!
 //! It contains only acknowledgments, frames that clients received and requests that the messaging provider accepted.
 //! Nothing is read from the nodes' state. Messages are identified by their text, which is unique within a run.
@@ -25,7 +26,7 @@ pub struct Deliveries {
     pub messages: BTreeMap<String, Option<Position>>,
     /// The texts of the messages that an agent's client received.
     pub shown: BTreeSet<String>,
-    /// Positions at which the customer or the tenant's closing rule ended a conversation.
+    /// The transcript positions at which a conversation was ended by its customer or by the tenant's escalation rule.
     pub ended: BTreeSet<Position>,
     /// The transcript positions of the acknowledged replies from agents and supervisors, by text.
     pub replies: BTreeMap<String, Position>,
@@ -47,8 +48,9 @@ impl Deliveries {
         self.observer_received(entry);
     }
 
-    /// Records an entry that a supervisor received by following a conversation. This does not count as showing a message to an
-    /// agent, because the harness picked the conversation and routing did not.
+    /// Records a transcript entry that a supervisor received by following a conversation. Only delivery failures and
+    /// the escalation rule's closing message are recorded. A customer message does not count as shown to an agent,
+    /// because routing did not deliver it.
     pub fn observer_received(&mut self, entry: &TranscriptEntry) {
         match &entry.content {
             EntryContent::Undelivered { of, .. } => {
@@ -90,8 +92,8 @@ impl Deliveries {
     }
 }
 
-/// Waits until `is_done` returns `true`, for at most 60 seconds. Invariants P and Q report any messages that are still
-/// missing after that.
+/// Waits until `is_done` returns `true`, for at most 60 seconds. A timeout is not an error, because the invariant
+/// checks later report any messages that are still missing.
 pub async fn wait_until(deliveries: &SharedDeliveries, is_done: impl Fn(&Deliveries) -> bool) {
     let deadline = Instant::now() + Duration::from_secs(60);
     while !is_done(&deliveries.lock()) && Instant::now() < deadline {

@@ -38,7 +38,8 @@ pub type FaultRng = ChaCha8Rng;
 /// The measured effect of an injected fault, such as the number of packets that it dropped.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FaultEffect {
-    /// The number of affected items, such as processes, packets or system calls. 0 means that the fault had no effect.
+    /// The number of items that the fault affected, such as processes, packets or system calls. It is 0 if the fault
+    /// had no effect.
     pub count: u64,
     /// The text that follows the count in the fault log, such as `packets dropped`.
     pub what: String,
@@ -86,7 +87,8 @@ pub struct Kind {
     pub name: &'static str,
     /// A one-line description of the fault, which `kaiwa-chaos list` prints.
     pub about: &'static str,
-    /// The letters of the invariants that the fault is meant to test, such as `"AHK"`.
+    /// The invariants that the fault is meant to test, as one identifying letter each, such as `"AHK"`. See
+    /// [`crate::invariants`].
     pub holds: &'static str,
     /// How much of the cluster is unavailable while the fault is active.
     pub takes: Impact,

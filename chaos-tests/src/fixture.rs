@@ -22,7 +22,8 @@ use crate::world::World;
 pub const STEP_MS: u64 = 10_000;
 /// The time from the start of a routing test case to its second deadline, in milliseconds.
 pub const SECOND_STEP_MS: u64 = 11_000;
-/// The time within which an expired timer must fire once the cluster accepts commands, in milliseconds.
+/// How late a timer may fire, in milliseconds. It is measured from the first command that the cluster accepts after the
+/// timer's deadline.
 pub const GRACE_MS: u64 = 2_000;
 
 /// The tenant's skills and queues. The durations match [`STEP_MS`] and [`SECOND_STEP_MS`].
@@ -285,7 +286,8 @@ impl Fixture {
         &self.desks[name]
     }
 
-    /// Starts `many` conversations concurrently, each from a new customer. `kind` selects the routing rule.
+    /// Starts conversations concurrently, each from a new customer. `many` is the number of conversations, and `kind`
+    /// selects the routing rule.
     ///
     /// # Errors
     /// Returns an error if the cluster does not accept one of the conversations.
@@ -293,7 +295,8 @@ impl Fixture {
         futures::future::try_join_all((0..many).map(|n| self.visitor(kind, n))).await
     }
 
-    /// Starts `many` conversations concurrently, each without a first message. `kind` selects the routing rule.
+    /// Starts conversations concurrently, each without a first message. `many` is the number of conversations, and
+    /// `kind` selects the routing rule.
     ///
     /// # Errors
     /// Returns an error if the cluster does not accept one of the conversations.
@@ -339,8 +342,8 @@ impl Fixture {
         self.rest.get(&format!("/v1/conversations/{of}")).await
     }
 
-    /// Polls a conversation until its JSON satisfies `is`, and returns that JSON. `what` names the expected state for
-    /// the error message, such as `closed`.
+    /// Polls a conversation until the predicate `is` accepts its JSON, and returns that JSON. `what` names the expected
+    /// state for the error message, such as `closed`.
     ///
     /// # Errors
     /// Returns an error if a request fails, or if the condition is not met within [`WAIT_TIMEOUT`].

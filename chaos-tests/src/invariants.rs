@@ -1,4 +1,5 @@
-//! The invariants A to Q that every run is checked against, with one module per letter.
+//! The correctness invariants that every chaos run is checked against. Each is identified by a letter from A to Q and
+//! has its own module.
 //!
 //! Each check inspects the [`Evidence`] of a run and reports how many items it examined. An invariant that a scenario
 //! does not exercise is *not applicable*.
@@ -54,9 +55,10 @@ pub enum Coverage {
     NotApplicable(String),
 }
 
-/// The violation that is reported when a run produced no input for an invariant.
+/// The violation message for an invariant that could not be checked because the run produced no relevant data.
 pub const NOTHING_TO_CHECK: &str = "the run produced no data to check for this invariant";
-/// Part of the violation that is reported when the linearizability search ends without a result.
+/// The text that appears in a violation message when the linearizability search reaches its step limit without a
+/// result.
 pub const OUT_OF_BUDGET: &str = "the search ran out of its budget";
 
 /// All invariants, in order from A to Q.
@@ -158,8 +160,8 @@ fn messages(transcripts: &BTreeMap<ConversationId, Transcript>, include: fn(&Lin
     messages
 }
 
-/// Converts the findings of an end-of-run check into a result. `None` means that the run does not use the feature named
-/// `of`.
+/// Converts the findings of an end-of-run check into an invariant result. If `found` is `None`, the invariant is not
+/// applicable, and `of` names the unused feature in the reason.
 fn none_wrong(found: Option<&Found>, of: &str) -> Result<Coverage> {
     match found {
         None => Ok(Coverage::NotApplicable(format!("the run uses no {of}"))),

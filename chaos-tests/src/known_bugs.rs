@@ -16,7 +16,7 @@ pub struct Bug {
     pub only: &'static str,
     /// The number of seeds to try, starting at 1, before the bug counts as undetected.
     pub seeds: u64,
-    /// The letters of the invariants that this bug can violate.
+    /// The invariants that this bug can violate, as one identifying letter each. See [`crate::invariants`].
     pub invariants: &'static str,
 }
 

@@ -101,8 +101,8 @@ impl Default for Budget {
 pub enum Verdict {
     /// The history is linearizable.
     Linearizable {
-        /// A valid linearization, as indexes into the operations. Omitted operations have an unknown outcome and need
-        /// not have taken effect.
+        /// A valid linearization, as indexes into the checked operations. An operation is omitted only if its outcome
+        /// is unknown and it need not have taken effect.
         order: Vec<usize>,
         /// The number of search steps used.
         steps: u64,
@@ -123,11 +123,13 @@ pub enum Verdict {
 pub struct Violation {
     /// The longest valid partial linearization, as indexes into the operations.
     pub order: Vec<usize>,
-    /// The operations that were eligible to follow `order`, each with the reason why it cannot.
+    /// The operations whose timing allowed them to come next after the partial linearization `order`, each with the
+    /// reason why the model rejected it.
     pub stuck: Vec<Stuck>,
     /// A description of the model's state after the operations in `order`.
     pub state: String,
-    /// The number of completed operations that were called too late to be eligible after `order`.
+    /// The number of completed operations that could not come next after the partial linearization `order`, because
+    /// they were called after another remaining operation had returned.
     pub later: usize,
     /// The number of search steps used.
     pub steps: u64,

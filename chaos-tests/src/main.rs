@@ -54,7 +54,7 @@ enum ChaosCommand {
         #[command(flatten)]
         common: CommonArgs,
     },
-    /// Run the combined `everything` scenarios repeatedly, with a new seed each time.
+    /// Run a soak test: repeat the scenarios that combine many kinds of fault, with a new seed each time.
     Soak {
         /// The duration of the soak test in hours, such as `0.5`.
         hours: f64,
@@ -368,7 +368,8 @@ fn bugs(only: &[String], common: &CommonArgs) -> Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Runs with the bug enabled until one of the bug's invariants is violated.
+/// Runs the bug's scenario with successive seeds until the bug is detected. Returns the seed, the violated invariant's
+/// letter and the violation, or `None` if no seed detects the bug.
 fn find(bug: &known_bugs::Bug, common: &CommonArgs) -> Result<Option<(u64, char, String)>> {
     let common = CommonArgs {
         out: common.out.join(format!("bug-{}", bug.name.replace("::", "-"))),

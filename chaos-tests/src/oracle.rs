@@ -232,7 +232,8 @@ pub struct Evidence {
     pub folder: Option<PathBuf>,
 }
 
-/// How nodes responded to injected disk failures, for invariant K.
+/// How nodes responded to injected disk failures. It is used to check that a node stops using a failed disk (invariant
+/// K).
 #[derive(Clone, Debug, Default)]
 pub struct DiskFailureResponses {
     /// The number of disk failures for which the node's response was checked.
@@ -242,8 +243,8 @@ pub struct DiskFailureResponses {
 }
 
 impl Evidence {
-    /// Returns the transcripts from the node with the lowest ID. Invariant E checks that the other nodes agree. Panics
-    /// if there is no node.
+    /// Returns the transcripts from the node with the lowest ID. A separate invariant checks that all nodes have the
+    /// same transcripts. Panics if there is no node.
     pub fn first(&self) -> &BTreeMap<ConversationId, Transcript> {
         self.transcripts
             .values()
@@ -297,8 +298,8 @@ pub async fn check(world: &mut World, client_log: &Mutex<ClientLog>, outage: Dur
     invariants::judge(&Evidence::gather(world, client_log, outage).await?).into_result()
 }
 
-/// Waits up to 20 seconds for each customer to receive the last entry that is visible to them. Invariant E reports any
-/// that are still missing.
+/// Waits up to 20 seconds for each customer to receive the last transcript entry that is visible to them. A timeout is
+/// not an error, because the invariant checks later report missing entries.
 async fn everybody_has_read(client_log: &Mutex<ClientLog>, transcripts: &BTreeMap<ConversationId, Transcript>) {
     let until = Instant::now() + Duration::from_secs(20);
     loop {

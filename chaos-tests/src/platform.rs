@@ -1,5 +1,5 @@
-//! Simulated integrations: an unreliable webhook receiver (invariant M), and a client that uploads files and resumes
-//! interrupted uploads (invariant N).
+//! Simulated integrations: an unreliable webhook receiver, and a client that uploads files and resumes interrupted
+//! uploads. They test that no webhook event (invariant M) and no file (invariant N) is lost.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -36,7 +36,7 @@ struct Sent {
     bytes: usize,
 }
 
-/// The result of verifying uploaded files (invariant N) or channel messages (invariant O) at the end of a run.
+/// The result of verifying, at the end of a run, that uploaded files or channel messages arrived intact.
 #[derive(Clone, Debug, Default)]
 pub struct Found {
     /// The number of files or messages that were verified.

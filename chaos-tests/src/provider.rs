@@ -1,4 +1,5 @@
-//! A simulated, unreliable messaging provider, for invariant O.
+//! A simulated, unreliable messaging provider. It tests that channel messages and replies arrive once and in order
+//! (invariant O).
 //!
 //! It delivers some messages twice, is sometimes slow or unavailable, and sometimes returns an error for a request that
 //! it has processed. One of its accounts deduplicates requests by idempotency key and another does not. Its customers
@@ -33,9 +34,11 @@ const TENANT: TenantId = TenantId(0xca11);
 const KID: &str = "pigeons";
 /// The names of the provider's two main accounts. Only the first deduplicates requests by idempotency key.
 pub(crate) const ACCOUNTS: [&str; 2] = ["knows", "forgets"];
-/// The name of a third account and of its channel. Its queue is outside business hours until the end of the run.
+/// The name of the provider account, and of its channel, whose queue is outside business hours until the end of the
+/// run.
 pub(crate) const AFTER_HOURS: &str = "owl";
-/// The name of a fourth account, which is deleted at the end of the run. Replies to its customers then have no route.
+/// The name of the provider account that is deleted at the end of the run, so that replies to its customers cannot be
+/// sent.
 pub(crate) const RETIRED: &str = "retired";
 /// The provider rejects every reply to an address with this prefix.
 pub(crate) const BLOCKED: &str = "blocked-";
@@ -226,8 +229,8 @@ impl Provider {
         self.taken.lock().is_well = true;
     }
 
-    /// Deletes an account, adds an agent to the tenant, opens its queues, and waits until the agent has received the
-    /// backlog.
+    /// Deletes the provider account that tests undeliverable replies, adds an agent to the tenant and opens its queues.
+    /// Then waits until the agent has received all waiting conversations.
     ///
     /// # Errors
     /// Returns an error if the tenant's configuration cannot be changed, or if the agent cannot sign in.
@@ -331,10 +334,10 @@ impl Provider {
     }
 }
 
-/// Returns whether the replies in `had` arrived once and in order.
+/// Returns whether the provider received each reply once and in order. `had` lists the reply numbers in arrival order.
 ///
-/// A reply in `in_doubt`, whose outcome was reported as unknown, may arrive late. The kernel of a partitioned node can
-/// still hold it and send it when the partition heals, even after a failover.
+/// `in_doubt` lists the replies whose outcome was reported as unknown. These may arrive late, because the kernel of a
+/// partitioned node can hold a request and send it when the partition heals, even after a failover.
 fn is_once_and_in_order(had: &[usize], in_doubt: &[usize]) -> bool {
     had.iter().enumerate().all(|(place, number)| {
         let before = &had[..place];

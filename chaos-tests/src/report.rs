@@ -18,7 +18,7 @@ pub struct Fired {
     pub fault: String,
     /// A description of what the fault did, such as which node it killed.
     pub what: String,
-    /// The number of processes, packets or other items that the fault affected. 0 means that it had no effect.
+    /// The number of processes, packets or other items that the fault affected. It is 0 if the fault had no effect.
     pub met: u64,
     /// The time from injection to healing, in milliseconds.
     pub lasted_ms: u64,

@@ -139,7 +139,8 @@ impl ScriptedAgent {
         }
     }
 
-    /// Applies `of` to every frame that the agent has received, in order, and returns the results that are not `None`.
+    /// Applies the function `of` to every frame that the agent has received, in order, and returns the results that are
+    /// not `None`.
     pub fn heard<T>(&self, of: impl FnMut(&ServerFrame) -> Option<T>) -> Vec<T> {
         let frames = self.heard.frames.lock().expect("the lock is poisoned");
         frames.iter().filter_map(of).collect()
@@ -228,7 +229,8 @@ impl Drop for ScriptedAgent {
 /// An offer of a conversation that a scripted agent received.
 #[derive(Clone, Copy, Debug)]
 pub struct Offer {
-    /// The epoch that identifies the offer. The agent needs it to accept or decline.
+    /// The offer's epoch, a number that distinguishes it from other offers of the same conversation. The agent needs it
+    /// to accept or decline.
     pub epoch: Epoch,
     /// The time at which the offer was made, in Unix milliseconds.
     pub at_ms: Millis,

@@ -17,7 +17,7 @@ use std::fmt;
 pub struct SituationCounts(BTreeMap<&'static str, usize>);
 
 impl SituationCounts {
-    /// Adds `many` to the count for the label `what`.
+    /// Increases the count for the label `what` by the amount `many`.
     pub fn add(&mut self, what: &'static str, many: usize) {
         *self.0.entry(what).or_default() += many;
     }

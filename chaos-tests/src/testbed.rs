@@ -402,8 +402,8 @@ impl Testbed {
         Ok(())
     }
 
-    /// Runs `act` against each running node that is not in `but`, and retries until it succeeds or [`WAIT_TIMEOUT`]
-    /// passes.
+    /// Calls `act` with each running node, and retries until one call succeeds or [`WAIT_TIMEOUT`] passes. `but` lists
+    /// the nodes to skip.
     async fn by_anybody<T>(&mut self, but: &[u64], act: impl AsyncFn(&LocalCluster, u64) -> Result<T>) -> Result<T> {
         let until = Instant::now() + WAIT_TIMEOUT;
         loop {
@@ -423,7 +423,7 @@ impl Testbed {
         }
     }
 
-    /// Sends an admin API request to any running node that is not in `but`, and retries until it succeeds.
+    /// Sends an admin API request to a running node, and retries until it succeeds. `but` lists the nodes to skip.
     ///
     /// # Errors
     /// Returns an error if the request does not succeed within [`WAIT_TIMEOUT`].
@@ -482,11 +482,11 @@ impl Testbed {
         self.answers(node, "/readyz").await
     }
 
-    /// Polls `is_so` until it returns `true`, and returns the time that this took. `what` describes the condition for
-    /// the error message.
+    /// Polls the predicate `is_so` until it returns `true`, and returns the elapsed time. `what` describes the
+    /// condition for the error message.
     ///
     /// # Errors
-    /// Returns an error if the condition is not met before the timeout `within`.
+    /// Returns an error if the condition is not met before the timeout `within` expires.
     pub async fn until(
         &mut self,
         what: &str,

@@ -173,8 +173,8 @@ fn local(dir: &TempDir, nodes: u64) -> LocalOptions {
 }
 
 impl World {
-    /// Starts `nodes` nodes on loopback, and loads a tenant with one queue and `agents` agents who can each handle
-    /// `concurrent` chats.
+    /// Starts a cluster on loopback and loads a tenant with one queue. `nodes` and `agents` are the numbers of nodes
+    /// and agents, and `concurrent` is the number of chats that each agent can handle.
     ///
     /// # Errors
     /// Returns an error if the cluster does not start or the tenant cannot be loaded.
@@ -185,8 +185,8 @@ impl World {
         Ok(world)
     }
 
-    /// Starts the cluster that `options` describes, and loads a tenant with one queue and `agents` agents who can each
-    /// handle `concurrent` chats. The cluster's directory is not deleted on drop.
+    /// Starts the cluster that `options` describes and loads a tenant with one queue. `agents` is the number of agents,
+    /// and `concurrent` is the number of chats that each can handle. The cluster's directory is not deleted on drop.
     ///
     /// # Errors
     /// Returns an error if the cluster does not start or the tenant cannot be loaded.
@@ -227,7 +227,7 @@ impl World {
         token_of(TENANT, KID, role, subject)
     }
 
-    /// Waits until shard 1 has a running leader, and returns that node's ID.
+    /// Waits until the test tenant's shard has a running leader, and returns that node's ID.
     ///
     /// # Errors
     /// Returns an error if there is no such leader within 20 seconds.

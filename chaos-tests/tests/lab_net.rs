@@ -22,14 +22,14 @@ use libtest_mimic::{Arguments, Trial};
 
 type Check = (&'static str, fn() -> Result<()>);
 
-/// The tests that observe a lab from outside.
+/// The tests that observe the namespace sandbox (the lab) from outside.
 const OUTSIDE: [Check; 3] = [
     ("sigkill_tears_down_the_lab", ends::killed),
     ("sigint_and_sigterm_tear_down_the_lab", ends::interrupted),
     ("lab_exits_with_the_status_of_its_program", ends::status),
 ];
 
-/// The tests that each run inside a new lab.
+/// The tests that each run inside a new namespace sandbox (a lab).
 const INSIDE: [Check; 14] = [
     ("all_hosts_are_connected", cuts::all_hosts_are_connected),
     (

@@ -1,7 +1,7 @@
 //! Kills the leader, and then every node, with SIGKILL while routing operations are in flight.
 //!
-//! The operations are relaxations, rings, escalations, schedules, callbacks, warm transfers, conferences, parallel
-//! offers, invitations and inactivity timers.
+//! The operations are skill relaxation, overflow to further agents, escalations, snoozes, callbacks, warm transfers,
+//! conferences, parallel offers, invitations and inactivity timers.
 
 use std::time::{Duration, Instant};
 
@@ -22,7 +22,8 @@ enum Killed {
     All,
 }
 
-/// The situations without a deadline that could expire while the others are set up.
+/// The routing test cases that are set up first, because they have no deadline that could expire during the remaining
+/// setup.
 struct Standing {
     warm: Warm,
     conference: Conference,
@@ -30,7 +31,7 @@ struct Standing {
     returning: Returning,
 }
 
-/// The situations whose first deadline is [`STEP_MS`] after they start.
+/// The routing test cases whose first deadline is [`STEP_MS`] milliseconds after they start.
 struct Running {
     relaxed: Relaxed,
     placed: Placed,
@@ -121,7 +122,8 @@ impl Running {
     }
 }
 
-/// Sets up every situation, kills nodes, waits for all deadlines to pass, restarts the nodes and checks the results.
+/// Sets up every routing test case, kills nodes, waits for all deadlines to pass, restarts the nodes and checks the
+/// results.
 async fn round(stage: &mut Fixture, killed: Killed, tally: &mut SituationCounts) -> Result<()> {
     let begun = Instant::now();
     let mut standing = Standing::begin(stage)

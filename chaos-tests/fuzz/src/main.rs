@@ -140,7 +140,7 @@ fn commands() -> Vec<Vec<u8>> {
     commands.into_iter().map(|command| encode(command).to_vec()).collect()
 }
 
-/// Returns the state after [`commands`].
+/// Returns the routing state that results from applying [`commands`].
 fn state() -> State {
     static COMMANDS: LazyLock<Vec<Vec<u8>>> = LazyLock::new(commands);
     let mut state = State::new();

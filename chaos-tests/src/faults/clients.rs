@@ -91,7 +91,8 @@ impl Fault for Flap {
     }
 }
 
-/// The only fault that guarantees a queue. Without one, invariant J holds for any queue order.
+/// A fault that signs all agents out and then gradually signs them in again. It is the only fault that guarantees a
+/// backlog, which the check of queue order (invariant J) needs.
 struct ShiftChange;
 
 #[async_trait(?Send)]

@@ -1,7 +1,7 @@
 //! Bit flips in the files of a stopped node.
 //!
 //! The node must either detect the corruption and exit, or quarantine the file and rebuild it. A node that exits is
-//! replaced with a new one. A corrupt log always requires that.
+//! replaced with a new one. A node with a corrupt Raft log must always be replaced.
 
 use std::time::Duration;
 

@@ -22,8 +22,8 @@ pub(super) const KINDS: &[Kind] = &[Kind {
     make: || Box::new(DiskFull::default()),
 }];
 
-/// The time within which a node must be ready after space is freed. A closed replica checks for free space with
-/// backoff.
+/// The time within which a node must be ready after disk space is freed. A replica that was closed by a full disk polls
+/// for free space with backoff.
 const BACK_WITHIN: Duration = Duration::from_secs(60);
 
 #[derive(Default)]

@@ -52,7 +52,7 @@ struct NetworkFault {
     how: fn(&mut FaultRng) -> Disturbance,
     count: fn(&LineCounters) -> u64,
     lines: Vec<Line>,
-    /// The number of packets that had been affected on these links before the fault was injected.
+    /// The number of affected packets that the targeted links had already counted when this fault was injected.
     before: u64,
 }
 

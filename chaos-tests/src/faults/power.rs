@@ -46,13 +46,13 @@ pub(super) const KINDS: &[Kind] = &[
     },
 ];
 
-/// The delay that is added to each fsync before the power is cut, and also the length of that period.
+/// How long the node runs with slowed fsync calls before the power is cut. Each fsync is delayed by the same duration.
 const BEFORE_THE_CUT: Duration = Duration::from_millis(150);
 
 struct PowerLoss {
     all: bool,
     off: Vec<u64>,
-    /// The number of unsynced bytes at the time of the cut. Only the fault-injecting file system reports it.
+    /// The number of bytes that were unsynced when the power was cut. Only the fault-injecting file system reports it.
     lost: u64,
 }
 

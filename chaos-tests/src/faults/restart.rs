@@ -9,9 +9,9 @@ use serde_json::json;
 use super::{Fault, FaultEffect, FaultRng, Impact, Kind, any};
 use crate::testbed::{Testbed, WAIT_TIMEOUT};
 
-/// The failpoint that makes a node run as the next build (`node/runtime/src/next_format.rs`).
+/// The failpoint that makes a node simulate the next release of kaiwa (see `node/runtime/src/next_format.rs`).
 const NEXT_BUILD: &str = "format::next_build=return";
-/// The log version that only the next build reads.
+/// The Raft log format version that only the simulated next release can read.
 const NEXT_VERSION: u16 = VERSION + 1;
 const VERSION_PATH: &str = "/v1/admin/cluster/version";
 
@@ -114,7 +114,7 @@ impl Fault for Upgrade {
 }
 
 impl Upgrade {
-    /// Restarts a node with another build, and waits until the cluster serves clients in that mix of builds.
+    /// Restarts a node with the given build of kaiwa, and waits until the cluster serves clients again.
     async fn replace(&mut self, testbed: &mut Testbed, node: u64, build: Build) -> Result<()> {
         select_build(testbed, node, build)?;
         restart(testbed, node).await?;
@@ -145,7 +145,8 @@ async fn serves(testbed: &mut Testbed) -> Result<()> {
         .map(drop)
 }
 
-/// Returns whether every replica on every node has enabled the next log version.
+/// Returns whether the upgrade is finalized, that is, every replica on every node has enabled the next log format
+/// version.
 async fn is_finalized(testbed: &Testbed) -> bool {
     for node in testbed.members() {
         let status = testbed.world.cluster.status(node).await;
@@ -156,7 +157,7 @@ async fn is_finalized(testbed: &Testbed) -> bool {
     true
 }
 
-/// Checks that a cluster with mixed builds refuses to enable the next log version.
+/// Checks that the cluster refuses to enable the next log format version while its nodes run different builds.
 async fn finalization_is_refused(testbed: &mut Testbed, node: u64) -> Result<()> {
     let (cluster, to) = (&testbed.world.cluster, json!({"to": NEXT_VERSION}));
     let answer = cluster.admin(node, Method::POST, VERSION_PATH, Some(&to)).await;
@@ -167,7 +168,8 @@ async fn finalization_is_refused(testbed: &mut Testbed, node: u64) -> Result<()>
     Ok(())
 }
 
-/// Starts the previous build after finalization. All of its replicas must stop and name the version that they need.
+/// Starts a node with the previous build after the upgrade is finalized, and checks that all of its replicas stop and
+/// report the log format version that they need.
 async fn outdated_node_stops(testbed: &mut Testbed, node: u64) -> Result<()> {
     select_build(testbed, node, Build::Current)?;
     testbed.stop(node).await?;

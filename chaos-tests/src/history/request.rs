@@ -17,10 +17,11 @@ pub enum By {
     Owner {
         /// The ID of the agent who claims to be the assignee.
         agent: Name,
-        /// The assignment epoch that the request specified, or `None` if the node used the epoch that it knew.
+        /// The assignment epoch (fencing token) that the request specified, or `None` if the request left it to the
+        /// node to supply the epoch.
         epoch: Option<u64>,
     },
-    /// A supervisor or another participant. Their requests are not fenced by an assignment epoch.
+    /// A supervisor or another participant, whose requests are not checked against the assignment epoch.
     Other,
 }
 
@@ -41,8 +42,8 @@ pub enum Input {
     },
     /// Adds a transcript entry other than a message, such as a note, a whisper or a rating.
     ///
-    /// The recorded acknowledgment must carry the new entry's sequence number. Omit the number if it can refer to an
-    /// older entry, as it does when resuming a conversation or moving a read cursor.
+    /// If the recorded acknowledgment has a sequence number, it must be that of the new entry. Record no number for
+    /// commands that can return an older entry's number, such as resuming a conversation or marking it as read.
     Entry {
         /// The ID of the conversation that receives the entry.
         conversation: Name,
@@ -55,7 +56,7 @@ pub enum Input {
     Entries {
         /// The ID of the conversation whose transcript is read.
         conversation: Name,
-        /// The sequence number after which the page starts. 0 starts at the first entry.
+        /// The page contains the entries with a higher sequence number than this. Use 0 to start at the first entry.
         after: u64,
         /// Whether the reader is an agent or supervisor, and therefore sees every entry.
         staff: bool,
@@ -71,7 +72,7 @@ pub enum Input {
         conversation: Name,
         /// The ID of the agent who accepts the offer.
         agent: Name,
-        /// The epoch that identifies the offer.
+        /// The offer's epoch, a number that distinguishes it from other offers of the same conversation.
         epoch: u64,
     },
     /// Declines the offer of a conversation.
@@ -80,7 +81,7 @@ pub enum Input {
         conversation: Name,
         /// The ID of the agent who declines the offer.
         agent: Name,
-        /// The epoch that identifies the offer.
+        /// The offer's epoch, a number that distinguishes it from other offers of the same conversation.
         epoch: u64,
     },
     /// Assigns a conversation manually, either by the agent or by a supervisor.
@@ -126,7 +127,7 @@ pub enum Input {
         conversation: Name,
         /// The ID of the agent who is doing the wrap-up.
         agent: Name,
-        /// The epoch that identifies the agent's assignment.
+        /// The assignment's epoch, a number that distinguishes it from other assignments of the same conversation.
         epoch: u64,
     },
     /// Signs an agent in.
@@ -196,7 +197,7 @@ pub enum Output {
     Record {
         /// The agent's availability status.
         presence: Presence,
-        /// The agent's load, summed over all channels.
+        /// The amount of the agent's capacity that is in use, summed over all channels.
         load: u32,
         /// The sequence number of the latest notification to the agent.
         agent_seq: u64,

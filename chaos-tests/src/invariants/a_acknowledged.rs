@@ -1,4 +1,4 @@
-//! A: on every node, each acknowledged message is stored in its conversation at the sequence number that was
+//! Invariant A: on every node, each acknowledged message is stored in its conversation at the sequence number that was
 //! acknowledged.
 
 use anyhow::{Result, bail};

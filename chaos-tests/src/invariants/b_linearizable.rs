@@ -1,4 +1,4 @@
-//! B: the operations on each conversation and each agent are linearizable. See [`crate::linearizability`].
+//! Invariant B: the operations on each conversation and each agent are linearizable. See [`crate::linearizability`].
 
 use anyhow::{Result, bail};
 

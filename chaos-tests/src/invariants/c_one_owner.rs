@@ -1,4 +1,4 @@
-//! C: a conversation has at most one active assignment, which is fenced by its epoch.
+//! Invariant C: a conversation has at most one active assignment, which is fenced by its epoch.
 //!
 //! At most one agent may accept the offers of each epoch. At the end of the run, the agents' clients and the nodes must
 //! agree on which conversations are assigned.

@@ -1,4 +1,4 @@
-//! D: no agent's load, including open offers, exceeds their capacity.
+//! Invariant D: no agent's load, including open offers, exceeds their capacity.
 //!
 //! The load is computed from each agent's ordered event stream. [`crate::client_log::ClientLog`] records its peak.
 

@@ -1,4 +1,5 @@
-//! E: every node and every client sees a conversation's entries in the same order, without gaps or duplicates.
+//! Invariant E: every node and every client sees a conversation's entries in the same order, without gaps or
+//! duplicates.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! F: every stored message was sent by a client, was not rejected, and is stored only once.
+//! Invariant F: every stored message was sent by a client, was not rejected, and is stored only once.
 
 use anyhow::{Result, bail};
 

@@ -1,4 +1,4 @@
-//! H: in every sample, replicas that report the same applied index also report the same state digest.
+//! Invariant H: in every sample, replicas that report the same applied index also report the same state digest.
 
 use anyhow::Result;
 

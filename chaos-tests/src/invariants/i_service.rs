@@ -1,4 +1,4 @@
-//! I: timers fire on time and service recovers.
+//! Invariant I: timers fire on time and service recovers.
 //!
 //! - An offer expires between its deadline and the deadline plus the longest outage plus one second.
 //! - Every wrap-up ends.

@@ -1,4 +1,4 @@
-//! J: conversations are offered in queue order.
+//! Invariant J: conversations are offered in queue order.
 //!
 //! The test tenant has one FIFO queue, so a conversation that arrived earlier must get its first offer earlier,
 //! according to the log's timestamps. Repeated offers are ignored. The bound on overtaking is checked separately, by
@@ -16,8 +16,8 @@ use crate::oracle::Evidence;
 /// the agent just left. That offer is retried immediately, but after the others in its batch.
 const MADE_AGAIN_MS: Millis = 500;
 
-/// Returns the longest gap between two transcript entries, clipped to `from_ms..to_ms`. A rejected offer cannot be
-/// retried while the log is stalled by an election, a slow disk or a busy machine.
+/// Returns the longest time between two consecutive transcript entries within `from_ms..to_ms`, in milliseconds. This
+/// estimates how long an election, a slow disk or a busy machine delayed the retry of a rejected offer.
 fn longest_stall_ms(stamps: &BTreeSet<Millis>, from_ms: Millis, to_ms: Millis) -> Millis {
     let (mut longest_ms, mut previous_ms) = (0, from_ms);
     for stamp in stamps.range(from_ms..) {

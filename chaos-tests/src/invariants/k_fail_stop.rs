@@ -1,5 +1,5 @@
-//! K: after a failed fsync or detected corruption, a node does not acknowledge writes to the affected file or sync it
-//! again until it restarts.
+//! Invariant K: after a failed fsync or detected corruption, a node does not acknowledge writes to the affected file or
+//! sync it again until it restarts.
 //!
 //! The disk faults check this when they are healed, and this module reports their findings. Invariant A covers the loss
 //! of acknowledged data.

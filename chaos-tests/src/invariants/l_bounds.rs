@@ -1,4 +1,4 @@
-//! L: every mailbox and buffer stays within its limit, and each node's memory use is bounded.
+//! Invariant L: every mailbox and buffer stays within its limit, and each node's memory use is bounded.
 
 use anyhow::{Result, ensure};
 

@@ -1,4 +1,4 @@
-//! M: a webhook receives every event at least once, and in order within each conversation.
+//! Invariant M: a webhook receives every event at least once, and in order within each conversation.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! N: every file whose upload was acknowledged can be downloaded unchanged from every node.
+//! Invariant N: every file whose upload was acknowledged can be downloaded unchanged from every node.
 
 use anyhow::Result;
 

@@ -1,5 +1,5 @@
-//! O: messages from a messaging channel are stored once and in order, and replies are delivered once and in order. A
-//! reply that was not delivered, or may not have been, is marked as failed.
+//! Invariant O: messages from a messaging channel are stored once and in order, and replies are delivered once and in
+//! order. A reply that was not delivered, or may not have been, is marked as failed.
 
 use anyhow::Result;
 

@@ -1,4 +1,5 @@
-//! Q: every acknowledged reply reaches the customer's client or the messaging provider, or is shown to staff as failed.
+//! Invariant Q: every acknowledged reply reaches the customer's client or the messaging provider, or is shown to staff
+//! as failed.
 
 use anyhow::{Result, bail};
 

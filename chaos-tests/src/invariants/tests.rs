@@ -310,7 +310,8 @@ fn message_entry(conversation: ConversationId, seq: u64, role: &str, text: &str)
     entry(conversation, seq, content)
 }
 
-/// Returns the letters that are violated once "help" is acknowledged at entry 3 and `then` has happened.
+/// Records an acknowledged customer message "help" at sequence number 3, applies `then`, and returns the letters of the
+/// violated invariants.
 fn violated_after_message(then: impl FnOnce(&mut Deliveries)) -> String {
     let mut deliveries = Deliveries::default();
     deliveries.messages.insert("help".to_owned(), Some((ONE, 3)));

@@ -32,7 +32,7 @@ fn run(command: &mut Command) -> Result<String> {
     Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
-/// Returns the reason if the process is not root or one of `tools` is not installed.
+/// Returns an explanation if the process is not root or one of `tools` is not installed, and `None` otherwise.
 fn missing_tool(tools: &[&str]) -> Option<String> {
     if !rustix::process::geteuid().is_root() {
         return Some("root privileges are required".to_owned());

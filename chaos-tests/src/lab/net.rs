@@ -85,8 +85,8 @@ impl fmt::Display for Host {
     }
 }
 
-/// The test network, which consists of a bridge, one namespace per node and the active faults. It exists until the lab
-/// exits.
+/// The test network, which consists of a Linux bridge, one network namespace per node and the active faults. It exists
+/// until the enclosing sandbox (see [`crate::lab`]) exits.
 pub struct Net {
     hosts: Mutex<Hosts>,
 }
@@ -252,7 +252,7 @@ impl Net {
         Ok(run(ss, "")?.lines().filter(|line| !line.trim().is_empty()).count())
     }
 
-    /// Removes any cut or reset rule from the one-way link between `from` and `to`.
+    /// Removes any firewall rule that drops or resets the packets that `from` sends to `to`.
     ///
     /// # Errors
     /// Returns an error if the nftables rules cannot be updated.
@@ -260,7 +260,8 @@ impl Net {
         self.change(|faults| faults.retain(|line, _| *line != (from, to)))
     }
 
-    /// Removes all cuts and reset rules. Packet-level faults are removed separately, with [`Router::heal_all`].
+    /// Removes all firewall rules that drop packets or reset connections. Random loss, delay and reordering are removed
+    /// separately, with [`Router::heal_all`].
     ///
     /// # Errors
     /// Returns an error if the nftables rules cannot be updated.
@@ -268,13 +269,13 @@ impl Net {
         self.change(BTreeMap::clear)
     }
 
-    /// Returns the active cuts and reset rules, by link.
+    /// Returns the active firewall faults (dropped packets or TCP resets), by one-way link.
     pub fn faults(&self) -> BTreeMap<Line, Fault> {
         self.hosts().faults.clone()
     }
 
-    /// Returns the number of packets that cuts and reset rules have matched since the network was created. A fault that
-    /// matched no packets has tested nothing.
+    /// Returns the number of packets that firewall faults have dropped or reset since the network was created. A fault
+    /// that matched no packets has tested nothing.
     ///
     /// # Errors
     /// Returns an error if the nftables counters cannot be read or parsed.

@@ -37,8 +37,9 @@ pub struct Rules {
     pub leases_end: bool,
     /// Whether an agent's conversations may end without the agent's action.
     ///
-    /// If false, and no conversation is paused, a workspace snapshot that omits an owned conversation is a violation,
-    /// and acknowledged accepts count toward the capacity.
+    /// If this is false and no conversation is paused, the model applies two more checks. A read of the agent's
+    /// conversations must list every conversation assigned to the agent, and every accepted offer counts toward the
+    /// agent's capacity.
     pub ends_by_others: bool,
     /// The maximum number of concurrent conversations per agent, or `None` to skip capacity checks.
     pub capacity: Option<u32>,
@@ -55,7 +56,7 @@ impl Default for Rules {
     }
 }
 
-/// The progress of a conversation within one epoch.
+/// The progress of one offer or assignment of a conversation, from offered to finished.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 enum Stage {
     Offered,
@@ -246,8 +247,8 @@ impl Agent {
         self.owns(state, conversation, epoch)
     }
 
-    /// Records that the agent gave up the conversation, in the epoch that the request specified or else in the latest
-    /// known one.
+    /// Records that the agent gave up the conversation. Uses the assignment epoch from the request, or the latest known
+    /// epoch if the request has none.
     fn gives_up(&self, state: &mut State, conversation: &Name, by: &By, stage: Stage) -> Result<(), String> {
         let By::Owner { agent, epoch } = by else { return Ok(()) };
         if *agent != self.name {
@@ -284,7 +285,8 @@ impl Agent {
         }
     }
 
-    /// Records that the agent ended an offer or a wrap-up. Fails if the conversation was already past the stage `last`.
+    /// Records that the agent ended an offer or a wrap-up. Fails if the conversation had already progressed beyond
+    /// `last`, the latest stage in which that action is possible.
     fn ends(&self, state: &mut State, conversation: &Name, epoch: u64, last: Stage) -> Result<(), String> {
         match state.at(conversation) {
             Some((at, stage)) if at == epoch && stage > last => Err(format!(

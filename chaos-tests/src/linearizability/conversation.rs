@@ -57,10 +57,10 @@ impl Default for Rules {
 pub enum Holder {
     /// The agent with this ID owns the conversation.
     Agent(Name),
-    /// The conversation has no owner and cannot get one in this epoch.
+    /// The conversation has no owner, and assigning one would start a new assignment epoch.
     Nobody,
-    /// The epoch began when the previous owner was unassigned. No offer is made in it, but another participant may have
-    /// become the owner.
+    /// The previous owner was unassigned, which started the current assignment epoch. No offer is made in this epoch,
+    /// but another participant may have become the owner.
     Lost,
     /// The conversation has no owner yet, or the owner has not been observed.
     Unknown,
@@ -71,12 +71,12 @@ pub enum Holder {
 pub struct State {
     /// The number of known messages that have been linearized.
     messages: usize,
-    /// The highest `seq` known to exist.
+    /// The highest sequence number that is known to exist in the transcript.
     last: u64,
-    /// A lower bound on the current epoch.
+    /// A lower bound on the conversation's current assignment epoch.
     epoch: u64,
     holder: Holder,
-    /// The agents whose offer in this epoch has ended, sorted.
+    /// The sorted IDs of the agents whose offer has ended in the current assignment epoch.
     passed: Vec<Name>,
     open: bool,
 }

@@ -23,7 +23,8 @@ enum Cursor {
     Nowhere,
 }
 
-/// The number of an operation among the completed operations or among those with an unknown outcome.
+/// A reference to an operation, as an index into either the completed operations or the operations with an unknown
+/// outcome.
 #[derive(Clone, Copy)]
 enum SearchOperation {
     Known(u32),

@@ -165,8 +165,8 @@ impl Returning {
         Ok(())
     }
 
-    /// Checks that each conversation was offered to the other agent once, after the wait for its assignee expired, and
-    /// that it kept its original queue time.
+    /// Checks that each resumed conversation was offered once to a different agent after the wait for its busy assignee
+    /// expired, and that it kept its original queue time.
     ///
     /// # Errors
     /// Returns an error if a request or a check fails.

@@ -109,7 +109,8 @@ fn roles(view: &Value, desks: &[(&ScriptedAgent, &str)]) -> Result<()> {
     Ok(())
 }
 
-/// A test case in which warm transfers are at different stages when nodes are killed.
+/// A test case in which nodes are killed while warm transfers are at different steps, from the invitation to the
+/// completion.
 pub struct Warm {
     chatter: BackgroundTraffic,
     epochs: Vec<Epoch>,
@@ -122,7 +123,8 @@ pub struct Warm {
 const STAGES: usize = 4;
 
 impl Warm {
-    /// Starts 16 warm transfers, four for each stage. Their customers keep sending messages.
+    /// Starts 16 warm transfers, four for each step at which a transfer can be interrupted. Their customers keep
+    /// sending messages.
     ///
     /// # Errors
     /// Returns an error if a command is rejected or an expected notification does not arrive in time.

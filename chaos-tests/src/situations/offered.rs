@@ -96,7 +96,8 @@ impl Parallel {
         })
     }
 
-    /// Makes all three agents accept the offers for half of the conversations, without waiting for the responses.
+    /// For half of the conversations, makes all three agents who received the parallel offer accept it at once. Does
+    /// not wait for the responses.
     ///
     /// # Errors
     /// Returns an error if a conversation has not been offered to three agents.
@@ -168,7 +169,7 @@ pub struct Expiring {
 const SLOW: [&str; 2] = ["expiring-1", "expiring-2"];
 
 impl Expiring {
-    /// Starts eight conversations, and waits until each is offered to both agents.
+    /// Starts eight conversations, and waits until each is offered to two agents in parallel.
     ///
     /// # Errors
     /// Returns an error if a conversation cannot be started or the offers do not arrive in time.
@@ -181,8 +182,8 @@ impl Expiring {
         Ok(Self { visitors })
     }
 
-    /// Checks that both offers expired once and on time, and that exactly one agent gets the conversation when it is
-    /// offered again.
+    /// Checks that each conversation's two parallel offers expired once and on time, and that exactly one agent gets
+    /// the conversation when it is offered again.
     ///
     /// # Errors
     /// Returns an error if a check fails or an expected notification does not arrive in time.

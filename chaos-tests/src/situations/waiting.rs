@@ -1,4 +1,5 @@
-//! Test cases for timed steps in a queue: skill relaxation, rings of overflow agents, escalations and business hours.
+//! Test cases for timed steps in a queue: relaxing skill requirements, overflowing to further tiers of agents,
+//! escalations and business hours.
 
 use anyhow::{Context, Result, ensure};
 use routing::event::OfferOutcome;
@@ -8,7 +9,7 @@ use super::SituationCounts;
 use crate::fixture::{Fixture, SECOND_STEP_MS, STEP_MS};
 use crate::scripted::{ScriptedAgent, Visitor, until};
 
-/// Returns the only offer of a conversation among `desks`, with the agent who received it.
+/// Returns the only offer of a conversation that the agents in `desks` received, with the agent who received it.
 ///
 /// Withdrawn offers are ignored. They occur when a customer or agent needs longer than their grace period to reconnect.
 fn only_offer<'a>(
@@ -47,8 +48,8 @@ async fn still_waiting(stage: &Fixture, visitors: &[Visitor]) -> Result<()> {
     Ok(())
 }
 
-/// A test case for skill relaxation. Conversations require a skill at level 5. One agent has level 3 and qualifies
-/// after the first step. The other lacks the skill and qualifies after the second.
+/// A test case for skill requirements that are relaxed in two timed steps. Conversations require a skill at level 5.
+/// One agent has level 3 and qualifies after the first step. Another lacks the skill and qualifies after the second.
 pub struct Relaxed {
     visitors: Vec<Visitor>,
     steps_before: u64,
@@ -66,8 +67,8 @@ impl Relaxed {
         Ok(Self { visitors, steps_before })
     }
 
-    /// Checks that each conversation was offered once, after the relaxation step that its agent needed, and that the
-    /// reports count each step.
+    /// Checks that each conversation was offered once, only after its skill requirement was relaxed enough for the
+    /// agent, and that the reports count each relaxation step.
     ///
     /// # Errors
     /// Returns an error if a request or a check fails.
@@ -125,15 +126,16 @@ impl Relaxed {
     }
 }
 
-/// A test case for queue order under skill relaxation. Four conversations that need a relaxation arrive before four
-/// that do not, while the only agent is busy.
+/// A test case for queue order when skill requirements are relaxed. While the only agent is busy, four conversations
+/// arrive that require a skill that the agent lacks, followed by four that do not.
 pub struct Placed {
     blocker: Visitor,
     visitors: Vec<Visitor>,
 }
 
 impl Placed {
-    /// Occupies the agent, and then starts eight conversations one at a time so that their order is known.
+    /// Assigns a conversation to the queue's only agent to keep them busy. Then starts eight conversations one at a
+    /// time, so that their order is known.
     ///
     /// # Errors
     /// Returns an error if a request fails or a conversation is not in the expected phase.
@@ -149,8 +151,8 @@ impl Placed {
         Ok(Self { blocker, visitors })
     }
 
-    /// Checks that the conversations kept their queue positions after relaxation, and that they are offered in arrival
-    /// order.
+    /// Checks that the conversations kept their queue positions after their skill requirements were relaxed, and that
+    /// they are offered in arrival order.
     ///
     /// # Errors
     /// Returns an error if a request or a check fails.
@@ -203,7 +205,7 @@ pub struct Ringed {
 }
 
 impl Ringed {
-    /// Starts eight conversations, which must wait until the second ring of agents becomes eligible.
+    /// Starts eight conversations, which must wait until the queue overflows to its second tier of agents.
     ///
     /// # Errors
     /// Returns an error if a request fails or a conversation is not waiting.
@@ -217,8 +219,8 @@ impl Ringed {
         })
     }
 
-    /// Checks that each conversation was offered once after the second ring became eligible, and that the reports count
-    /// each ring once.
+    /// Checks that each conversation was offered once after the queue overflowed to its second tier of agents, and that
+    /// the reports count each overflow once.
     ///
     /// # Errors
     /// Returns an error if a request or a check fails.

@@ -216,7 +216,8 @@ pub(crate) fn rate_limit_is_enforced_and_idle_router_sleeps() -> Result<()> {
     Ok(())
 }
 
-/// Prints the throughput without checking it, because it depends on the machine's load.
+/// Tests that the router forwards all packets when no fault is configured. The throughput is printed but not checked,
+/// because it depends on the machine's load.
 pub(crate) fn router_without_faults_forwards_all_packets() -> Result<()> {
     const BYTES: usize = 20 << 20;
     let net = Net::make(2)?;

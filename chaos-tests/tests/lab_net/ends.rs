@@ -1,4 +1,4 @@
-//! Tests that a lab is torn down completely, however it ends.
+//! Tests that the namespace sandbox (the lab) is torn down completely, however its process ends.
 
 use std::env;
 use std::fs;

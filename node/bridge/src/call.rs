@@ -1,7 +1,7 @@
 //! The state and audio mixing of one call.
 //!
-//! A call adjusts its legs to match the cluster's plan, and sends each leg its audio every 20 ms. Audio never waits for
-//! the cluster.
+//! The cluster sends a plan that says which agents to ring and connect. The call opens and closes its legs (one
+//! connection per participant) to match, and sends each leg its audio every 20 ms. Audio never waits for the cluster.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -27,7 +27,7 @@ const FIRST_ANNOUNCEMENT: Duration = Duration::from_secs(2);
 /// The delay before a phone is rung again for the same call. It prevents a tight loop if the phone rejects calls
 /// immediately.
 const RING_AGAIN: Duration = Duration::from_secs(1);
-/// The number of samples in one recording file (five minutes).
+/// The number of audio samples in one recording file (five minutes at 8 kHz).
 const PART_SAMPLES: usize = 5 * 60 * 8_000;
 const _: () = assert!(2 * PART_SAMPLES + 1024 < routing::limits::FILE_MAX_BYTES as usize);
 
@@ -49,8 +49,8 @@ pub(super) fn begin(bridge: &Arc<Bridge>, known: CallReport, caller: Option<Leg>
     bridge.tasks.spawn(call.run());
 }
 
-/// Sends each call report to the cluster and forwards the resulting plan. Also reports again when the plan may have
-/// changed.
+/// Reports each change of a call's state to the cluster, and forwards the instructions (the plan) that the cluster
+/// returns. Also reports again when the plan may have changed.
 ///
 /// Only one report is in flight at a time, so reports cannot be reordered.
 async fn exchange(bridge: Arc<Bridge>, mut reports: watch::Receiver<CallReport>, plans: mpsc::Sender<CallPlan>) {
@@ -160,7 +160,7 @@ impl Caller {
 
 struct Call {
     bridge: Arc<Bridge>,
-    /// The fields that are the same in every report of this call.
+    /// The call's fixed details, which are included in every status report to the cluster.
     known: CallReport,
     plan: CallPlan,
     caller: Option<Caller>,
@@ -168,7 +168,7 @@ struct Call {
     rung: BTreeSet<AgentId>,
     /// The number of callback attempts so far.
     dials: u8,
-    /// The call's permit from the limit on open callbacks.
+    /// The semaphore permit that counts this call toward the limit on open callbacks, if it holds one.
     callback_slot: Option<OwnedSemaphorePermit>,
     recording: Vec<i16>,
     recording_at_ms: u64,
@@ -233,10 +233,10 @@ impl Call {
         }
     }
 
-    /// Applies the callback limit to the plan, then updates the caller's prompts.
+    /// Enforces the limit on open callbacks, then updates the caller's prompts.
     ///
-    /// A callback is offered only while a slot is free, and takes the slot when the caller presses the key. A callback
-    /// that the cluster has already recorded is placed regardless of the limit.
+    /// A callback is offered only while the bridge is below the limit, and counts toward the limit once the caller
+    /// presses the callback key. A callback that the cluster has already recorded is placed regardless of the limit.
     fn attend(&mut self) {
         let slots = &self.bridge.callback_slots;
         let needs = self

@@ -32,7 +32,8 @@ const TRIES: usize = 3;
 pub(super) struct Arrival {
     pub agent: AgentId,
     pub leg: Leg,
-    /// Confirms that the call accepted the leg. It is dropped if the agent has no seat in the call.
+    /// Confirms that the call accepted the softphone connection. The sender is dropped if the agent is not a
+    /// participant in the call.
     pub taken: oneshot::Sender<()>,
 }
 

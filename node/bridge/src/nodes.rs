@@ -21,7 +21,7 @@ const ANSWER_MAX: Duration = Duration::from_secs(8);
 const UPLOAD_MAX: Duration = Duration::from_secs(900);
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 const UPLOAD_PAUSE_MAX: Duration = Duration::from_secs(120);
-/// The maximum total size of the recordings that wait in memory for upload (about 18 hours of audio).
+/// The maximum total size in bytes of the recordings that wait in memory for upload (about 18 hours of audio).
 const UNSENT_MAX_BYTES: usize = 1 << 30;
 
 #[derive(Debug, thiserror::Error)]
@@ -121,22 +121,23 @@ impl Nodes {
         }
     }
 
-    /// Reports a call's state and returns the cluster's plan for it, or `None` if the request must be retried.
+    /// Reports a call's state and returns the cluster's instructions for the call, or `None` if the request must be
+    /// retried.
     pub(super) async fn report(&self, report: &CallReport) -> Option<CallPlan> {
         let asked = self.ask(Method::POST, "calls", |request| request.json(report));
         let tried = async { Ok(asked.await?.json().await?) };
         self.or_pause(tried.await).await
     }
 
-    /// Waits until the call's plan may have changed.
+    /// Long-polls the cluster until its instructions for the call may have changed.
     pub(super) async fn changed(&self, conversation: ConversationId, mark: &str) {
         let path = format!("changes?conversation={conversation}&mark={mark}");
         self.or_pause(self.ask(Method::GET, &path, |request| request).await)
             .await;
     }
 
-    /// Uploads a recording, retrying with backoff for as long as the cluster accepts recordings for a call that has
-    /// ended.
+    /// Uploads a recording, retrying with backoff. It gives up after the period for which the cluster accepts
+    /// recordings of an ended call.
     pub(super) async fn upload(&self, conversation: ConversationId, at_ms: u64, wav: Bytes) -> Result<()> {
         let Ok(_room) = self.unsent.try_acquire_many(wav.len().try_into()?) else {
             bail!("the buffer for unsent recordings is full ({UNSENT_MAX_BYTES} bytes)");

@@ -11,7 +11,7 @@ pub(super) const FRAME_TIME: Duration = Duration::from_millis(20);
 pub(super) const FRAME: usize = 160;
 pub(super) type Frame = [i16; FRAME];
 const PCMU: u8 = 0;
-/// The number of samples that are buffered before playback starts. Packets may be late by this much.
+/// The number of audio samples that are buffered before playback starts. This absorbs 60 ms of network jitter.
 const BUFFER_MIN: usize = 3 * FRAME;
 /// The number of buffered samples above which the oldest are dropped, so that a burst does not add lasting latency.
 const BUFFER_MAX: usize = 12 * FRAME;

@@ -23,7 +23,8 @@ type Socket = WebSocketStream<TcpStream>;
 
 /// The initial upper bound of the reconnect delay. It doubles each time that all nodes have failed once.
 const BACKOFF_INITIAL: Duration = Duration::from_millis(20);
-/// The number of cursors above which the client drops those of conversations that are no longer assigned to it.
+/// The number of conversations for which the client remembers the last received entry. Above this limit, it forgets the
+/// conversations that are no longer assigned to it.
 const CURSORS_MAX: usize = 512;
 
 struct Connection {
@@ -36,14 +37,15 @@ struct Connection {
     outbox: Outbox,
     cursors: BTreeMap<ConversationId, Seq>,
     agent_seq: Option<u64>,
-    /// Conversations from `snapshot_part` frames, which belong to the next `snapshot`.
+    /// The conversations received so far in `snapshot_part` frames. They are added to the next `snapshot` frame.
     desk_parts: Vec<Conversation>,
     /// The token's subject, as reported in the `welcome` frame.
     subject: String,
     /// Conversations that the application explicitly asked to follow.
     followed: HashSet<ConversationId>,
     lost: VecDeque<ConversationId>,
-    /// The epochs of this agent's assignments, used for commands that do not specify one.
+    /// The epoch (fencing token) of each conversation assigned to this agent. It is added to commands that do not
+    /// specify one.
     epochs: HashMap<ConversationId, Epoch>,
     /// When to disconnect from a draining node, and the URL to connect to next. The node serves normally until then.
     leave: Option<(Instant, Option<String>)>,
@@ -283,7 +285,8 @@ impl Connection {
         }
     }
 
-    /// Queues a command and pins its epoch, so that retries use the same epoch even if the assignment changes.
+    /// Queues a command and fills in its assignment epoch now, so that retries use the same epoch even if the
+    /// conversation is reassigned.
     fn push(&mut self, mut frame: ClientFrame, reply: Reply) {
         if let Some((conversation, epoch)) = frame.owners_epoch_mut() {
             *epoch = epoch.or_else(|| self.epochs.get(&conversation).copied());
@@ -396,7 +399,8 @@ impl Connection {
         }
     }
 
-    /// Emits a frame to the application, advancing the cursors and dropping duplicates.
+    /// Emits a frame to the application unless it is a duplicate, and records its sequence number for resuming after a
+    /// reconnect.
     async fn deliver(&mut self, socket: &mut Socket, frame: ServerFrame) -> Result<(), Disconnect> {
         if let ServerFrame::Entry(entry) = &frame {
             let conversation = entry.conversation;

@@ -59,12 +59,14 @@ pub struct ClientOptions {
     pub urls: Vec<String>,
     /// The JWT that authenticates the customer, agent or supervisor.
     pub token: String,
-    /// The ID of this client instance, which is part of each command's idempotency key. It must be below 2^53, and two
-    /// clients with the same identity must not use it at the same time.
+    /// The ID of this client instance, which is part of each command's idempotency key. It must be below 2^53. Two
+    /// clients of the same user must not use the same ID at the same time.
     pub instance: u64,
-    /// The number of the first command. It must be greater than all numbers that this `instance` has used before.
+    /// The number to give the first command. Commands are numbered for deduplication, so it must be greater than every
+    /// number that was used before with the same `instance`.
     pub first_number: u64,
-    /// The cursors from which to resume, so that the node does not resend data that the application already has.
+    /// The sequence numbers that the application has already received. The node resumes after them instead of resending
+    /// the data.
     pub resume: Resume,
     /// The timeout for one connection attempt, including the handshake.
     pub connect_deadline: Duration,
@@ -111,14 +113,14 @@ pub enum ClientEvent {
     /// A frame from the node. Transcript entries and agent notifications arrive in order, without duplicates. The
     /// client handles `welcome`, `ping`, `pong` and responses to commands itself and does not report them here.
     Frame(ServerFrame),
-    /// The node skipped a transcript entry, which indicates a server bug. The client drops the entry that arrived and
-    /// requests the transcript again from its cursor.
+    /// The node skipped a transcript entry, which indicates a server bug. The client drops the out-of-order entry and
+    /// requests the transcript again, starting after the last entry that it received.
     Gap {
         /// The conversation whose transcript has the gap.
         conversation: ConversationId,
         /// The sequence number of the last entry that the client received.
         have: Seq,
-        /// The sequence number that the dropped entry named as its predecessor.
+        /// The sequence number of the entry that should have come directly before the out-of-order entry.
         prev: Seq,
     },
     /// The client stopped permanently, for example because its token was rejected or has expired.
@@ -308,7 +310,8 @@ impl Client {
         })
     }
 
-    /// Sends a plain-text message to a conversation. For an agent, the epoch of the current assignment is used.
+    /// Sends a plain-text message to a conversation. For an agent, the client adds the epoch (fencing token) of the
+    /// current assignment.
     pub fn message(&self, conversation: ConversationId, text: impl Into<String>) -> PendingAck {
         self.command(ClientFrame::Message {
             number: 0,
@@ -318,7 +321,8 @@ impl Client {
         })
     }
 
-    /// Sends a plain-text message as the assignee. It is rejected if `epoch` is not that of the current assignment.
+    /// Sends a plain-text message as the conversation's assignee. `epoch` identifies the assignment, and the message is
+    /// rejected if that assignment is no longer current.
     pub fn message_under(&self, conversation: ConversationId, epoch: Epoch, text: impl Into<String>) -> PendingAck {
         self.command(ClientFrame::Message {
             number: 0,
@@ -483,7 +487,7 @@ impl Client {
         })
     }
 
-    /// Completes a warm transfer by making the participant `to` the conversation's assignee.
+    /// Completes a warm transfer. `to` is the participating agent who becomes the conversation's assignee.
     pub fn complete_transfer(&self, conversation: ConversationId, to: AgentId) -> PendingAck {
         self.command(ClientFrame::CompleteTransfer {
             number: 0,

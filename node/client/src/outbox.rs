@@ -1,8 +1,8 @@
 //! The queue of outgoing commands, which decides when each is sent or retried.
 //!
 //! A command is numbered when it is first sent. At most one command per conversation is in flight, so retries cannot
-//! reorder them. The numbers in flight span at most [`SPAN_MAX`], so every retry stays within the cluster's idempotency
-//! window.
+//! reorder them. The numbers of the commands in flight differ by at most [`SPAN_MAX`], so the cluster can still
+//! deduplicate every retry.
 
 use std::collections::{BTreeMap, HashSet, VecDeque};
 use std::time::Duration;
@@ -13,11 +13,13 @@ use tokio::time::Instant;
 use super::{ClientError, Reply};
 use protocol::frames::{Ack, ClientEnvelope, ClientFrame, ErrorFrame};
 
-/// The maximum distance between the oldest unanswered command number and the next number.
+/// How far the next command's number may run ahead of the oldest unanswered command. It keeps retries within the
+/// cluster's deduplication window.
 pub(super) const SPAN_MAX: u64 = 48;
 const _: () = assert!((SPAN_MAX as usize) < routing::limits::IDEMPOTENCY_WINDOW);
 
-/// The conversation within which commands are ordered. Commands without a conversation share the lane `None`.
+/// The key that groups commands which must be sent in order: their conversation, or `None` for all commands without
+/// one.
 type Lane = Option<ConversationId>;
 
 #[derive(Debug)]

@@ -60,7 +60,8 @@ enum Todo {
     Decide(ConversationId, Epoch),
     Reply(ConversationId),
     Close(ConversationId),
-    /// Closes the conversation if the count of customer messages still equals the second field.
+    /// Closes the conversation unless the customer has written again. The second field is the customer's message count
+    /// when this action was scheduled.
     CloseIfSilent(ConversationId, u64),
     FinishWrapUp(ConversationId, Epoch),
 }
@@ -174,8 +175,8 @@ impl Desk<'_> {
         }
     }
 
-    /// Resumes work on the conversations in the agent's snapshot. They are already tracked after a reconnect, but not
-    /// after a restart of the demo.
+    /// Resumes the offers, conversations and wrap-ups that the server reports for the agent on connecting.
+    /// Conversations that the agent is already handling are left unchanged.
     fn take_over(&mut self, conversations: Vec<Conversation>) {
         for frame in conversations {
             let epoch = frame.epoch.unwrap_or_default();

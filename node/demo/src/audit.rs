@@ -1,4 +1,5 @@
-//! Reads ended conversations back from every node and compares them with their ledgers.
+//! Reads the transcripts of ended conversations from every node and compares them with the messages that were
+//! acknowledged.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -120,7 +120,8 @@ struct Chat<'a> {
     name: &'a str,
     lines: VecDeque<&'static str>,
     still_there: &'static str,
-    /// The number of a node kill that the customer has not yet reacted to with a message.
+    /// The sequence number of the latest node kill, if the customer has yet to send the message that measures its
+    /// failover delay.
     nudge: Option<u64>,
     thanks: Option<&'static str>,
     answered: bool,

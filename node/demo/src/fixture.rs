@@ -58,8 +58,8 @@ impl Fixture {
         self.personas.queues.get(&queue).map_or("unknown queue", String::as_str)
     }
 
-    /// Connects a client as `subject`, with a random instance number. `signed` holds the attributes to put in its
-    /// token.
+    /// Connects a client as the user `subject`, with a random client instance ID. `signed` holds the trusted attributes
+    /// to put in the user's token.
     pub(super) fn client(
         &self,
         role: Role,

@@ -28,7 +28,7 @@ pub(super) enum Kind {
     Closed,
     /// A customer left before an agent answered.
     Left,
-    /// An agent's presence or conversations changed in another way.
+    /// An agent event that no other category covers, such as a change of presence.
     Agent,
     /// A node stopped or restarted.
     Node,
@@ -74,7 +74,7 @@ impl Ticker {
         }
     }
 
-    /// Returns the newest `most` lines whose ID is greater than `after`, oldest first.
+    /// Returns the newest lines whose ID is greater than `after`, oldest first. `most` limits the number of lines.
     pub(super) fn after(&self, after: u64, most: usize) -> Vec<Line> {
         let lines = self.lines.lock();
         let fresh = lines.1.iter().filter(|line| line.id > after).count();

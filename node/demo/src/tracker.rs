@@ -71,7 +71,7 @@ pub(super) struct Outage {
     since: Instant,
 }
 
-/// The period after a kill in which delays are attributed to it.
+/// How long after a node is killed client delays are attributed to that kill.
 const OUTAGE_WINDOW: Duration = Duration::from_secs(5);
 /// The maximum number of fault descriptions that are stored.
 const FAULTS_MAX: usize = 100;
@@ -222,8 +222,9 @@ impl Tracker {
         }
     }
 
-    /// Records that `shard` has a new leader in place of node `lost_by`. Returns the milliseconds since that node was
-    /// killed, or `None` if the election is unrelated to the last kill or already recorded.
+    /// Records that `shard` has elected a new leader. `lost_by` is the ID of the previous leader. Returns the
+    /// milliseconds since that node was killed, or `None` if the election is unrelated to the last kill or already
+    /// recorded.
     pub(super) fn elected(&self, shard: u32, lost_by: u64) -> Option<u64> {
         let mut state = self.state.lock();
         let outage = state.outage.as_mut().filter(|outage| outage.node == lost_by)?;
@@ -272,7 +273,7 @@ impl Tracker {
         history
     }
 
-    /// Dequeues the next conversation to verify, if it ended at least `ago` ago.
+    /// Dequeues the next conversation to verify, if at least the duration `ago` has passed since it ended.
     pub(super) fn next_to_read(&self, ago: Duration) -> Option<ConversationId> {
         let mut state = self.state.lock();
         if state.to_read.front().is_some_and(|(at, _)| at.elapsed() >= ago) {

@@ -292,7 +292,7 @@ impl OidcClient {
         Ok(SignedIn { token, session })
     }
 
-    /// Verifies the provider's tokens, and returns the agent's name or ID and role.
+    /// Verifies the identity provider's tokens. Returns the agent's identifier (a name or an ID) and the agent's role.
     async fn who(
         &self,
         provider: &ProviderMetadata,
@@ -473,7 +473,7 @@ fn is_true(value: &Value) -> bool {
     value.as_bool().unwrap_or(value.as_str() == Some("true"))
 }
 
-/// Maps a user's claims to the agent's name or ID and role.
+/// Maps a user's claims to an agent identifier (a name or an ID) and a role.
 fn who(claims: &IdTokenClaims, login: &Login) -> Result<(String, Role), LoginError> {
     let Some(subject) = claims.get(&login.agent_claim).and_then(Value::as_str) else {
         let why = format!(

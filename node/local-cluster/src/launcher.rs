@@ -50,7 +50,7 @@ pub struct LocalOptions {
 }
 
 impl LocalOptions {
-    /// Returns options for `nodes` nodes on free ports, with one shard.
+    /// Returns options for a cluster with one tenant shard on free ports. `nodes` is the number of nodes.
     pub fn new(binary: impl Into<PathBuf>, dir: impl Into<PathBuf>, nodes: u64) -> Self {
         Self {
             binary: binary.into(),
@@ -357,7 +357,8 @@ filter = "{log}"
         Ok(())
     }
 
-    /// Stops all nodes gracefully and waits until they exit. Nodes that take longer than `within` are killed.
+    /// Stops all nodes gracefully and waits until they exit. Nodes that are still running after the timeout `within`
+    /// are killed.
     ///
     /// # Errors
     ///

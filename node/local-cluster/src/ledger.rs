@@ -28,7 +28,8 @@ pub use delivery::{DeliveryLedger, Faults, Side, Stream, Unseen};
 pub struct Ledger<Id, Position> {
     sent: BTreeSet<Id>,
     rejected: BTreeSet<Id>,
-    /// A set of pairs, so that a second acknowledgement with another position cannot hide the first.
+    /// The acknowledged messages with their positions. A message that is acknowledged at two different positions
+    /// appears twice.
     acknowledged: BTreeSet<(Id, Option<Position>)>,
 }
 
@@ -41,7 +42,7 @@ pub enum ViolationKind {
     Misplaced,
     /// The message is stored more than once.
     Duplicated,
-    /// The message is stored and was never recorded by [`Ledger::sent`].
+    /// The message is stored, but no client recorded sending it with [`Ledger::sent`].
     Phantom,
     /// The message was rejected and is stored.
     StoredAfterRejection,
@@ -91,9 +92,11 @@ impl<Id: Clone + Ord, Position: Copy + Ord> Ledger<Id, Position> {
         self.acknowledged.len()
     }
 
-    /// Compares the ledger with all messages that one node has stored. Copies of a message must come in stored order.
+    /// Compares the ledger with all messages that one node has stored, and returns the violations. `stored` must list
+    /// the copies of a duplicated message in the order in which they are stored.
     ///
-    /// Each acknowledgement yields at most one violation, either `Lost` or `Misplaced`. These come first in the result.
+    /// Each acknowledgement yields at most one violation, either `Lost` or `Misplaced`. Violations of these two kinds
+    /// come first in the result.
     pub fn audit(&self, stored: impl IntoIterator<Item = (Id, Position)>) -> Vec<Violation<Id, Position>> {
         let mut copies: BTreeMap<Id, Vec<Position>> = BTreeMap::new();
         for (message, position) in stored {
@@ -133,7 +136,8 @@ impl<Id: Clone + Ord, Position: Copy + Ord> Ledger<Id, Position> {
 }
 
 impl ViolationKind {
-    /// Returns whether the violation breaks an acknowledgement, as opposed to adding something that should not be stored.
+    /// Returns whether an acknowledged message was lost or misplaced. The other kinds mean that a message is stored
+    /// that should not be.
     pub fn breaks_acknowledgement(self) -> bool {
         matches!(self, Self::Lost | Self::Misplaced)
     }
@@ -161,7 +165,8 @@ mod tests {
     use super::ViolationKind::{Duplicated, Lost, Misplaced, Phantom, StoredAfterRejection};
     use super::*;
 
-    /// "first" and "second" are acknowledged at 1 and 2, "anywhere" without a position. "unanswered" timed out.
+    /// Returns a ledger in which "first" and "second" are acknowledged at positions 1 and 2, "anywhere" is acknowledged
+    /// without a position, "unanswered" timed out and "rejected" was rejected.
     fn ledger() -> Ledger<&'static str, u64> {
         let mut ledger = Ledger::default();
         for message in ["first", "second", "anywhere", "unanswered", "rejected"] {

@@ -223,7 +223,7 @@ impl InMemoryRowStore {
     }
 }
 
-/// Only the operations that queries need are implemented. The others do nothing.
+/// Implements only the key-value operations that queries need. The other operations do nothing.
 impl RowStore for InMemoryRowStore {
     fn get(&self, _: ShardId, table: u8, key: &[u8]) -> io::Result<Option<Bytes>> {
         Ok(self.0.lock().get(&(table, key.to_vec())).cloned())

@@ -87,7 +87,8 @@ pub fn flip_bit(data: &Path, target: Target, seed: u64) -> Result<Damage> {
     strike(data, target, &mut dice, 1, |byte| byte ^ bit)
 }
 
-/// Zeroes up to `bytes` consecutive bytes of `target` in the data directory `data`, at a position chosen by `seed`.
+/// Overwrites a range of `target` with zeros in the data directory `data`. `bytes` is the maximum length of the range,
+/// and `seed` selects its position.
 ///
 /// # Errors
 /// Returns an error if the target is missing, is empty or contains only zeros, or if its file cannot be read or
@@ -133,7 +134,8 @@ pub fn torn_zeros(data: &Path, shard: u32, seed: u64) -> Result<Damage> {
     apply(data, path, last.end, Vec::new(), zeros)
 }
 
-/// Transforms up to `bytes` bytes of the target with `to`, at a random offset where they are not all zero.
+/// Corrupts a random range of the target by applying the function `to` to each byte. The range is at most `bytes` long
+/// and is chosen so that it does not contain only zeros.
 fn strike(data: &Path, target: Target, dice: &mut ChaCha8Rng, bytes: u64, to: impl Fn(u8) -> u8) -> Result<Damage> {
     let (path, range) = place(data, target)?;
     let full = data.join(&path);

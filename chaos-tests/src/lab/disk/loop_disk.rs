@@ -24,11 +24,11 @@ use super::{missing_tool, run};
 
 /// How long an unmount waits for open files to be closed before it fails.
 const UNMOUNT_WITHIN: Duration = Duration::from_secs(10);
-/// The smallest file system that `mkfs.xfs` can create.
+/// The size of the smallest file system that `mkfs.xfs` can create, in bytes.
 const XFS_MIN_BYTES: u64 = 300 << 20;
 /// The name of the file that occupies the space on a full disk.
 const BALLAST: &str = ".ballast";
-/// The tolerance within which the free space must reach its target when the disk is filled.
+/// How many bytes the free space may differ from the requested amount after the disk is filled.
 const FILL_SLACK_BYTES: u64 = 64 << 10;
 
 /// The file system type of a [`LoopDisk`].

@@ -208,7 +208,8 @@ mod tests {
         line
     }
 
-    /// Sends `many` packets, one per millisecond, and returns the delay of each, or `None` if it was dropped.
+    /// Sends packets at intervals of one millisecond, and returns the delay of each, or `None` if it was dropped.
+    /// `many` is the number of packets.
     fn packet_delays(line: &mut LineState, many: u32) -> Vec<Option<Duration>> {
         let begin = Instant::now();
         let mut out = Vec::new();

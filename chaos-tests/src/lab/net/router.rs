@@ -95,7 +95,8 @@ impl Router {
         self.shared.wake()
     }
 
-    /// Applies `how` to the packets that `from` sends to `to`, replacing any previous disturbance of that link.
+    /// Injects the packet faults in `how`, such as loss or delay, into the traffic that `from` sends to `to`. They
+    /// replace any previous faults on that link.
     ///
     /// # Errors
     /// Returns an error if the hosts are the same, either is not connected to the router, or the route cannot be added.
@@ -112,7 +113,8 @@ impl Router {
         Ok(())
     }
 
-    /// Applies `how` to the packets between two hosts in both directions.
+    /// Injects the packet faults in `how`, such as loss or delay, into the traffic between two hosts in both
+    /// directions.
     ///
     /// # Errors
     /// Returns an error if the hosts are the same, either is not connected to the router, or a route cannot be added.
@@ -121,8 +123,8 @@ impl Router {
         self.disturb(b, a, how)
     }
 
-    /// Removes the disturbance of a one-way link and routes it over the bridge again. Packets in flight are still
-    /// delivered on schedule.
+    /// Stops injecting packet faults into a one-way link, so that its traffic bypasses the router again. Packets in
+    /// flight are still delivered on schedule.
     ///
     /// # Errors
     /// Returns an error if the route cannot be removed.
@@ -138,7 +140,7 @@ impl Router {
         Ok(())
     }
 
-    /// Removes the disturbances of all links.
+    /// Stops injecting packet faults, such as loss and delay, into all links.
     ///
     /// # Errors
     /// Returns an error if a route cannot be removed.
@@ -162,7 +164,7 @@ impl Router {
             .unwrap_or_default()
     }
 
-    /// Returns the packet counters of every link that has ever been disturbed.
+    /// Returns the packet counters of every link into which the router has ever injected faults.
     pub fn all_counters(&self) -> BTreeMap<Line, LineCounters> {
         let state = self.shared.state();
         state

@@ -36,7 +36,7 @@ impl Conversation {
         Ok(())
     }
 
-    /// Records that `epoch` has ended.
+    /// Records that the conversation has advanced beyond the assignment epoch `epoch`.
     pub(super) fn past(&self, state: &mut State, epoch: u64) -> Result<(), String> {
         match epoch < state.epoch {
             true => Ok(()),

@@ -14,7 +14,8 @@ use super::Customer;
 
 /// How long a customer who has been helped waits for the agent to say goodbye.
 const GOODBYE: Duration = Duration::from_secs(20);
-/// The reply time above which the rating drops by one star. Above twice this time, it drops by two.
+/// The reply time above which the customer deducts one star from the rating. A reply that takes more than twice as long
+/// costs two stars.
 const SLOW: Duration = Duration::from_secs(45);
 /// The number of unhelpful replies that costs one star. After more than twice as many, the customer leaves.
 const WRONG_MAX: u32 = 2;

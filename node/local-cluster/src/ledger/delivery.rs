@@ -20,7 +20,8 @@ pub enum Side {
     Agent,
 }
 
-/// A sequence of messages numbered from 0: the customer's, or those of the agents of one load generator.
+/// The ID of a sequence of messages in one conversation, numbered from 0. The customer has one stream, and the agents
+/// of each load generator share another.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Stream(u16);
 
@@ -69,7 +70,7 @@ impl Stream {
     }
 }
 
-/// An acknowledged message that one side has not received.
+/// An acknowledged message that either the customer or the agent has not received.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Unseen {
     /// The message's stream and its number within that stream.
@@ -83,20 +84,22 @@ pub struct Unseen {
 /// Counts of violated delivery guarantees.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Faults {
-    /// Acknowledged messages that did not reach both sides.
+    /// The number of acknowledged messages that did not reach both the customer and an agent.
     pub lost: u64,
-    /// Messages that the same reader received again.
+    /// The number of times that a client received a message that it already had.
     pub duplicated: u64,
-    /// Messages received after a later one of the same stream, or at a position that another reader or the acknowledgement contradicts.
+    /// The number of messages that arrived out of order, or whose transcript position differed between two clients or
+    /// from the acknowledgement.
     pub misordered: u64,
-    /// Overlapping assignments of one conversation to two agents.
+    /// The number of times that one conversation was assigned to two agents at once.
     pub doubly_assigned: u64,
-    /// Assignments beyond an agent's capacity. The ledger does not detect these, so the caller must count them.
+    /// The number of assignments that exceeded an agent's capacity. The ledger does not detect these, so the caller
+    /// must count them.
     pub over_capacity: u64,
-    /// Commands that were neither acknowledged nor rejected.
+    /// The number of commands that were neither acknowledged nor rejected.
     pub unanswered: u64,
-    /// Gaps in the entries that a client received, even if it recovered. The ledger does not detect these, so the
-    /// caller must count them.
+    /// The number of times that a client found transcript entries missing, even if it recovered them. The ledger does
+    /// not detect these, so the caller must count them.
     pub gaps: u64,
 }
 
@@ -136,14 +139,15 @@ impl Faults {
 struct Message {
     intended_us: u64,
     seq: Option<u64>,
-    /// Whether this generator sent it.
+    /// Whether this load generator sent the message.
     sent: bool,
     acknowledged: bool,
     refused: bool,
     seen: [bool; 2],
 }
 
-/// The compact form that is sent to the coordinator: the flags as bits, and the position (0 if unknown).
+/// Converts a message to the compact form that is sent to the load test's coordinator: its flags as bits, and its
+/// transcript position (0 if unknown).
 impl From<Message> for (u8, u64) {
     fn from(message: Message) -> Self {
         let [customer, agent] = message.seen;
@@ -168,7 +172,8 @@ impl From<(u8, u64)> for Message {
 }
 
 impl Message {
-    /// Returns whether the local `readers` expect nothing more for this message.
+    /// Returns whether the message was rejected, or was acknowledged and received by every local client. `readers` says
+    /// whether the customer and the agent, in that order, are local.
     fn settled(&self, readers: [bool; 2]) -> bool {
         let seen = |side: usize| self.seen[side] || !readers[side];
         self.refused || (self.acknowledged && seen(0) && seen(1))
@@ -185,7 +190,7 @@ struct Reader {
     next: Vec<(Stream, u32)>,
 }
 
-/// An assignment, with the log's timestamps.
+/// An assignment of the conversation to an agent, with the cluster's timestamps of its start and end.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
 struct Ownership {
     epoch: u64,
@@ -202,7 +207,7 @@ pub struct DeliveryLedger {
     faults: Faults,
     #[serde(skip)]
     readers: Vec<Reader>,
-    /// Whether the customer's and the agent's readers, respectively, are known to be in this generator.
+    /// Whether this load generator is known to simulate the customer (index 0) and the agent (index 1).
     #[serde(skip)]
     here: [bool; 2],
     #[serde(skip)]
@@ -276,7 +281,8 @@ impl DeliveryLedger {
         number
     }
 
-    /// Records an acknowledgement. Returns the message's scheduled time, or `None` if the message is unknown.
+    /// Records that a message was acknowledged at the transcript position `seq`. Returns its scheduled send time in
+    /// microseconds, or `None` if the message is unknown.
     pub fn acknowledged(&mut self, stream: Stream, number: u32, seq: u64) -> Option<u64> {
         let here = self.here;
         let message = self.stream(stream).get_mut(number as usize)?;
@@ -311,9 +317,11 @@ impl DeliveryLedger {
         self.readers.len() - 1
     }
 
-    /// Records that the client of `agent`, or the customer's if `None`, received a message at position `seq`.
+    /// Records that a client received a message at the transcript position `seq`. `agent` is the receiving agent's
+    /// index, or `None` for the customer.
     ///
-    /// On the first delivery to the other side, returns the message's scheduled time (0 if another generator sent it).
+    /// The first time that the message reaches the side opposite its sender, returns its scheduled send time in
+    /// microseconds. That time is 0 if another load generator sent the message.
     pub fn seen(&mut self, stream: Stream, number: u32, agent: Option<usize>, seq: u64) -> Option<u64> {
         if number > NUMBERS_MAX {
             return None;
@@ -350,7 +358,8 @@ impl DeliveryLedger {
         (!was_seen && by != stream.side() as usize).then_some(intended_us)
     }
 
-    /// Records that the conversation was assigned to `agent` at log time `from_ms`.
+    /// Records that the conversation was assigned to `agent`. `from_ms` is the cluster's timestamp of the assignment,
+    /// in milliseconds.
     pub fn assigned(&mut self, epoch: u64, agent: usize, from_ms: u64) {
         if !self
             .owners
@@ -366,7 +375,7 @@ impl DeliveryLedger {
         }
     }
 
-    /// Records that `agent`'s assignment ended at log time `at_ms`.
+    /// Records that the assignment to `agent` ended. `at_ms` is the cluster's timestamp of the end, in milliseconds.
     pub fn unassigned(&mut self, agent: usize, at_ms: u64) {
         let of_agent = |owner: &&mut Ownership| owner.agent == agent && owner.until_ms.is_none();
         if let Some(owner) = self.owners.iter_mut().rev().find(of_agent) {
@@ -419,7 +428,7 @@ impl DeliveryLedger {
         self.places().count() as u64
     }
 
-    /// Returns the acknowledged messages that a side has not received.
+    /// Returns the acknowledged messages that the customer or the agent has not received.
     pub fn lost(&self) -> impl Iterator<Item = Unseen> {
         let lost = self
             .all()
@@ -431,16 +440,18 @@ impl DeliveryLedger {
         })
     }
 
-    /// Returns how many of the messages acknowledged in `sender` no reader of this ledger received.
+    /// Returns the number of messages that are acknowledged in the ledger `sender` but were not received by any client
+    /// of this ledger.
     ///
-    /// This checks a reader who only follows the conversation and therefore has a ledger of their own.
+    /// Use this to check an observer who only follows the conversation and therefore has a separate ledger.
     pub fn missed(&self, sender: &Self) -> u64 {
         let seen = self.all().filter(|(_, message)| message.seen.contains(&true));
         let seen: BTreeSet<(Stream, u32)> = seen.map(|(id, _)| id).collect();
         sender.places().filter(|(id, _)| !seen.contains(id)).count() as u64
     }
 
-    /// Returns all violations, counting every message that is still open as lost or unanswered.
+    /// Returns the final violation counts. Messages that still await a delivery or a response count as lost or
+    /// unanswered.
     pub fn close(&self) -> Faults {
         let mut faults = self.faults;
         faults.lost += self.lost().count() as u64;

@@ -10,7 +10,7 @@ use rand::{Rng, SeedableRng};
 use rand_chacha::ChaCha8Rng;
 
 const PAGE: usize = 4096;
-/// The maximum size of one write to the backing file.
+/// The maximum size of one write to the backing file, in bytes.
 const RUN_MAX_BYTES: usize = 1 << 20;
 
 /// The part of the unsynced data that survives a simulated power loss.
@@ -35,7 +35,8 @@ pub(super) struct HeldFile {
 /// The changes to a file that the next sync will write.
 struct UnsyncedWrites {
     bytes: u64,
-    /// The length up to which the backing file is still valid. The rest has been truncated.
+    /// The number of bytes at the start of the backing file that are still valid. An unsynced truncation has removed
+    /// the rest.
     counts: u64,
     pages: BTreeMap<u64, Box<[u8; PAGE]>>,
 }

@@ -7,13 +7,14 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// A creation, removal or rename. Original paths are relative to the backing directory at the time of the change.
+/// The creation, removal or renaming of a file or directory. Paths are relative to the backing directory and reflect
+/// the names at the time of the change.
 #[derive(Debug)]
 pub(super) enum Change {
     Made {
         path: PathBuf,
     },
-    /// A removal. The removed file or directory is stored at `waits` until the change is durable.
+    /// The removal of a file or directory. It is moved to the temporary path `waits` until the removal is durable.
     Removed {
         path: PathBuf,
         waits: PathBuf,
@@ -21,7 +22,8 @@ pub(super) enum Change {
     Renamed {
         from: PathBuf,
         to: PathBuf,
-        /// The location of the file that the rename replaced, if any, until the change is durable.
+        /// The temporary path of the file that the rename overwrote, if any. The file is kept until the rename is
+        /// durable.
         replaced: Option<PathBuf>,
     },
 }

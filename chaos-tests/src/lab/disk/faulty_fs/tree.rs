@@ -21,7 +21,7 @@ pub(super) struct Node {
     children: HashMap<OsString, u64>,
     opens: u64,
     file: Option<Arc<HeldFile>>,
-    /// Whether the file has been unlinked. The node remains until the file is closed.
+    /// Whether the file has been unlinked. Its entry stays in the inode table until the file is closed.
     is_gone: bool,
 }
 

@@ -158,7 +158,7 @@ impl ReferenceConversation {
 /// An exhaustive search for an order of operations and system transitions that produces the recorded responses.
 pub(super) struct BruteForce<'a> {
     operations: &'a [Operation],
-    /// The highest observed `seq`, which bounds the search together with `epoch_max`.
+    /// The highest sequence number in the history. Together with `epoch_max`, it bounds the search.
     last_max: usize,
     epoch_max: u64,
 }

@@ -160,7 +160,7 @@ fn actor_json(envelope: &Envelope) -> Value {
 }
 
 impl AuditChain {
-    /// Appends one record per action to the chain and returns the records as events.
+    /// Appends one record per action to the audit log's hash chain and returns the records as events.
     pub(crate) fn note(&mut self, actions: Vec<AuditAction<'_>>, envelope: &Envelope, at_ms: Millis) -> Vec<Event> {
         let by = actor_json(envelope);
         let kept = (limits::AUDIT_RETENTION_MS, limits::AUDIT_PART_MS);

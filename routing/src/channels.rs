@@ -30,8 +30,8 @@ pub const CAMPAIGN: &str = "staff.campaign";
 /// The read-only conversation attribute that holds the name of the voice line that a call uses.
 pub const TELEPHONE_LINE: &str = "token.telephone_line";
 
-/// The conversation attribute that marks a chat whose customer and assignee are in a call. Its value is the
-/// assignment's epoch, so a transfer invalidates it.
+/// The conversation attribute that marks a chat whose customer and assignee are in a call. Its value is the epoch that
+/// identifies the assignment, so the mark no longer applies after a transfer.
 pub const IN_CALL: &str = "staff.in_call";
 
 /// A customer's or external participant's address, together with the channel account that is used to reach it.

@@ -34,10 +34,10 @@ pub const COMMAND_SCHEMA: u16 = 2;
 /// Builds from before this identifier count as format 1.
 pub const FORMAT: u16 = 3;
 
-/// The newest log version of this build.
+/// The newest version of the replicated log's format that this build supports.
 ///
-/// A version extends [`FORMAT`] compatibly, so that a cluster can be upgraded node by node. To add one, take the next number and
-/// return it from [`Command::since`] for every command that needs it.
+/// A version extends [`FORMAT`] compatibly, so that a cluster can be upgraded node by node. To add one, take the next
+/// number and return it from [`Command::since`] for every command that needs it.
 pub const VERSION: u16 = 1;
 
 /// The name prefix of conversation attributes that come from the customer's signed token instead of from the request.
@@ -98,7 +98,7 @@ pub enum TransferTarget {
     Agent {
         /// The agent who should receive the conversation.
         agent: AgentId,
-        /// How long the conversation is reserved for that agent, in milliseconds.
+        /// How long the conversation is reserved for the destination agent, in milliseconds.
         wait_ms: u64,
     },
     /// Transfers to a queue. The conversation keeps its accumulated wait time.
@@ -135,8 +135,8 @@ pub struct Explanation {
     pub estimate: Option<WaitEstimate>,
     /// The number of conversations that were matched together in one batch, or 0 if this one was matched alone.
     pub batch: u8,
-    /// This decision's share of the score that batch matching gained over matching one at a time. The shares of a batch
-    /// add up to its total gain.
+    /// This decision's share of the extra match score gained by matching conversations as a batch instead of one at a
+    /// time. The shares of a batch add up to its total gain.
     pub batch_gain: u32,
 }
 
@@ -385,8 +385,8 @@ pub enum Command {
         /// The agent's initial presence status.
         presence: PresenceChange,
     },
-    /// Signs an agent out immediately. Their active conversations pass to an agent in the conference, or return to the
-    /// front of their queues.
+    /// Signs an agent out immediately. Each of their active conversations passes to an agent who joined it as a
+    /// conference participant, or else returns to the front of its queue.
     SignOut {
         /// The agent who signs out.
         agent: AgentId,
@@ -486,9 +486,10 @@ pub enum Command {
     ShareRing {
         /// The queue that the ring belongs to.
         queue: QueueId,
-        /// The ring's number, starting at 1. The ring must be controlled by a sharing rule.
+        /// The overflow ring's number, starting at 1. The ring must be configured to open based on the queue's load,
+        /// not after a fixed wait.
         ring: u8,
-        /// Whether the ring's agents are eligible from now on.
+        /// Whether the overflow ring's backup agents are eligible for the queue's conversations from now on.
         shared: bool,
         /// A human-readable reason for the change.
         why: String,
@@ -538,7 +539,8 @@ pub enum Command {
     },
     /// Appends to the precomputed start times of the tenant's local days and drops those of past days.
     ExtendDays {
-        /// The day start times in Unix milliseconds, ascending. The first must equal the last one already stored.
+        /// The start times of the tenant's next local days, in Unix milliseconds, ascending. The first must equal the
+        /// last start time that is already stored.
         starts_ms: Vec<Millis>,
     },
 
@@ -859,8 +861,8 @@ pub enum Command {
         body: Body,
         /// How long a reply from the customer reopens this conversation, in milliseconds.
         reply_window_ms: u64,
-        /// The minimum delay before the next paced message for the same queue, in milliseconds. An earlier one is
-        /// rejected with `not_due`. 0 exempts this message from pacing.
+        /// The minimum delay in milliseconds before the next paced outbound message for the same queue. A message that
+        /// comes sooner is rejected with `not_due`. A value of 0 exempts this message from pacing.
         pace_ms: u64,
     },
     /// Applies a bot's response or an LLM's analysis to a conversation atomically.
@@ -894,7 +896,7 @@ pub enum Command {
         conversation: ConversationId,
         /// The name that identifies the participant within the conversation.
         name: String,
-        /// The participant's address and the contact that writes from it. `None` removes the participant.
+        /// The participant's address and the ID of the contact record for that address. `None` removes the participant.
         contact: Option<(ChannelAddress, CustomerId)>,
     },
     /// Sets or removes the customer's Web Push subscription for a conversation.
@@ -907,8 +909,8 @@ pub enum Command {
 }
 
 impl Command {
-    /// Returns the first log version that has this command, with every variant and field that it uses. The command is refused until
-    /// that version is enabled.
+    /// Returns the first version of the replicated log's format that supports this command, including every variant and
+    /// field that it uses. The command is rejected until that version is enabled.
     pub fn since(&self) -> u16 {
         1
     }

@@ -97,8 +97,8 @@ pub enum Event {
         /// The sequence number of the last entry that was read.
         seq: Seq,
     },
-    /// A conversation's phase, queue, assignee, priority, attributes or feature state changed. Contains the updated
-    /// view.
+    /// A conversation's phase, queue, assignee, priority, attributes or feature data (such as tags) changed. Contains
+    /// the updated conversation.
     Conversation(Box<ConversationView>),
     /// A notification was appended to an agent's event stream.
     Agent(AgentItem),
@@ -188,7 +188,7 @@ pub enum Event {
     // ---- for the queue manager
     /// The tenant-wide routing settings changed. Contains the new settings.
     Routing(Arc<RoutingSettings>),
-    /// A queue's observed service statistics changed.
+    /// A queue's measured statistics, such as its mean handle time, changed.
     Rates(QueueRates),
 
     // ---- for clients, storage and metrics
@@ -208,9 +208,9 @@ pub enum Event {
     RingShared {
         /// The queue that the ring belongs to.
         queue: QueueId,
-        /// The ring's number, starting at 1.
+        /// The number of the overflow ring (group of backup agents), starting at 1.
         ring: u8,
-        /// Whether the ring's agents are now eligible.
+        /// Whether the overflow ring's backup agents are now eligible for the queue's conversations.
         shared: bool,
         /// A human-readable reason for the change.
         why: String,
@@ -221,16 +221,16 @@ pub enum Event {
         conversation: ConversationId,
         /// The queue in which the conversation is waiting.
         queue: QueueId,
-        /// The zero-based index into the queue's `relaxations`.
+        /// The relaxation step that was applied, as a zero-based index into the queue's `relaxations`.
         step: u8,
     },
     /// An overflow ring's backup agents became eligible for a waiting conversation.
     RingOpened {
-        /// The conversation for which the ring opened.
+        /// The conversation for which the backup agents became eligible.
         conversation: ConversationId,
         /// The queue in which the conversation is waiting.
         queue: QueueId,
-        /// The ring's number, starting at 1.
+        /// The number of the overflow ring (group of backup agents) that opened, starting at 1.
         ring: u8,
     },
     /// A conversation was snoozed, or its snooze ended.
@@ -265,9 +265,9 @@ pub enum Event {
     /// A row of metrics was flushed from the replicated state for storage. Late data can produce more rows with the
     /// same key, which must be summed.
     ReportClosed {
-        /// The 15-minute interval and the subject that the row covers.
+        /// The 15-minute interval and the queue, agent or tenant that the metrics cover.
         key: RowKey,
-        /// The metrics to add to any that are already stored under the key.
+        /// The metrics to add to any that are already stored for the same interval and subject.
         figures: Arc<Metrics>,
     },
     /// A customer received the first agent reply since their conversation entered its current queue.
@@ -278,7 +278,7 @@ pub enum Event {
         queue: QueueId,
         /// The conversation's assignee at the time of the reply.
         agent: AgentId,
-        /// How long the conversation waited until it was assigned to that agent, in milliseconds.
+        /// How long the conversation waited until it was assigned to the agent who replied, in milliseconds.
         waited_ms: u64,
     },
     /// A configuration resource was created, replaced or deleted.
@@ -659,7 +659,8 @@ pub struct ConversationView {
     pub callback: Option<String>,
     /// The name of the routing rule that classified the conversation, if one matched.
     pub rule: Option<String>,
-    /// A bit mask of the skill relaxation steps applied in the current queue. Bit n stands for step n.
+    /// A bit mask of the steps that have relaxed the conversation's skill requirements in its current queue. Bit n is
+    /// set if step n was applied.
     pub relaxed: u8,
     /// The customer satisfaction (CSAT) rating from 1 to 5, if the customer gave one.
     pub rating: Option<u8>,
@@ -805,7 +806,7 @@ pub enum AgentItemKind {
         conversation: ConversationId,
         /// The sequence number of the note or delivery failure in the transcript.
         seq: Seq,
-        /// The author of the note, or the notified agent for a delivery failure.
+        /// The author of the note. If the notification reports a delivery failure, this is the notified agent's own ID.
         by: AgentId,
     },
 }

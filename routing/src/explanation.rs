@@ -24,9 +24,9 @@ pub struct Offer {
     pub agent: AgentId,
     /// The queue from which the conversation was offered.
     pub queue: QueueId,
-    /// The agent's tier in that queue, or 0 if it is unknown.
+    /// The agent's tier in the offer's queue. It is 0 for a primary agent, or if the tier is unknown.
     pub tier: u8,
-    /// A bit mask of the skill relaxation steps that had been applied.
+    /// A bit mask of the steps that had relaxed the conversation's skill requirements when the offer was made.
     pub relaxed: u8,
 }
 
@@ -81,10 +81,10 @@ fn is_manual(why: &Explanation) -> bool {
     why.considered == 0 && why.removed.is_empty() && !why.tie_break.is_empty()
 }
 
-/// Returns sentences that explain why the agent `asked` was not chosen in a past routing decision.
+/// Returns sentences that explain why a given agent (`asked`) was not chosen in a past routing decision.
 ///
-/// If the agent was a top candidate, the result gives their rank. Otherwise it describes `lacking`, the eligibility
-/// checks that the agent fails with their current settings.
+/// If the agent was a top candidate, the result gives their rank. Otherwise it describes the eligibility checks in
+/// `lacking`, which the agent fails with their current settings.
 pub fn explain_not_chosen(
     asked: AgentId,
     why: &Explanation,

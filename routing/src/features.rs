@@ -13,20 +13,21 @@ use utoipa::ToSchema;
 use crate::channels::ChannelAddress;
 use crate::ids::{AgentId, CustomerId, Seq};
 
-/// The feature state of one conversation. Customers see none of it.
+/// The data that features keep with one conversation, such as its tags, mentions and bot progress. Customers see none
+/// of it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FeatureState {
     /// The names of the conversation's tags. At most [`crate::limits::TAGS_MAX`].
     pub tags: BTreeSet<String>,
-    /// Agents who may read the conversation because a note mentioned them or their reply failed. At most
-    /// [`crate::limits::MENTIONED_AGENTS_MAX`].
+    /// The agents who may read the conversation because a note mentioned them or their reply could not be delivered. At
+    /// most [`crate::limits::MENTIONED_AGENTS_MAX`].
     pub mentioned: BTreeSet<AgentId>,
     /// The third parties who take part through a channel, sorted by name. At most
     /// [`crate::limits::EXTERNAL_PARTICIPANTS_MAX`].
     pub external_participants: Vec<ExternalParticipant>,
-    /// The progress of the bot that answered last. No client sees it.
+    /// The progress of the bot that last answered in the conversation. It is never sent to clients.
     pub bot: Option<BotState>,
-    /// The customer's Web Push subscription. No client sees it.
+    /// The customer's Web Push subscription. It is never sent to clients.
     pub push_subscription: Option<PushSubscription>,
 }
 
@@ -79,7 +80,7 @@ pub struct ExternalParticipant {
     pub name: String,
     /// The account and address that messages are sent to.
     pub reach: ChannelAddress,
-    /// The contact that writes from this address.
+    /// The ID of the contact record for the participant's address.
     pub customer: CustomerId,
     /// The sequence number of the transcript entry that announced the participant. Only later messages are sent to
     /// them.
@@ -113,7 +114,7 @@ pub struct BotState {
     pub read: Seq,
     /// The code of the language in which the bot answers.
     pub language: String,
-    /// The flow that is running. A webhook bot has none.
+    /// The scripted dialog (flow) that the bot is running, if any. Bots that answer through a webhook have none.
     pub flow: Option<RunningFlow>,
 }
 

@@ -110,7 +110,7 @@ impl FeedItem {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct FeedCount {
     pub last: u64,
-    /// The retention segments, as (start time, first item number), oldest first.
+    /// The groups of items that expire together, as (start time, first item number), oldest first.
     parts: VecDeque<(Millis, u64)>,
 }
 
@@ -119,8 +119,8 @@ impl FeedCount {
         self.grow_with_retention(items, at_ms, (limits::FEED_RETENTION_MS, limits::FEED_PART_MS));
     }
 
-    /// Counts new items and drops expired segments. `kept_ms` is the retention period and `part_ms` is the length of a
-    /// segment.
+    /// Counts new items and drops the time segments whose items have expired. `kept_ms` is the retention period and
+    /// `part_ms` is the length of a segment, both in milliseconds.
     pub(crate) fn grow_with_retention(&mut self, items: u64, at_ms: Millis, (kept_ms, part_ms): (u64, u64)) {
         let after = |began: Millis, length: u64| began.saturating_add(length) <= at_ms;
         if self.parts.back().is_none_or(|(began, _)| after(*began, part_ms)) {

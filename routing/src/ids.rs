@@ -31,7 +31,8 @@ const DIGITS: [[u8; 2]; 256] = {
     all
 };
 
-/// Formats an ID into `room`. Every frame contains several IDs, and `{:032x}` would dominate its encoding time.
+/// Writes the prefix `begin` and the ID's 32 hexadecimal digits into the buffer `room`. This is handwritten because
+/// `{:032x}` would dominate the time needed to encode a frame.
 #[inline]
 fn written<'a>(begin: &str, id: u128, room: &'a mut IdBuffer) -> &'a str {
     let text = &mut room.0.as_flattened_mut()[..begin.len() + 32];

@@ -38,11 +38,10 @@ pub fn check(state: &State) -> Result<(), Violation> {
         .try_for_each(|(id, tenant)| in_tenant(id, check_tenant(tenant)))
 }
 
-/// Checks the per-row invariants on a sample that is cheap enough for a running node: up to `rows` conversations per
-/// tenant with IDs above `after`, and their agents.
+/// Checks the invariants of a sample of conversations and their agents, which is cheap enough for a running node. The
+/// sample has up to `rows` conversations per tenant, with IDs greater than the cursor `after`.
 ///
-/// Returns the result and the `after` value for the next call. Repeated calls cover all conversations and then start
-/// over.
+/// Returns the result and the cursor for the next call. Repeated calls cover all conversations and then start over.
 pub fn check_some(state: &State, after: ConversationId, rows: usize) -> (Result<(), Violation>, ConversationId) {
     let checked = state
         .tenants()
@@ -74,9 +73,10 @@ pub struct History {
     timers: BTreeMap<Timer, Millis>,
     entries: BTreeMap<ConversationId, Entries>,
     items: BTreeMap<AgentId, u64>,
-    /// Each conversation's wait start, and the value of `openings` when it was last observed.
+    /// For each conversation, the time at which it started waiting, and the count of queue openings (`openings`) at its
+    /// last event.
     ages: BTreeMap<ConversationId, (Millis, u64)>,
-    /// The number of times that any queue has opened.
+    /// The number of times that any queue's business hours have begun.
     openings: u64,
     owners: BTreeMap<ConversationId, Owner>,
     /// The outstanding offers.
@@ -86,7 +86,7 @@ pub struct History {
     policy_version: u64,
 }
 
-/// A conversation's latest assignee. `now` is true while the assignment lasts.
+/// A conversation's latest assignee, and whether the assignment is still active.
 #[derive(Clone, Copy, Debug)]
 struct Owner {
     agent: AgentId,
@@ -225,7 +225,7 @@ impl History {
         Ok(())
     }
 
-    /// Checks that each offer begins once, ends once, and ends before the conversation is assigned (invariant C).
+    /// Checks that each offer begins once, ends once, and ends before the conversation is assigned.
     fn observe_offer(&mut self, item: &AgentItem) -> Result<(), Violation> {
         let agent = item.agent;
         match &item.kind {
@@ -256,8 +256,8 @@ impl History {
         }
     }
 
-    /// Returns the views that a queue manager would have after receiving every event, in the same order as
-    /// [`Tenant::views`].
+    /// Returns the routing data (queues, agents and waiting conversations) that a queue manager would have after
+    /// receiving every event, in the same order as [`Tenant::views`].
     pub fn views(&self) -> Views {
         let mut timers: Vec<Due> = self
             .timers
@@ -342,7 +342,7 @@ impl History {
     }
 }
 
-/// Checks that newly added load fits the agent's capacity (invariant D). Existing load may exceed a capacity that was
+/// Checks that an increase in an agent's load fits their capacity. Existing load may exceed a capacity that was
 /// lowered.
 fn raised_within_capacity(before: Option<&Supply>, after: &Supply) -> Result<(), Violation> {
     let held = |channel| before.and_then(|before| before.load.get(channel)).copied().unwrap_or(0);

@@ -22,14 +22,15 @@ pub struct KeyPath(pub u128);
 
 impl KeyPath {
     const ALL: Self = Self(1 << 127);
-    /// The depth of a conversation's leaf. The path consists of the retention rule, the start time and further bits of
-    /// the ID.
+    /// The depth of a conversation's leaf in the key tree. The path to it consists of the retention rule, the start
+    /// time and further bits of the conversation's ID.
     const CONVERSATION_BITS: u32 = 112;
-    /// The depth of a customer's leaf. The probability that a given customer shares a leaf with any of three million
-    /// others is below 1 in 10^10.
+    /// The depth of a customer's leaf in the key tree. The probability that a given customer shares a leaf with any of
+    /// three million others is below 1 in 10^10.
     const CUSTOMER_BITS: u32 = 56;
 
-    /// Returns the node whose path is the first `bits` bits of `way`.
+    /// Returns the node of the key tree whose path from the root is a prefix of `way`. `bits` is the length of that
+    /// prefix.
     fn of(way: u128, bits: u32) -> Self {
         let marker = 1 << (127 - bits);
         Self(way & !(marker | (marker - 1)) | marker)
@@ -49,17 +50,18 @@ impl KeyPath {
         self.bits() <= other.bits() && Self::of(other.0, self.bits()) == self
     }
 
-    /// Returns the leaf whose key encrypts a conversation's transcript and related data.
+    /// Returns the leaf of the key tree whose key encrypts a conversation's transcript and related data.
     pub fn conversation(id: ConversationId) -> Self {
         Self::of(with_rule(id) >> 1, Self::CONVERSATION_BITS)
     }
 
-    /// Returns the leaf whose key encrypts a customer's contact data.
+    /// Returns the leaf of the key tree whose key encrypts a customer's contact data.
     pub fn customer(number: CustomerNumber) -> Self {
         Self::of(number.0 >> 1 | 1 << 127, Self::CUSTOMER_BITS)
     }
 
-    /// Returns the subtrees that cover all conversations under retention rule `rule` that started before `before_ms`.
+    /// Returns the subtrees of the key tree that cover all conversations that started before `before_ms` under the
+    /// given retention rule.
     fn before(rule: RuleNumber, before_ms: Millis) -> impl Iterator<Item = Self> {
         let way = u128::from(rule.0) << 104 | u128::from(before_ms & MILLIS) << 56;
         let ones = (0..MILLIS_BITS).filter(move |bit| before_ms >> (MILLIS_BITS - 1 - bit) & 1 == 1);
@@ -130,7 +132,7 @@ fn halves(hash: Sha256) -> [Seed; 2] {
 /// A tenant's key tree, from which the encryption keys of its conversations and customers are derived.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Keys {
-    /// The seeds of disjoint subtrees. A leaf that no subtree covers has been erased.
+    /// The secret seeds of disjoint subtrees of the key tree. A key that none of these subtrees covers has been erased.
     pub(crate) seeds: BTreeMap<KeyPath, Seed>,
     /// The number of times that each customer was erased, by hashed ID. It gives a returning customer a new key.
     pub(crate) erasure_count: BTreeMap<u128, u32>,
@@ -176,8 +178,8 @@ impl Keys {
         self.any() && self.above(KeyPath::conversation(id)).is_none()
     }
 
-    /// Returns the stored seed whose subtree contains `place`. Subtrees are disjoint, so it is adjacent to `place` in
-    /// the map.
+    /// Returns the root and seed of the stored subtree that contains the node `place`, or `None` if there is no such
+    /// subtree.
     fn above(&self, place: KeyPath) -> Option<(KeyPath, Seed)> {
         let before = self.seeds.range(..=place).next_back();
         let nearest = before.into_iter().chain(self.seeds.range(place..).next());
@@ -213,8 +215,8 @@ impl Keys {
         *self.erasure_count.entry(number([id.0.as_bytes(), &[]])).or_default() += 1;
     }
 
-    /// Erases the keys of conversations under retention rule `rule` that started before `before_ms`, except for those
-    /// in `still`.
+    /// Erases the keys of conversations that started before `before_ms` under the given retention rule. The
+    /// conversations listed in `still` keep their keys.
     pub(crate) fn purge_before(&mut self, rule: RuleNumber, before_ms: Millis, still: &[ConversationId]) {
         let places = still.iter().map(|id| KeyPath::conversation(*id));
         let still: Vec<_> = places.filter_map(|leaf| Some((leaf, self.key(leaf)?))).collect();
@@ -227,7 +229,8 @@ impl Keys {
     }
 }
 
-/// Descends one level toward `place`. Returns the child that contains it, followed by its sibling.
+/// Descends the key tree by one level toward the node `place`. Returns the child whose subtree contains that node,
+/// followed by the other child, each with its seed.
 fn below(above: KeyPath, seed: Seed, place: KeyPath) -> [(KeyPath, Seed); 2] {
     let ([left, right], [of_left, of_right]) = (above.halves(), halves(Sha256::new().chain_update(seed)));
     let (left, right) = ((left, of_left), (right, of_right));

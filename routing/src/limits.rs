@@ -6,8 +6,8 @@ pub const BODY_MAX_BYTES: usize = 32 << 10;
 pub const CUSTOMER_MAX_BYTES: usize = 128;
 /// The maximum length of a name or short label (queue, agent, skill, channel, reason or rule), in bytes.
 pub const NAME_MAX_BYTES: usize = 64;
-/// The maximum number of open conversations, including snoozed ones, up to which a customer can start new ones. A
-/// higher `open_per_channel` setting raises it.
+/// The maximum number of open conversations, including snoozed ones, that a customer can have by starting new ones. If
+/// the tenant's `open_per_channel` setting is higher, it applies instead.
 pub const OPEN_PER_CUSTOMER_MAX: usize = 20;
 /// The maximum number of attributes that a customer may set on one conversation, including those from their token.
 pub const ATTRIBUTES_MAX: usize = 64;
@@ -56,11 +56,11 @@ pub const RINGS_MAX: usize = 7;
 /// The maximum number of waiting conversations, oldest first, whose timers are reset when their queue's escalations,
 /// relaxations or rings change.
 pub const REARM_MAX: usize = 10_000;
-/// The minimum time for which an overflow ring stays shared with a queue, even if its sharing rule stops matching, in
-/// milliseconds.
+/// The minimum time for which an overflow ring's backup agents stay eligible for a queue, even if the load condition
+/// that activated them no longer holds, in milliseconds.
 pub const RING_SHARED_AT_LEAST_MS: u64 = 60_000;
-/// The minimum number of recent conversations that a queue needs before a low service level can activate an overflow
-/// ring.
+/// The minimum number of recent conversations that a queue needs before a low service level can make its backup agents
+/// eligible.
 pub const SERVICE_LEVEL_SAMPLE_MIN: u32 = 5;
 /// The maximum number of wait estimates that the queue manager retains for offered conversations, in case they return
 /// to the queue.
@@ -75,7 +75,7 @@ pub const PARALLEL_OFFERS_MAX: usize = 8;
 pub const PARTICIPANTS_MAX: usize = 8;
 /// The timeout for an invitation to join a conversation when its queue's `offer_timeout_ms` is 0, in milliseconds.
 pub const INVITATION_MS: u64 = 20_000;
-/// The highest number of assignments per window that an agent's rate limit can specify.
+/// The maximum number of assignments per time window that an agent's rate limit can allow.
 pub const RATE_MAX: u8 = 32;
 /// The maximum number of conversations, and of agents, that are matched in one batch.
 pub const BATCH_MAX: u8 = 64;
@@ -106,8 +106,8 @@ pub const RATING_MAX: u8 = 5;
 pub const RETAINED_REPORT_INTERVALS: u64 = 4;
 /// The maximum number of metric rows that the state retains per tenant. Beyond it, the oldest rows are flushed early.
 pub const REPORT_ROWS_MAX: usize = 100_000;
-/// The maximum number of resolved conversations per tenant that are tracked to detect repeat contacts. Beyond it, the
-/// oldest count as not repeated.
+/// The maximum number of resolved conversations per tenant that are tracked to detect repeat contacts. Beyond this
+/// limit, the oldest are dropped and count as having had no repeat contact.
 pub const RESOLUTIONS_MAX: usize = 200_000;
 /// The default first contact resolution (FCR) window, in milliseconds (seven days). A customer who returns within it
 /// counts as a repeat contact.
@@ -129,12 +129,12 @@ pub const AGENTS_MAX: usize = 100_000;
 pub const SKILLS_MAX: usize = 4_096;
 /// The minimum retention period of a tenant's event feed, in milliseconds (seven days).
 pub const FEED_RETENTION_MS: u64 = 7 * 24 * 3_600_000;
-/// The time span of the segments in which the event feed expires, in milliseconds (one hour).
+/// The granularity with which old items are dropped from the event feed, in milliseconds (one hour).
 pub const FEED_PART_MS: u64 = 3_600_000;
 /// The minimum retention period of a tenant's audit log, in milliseconds (two years). An annual audit can then also see
 /// the previous year.
 pub const AUDIT_RETENTION_MS: u64 = 2 * 366 * 24 * 3_600_000;
-/// The time span of the segments in which the audit log expires, in milliseconds (30 days).
+/// The granularity with which old records are dropped from the audit log, in milliseconds (30 days).
 pub const AUDIT_PART_MS: u64 = 30 * 24 * 3_600_000;
 /// The maximum number of configuration resources per tenant.
 pub const RESOURCES_MAX: usize = 10_000;
@@ -212,8 +212,8 @@ pub const READERS_MAX: usize = 64;
 pub const LAST_AGENT_WAIT_MS: u64 = 30_000;
 /// The maximum length of the text that describes the deciding factor in a routing explanation, in bytes.
 pub const EXPLANATION_TEXT_MAX_BYTES: usize = 256;
-/// The maximum number of failed eligibility checks that a routing explanation lists. It allows one per skill and
-/// attribute, plus the general checks.
+/// The maximum number of failed eligibility checks that a routing explanation lists. The limit allows for one check per
+/// skill and attribute, plus the general checks.
 pub const EXPLAINED_PREDICATES: usize = 48;
 /// The maximum value of any duration setting, in milliseconds (30 days).
 pub const DURATION_MAX_MS: u64 = 30 * 24 * 3_600_000;

@@ -41,7 +41,7 @@ pub enum ScheduleUntil {
     AgentReturns {
         /// The agent whose return ends the snooze.
         agent: AgentId,
-        /// The time at which the conversation is queued for any agent if this one has not returned, in Unix
+        /// The time at which the conversation is queued for any agent if the awaited agent has not returned, in Unix
         /// milliseconds.
         latest_ms: Millis,
     },
@@ -52,7 +52,7 @@ pub enum ScheduleUntil {
 pub struct Schedule {
     /// The time or event that ends the snooze.
     pub until: ScheduleUntil,
-    /// Whether the conversation keeps its original wait start, and so its queue position. If `false`, it is queued as a
-    /// new arrival.
+    /// Whether the conversation keeps the time at which it first started waiting, and therefore its queue position. If
+    /// `false`, it is queued as a new arrival.
     pub keep_age: bool,
 }

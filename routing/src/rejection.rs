@@ -36,7 +36,7 @@ pub enum Rejection {
     InUse {
         /// A description of the object that was to be deleted.
         what: String,
-        /// The objects that refer to it, such as `agents` or `rules`.
+        /// The kind of objects that still refer to the object being deleted, such as `agents` or `rules`.
         by: String,
     },
     /// The command is not allowed in the conversation's current phase.
@@ -111,7 +111,7 @@ pub enum Rejection {
         what: String,
         /// The value that exceeded the limit.
         is: u64,
-        /// The largest allowed value, in the same unit.
+        /// The largest allowed value, in the same unit as the value that exceeded it.
         max: u64,
     },
     /// A field of the command failed validation.

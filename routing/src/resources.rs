@@ -29,7 +29,8 @@ impl fmt::Display for ResourceId {
     }
 }
 
-/// A dependency of a configuration resource. It cannot be deleted while the resource refers to it.
+/// A queue or resource that a configuration resource depends on. The dependency cannot be deleted while a resource
+/// refers to it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Needed {

@@ -370,7 +370,8 @@ impl World {
         }
     }
 
-    /// Updates the affected visit, and plans how its customer or agent reacts to the event.
+    /// Updates the simulator's record of the conversation that the event affects, and plans how its customer or agent
+    /// reacts.
     fn apply_event<S: Sink>(&mut self, event: &Event, sink: &mut S) {
         match event {
             Event::Demand(demand) => {

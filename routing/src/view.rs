@@ -45,8 +45,8 @@ pub struct Demand {
     /// Whether the conversation is withheld from agents because its customer has disconnected. It keeps its queue
     /// position.
     pub held: bool,
-    /// A bit mask of the overflow rings that have opened for the conversation. Bit n stands for tier n, and tier 0 is
-    /// always eligible.
+    /// A bit mask of the overflow rings (groups of backup agents) that are eligible for the conversation. Bit n stands
+    /// for the agents in tier n, and tier 0 is always eligible.
     pub rings: u8,
     /// The conditions that an agent's attributes must satisfy, sorted.
     pub selectors: Arc<[Selector]>,
@@ -84,12 +84,12 @@ pub struct Supply {
     pub handled_today: u32,
     /// The start of the day that `handled_today` covers, in Unix milliseconds.
     pub today_since_ms: Millis,
-    /// The agent's observed handle times at each level of concurrency.
+    /// The agent's mean handle time for each number of simultaneous conversations.
     pub speeds: Arc<HandleTimes>,
 }
 
-/// The number of concurrency levels for which handle times are tracked. The last level also covers all higher
-/// concurrency.
+/// The highest number of simultaneous conversations for which an agent's handle time is tracked separately. Higher
+/// numbers are counted together with this one.
 pub const SPEED_LEVELS: usize = 8;
 
 /// An agent's observed mean handle time, by the number of conversations that they handle at once.
@@ -98,12 +98,12 @@ pub struct HandleTimes {
     /// The exponential moving average (weight 1/8) of the handle time for 1 to 8 concurrent conversations, in
     /// milliseconds. 0 means no observations.
     pub handle_ms: [u64; SPEED_LEVELS],
-    /// The number of observations for 1 to 8 concurrent conversations.
+    /// The number of handle times measured with 1 to 8 simultaneous conversations.
     pub seen: [u32; SPEED_LEVELS],
 }
 
-/// The observed service statistics of a queue. Times are exponential moving averages with weight 1/16, and 0 means no
-/// observations.
+/// The measured service statistics of a queue, such as its mean handle time. Times are exponential moving averages with
+/// weight 1/16, and are 0 until the first measurement.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct QueueRates {
     /// The queue that the statistics describe.
@@ -214,17 +214,18 @@ impl Supply {
 pub(crate) struct Pace<'a> {
     pub settings: &'a AgentSettings,
     pub signed_in_at_ms: Millis,
-    /// The times of recent offers, ascending.
+    /// The times of the agent's recent offers, in Unix milliseconds, ascending.
     pub recent: &'a [Millis],
     /// The number of offers that the queue manager has decided on but that are not applied yet.
     pub in_flight_offers: usize,
-    /// The number of conversations on all channels, including in-flight offers.
+    /// The number of conversations that the agent holds on all channels, including offers that are decided but not
+    /// applied yet.
     pub held: u32,
 }
 
 impl Pace<'_> {
-    /// Returns the limit that blocks another offer and the time at which it ends, or `None` if no limit applies. The
-    /// time is `u64::MAX` if waiting alone does not end it.
+    /// Returns the limit (rate limit or warm-up) that blocks another offer to the agent and the time at which it stops
+    /// doing so, or `None` if neither applies. The time is `u64::MAX` if waiting alone does not lift the limit.
     pub(crate) fn closed_until(&self, now_ms: Millis) -> Option<(NoCapacity, Millis)> {
         let rate = self
             .rate_until(now_ms)
@@ -299,8 +300,8 @@ pub struct QueueView {
     pub settings: Arc<QueueSettings>,
     /// The version of the settings. It increases with each change and is normally the log index of that change.
     pub version: u64,
-    /// A bit mask of the overflow rings that are currently open for all of the queue's conversations. Bit n stands for
-    /// tier n.
+    /// A bit mask of the overflow rings (groups of backup agents) that are currently eligible for all of the queue's
+    /// conversations. Bit n stands for the agents in tier n.
     pub shared_rings: u8,
     /// Whether the queue is within its business hours. A queue without a calendar is always open.
     pub open: bool,
@@ -324,7 +325,8 @@ pub struct Views {
     pub rates: Vec<QueueRates>,
     /// The current version of the routing policy, or 0 if none has been configured.
     pub policy_version: u64,
-    /// The round-robin, weighted scheduling and ring sharing state from earlier decisions.
+    /// The state that earlier routing decisions left behind: round-robin positions, the turns of weighted queues, and
+    /// the times at which backup agents became eligible.
     pub turns: RotationState,
 }
 
@@ -340,28 +342,33 @@ pub struct Mention {
     pub conversation: ConversationId,
     /// The sequence number of the note or delivery failure in the transcript.
     pub seq: Seq,
-    /// The author of the note, or the notified agent for a delivery failure.
+    /// The author of the note. If the notification reports a delivery failure, this is the notified agent's own ID.
     pub by: AgentId,
 }
 
-/// The state that routing decisions carry over to later ones, so that it survives a failover. It is empty unless the
-/// tenant uses round robin, weighted queues or shared rings.
+/// The state that routing decisions carry over to later ones. It is replicated so that it survives a failover, and is
+/// empty unless the tenant uses round robin, weighted queues or load-based backup agents.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RotationState {
     /// The agent who received the last offer in each round-robin queue.
     pub last: BTreeMap<QueueId, AgentId>,
-    /// Each queue's pass value for stride scheduling, which is the virtual time of its next turn.
+    /// The virtual time of each queue's next turn when queues are served by weight (the pass value of stride
+    /// scheduling).
     pub passes: BTreeMap<QueueId, u128>,
-    /// The virtual time at which the last stride scheduling turn of any queue began.
+    /// The virtual time at which the latest turn of any queue began, when queues are served by weight (stride
+    /// scheduling).
     pub pass: u128,
-    /// The time since which each overflow ring has been shared, in Unix milliseconds, keyed by (queue, tier).
+    /// The time since which each group of backup agents has been eligible for all of a queue's conversations, in Unix
+    /// milliseconds, keyed by (queue, tier).
     pub shared_since_ms: BTreeMap<(QueueId, u8), Millis>,
 }
 
-/// Advances stride scheduling by one turn for a queue with pass value `pass`, given the global pass value `all`.
-/// Returns the new global pass value and the queue's next one.
+/// Gives a queue one turn in weighted (stride) scheduling. `pass` is the virtual time of the queue's turn, and `all` is
+/// the virtual time of the latest turn of any queue.
+///
+/// Returns the virtual times at which this turn begins and at which the queue's next turn is due.
 pub(crate) fn stride(pass: u128, all: u128, weight: u32) -> (u128, u128) {
-    /// The stride of a queue with weight 1.
+    /// The virtual time between two turns of a queue with weight 1.
     const STRIDE: u128 = 1 << 32;
     let start = pass.max(all);
     (start, start.saturating_add(STRIDE / u128::from(weight.max(1))))

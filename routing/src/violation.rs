@@ -18,14 +18,15 @@ pub(crate) fn holds(letter: char, condition: bool, what: impl FnOnce() -> String
     }
 }
 
-/// Checks that sequence number `next` directly follows `last` (invariant E).
+/// Checks that a sequence has no gap, which means that `next` equals `last + 1`.
 pub(crate) fn follows(what: &str, last: u64, next: u64) -> Result<(), Violation> {
     holds('E', next == last + 1, || {
         format!("{what}: sequence number {next} does not directly follow {last}")
     })
 }
 
-/// Checks that a collection's size `is` does not exceed `max` (invariant L).
+/// Checks that a collection is within its size limit. `is` gives the actual size, and `what` names the collection in
+/// the error.
 pub(crate) fn bounded(what: &str, is: usize, max: usize) -> Result<(), Violation> {
     holds('L', is <= max, || format!("{what}: {is} exceeds the limit of {max}"))
 }

@@ -34,7 +34,7 @@ struct Able {
     skills: BTreeMap<u8, u8>,
     queues: Vec<u8>,
     position: u8,
-    /// The concurrency limit and the cost of a chat. `voice` has the same two values and the exclusive flag.
+    /// The agent's limits for chats, as (maximum simultaneous chats, capacity units per chat).
     chat: (u8, u8),
     voice: (u8, u8, bool),
     total: u8,

@@ -111,7 +111,8 @@ fn world(auto_accept: bool) -> World {
 struct Company {
     /// The offered load as a fraction of the agents' total capacity.
     load: f64,
-    /// One in this many arrivals has a higher priority. 0 means none.
+    /// The share of arrivals that have a higher priority, as one in this many. A value of 0 gives all arrivals the same
+    /// priority.
     important: u128,
     patience_ms: f64,
 }

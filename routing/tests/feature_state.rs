@@ -106,7 +106,8 @@ impl Fixture {
         self.apply(command).unwrap();
     }
 
-    /// Asserts that the command is rejected as too large, names `what`, and changes nothing.
+    /// Asserts that the command is rejected as too large and changes nothing. `what` is the quantity that the rejection
+    /// must name.
     fn exceeds(&mut self, command: Command, what: &str) {
         let before = self.state.rows_hash();
         let rejection = self.apply(command).unwrap_err();

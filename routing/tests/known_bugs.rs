@@ -14,7 +14,8 @@ const SEEDS: u64 = 60;
 /// A bug that few seeds trigger, and the seed that last found it. The search for this bug starts at that seed.
 const RARE: (&str, u64) = ("routing::epoch_unchecked", 11);
 
-/// Each bug's failpoint, and the letters of the invariants that may detect it. `P` stands for a panic.
+/// Each injected bug's failpoint name, and the letters of the invariants (listed in `simulation.rs`) that may detect
+/// it. `P` stands for a panic.
 const BUGS: [(&str, &str); 19] = [
     ("routing::epoch_unchecked", "C"),
     ("routing::offer_unchecked", "C"),

@@ -30,7 +30,7 @@ const CHOICES: &[AssignmentMethod] = &[
     AssignmentMethod::FewestHandledToday,
     AssignmentMethod::LeastSlowdown,
 ];
-/// The length of a day, short enough for several days to pass in one run.
+/// The length of a simulated day in milliseconds, short enough for several days to pass in one run.
 const DAY_MS: u64 = 150;
 const SKILLS: [&str; 2] = ["billing", "ja"];
 
@@ -46,7 +46,7 @@ struct DemandShape {
     only: Option<u8>,
     excluded: BTreeSet<u8>,
     held: bool,
-    /// The open overflow rings, as a bit mask.
+    /// A bit mask of the overflow rings (groups of backup agents) that are eligible for the conversation.
     rings: u8,
 }
 
@@ -72,15 +72,17 @@ enum Step {
     Queue(u8, u8, u8, (u8, u8)),
     Routing(u8),
     Rates(u8, u8),
-    /// Sets a queue's number of overflow rings and the bit mask of those that are shared.
+    /// Sets a queue's number of overflow rings (groups of backup agents), and the bit mask of the rings that are open
+    /// for all of its conversations.
     Rings(u8, u8, u8),
-    /// Sets an agent's daily count, that count's age in days, and the handle times by concurrency level.
+    /// Sets an agent's statistics: the number of conversations handled in a day, how many days ago that was, and the
+    /// handle times by number of simultaneous conversations.
     Learned(u8, u8, u8, Vec<u8>),
-    /// Commits a pending decision (`true`) or loses it (`false`).
+    /// Commits a pending routing decision to the log (`true`), or drops it as if it had been lost (`false`).
     Commit(u8, bool),
     Hear(u8),
     Settle(u8),
-    /// Reports a pending decision's outcome as unknown, until a later barrier resolves it.
+    /// Tells the queue manager that a pending decision's outcome is unknown. A later read barrier resolves it.
     Unknown(u8),
     Barrier,
     Decide(u8),
@@ -155,7 +157,7 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// Returns a selector that excludes one of three sites for every third value of `since`, and no selector otherwise.
+/// Returns an agent selector that excludes one of three sites if `since` is a multiple of 3, and no selector otherwise.
 fn selectors(since: u8) -> Arc<[Selector]> {
     let test = SelectorTest::NotEquals(Value::Number(i64::from(since / 3 % 3)));
     let attribute = "site".to_owned();
@@ -250,21 +252,23 @@ struct Flight {
     conversation: ConversationId,
     agent: AgentId,
     channel: Channel,
-    /// Whether the queue manager has observed the decision's events.
+    /// Whether the queue manager has received the events that the decision caused.
     landed: bool,
     /// The decision's outcome, once it was committed or lost.
     result: Option<DecisionOutcome>,
     unsure: bool,
 }
 
-/// A simulated log, with its committed views (`truth`) and those that the queue manager has observed (`heard`).
+/// A simulated log, with the committed routing data (`truth`) and the possibly older data that the queue manager has
+/// received (`heard`).
 struct World {
     truth: Naive,
     heard: Naive,
     index: u64,
     unheard: VecDeque<(u64, Vec<Event>)>,
     flights: Vec<Flight>,
-    /// Decisions settled as unknown, or as applied with events that are not observed yet.
+    /// Decisions whose outcome was reported as unknown, or as applied although the queue manager has not received their
+    /// events yet.
     settled: Vec<Flight>,
     manager: QueueManager,
     arrivals: u64,
@@ -490,7 +494,8 @@ impl World {
         }
     }
 
-    /// Commits a pending decision, which is then applied or rejected. Loses it instead if `taken` is false.
+    /// Commits a pending decision, which is then applied or rejected. If `taken` is false, drops the decision as if it
+    /// had been lost.
     fn commit_flight(&mut self, at: u8, taken: bool) {
         let open: Vec<usize> = (0..self.flights.len())
             .filter(|&i| self.flights[i].result.is_none())
@@ -609,7 +614,8 @@ impl World {
         }
     }
 
-    /// Completes all pending decisions, then asserts that the indexes equal those rebuilt from views.
+    /// Completes all pending decisions, then asserts that the queue manager's indexes equal ones that are rebuilt from
+    /// scratch.
     fn quiet(&mut self) {
         while !self.flights.is_empty() {
             self.commit_flight(0, true);

@@ -25,7 +25,7 @@ use routing::view::Views;
 
 const TENANT: TenantId = TenantId(7);
 
-/// A decision that is in flight.
+/// A routing decision that the queue manager has proposed and that is still being processed.
 #[derive(Clone, Debug)]
 struct Flight {
     decision: Decision,
@@ -46,7 +46,7 @@ struct World {
     state: State,
     history: History,
     log: Vec<(u64, Millis, Envelope)>,
-    /// The KPIs as recomputed from events. `left` holds the report rows that the state has emitted and dropped.
+    /// The KPIs as recomputed from events, for comparison with those that the state counted.
     report: NaiveReport,
     left: BTreeMap<RowKey, Metrics>,
     now_ms: Millis,
@@ -54,7 +54,8 @@ struct World {
     heard: Naive,
     unheard: VecDeque<(u64, Event)>,
     flights: Vec<Flight>,
-    /// Settled decisions whose events are not observed yet and that no barrier has resolved.
+    /// Decisions whose outcome was reported to the queue manager, but which neither their events nor a read barrier
+    /// have confirmed yet.
     settled: Vec<Flight>,
 }
 
@@ -149,7 +150,7 @@ impl World {
         }
     }
 
-    /// Commits a pending decision, or loses it if `taken` is false.
+    /// Commits a pending decision to the log. If `taken` is false, drops the decision as if it had been lost.
     fn commit(&mut self, at: usize, taken: bool) {
         let open: Vec<usize> = (0..self.flights.len())
             .filter(|&i| self.flights[i].result.is_none())

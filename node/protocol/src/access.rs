@@ -242,8 +242,8 @@ impl Identity {
         matches!(self.who, IdentityKind::Supervisor { .. } | IdentityKind::Admin(_))
     }
 
-    /// Returns whether the state machine itself authorizes the caller's command, by checking its agent and assignment
-    /// epoch.
+    /// Returns whether the caller's command can skip the per-conversation access check, because the state machine
+    /// verifies its agent and assignment epoch. This is true for agents, and for supervisors who give an `epoch`.
     pub fn is_fenced(&self, epoch: Option<Epoch>) -> bool {
         match &self.who {
             IdentityKind::Agent { .. } => true,
@@ -295,8 +295,8 @@ impl Identity {
 
     /// Returns whether the caller is directly involved in the conversation.
     ///
-    /// This covers its customer and any agent who is assigned, offered, participating, invited, mentioned or awaited by
-    /// a snooze. Reads by other staff are recorded in the audit log.
+    /// This covers its customer and any agent who is assigned to it, was offered it, participates, is invited or
+    /// mentioned, or whose return would end its snooze. Reads by other staff are recorded in the audit log.
     pub fn is_party_to(&self, view: &ConversationView) -> bool {
         match &self.who {
             IdentityKind::Customer(customer) => *customer == view.customer,

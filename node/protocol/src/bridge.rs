@@ -30,7 +30,7 @@ pub struct CallReport {
     /// A random call ID. It prevents a retry of the first report from creating a second conversation.
     #[schema(max_length = 32)]
     pub call: String,
-    /// The call's conversation, or `null` until a call plan has provided it.
+    /// The call's conversation, or `null` until a node has told the voice bridge its ID.
     pub conversation: Option<ConversationId>,
     /// The caller's phone number, as provided by the carrier.
     #[schema(max_length = 64)]
@@ -47,7 +47,8 @@ pub struct CallReport {
     /// The call legs that connect agents.
     #[schema(max_items = 32)]
     pub legs: Vec<LegReport>,
-    /// The value of `answered` in the most recent call plan.
+    /// The `answered` value of the latest call plan that the bridge received. It identifies the last assignment whose
+    /// agent is recorded as having spoken with the caller.
     pub answered: Option<u64>,
 }
 
@@ -57,7 +58,8 @@ pub struct CallReport {
 pub struct LegReport {
     /// The agent whom the leg connects.
     pub agent: AgentId,
-    /// The `turn` of the call plan's seat for which this leg was created.
+    /// The number that identifies the offer or invitation for which this leg was created. It is copied from the agent's
+    /// `turn` in the call plan.
     pub turn: u64,
     /// The current state of the leg.
     pub state: LegState,
@@ -95,8 +97,8 @@ pub enum SeatRole {
 pub struct CallSeat {
     /// The ID of the agent or supervisor.
     pub agent: AgentId,
-    /// A number that differs for each offer and invitation, so that a rejected leg ends only the one that it was
-    /// created for.
+    /// A number that identifies the agent's offer or invitation. If the agent's phone rejects the call, only the offer
+    /// or invitation with this number ends.
     pub turn: u64,
     /// The agent's role in the call.
     pub role: SeatRole,
@@ -104,7 +106,7 @@ pub struct CallSeat {
     pub phone: Option<String>,
 }
 
-/// The treatment that the voice bridge should give the caller.
+/// What the voice bridge should do with the caller, such as play hold music or connect them to agents.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum CallStage {
@@ -128,7 +130,7 @@ pub struct CallPlan {
     pub conversation: Option<ConversationId>,
     /// An opaque marker of the call's current state. Pass it when waiting for the next change.
     pub mark: String,
-    /// The treatment that the caller should receive.
+    /// What the voice bridge should do with the caller, such as play hold music or connect them to agents.
     pub stage: CallStage,
     /// The staff who should be connected. The bridge disconnects all other agent legs.
     pub seats: Vec<CallSeat>,
@@ -149,7 +151,7 @@ pub struct CallPlan {
 /// The phone calls that are still open.
 #[derive(Debug, Default, Serialize, Deserialize, ToSchema)]
 pub struct OpenCalls {
-    /// One report per open call, as a bridge without any connected legs would send it.
+    /// One report per open call, with no call legs connected.
     pub calls: Vec<CallReport>,
 }
 

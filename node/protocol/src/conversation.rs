@@ -40,8 +40,8 @@ pub enum Party {
         /// The external participant's display name in this conversation.
         name: String,
     },
-    /// The provider of the customer's channel. Its read cursor marks the last message that it accepted. Visible only to
-    /// staff.
+    /// The provider of the customer's channel, such as an SMS service. Its read cursor marks the last message that it
+    /// accepted for delivery. Visible only to staff.
     Provider,
     /// The customer's device. Its read cursor marks the last message that was delivered to it. Visible only to staff.
     Device,
@@ -224,8 +224,8 @@ pub enum EntryContent {
         /// Whether the participant was added (`true`) or removed (`false`).
         joined: bool,
     },
-    /// A participant whom the customer already sees (`conference` or `barge`) became the assignee. Visible only to
-    /// staff.
+    /// A participant who was already visible to the customer (in the `conference` or `barge` role) became the assignee.
+    /// Visible only to staff.
     TookOver {
         /// The new assignee.
         agent: AgentId,

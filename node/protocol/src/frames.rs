@@ -41,8 +41,8 @@ pub mod close {
     pub const TOO_LARGE: u16 = 1009;
     /// The node had an internal error. The client should reconnect.
     pub const INTERNAL: u16 = 1011;
-    /// A temporary condition, such as a slow consumer or a rate limit. The client should reconnect and resume from its
-    /// cursors.
+    /// The connection was closed for a temporary reason, such as a rate limit or a client that reads too slowly. The
+    /// client should reconnect and resume from the last sequence numbers that it received.
     pub const TRY_AGAIN: u16 = 1013;
 }
 

@@ -9,8 +9,8 @@ use routing::limits::{
 ///
 /// Text limits apply before escaping, so frames are sized for this worst case.
 pub const JSON_TIMES_MAX: usize = 6;
-/// The maximum unescaped text in one frame: a customer's first message with all attributes, or an agent's view of a
-/// conversation.
+/// The maximum number of bytes of text in one frame, before JSON escaping. It covers a customer's first message with
+/// all attributes, and an agent's view of a conversation.
 const FRAME_TEXT_MAX_BYTES: usize = BODY_MAX_BYTES
     + ALL_ATTRIBUTES_MAX_BYTES
     + TAGS_MAX * NAME_MAX_BYTES

@@ -18,10 +18,12 @@ pub struct StatusBody {
     pub public_urls: BTreeMap<String, String>,
     /// The IDs of the nodes that are draining.
     pub draining: Vec<u64>,
-    /// The log versions that each node's build supports, by node ID. Unreachable nodes are omitted.
+    /// The versions of the replicated log's format that each node's build supports, by node ID. Unreachable nodes are
+    /// omitted.
     #[serde(default)]
     pub versions: BTreeMap<String, VersionsBody>,
-    /// The pending upgrade to a newer log version that all nodes support, or `null` if there is none.
+    /// The pending upgrade to a newer version of the replicated log's format, which all nodes support, or `null` if
+    /// there is none.
     #[serde(default)]
     pub upgrade: Option<UpgradeBody>,
     /// The time zone database in use on the responding node.
@@ -50,19 +52,19 @@ pub struct TimeZonesBody {
     pub source: String,
 }
 
-/// The range of log versions that a node's build supports.
+/// The range of versions of the replicated log's format that a node's build supports.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct VersionsBody {
-    /// The oldest supported log version.
+    /// The oldest version of the replicated log's format that the build supports.
     pub oldest: u16,
-    /// The newest supported log version.
+    /// The newest version of the replicated log's format that the build supports.
     pub newest: u16,
 }
 
 /// An upgrade that all nodes support but that has not been finalized yet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct UpgradeBody {
-    /// The log version that the upgrade enables.
+    /// The version of the replicated log's format that the upgrade enables.
     pub to: u16,
     /// The seconds until the upgrade is finalized automatically, or `null` if an operator must finalize it.
     pub due_s: Option<u64>,
@@ -110,10 +112,11 @@ pub struct ShardBody {
     pub digest_index: u64,
     /// A hexadecimal digest of the replica's state at `digest_index`, for comparing replicas.
     pub digest: String,
-    /// The log version that is enabled in the shard. A build must support it to participate.
+    /// The version of the replicated log's format that is enabled in the shard. A node's build must support this
+    /// version to host a replica.
     #[serde(default)]
     pub version: u16,
-    /// The reason why the replica is closed, or `null` if it is running.
+    /// The reason why the replica is not running, or `null` if it is running.
     #[serde(default)]
     pub closed: Option<String>,
     /// The number of commands waiting to be proposed.

@@ -27,7 +27,7 @@ pub enum Timer {
     Escalation {
         /// The waiting conversation to escalate.
         conversation: ConversationId,
-        /// The zero-based index into the queue's `escalations`.
+        /// The escalation step to run, as a zero-based index into the queue's `escalations`.
         step: u8,
     },
     /// Requeues a conversation whose assignee has not replied to the customer in time.
@@ -69,14 +69,14 @@ pub enum Timer {
     Relaxation {
         /// The waiting conversation whose requirements are relaxed.
         conversation: ConversationId,
-        /// The zero-based index into the queue's `relaxations`.
+        /// The relaxation step to run, as a zero-based index into the queue's `relaxations`.
         step: u8,
     },
     /// Makes an overflow ring's backup agents eligible for a waiting conversation.
     RingOpens {
         /// The waiting conversation for which the ring opens.
         conversation: ConversationId,
-        /// The number of the queue's ring, starting at 1.
+        /// The number of the overflow ring (group of backup agents) that opens, starting at 1.
         ring: u8,
     },
     /// Pauses an assigned conversation that has had no messages for the queue's `idle_pause_ms`.
@@ -130,6 +130,6 @@ pub enum Timer {
 pub struct Due {
     /// The time at which the timer is due, in Unix milliseconds.
     pub at_ms: Millis,
-    /// The timer to fire at that time.
+    /// The timer that fires at the deadline.
     pub timer: Timer,
 }

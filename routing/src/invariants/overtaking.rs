@@ -16,7 +16,8 @@ use super::{Violation, holds};
 use crate::ids::{ConversationId, Millis};
 use crate::limits::PRIORITIES;
 
-/// The timing of one served conversation, as input to the overtaking check.
+/// The arrival and service times of one conversation, used to check that later arrivals did not overtake it by too
+/// much.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Service {
     /// The conversation that was served.
@@ -29,12 +30,15 @@ pub struct Service {
     pub at_ms: Millis,
 }
 
-/// Checks the overtaking bound for every pair of conversations that one queue served.
+/// Checks, for every pair of conversations that one queue served, that a later arrival was served first only if their
+/// priorities allow it.
 ///
-/// `served` must be in order of service. `rates` is the credit earned per millisecond at each priority.
+/// `served` must be in order of service. `rates` is the credit that a waiting conversation earns per millisecond at
+/// each priority.
 ///
 /// # Errors
-/// Returns a violation of invariant J if a conversation was overtaken by one that arrived later than the bound allows.
+/// Returns a violation if a conversation was served after one that arrived later than the bound in the module
+/// documentation allows.
 pub fn check(rates: &[u32; PRIORITIES], served: &[Service]) -> Result<(), Violation> {
     let highest = u128::from(rates.iter().copied().max().unwrap_or(0));
     for (at, last) in served.iter().enumerate() {

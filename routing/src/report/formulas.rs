@@ -146,8 +146,8 @@ impl Metrics {
         )
     }
 
-    /// Returns the first contact resolution (FCR) rate: resolutions without a repeat contact / all resolutions. It is
-    /// final once the FCR window has passed.
+    /// Returns the first contact resolution (FCR) rate: the share of resolved conversations whose customer did not make
+    /// contact again. The rate is final once the tenant's `fcr_window_ms` has passed.
     pub fn first_contact_resolution(&self) -> Ratio {
         let resolved = self.resolved();
         Ratio::new(resolved.saturating_sub(self.work.repeated), resolved)

@@ -92,7 +92,7 @@ sums! {
         offers_taken,
         /// The number of offers and assignments that were chosen by batch matching.
         batched,
-        /// The total score that batch matching gained over matching conversations one at a time.
+        /// The total extra match score gained by matching conversations to agents in batches instead of one at a time.
         batch_gain,
         /// The number of times that a conversation was assigned to an agent, whether by offer, self-assignment, manual
         /// assignment or transfer.
@@ -101,7 +101,8 @@ sums! {
         levels_asked,
         /// The sum of the assignees' levels in the requested skills, each capped at the requested level.
         levels_met,
-        /// The number of assignments that ended with a transfer, or with closing and any wrap-up.
+        /// The number of assignments that were completed, either by a transfer or by closing the conversation and
+        /// finishing any wrap-up.
         handled,
         /// The total time for which finished assignments were active (not paused or in wrap-up), in milliseconds.
         talk_ms,
@@ -140,7 +141,7 @@ sums! {
         /// The total time from start to resolution, in milliseconds. Time spent snoozed, closed or waiting outside
         /// business hours is excluded.
         resolution_ms,
-        /// The number of this interval's resolutions whose customer made contact again within the tenant's
+        /// The number of conversations resolved in this interval whose customer made contact again within the tenant's
         /// `fcr_window_ms`.
         repeated,
         /// The number of customer satisfaction (CSAT) ratings received.
@@ -175,7 +176,7 @@ sums! {
     }
 }
 
-/// One row of metrics: all counters and histograms for one subject and time span.
+/// One row of metrics: all counters and histograms for one queue, agent or tenant over one time span.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Metrics {
     /// Counters for the customer waits that began in this time span.

@@ -36,11 +36,13 @@ pub struct ChannelCapacity {
     pub interruptible: bool,
 }
 
-/// The limits of a channel that an agent takes through [`Capacity::other_channels`]. Only the agent's total bounds it.
+/// The limits of a channel that an agent handles through [`Capacity::other_channels`]. Only the agent's total capacity
+/// limits the number of conversations on it.
 pub(crate) const OTHER_CHANNEL: ChannelCapacity = ChannelCapacity::shared(u16::MAX);
 
 impl ChannelCapacity {
-    /// Returns limits for conversations that cost one unit of the total and can run beside others.
+    /// Returns limits for a channel whose conversations each use one unit of the agent's total capacity and can run
+    /// alongside other conversations.
     const fn shared(concurrent_max: u16) -> Self {
         Self {
             concurrent_max,
@@ -95,13 +97,14 @@ impl Capacity {
         self.channels.get(channel).or_else(other)
     }
 
-    /// Returns the limits of each listed channel, followed by those that all other channels share.
+    /// Returns the limits of each listed channel, followed by the limits for unlisted channels if the agent handles
+    /// any.
     pub(crate) fn limits(&self) -> impl Iterator<Item = &ChannelCapacity> {
         let other = self.other_channels.then_some(&OTHER_CHANNEL);
         self.channels.values().chain(other)
     }
 
-    /// Returns whether one conversation of `channel` fits when the agent has nothing else.
+    /// Returns whether the agent, when idle, has the capacity for one conversation on `channel`.
     pub fn serves(&self, channel: &Channel) -> bool {
         self.of(channel).is_some_and(|wanted| {
             let pool = match wanted.interruptible {
@@ -112,8 +115,9 @@ impl Capacity {
         })
     }
 
-    /// Returns the sum, over all channels, of the number of conversations that would fit on that channel alone. Warm-up
-    /// ramps up to this number.
+    /// Returns the number of simultaneous conversations that the agent ramps up to after signing in. It is the sum,
+    /// over all channels, of the conversations that would fit on that channel alone. With `other_channels`, it is
+    /// capped at the agent's capacity units.
     pub fn slots(&self) -> u32 {
         let of = |limits: &ChannelCapacity| {
             let pool = if limits.interruptible {
@@ -142,8 +146,8 @@ fn one() -> u32 {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
 #[serde(default)]
 pub struct Membership {
-    /// The agent's tier in the queue. Tier 0 is eligible immediately, and higher tiers belong to the queue's overflow
-    /// rings. With `fixed_order` assignment, lower tiers are chosen first.
+    /// The agent's tier in the queue. Tier 0 is eligible immediately, and higher tiers hold the queue's backup agents
+    /// (overflow rings). With `fixed_order` assignment, lower tiers are chosen first.
     #[schema(maximum = 7)]
     pub tier: u8,
     /// The agent's position within the tier for `fixed_order` assignment. Lower positions are chosen first.
@@ -177,7 +181,7 @@ pub struct AssignmentRate {
     /// The maximum number of new conversations per window.
     #[schema(minimum = 1, maximum = 32)]
     pub max: u8,
-    /// The length of the sliding window.
+    /// The length of the rate limit's sliding window, in milliseconds.
     #[schema(value_type = PositiveDuration)]
     pub window_ms: u64,
 }

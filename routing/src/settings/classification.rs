@@ -128,7 +128,8 @@ impl Selector {
 pub struct Preference {
     /// The agent who is offered the conversation first.
     pub agent: AgentId,
-    /// How long the conversation is reserved for the agent. After that, any eligible agent can take it.
+    /// How long the conversation is reserved for the preferred agent, in milliseconds. After that, any eligible agent
+    /// can take it.
     #[serde(default = "default_wait")]
     #[schema(value_type = Duration)]
     pub wait_ms: u64,

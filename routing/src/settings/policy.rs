@@ -55,14 +55,14 @@ pub struct RoutingSettings {
     pub batch_max: u8,
     /// The IANA time zone that defines the tenant's day, such as `Asia/Tokyo`. Empty means UTC.
     pub time_zone: String,
-    /// The start of each of the tenant's days in Unix milliseconds, ascending. The node computes them from `time_zone`.
-    /// Days after the last one last 24 hours.
+    /// The start of each of the tenant's local days in Unix milliseconds, ascending. The node computes them from
+    /// `time_zone`. Days beyond the end of the list are assumed to be 24 hours long.
     pub day_starts_ms: Vec<Millis>,
     /// The first contact resolution (FCR) window, in milliseconds. A customer who returns within it counts as a repeat
-    /// contact. 0 means seven days.
+    /// contact. A value of 0 selects the default of seven days.
     pub fcr_window_ms: u64,
-    /// The maximum number of open conversations per customer and channel. At the limit, a customer who starts another
-    /// continues their newest one instead. 0 means 1.
+    /// The maximum number of open conversations per customer and channel. At the limit, a customer who tries to start
+    /// another conversation continues their newest one instead. A value of 0 selects the default limit of one.
     #[serde(default, skip_serializing_if = "json_encoding::is_default")]
     pub open_per_channel: u16,
     /// The release of the time zone database that `day_starts_ms` was computed with, such as `2026f`. Empty if unknown.
@@ -182,7 +182,7 @@ pub struct PolicyVersion {
     pub by: Option<Principal>,
     /// The author's description of the change. It may be empty.
     pub note: String,
-    /// The previous values of the parts that this version changed.
+    /// The previous values of the parts of the policy that this version changed.
     pub(crate) replaced: Arc<Replaced>,
 }
 
@@ -222,7 +222,8 @@ pub(crate) struct Replaced {
     pub skills: BTreeMap<SkillName, Option<String>>,
     pub queues: BTreeMap<QueueId, Option<Arc<QueueSettings>>>,
     pub rules: Option<Arc<Rules>>,
-    /// Only the definitions. The opening intervals are recomputed when an old version is restored.
+    /// The previous definitions of the changed calendars. Their opening intervals are not stored, and are recomputed
+    /// when an old version is restored.
     pub calendars: BTreeMap<CalendarId, Option<CalendarSettings>>,
     /// The previous tenant-wide settings, without `day_starts_ms`.
     pub routing: Option<RoutingSettings>,

@@ -16,7 +16,7 @@ pub enum Order {
     StrictPriority,
     /// Serves by wait time, giving each priority level a fixed head start.
     LinearAging {
-        /// The head start that one priority level is worth.
+        /// The extra wait time credited to a conversation for each priority level, in milliseconds.
         #[schema(value_type = Duration)]
         step_ms: u64,
     },
@@ -31,7 +31,8 @@ pub enum Order {
     },
     /// Serves the conversation with the earliest deadline, which is its wait start plus the target for its priority.
     EarliestDeadline {
-        /// The target wait in milliseconds, for priorities 0 to 9. 0 uses the queue's `sla_threshold_ms`.
+        /// The target wait in milliseconds, for priorities 0 to 9. An entry of 0 selects the queue's
+        /// `sla_threshold_ms`.
         #[schema(min_items = 10, max_items = 10)]
         targets_ms: [u64; PRIORITIES],
     },
@@ -83,17 +84,17 @@ pub enum WrapUp {
     None,
     /// Wrap-up ends after a fixed time. The agent can finish it early or extend it.
     Timed {
-        /// The duration of wrap-up before any extension.
+        /// The duration of wrap-up before any extension, in milliseconds.
         #[schema(value_type = Duration)]
         length_ms: u64,
-        /// The maximum total time by which the agent can extend wrap-up.
+        /// The maximum total time by which the agent can extend wrap-up, in milliseconds.
         #[serde(default)]
         #[schema(value_type = Duration)]
         extension_max_ms: u64,
     },
     /// Wrap-up lasts until the agent finishes it or a time limit is reached.
     Manual {
-        /// The time after which wrap-up ends automatically.
+        /// The time after which wrap-up ends automatically, in milliseconds.
         #[schema(value_type = Duration)]
         longest_ms: u64,
     },
@@ -165,7 +166,8 @@ pub enum EscalateAction {
 /// does not change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Relaxation {
-    /// The wait time in this queue after which the step applies. Steps must be in order of this time.
+    /// The wait time in this queue after which the skill requirement is relaxed, in milliseconds. Steps must be listed
+    /// in ascending order of this time.
     #[schema(value_type = Duration)]
     pub after_ms: u64,
     /// The required skill to relax. If omitted, all required skills are relaxed.
@@ -207,21 +209,23 @@ pub enum SkillChange {
 /// ring, are always eligible.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Ring {
-    /// The condition under which the ring's agents become eligible.
+    /// The condition under which the overflow ring's backup agents become eligible.
     pub opens: RingOpens,
 }
 
-/// A set of open overflow rings, stored as a bit mask in which bit n stands for tier n. Tier 0 is always included.
+/// A set of open overflow rings (groups of backup agents), stored as a bit mask in which bit n stands for the agents in
+/// tier n. Tier 0, the primary agents, is always included.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Rings(u8);
 
 impl Rings {
-    /// Returns the union of this set and the rings in the bit mask `bits`.
+    /// Returns the union of this set of overflow rings and the rings in the bit mask `bits`.
     pub fn and(self, bits: u8) -> Self {
         Self(self.0 | bits)
     }
 
-    /// Returns whether agents in `tier` are eligible, given this set of open rings.
+    /// Returns whether agents in `tier` are eligible, which is the case for tier 0 and for tiers whose overflow ring is
+    /// in this set.
     pub fn serve(self, tier: u8) -> bool {
         tier == 0 || tier >= u8::BITS as u8 || self.0 & (1 << tier) != 0
     }
@@ -231,9 +235,10 @@ impl Rings {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum RingOpens {
-    /// The ring opens for each conversation after it has waited in this queue for this many milliseconds.
+    /// The backup agents become eligible for each conversation after it has waited in this queue for this many
+    /// milliseconds.
     AfterMs(u64),
-    /// The ring is open for all of the queue's conversations while this rule matches.
+    /// The backup agents are eligible for all of the queue's conversations while this load condition holds.
     While(ShareRule),
 }
 
@@ -324,7 +329,8 @@ pub struct CrossQueueTerms {
     /// The queue's relative target share of all waiting conversations under the `fixed_queue_ratio` strategy. At least
     /// one queue must have a ratio above 0.
     pub ratio: u32,
-    /// The cost factor under the `generalized_cmu` strategy. Each waiting conversation costs `cost` × wait².
+    /// The queue's waiting cost factor under the `generalized_cmu` strategy. The cost of a waiting conversation is this
+    /// factor times the square of its wait time.
     #[schema(minimum = 1)]
     pub cost: u32,
 }
@@ -343,10 +349,10 @@ impl Default for CrossQueueTerms {
 /// A timeout that requeues a conversation when its assignee does not reply to the customer.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct NoReply {
-    /// How long the assignee has to reply to a customer's message.
+    /// How long the assignee has to reply to a customer's message, in milliseconds.
     #[schema(value_type = PositiveDuration)]
     pub after_ms: u64,
-    /// How long the agent is then excluded from offers of this conversation.
+    /// How long an agent who failed to reply is excluded from offers of the requeued conversation, in milliseconds.
     #[serde(default)]
     #[schema(value_type = Duration)]
     pub exclude_ms: u64,
@@ -363,12 +369,13 @@ pub struct QueueSettings {
     pub order: Order,
     /// The method that selects one of the eligible agents for a conversation.
     pub assignment_method: AssignmentMethod,
-    /// How long an agent has to accept or decline an offer.
+    /// How long an agent has to accept or decline an offer, in milliseconds.
     #[schema(value_type = Duration)]
     pub offer_timeout_ms: u64,
     /// Whether conversations are assigned immediately, without an offer for the agent to accept.
     pub auto_accept: bool,
-    /// How long an agent who declined or missed an offer is excluded from further offers of that conversation.
+    /// How long an agent who declined or missed an offer is excluded from further offers of that conversation, in
+    /// milliseconds.
     #[schema(value_type = Duration)]
     pub reoffer_delay_ms: u64,
     /// The number of consecutive missed offers after which an agent is set to away. 0 disables this.
@@ -376,7 +383,8 @@ pub struct QueueSettings {
     pub auto_away_after_timeouts: u8,
     /// The number of waiting and offered conversations at which the queue is full. 0 means no limit.
     pub length_max: u32,
-    /// The queue counts as full while its oldest conversation has waited longer than this. 0 means no limit.
+    /// The queue counts as full while its oldest conversation has waited longer than this many milliseconds. 0 means no
+    /// limit.
     #[schema(value_type = Duration)]
     pub wait_max_ms: u64,
     /// The handling of new conversations when the queue is full.
@@ -388,17 +396,18 @@ pub struct QueueSettings {
     pub escalations: Vec<Escalation>,
     /// The wrap-up (after-contact work) period that an agent gets after a conversation is closed.
     pub wrap_up: WrapUp,
-    /// How long a disconnected customer keeps their queue position before the conversation is abandoned. A conversation
-    /// with an unanswered message stays queued regardless.
+    /// How long a disconnected customer keeps their queue position before the conversation is abandoned, in
+    /// milliseconds. A conversation with an unanswered message stays queued regardless.
     #[schema(value_type = Duration)]
     pub abandon_hold_ms: u64,
-    /// A customer who leaves after waiting less than this counts as a short abandon.
+    /// A customer who leaves after waiting less than this many milliseconds counts as a short abandon in reports.
     #[schema(value_type = Duration)]
     pub short_abandon_ms: u64,
-    /// How long a closed conversation can be reopened.
+    /// How long a closed conversation can be reopened, in milliseconds.
     #[schema(value_type = Duration)]
     pub reopen_window_ms: u64,
-    /// The target wait time (SLA threshold), used for the service level and for deadline-based ordering.
+    /// The target wait time (SLA threshold) in milliseconds, used for the service level and for deadline-based
+    /// ordering.
     #[schema(value_type = Duration)]
     pub sla_threshold_ms: u64,
     /// The number of agents to whom a conversation is offered at once. The first to accept is assigned.
@@ -413,12 +422,13 @@ pub struct QueueSettings {
     pub rings: Vec<Ring>,
     /// The handling of a paused conversation that resumes while its assignee is at capacity or disconnected.
     pub return_when_full: ReturnWhenFull,
-    /// The time without messages after which an assigned conversation is paused automatically. 0 disables this.
+    /// The time without messages after which an assigned conversation is paused automatically, in milliseconds. 0
+    /// disables this.
     #[schema(value_type = Duration)]
     pub idle_pause_ms: u64,
-    /// How long a customer who has not written since assignment has to answer the agent's first message before the
-    /// conversation is closed as silently abandoned. 0 disables this. Set it below `idle_pause_ms`, or the conversation
-    /// is paused first.
+    /// How long a customer has to answer the agent's first message before the conversation is closed as silently
+    /// abandoned, in milliseconds. It applies only if the customer has not written since the assignment. 0 disables
+    /// this. Set it below `idle_pause_ms`, or the conversation is paused first.
     #[schema(value_type = Duration)]
     pub silent_abandon_ms: u64,
     /// The calendar that defines the queue's business hours. If omitted, the queue is always open.
@@ -488,8 +498,8 @@ impl QueueSettings {
         }
     }
 
-    /// Returns the tiers that are eligible for every conversation in the queue: those in the bit mask `shared_rings`,
-    /// and those that have no overflow ring.
+    /// Returns the agent tiers that are eligible for every conversation in the queue: the tiers in the bit mask
+    /// `shared_rings`, and the tiers that are not configured as overflow rings of backup agents.
     pub fn rings_always(&self, shared_rings: u8) -> Rings {
         let ringed = (1..)
             .take(self.rings.len().min(RINGS_MAX))

@@ -34,11 +34,11 @@ pub struct Outcome {
     pub arrived_at_ms: Millis,
     /// The queue in which the conversation was first assigned or, if it never was, the queue in which it closed.
     pub queue: Option<QueueId>,
-    /// The time of the first offer or auto-accepted assignment, or `None` if there was neither.
+    /// The virtual time in milliseconds of the first offer or auto-accepted assignment, or `None` if there was neither.
     pub offered_at_ms: Option<Millis>,
     /// The number of offers made. An auto-accepted first assignment counts as one.
     pub offers: u32,
-    /// The time of the first assignment, or `None` if no agent was assigned.
+    /// The virtual time in milliseconds of the first assignment, or `None` if no agent was assigned.
     pub answered_at_ms: Option<Millis>,
     /// Whether the conversation was offered immediately on arrival, because an agent was free.
     pub offered_at_once: bool,
@@ -49,11 +49,13 @@ pub struct Outcome {
     pub waited_ms: u64,
     /// The total time assigned to agents, in milliseconds, excluding wrap-up.
     pub served_ms: u64,
-    /// The virtual time at which the conversation ended or, if it was still open, at which the simulation did.
+    /// The virtual time in milliseconds at which the conversation ended. For a conversation that was still open, this
+    /// is the end of the simulation.
     pub ended_at_ms: Millis,
     /// Whether the conversation was closed, rejected or left open.
     pub end: End,
-    /// Whether the wait exceeded the customer's known patience. See [`super::Patience::AtLeast`].
+    /// Whether the simulated wait was longer than the customer is known to have been willing to wait. See
+    /// [`super::Patience::AtLeast`].
     pub beyond_known_patience: bool,
 }
 

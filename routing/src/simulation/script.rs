@@ -83,8 +83,8 @@ impl World {
         }
     }
 
-    /// Reports a closed conversation, and plans its reopening if that is the next step. Only the first close is
-    /// reported.
+    /// Reports a closed conversation's outcome to `sink`, and plans its reopening if that is its next scripted step.
+    /// Only the first close is reported.
     pub(super) fn closed<S: Sink>(&mut self, mut visit: Visit, outcome: CloseOutcome, sink: &mut S) {
         let (id, now_ms) = (visit.id(), self.now_ms);
         visit.unassigned(now_ms);

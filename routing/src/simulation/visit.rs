@@ -9,7 +9,8 @@ use crate::ids::{AgentId, ConversationId, Epoch, Millis, QueueId};
 pub(super) enum PlannedAction {
     /// The customer runs out of patience and leaves.
     Leaves,
-    /// The scripted step at index `step` is due. It is ignored if `begun` no longer matches the visit.
+    /// The scripted step at index `step` is due. It is ignored if the step's delay has been interrupted or restarted
+    /// since it was planned, which the generation counter `begun` detects.
     NextStep { step: usize, begun: u32 },
     /// The agent sends a greeting. Reports count a conversation as answered only after an agent's message.
     Greets { agent: AgentId, epoch: Epoch },
@@ -42,7 +43,7 @@ pub(super) struct Visit {
     pub served_ms: u64,
     /// The index of the next scripted step.
     pub step: usize,
-    /// The part of the next step's delay that has already elapsed.
+    /// The part of the delay before the next scripted step that has already elapsed, in milliseconds.
     pub step_over_ms: u64,
     /// A generation counter that invalidates planned steps when their delay is interrupted or restarted.
     pub begun: u32,
@@ -86,7 +87,8 @@ impl Visit {
         }
     }
 
-    /// Records an offer made in simulation step `happened`, and returns the offer's zero-based index.
+    /// Records an offer of the conversation, and returns the offer's zero-based index. `happened` is the number of the
+    /// current simulation step.
     pub(super) fn offered(&mut self, at_ms: Millis, happened: u64) -> u32 {
         if self.offers == 0 {
             self.offered_at_ms = Some(at_ms);

@@ -31,7 +31,7 @@ pub enum InputKind {
 
 /// A simulated customer's arrival and behavior.
 ///
-/// None of it depends on the routing policy, so different policies can be compared on the same customers.
+/// These values do not depend on the routing policy, so different policies can be compared on the same customers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Arrival {
     /// The ID of the new conversation, which must be unique within the workload.

@@ -16,7 +16,7 @@ pub(crate) struct Naive {
     pub demands: BTreeMap<ConversationId, Demand>,
     /// The agent who had the last round-robin turn in each queue.
     pub turns: BTreeMap<QueueId, AgentId>,
-    /// Each queue's pass value for stride scheduling. `pass` is the value of the last queue served.
+    /// The virtual time of each queue's next turn when queues are served by weight (stride scheduling).
     pub passes: BTreeMap<QueueId, u128>,
     pub pass: u128,
     pub routing: RoutingSettings,
@@ -24,7 +24,7 @@ pub(crate) struct Naive {
     pub now_ms: u64,
     /// The conversations whose pending offer goes to an agent who was requested by name.
     pub named: BTreeSet<ConversationId>,
-    /// The offers that are proposed but not yet observed.
+    /// The offers that have been proposed but whose events have not arrived yet.
     pub reserved: Vec<(ConversationId, AgentId, Channel)>,
 }
 
@@ -85,8 +85,9 @@ impl Naive {
             }
     }
 
-    /// Returns whether agents in `tier` are eligible. They are if it is tier 0, has no ring, or has an open or shared
-    /// ring.
+    /// Returns whether agents in `tier` are eligible for the conversation. Tier 0 always is, and so is a tier that is
+    /// not an overflow ring of backup agents. Any other tier is eligible once its ring is open for the conversation or
+    /// the whole queue.
     fn serves(&self, demand: &Demand, tier: u8) -> bool {
         let queue = self.queues.get(&demand.queue);
         let no_ring = queue.is_none_or(|queue| usize::from(tier) > queue.settings.rings.len());
@@ -257,8 +258,8 @@ impl Naive {
         }
     }
 
-    /// Returns how far a queue's length exceeds its target share of all waiting conversations, multiplied by the sum of
-    /// the ratios.
+    /// Returns how far a queue's length exceeds its target share of all waiting conversations. To keep it an integer,
+    /// the result is multiplied by the sum of the queues' `ratio` settings.
     fn excess(&self, queue: QueueId) -> i64 {
         let length = |queue: QueueId| {
             let waiting = self.demands.values();

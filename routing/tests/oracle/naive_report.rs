@@ -15,7 +15,8 @@ use routing::ids::{AgentId, Channel, ConversationId, Millis, QueueId};
 use routing::report::{ATTENTION_ONE, Metrics, QUARTER_HOUR_MS, RowKey, Subject, quarter_hour_of};
 use routing::view::{Presence, Supply};
 
-/// The scale for exact attention times. It is divisible by every number of concurrent conversations in these tests.
+/// The fixed-point scale for attention time, which is an agent's time divided among their simultaneous conversations.
+/// It is divisible by every number of simultaneous conversations in these tests.
 const WHOLE: u64 = 720_720;
 
 #[derive(Default)]
@@ -47,8 +48,9 @@ struct Span {
 #[derive(Default)]
 pub(super) struct NaiveReport {
     pub rows: BTreeMap<RowKey, Metrics>,
-    /// For each row, the exact attention time in units of 1/`WHOLE` ms, and the number of times that the state may have
-    /// rounded it. The attention in `rows` is unused.
+    /// For each report row, the exact attention time (agent time divided among simultaneous conversations) in units of
+    /// 1/`WHOLE` ms, and the number of times that the state may have rounded it. This replaces the attention counter in
+    /// `rows`.
     pub attention: BTreeMap<RowKey, (u64, u64)>,
     conversations: BTreeMap<ConversationId, Conversation>,
     targets: BTreeMap<QueueId, u64>,
@@ -333,7 +335,7 @@ impl NaiveReport {
         }
     }
 
-    /// Starts a new span for every agent, with their current presence and load.
+    /// Starts a new period of time tracking for every agent, with their current presence and load.
     fn spans(&mut self, at_ms: Millis) {
         let mut held: BTreeMap<AgentId, u64> = BTreeMap::new();
         for view in self.conversations.values().filter_map(|known| known.view.as_ref()) {

@@ -14,7 +14,7 @@ pub(super) struct Transcript {
     pub entries: Vec<Entry>,
 }
 
-/// The settings of a queue that the recount needs and the transcripts do not contain.
+/// The queue settings that are needed to recompute KPIs and that the transcripts do not contain.
 pub(super) struct Rules {
     pub target_ms: u64,
     /// The periods in which the queue is closed, as (start, end) in ascending order.
@@ -53,7 +53,8 @@ pub(super) struct Counted {
 struct Wait {
     came_ms: Millis,
     since_ms: Millis,
-    /// The snoozed or after-hours time to deduct, since `came_ms` and since `since_ms`.
+    /// The milliseconds spent snoozed or outside business hours, to be deducted from the wait. The first value counts
+    /// from `came_ms` and the second from `since_ms`.
     rest_ms: (u64, u64),
 }
 
@@ -72,7 +73,7 @@ struct Reader<'a> {
     off: Option<(Millis, Millis)>,
     /// The time since which the conversation has been queued without an assignee.
     alone_ms: Option<Millis>,
-    /// The total time for which the conversation was snoozed, closed or queued outside business hours.
+    /// The total time for which the conversation was snoozed, closed or queued outside business hours, in milliseconds.
     rest_ms: u64,
     confer: BTreeSet<AgentId>,
 }
@@ -212,7 +213,8 @@ impl Reader<'_> {
         add(&mut self.counted.all);
     }
 
-    /// Deducts the after-hours time of a conversation that was unassigned when its queue opened.
+    /// Deducts from the conversation's wait the time that it spent queued outside business hours, for each reopening of
+    /// its queue before `at_ms`.
     fn opens_before(&mut self, at_ms: Millis) {
         let Some(alone_ms) = self.alone_ms else { return };
         let opened = self.rules[&self.queue].closed.iter();
@@ -238,7 +240,8 @@ impl Reader<'_> {
         self.of_customer = self.of_customer.map(again);
     }
 
-    /// Records an agent's answer. `written` is false if the answer is the connection of a call.
+    /// Records that an agent answered the customer. `written` is true for a message, and false if the agent answered a
+    /// phone call.
     fn word(&mut self, at_ms: Millis, written: bool) {
         self.answered = true;
         let target_ms = self.rules[&self.queue].target_ms;

@@ -29,7 +29,7 @@ pub(crate) enum TestStep {
     Repeat(u8),
     Hear(u8),
     Settle(u8),
-    /// Settles a decision with an unknown outcome.
+    /// Tells the queue manager that a decision's outcome is unknown.
     Forget(u8),
     Barrier,
     FailOver,
@@ -244,7 +244,8 @@ pub(crate) fn queue_settings(n: u8, shape: u16) -> QueueSettings {
     s
 }
 
-/// Adds skill relaxations and overflow rings according to the bits of `shape`. A quarter of the queues get neither.
+/// Adds skill relaxation steps and groups of backup agents to the queue settings, as selected by the bits of `shape`. A
+/// quarter of the queues get neither.
 fn relaxations_and_rings(s: &mut QueueSettings, shape: u16) {
     let bit = |at: u16| shape >> at & 1 == 1;
     let changes = [SkillChange::LowerBy(1), SkillChange::Prefer, SkillChange::Drop];

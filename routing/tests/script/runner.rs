@@ -494,8 +494,8 @@ impl Runner {
         Ok(())
     }
 
-    /// Prints a conversation's routing explanation in sentences (`args`), or its position and estimated wait
-    /// (`estimate`).
+    /// Prints a conversation's queue position and estimated wait if `what` is `estimate`. Otherwise prints its routing
+    /// explanation in sentences.
     fn print_explanation(&mut self, what: &str, args: &mut Arguments<'_>, out: &mut String) -> Fallible<()> {
         let conversation = self.names.conversation(args.next("conversation")?);
         let agent = args.more().map(|name| self.names.agent(name));

@@ -33,7 +33,8 @@ fn relaxation(text: &str) -> Fallible<Relaxation> {
     })
 }
 
-/// Parses an overflow ring's condition, such as `20s`, `wait-30s`, `length-5`, `level-80` or `estimate-30s`.
+/// Parses the condition under which a queue's backup agents become eligible, such as `20s`, `wait-30s`, `length-5`,
+/// `level-80` or `estimate-30s`.
 fn ring_opens(text: &str) -> Fallible<RingOpens> {
     let Some((rule, value)) = text.split_once('-') else {
         return Ok(RingOpens::AfterMs(millis(text)?));
@@ -131,7 +132,8 @@ pub(super) fn extend_calendar(names: &mut Names, args: &mut Arguments<'_>) -> Fa
     })
 }
 
-/// Parses `share_ring support 1 on why=…`. Without `on`, the command ends the sharing.
+/// Parses `share_ring support 1 on why=…`, which makes a group of backup agents eligible for a queue. Without `on`, the
+/// command makes them ineligible again.
 pub(super) fn share_ring(names: &mut Names, args: &mut Arguments<'_>) -> Fallible<Command> {
     Ok(Command::ShareRing {
         queue: names.queue(args.next("queue")?),

@@ -399,7 +399,7 @@ impl Names {
         }
     }
 
-    /// Formats the events that `event` does not handle itself, most of which feed the KPIs.
+    /// Formats the remaining kinds of event, mostly those that feed the KPIs, on behalf of the `event` method.
     fn measured(&self, event: &Event) -> String {
         match event {
             Event::OfferEnded {

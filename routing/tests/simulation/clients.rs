@@ -20,7 +20,7 @@ use routing::state::Tenant;
 use super::generators::{self, Act};
 use super::oracle::Oracle;
 
-/// The reopening window of every queue, after which closed conversations are archived.
+/// How long a closed conversation can be reopened in every queue before it is archived, in milliseconds.
 const REOPEN_WINDOW_MS: u64 = 4_000;
 
 /// The status of a request as its client sees it.
@@ -51,7 +51,7 @@ pub(super) struct Clients {
     said: u64,
     acts: BoxedStrategy<Act>,
     runner: TestRunner,
-    /// The kinds of action that are disabled in this run, so that the others are also tested without them.
+    /// The kinds of action that are disabled in this run, so that the remaining kinds are also tested on their own.
     never: Vec<Discriminant<Act>>,
 }
 
@@ -164,8 +164,9 @@ impl Clients {
     }
 }
 
-/// Adapts the property tests' queue settings to the simulation. A short reopening window fits a conversation's whole
-/// lifecycle into one run. Slower escalations and rings keep offers more frequent than moves.
+/// Adapts the property tests' queue settings to the simulation. It shortens the reopening window so that a
+/// conversation's whole lifecycle fits into one run. It also delays escalations and backup agents, so that offers stay
+/// more frequent than queue moves.
 fn calmed(settings: &mut QueueSettings) {
     settings.reopen_window_ms = REOPEN_WINDOW_MS;
     for step in &mut settings.escalations {

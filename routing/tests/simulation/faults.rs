@@ -183,8 +183,8 @@ impl World {
         latest_ms.unwrap_or(0).saturating_sub(self.now_ms) as i64
     }
 
-    /// Restores a replica that hosts no leader from a snapshot, either its own or that of a replica that is at least as
-    /// far.
+    /// Restores a random replica from a snapshot, unless it hosts a leader. The snapshot is its own or that of a
+    /// replica that has applied at least as many entries.
     fn restore(&mut self) -> Result<(), Violation> {
         let replica = self.rng.random_range(0..REPLICAS);
         let source = self.rng.random_range(0..REPLICAS);

@@ -11,13 +11,13 @@ use super::naive::Naive;
 use super::oracle::must;
 use super::world::{REPLICAS, World};
 
-/// How long clients keep creating requests after the faults end.
+/// How long clients keep creating requests after the faults end, in milliseconds.
 const PEOPLE_MS: Millis = 4_000;
-/// The time within which every request must get a reply once clients stop creating new ones.
+/// The time within which every request must get a reply once clients stop creating new ones, in milliseconds.
 const ANSWERS_MS: Millis = 12_000;
-/// The longest that a possible offer or a due timer may be delayed (invariant I).
+/// The longest time by which a possible offer or a due timer may be delayed, in milliseconds.
 const SERVICE_MS: Millis = 1_000;
-/// The interval between checks for possible offers.
+/// The interval between checks for possible offers, in milliseconds.
 const LOOK_MS: Millis = 100;
 
 impl World {
@@ -46,8 +46,8 @@ impl World {
         self.all_agree()
     }
 
-    /// Runs until `ends_ms` or until `enough` returns true, and checks that possible offers are made within
-    /// `SERVICE_MS`.
+    /// Runs until the time `ends_ms` or until the predicate `enough` returns true. Checks that every possible offer is
+    /// made within `SERVICE_MS`.
     fn serve_until(&mut self, ends_ms: Millis, enough: impl Fn(&Self) -> bool) -> Result<(), Violation> {
         let (mut look_ms, mut unserved_ms) = (self.now_ms, None);
         while self.next_ms().is_some_and(|at_ms| at_ms <= ends_ms) && !enough(self) {
@@ -110,8 +110,8 @@ impl World {
         self.oracle.overdue(SERVICE_MS)
     }
 
-    /// Checks that all replicas are equal (H) and contain every acknowledged command (A). Some runs also compare them
-    /// with a replay of the whole log.
+    /// Checks that all replicas are equal and contain every acknowledged command. Some runs also compare them with a
+    /// replay of the log from the start.
     fn all_agree(&mut self) -> Result<(), Violation> {
         for replica in 0..REPLICAS {
             self.apply_up_to(replica, usize::MAX)?;

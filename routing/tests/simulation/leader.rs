@@ -20,14 +20,14 @@ use super::run::Counts;
 /// The longest backoff after a rejected offer: 50 ms × 2^8.
 const RESTS_MAX_MS: Millis = 12_800;
 
-/// An offer that is in flight.
+/// An offer that the queue manager has proposed and that is still being processed.
 #[derive(Clone, Debug)]
 struct Flight {
     conversation: ConversationId,
     agents: Vec<AgentId>,
     channel: Channel,
-    /// Whether the outcome is applied or unknown. Such an offer stays in flight until its events are observed or a
-    /// barrier passes.
+    /// Whether the offer was reported to the queue manager as applied or as having an unknown outcome. It is still
+    /// tracked until its events arrive or a read barrier passes.
     settled: bool,
 }
 
@@ -44,16 +44,16 @@ pub(super) struct Leader {
     pub pending: VecDeque<Proposal>,
     /// The time of the queue manager's next scheduled wake-up.
     pub wakes_at_ms: Option<Millis>,
-    /// Whether a delivery of applied entries to the queue manager is scheduled.
+    /// Whether the next delivery of applied log entries to the queue manager is already scheduled.
     pub hears: bool,
     manager: QueueManager,
-    /// The number of log entries that the queue manager has observed.
+    /// The number of log entries whose events the queue manager has received.
     heard: usize,
     barrier: Option<usize>,
     flights: BTreeMap<DecisionId, Flight>,
     /// The reference model, which receives the same events as the queue manager.
     told: Naive,
-    /// The time of each conversation's last rejected offer. `refused_agents` holds the same for agents.
+    /// The time of each conversation's last rejected offer.
     refused: BTreeMap<ConversationId, Millis>,
     refused_agents: BTreeMap<AgentId, Millis>,
 }
@@ -111,12 +111,13 @@ impl Leader {
         }
     }
 
-    /// Returns whether the queue manager has observed all entries up to index `until`.
+    /// Returns whether the queue manager has received the events of all log entries up to index `until`.
     pub(super) fn has_heard(&self, until: usize) -> bool {
         self.heard >= until
     }
 
-    /// Starts a read barrier, which passes once the queue manager has observed the first `entries` log entries.
+    /// Starts a read barrier, which passes once the queue manager has caught up with the log. `entries` is the number
+    /// of log entries that it must have received.
     pub(super) fn begin_barrier(&mut self, entries: usize) {
         self.barrier.get_or_insert(entries);
     }
@@ -141,9 +142,9 @@ impl Leader {
     /// Returns up to `limit` decisions of the queue manager, after checking each against the reference model.
     ///
     /// # Errors
-    /// Returns a violation if a conversation already has an offer in flight (C), an agent is ineligible or at capacity
-    /// (D), an offer contradicts its explanation or its conversation is not waiting (F), an offer is out of queue order
-    /// (J), or a possible offer is not made (I).
+    /// Returns a violation if a conversation already has an offer in flight, an agent is ineligible or at capacity, an
+    /// offer contradicts its explanation or its conversation is not waiting, an offer is out of queue order, or a
+    /// possible offer is not made.
     pub(super) fn decide(
         &mut self,
         now_ms: Millis,
@@ -310,7 +311,7 @@ impl Leader {
     }
 }
 
-/// Loads `views` into the reference model.
+/// Loads a snapshot of the tenant's routing data into the reference model.
 pub(super) fn started_from(told: &mut Naive, views: &Views) {
     let Views {
         queues,

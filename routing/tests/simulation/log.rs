@@ -13,7 +13,7 @@ use super::oracle::{Oracle, must};
 use super::run::Counts;
 use super::world::{TENANT, hash_into};
 
-/// The number of entries between full comparisons and invariant checks of the state.
+/// The number of log entries between full comparisons and invariant checks of the state.
 const WHOLE_EVERY: usize = 64;
 
 /// The source of a command.
@@ -63,7 +63,7 @@ pub(super) struct Log {
     pub applied: Vec<Applied>,
 }
 
-/// Returns an empty state with the current version enabled, as in a new cluster.
+/// Returns an empty state with the newest version of the log's format enabled, as in a new cluster.
 pub(super) fn initial_state() -> State {
     let mut state = State::new();
     state.enter(routing::command::VERSION);
@@ -158,7 +158,7 @@ impl Replica {
         })
     }
 
-    /// Restores a state from a snapshot. An unreadable snapshot violates invariant H.
+    /// Restores a state from a snapshot. Returns a violation if the snapshot cannot be read.
     pub(super) fn restored(bytes: &[u8]) -> Result<State, Violation> {
         State::read(&mut &bytes[..]).map_err(|error| Violation {
             letter: 'H',

@@ -28,10 +28,9 @@ pub(super) fn must(letter: char, holds: bool, what: impl FnOnce() -> String) -> 
 /// The conversation, agent and epoch of an agent's action.
 type Act = (ConversationId, AgentId, Epoch);
 
-/// The right to a conversation that a command requires.
+/// The agent's relationship to a conversation that a command requires, such as holding its offer or being its assignee.
 enum Claim {
-    /// The agent accepts an offer. Like `Declines`, this requires that the offer is open, although an accept may be
-    /// repeated.
+    /// The agent accepts an offer. The offer must be open, unless the agent is repeating an earlier acceptance.
     Accepts(Act),
     Declines(Act),
     /// The agent acts as the current assignee.
@@ -45,7 +44,7 @@ pub(super) struct Oracle {
     history: History,
     at_ms: Millis,
     commands: u64,
-    /// The first receipt for each idempotency key (A).
+    /// The first receipt for each idempotency key, which every retry must match.
     first: BTreeMap<IdempotencyKey, Receipt>,
     timers: BTreeMap<Timer, Millis>,
     queues: BTreeMap<QueueId, Arc<QueueSettings>>,
@@ -53,14 +52,14 @@ pub(super) struct Oracle {
     /// The queue in which each conversation last waited.
     waits_in: BTreeMap<ConversationId, QueueId>,
     customers: BTreeMap<ConversationId, CustomerId>,
-    /// The current assignee and epoch of each conversation (C).
+    /// The current assignee and epoch of each conversation.
     owners: BTreeMap<ConversationId, (AgentId, Epoch)>,
     epochs: BTreeMap<ConversationId, Epoch>,
     offers: BTreeSet<Act>,
     wrap_ups: BTreeSet<Act>,
-    /// The conversation that each message text was sent to (F).
+    /// The conversation that each message text was sent to.
     sent: BTreeMap<String, ConversationId>,
-    /// The sequence number at which each message text appeared in a transcript (E).
+    /// The sequence number at which each message text appeared in a transcript.
     appeared: BTreeMap<String, Seq>,
 }
 
@@ -70,12 +69,14 @@ impl Oracle {
         self.sent.insert(words.to_owned(), to);
     }
 
-    /// Returns whether the next command is sampled for the more expensive check of the rows hash.
+    /// Returns whether the next command is one of the sample (1 in 16) for which the state's data is hashed, which is
+    /// expensive.
     pub(super) fn samples(&self) -> bool {
         self.commands.is_multiple_of(16)
     }
 
-    /// Checks the outcome of a command. `before` is the rows hash before the command, if it was sampled.
+    /// Checks the outcome of a command against the model. `before` is the hash of the state's data before the command,
+    /// if one was computed.
     pub(super) fn applied(
         &mut self,
         state: &State,
@@ -114,8 +115,8 @@ impl Oracle {
         invariants::check_some(state, ConversationId(after), 4).0
     }
 
-    /// Checks that a command is applied at most once and that retries get the same receipt (A). Returns whether the
-    /// command was newly applied.
+    /// Checks that a command is applied at most once and that retries get the same receipt. Returns whether the command
+    /// was newly applied.
     fn answered(&mut self, envelope: &Envelope, outcome: &Outcome, counts: &mut Counts) -> Result<bool, Violation> {
         let first = envelope.key.as_ref().and_then(|key| self.first.get(key));
         match &outcome.result {
@@ -152,8 +153,8 @@ impl Oracle {
         }
     }
 
-    /// Checks that an applied command was allowed: its timer was due (I), or its agent held the offer or assignment
-    /// (C). Call this before recording the command's events.
+    /// Checks that an applied command was allowed: its timer was due, or its agent held the offer or assignment. Call
+    /// this before recording the command's events.
     fn done(&mut self, command: &Command, counts: &mut Counts) -> Result<(), Violation> {
         if let Command::Fire { timer } = command {
             counts.fired += 1;
@@ -173,8 +174,8 @@ impl Oracle {
         must('C', right, || format!("{command:?} was applied without authority"))
     }
 
-    /// Checks that a start which continues an open conversation continues one of the same customer (F), and records
-    /// that its message goes there.
+    /// Handles a `StartConversation` command that continued an open conversation instead of creating one. Checks that
+    /// the conversation belongs to the same customer, and records it as the destination of the command's message.
     fn follow_continued_start(&mut self, command: &Command, outcome: &Outcome) -> Result<(), Violation> {
         let Command::StartConversation {
             conversation,
@@ -274,7 +275,7 @@ impl Oracle {
         }
     }
 
-    /// Checks that a transcript entry was sent to its conversation (F) and appears only once (A).
+    /// Checks that a client sent the transcript entry to this conversation, and that the entry appears only once.
     fn learn_entry(&mut self, entry: &Entry) -> Result<(), Violation> {
         let body = match &entry.kind {
             EntryKind::Message { author, .. } if *author == Author::System => return Ok(()),
@@ -291,7 +292,7 @@ impl Oracle {
         })
     }
 
-    /// Checks that an applied message is in the transcript at the position given in its receipt (A).
+    /// Checks that an applied message is in the transcript at the position given in its receipt.
     fn check_transcript(&self, command: &Command, outcome: &Outcome) -> Result<(), Violation> {
         let (Some((_, body)), Ok(receipt)) = (message_of(command), &outcome.result) else {
             return Ok(());
@@ -303,7 +304,7 @@ impl Oracle {
         })
     }
 
-    /// Checks that the receipt that a client received matches an applied command (A).
+    /// Checks that the receipt that a client received matches an applied command.
     pub(super) fn acknowledged(
         &self,
         key: &IdempotencyKey,
@@ -352,8 +353,8 @@ impl Oracle {
         Ok(())
     }
 
-    /// Returns whether the state may reject a timer that is due. These timers are suspended while their queue is
-    /// closed.
+    /// Returns whether the timer is suspended because its conversation's queue is outside business hours. The state may
+    /// reject such a timer even when it is due.
     fn is_suspended(&self, timer: Timer) -> bool {
         match timer {
             Timer::Escalation { conversation, .. }
@@ -367,7 +368,7 @@ impl Oracle {
         }
     }
 
-    /// Checks that no timer is overdue by more than `grace_ms` (I).
+    /// Checks that no timer is overdue by more than `grace_ms` milliseconds.
     pub(super) fn overdue(&self, grace_ms: u64) -> Result<(), Violation> {
         let mut running = self.timers.iter().filter(|(timer, _)| !self.is_suspended(**timer));
         let late = running.find(|(_, due_ms)| **due_ms + grace_ms < self.at_ms);

@@ -31,7 +31,7 @@ pub(crate) struct Counts {
     pub commands: u64,
     /// Commands applied, by all replicas together.
     pub applied: u64,
-    /// Events that queue managers observed.
+    /// The number of events delivered to queue managers.
     pub heard: u64,
     /// Decisions that queue managers made.
     pub decisions: u64,
@@ -51,7 +51,7 @@ pub(crate) struct Counts {
     pub retries: u64,
     /// Retries that the state answered with the original receipt.
     pub repeats: u64,
-    /// Requests rejected because their key was older than the idempotency window.
+    /// Requests rejected because their idempotency key was older than the retained results.
     pub too_old: u64,
     /// Replicas replaced by a snapshot.
     pub restored: u64,
@@ -131,7 +131,7 @@ impl Counts {
         }
     }
 
-    /// Returns the number of commands applied plus the number of events observed.
+    /// Returns the number of commands applied plus the number of events delivered to queue managers.
     pub(crate) fn steps(&self) -> u64 {
         self.applied + self.heard
     }
@@ -140,11 +140,11 @@ impl Counts {
 /// An invariant violation and the point in the run at which it occurred.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Found {
-    /// The invariant's letter, or `P` for a panic.
+    /// The letter of the violated invariant, as listed in `simulation.rs`, or `P` for a panic.
     pub letter: char,
     /// A description of the violation.
     pub what: String,
-    /// The value of `Counts::steps` at the violation.
+    /// The number of simulation steps (commands applied plus events delivered) before the violation.
     pub step: u64,
     /// The virtual time of the violation.
     pub at_ms: u64,

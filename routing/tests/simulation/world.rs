@@ -49,7 +49,7 @@ pub(super) enum ScheduledEvent {
     Commit { term: u64 },
     /// A replica applies committed entries.
     Apply { replica: usize },
-    /// A queue manager observes the entries that its replica has applied.
+    /// A queue manager receives the events of the log entries that its replica has applied.
     Hear { term: u64 },
     /// A queue manager wakes up to make decisions.
     Wake { term: u64 },
@@ -326,7 +326,8 @@ impl World {
         Ok(())
     }
 
-    /// Applies at most `most` entries on the replica and schedules the delivery of their outcomes.
+    /// Applies log entries on the replica, up to the number given by `most`, and schedules the delivery of their
+    /// outcomes.
     pub(super) fn apply_up_to(&mut self, replica: usize, most: usize) -> Result<(), Violation> {
         let until = self
             .log
@@ -351,7 +352,8 @@ impl World {
         Ok(())
     }
 
-    /// Schedules the delivery of a command's result to its client or queue manager, if its leader runs on this replica.
+    /// Schedules the delivery of a command's result to the client or queue manager that sent it. Does nothing unless
+    /// the leader that proposed the command runs on this replica.
     fn deliver_result(&mut self, replica: usize, origin: Origin, result: Result<Receipt, Rejection>) {
         let (Origin::Request { term, .. } | Origin::Decision { term, .. }) = origin;
         if self.leaders.get(&term).is_none_or(|leader| leader.replica != replica) {

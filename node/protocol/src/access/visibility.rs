@@ -42,7 +42,7 @@ pub enum MessageAuthor {
 }
 
 /// Returns whether a transcript entry of this kind may change who can access the conversation. If so, access must be
-/// rechecked against the view that the same command produced.
+/// rechecked against the conversation's state after the command that wrote the entry.
 pub fn changes_assignee(kind: &EntryKind) -> bool {
     !matches!(
         kind,
@@ -97,8 +97,8 @@ impl Viewer {
         (self == Self::Staff).then_some(reason)
     }
 
-    /// Returns whether this viewer may see the read cursor and typing indicator of `who`. Customers see only their own
-    /// and those of agents who can write to them.
+    /// Returns whether this viewer may see the read cursor and typing indicator of the party `who`. Customers see only
+    /// their own and those of agents who can write to them.
     pub fn notice(self, who: Reader, view: &ConversationView) -> bool {
         match who {
             Reader::Customer => true,

@@ -15,7 +15,8 @@ use routing::command::{TOKEN_ATTRIBUTES as TOKEN, Value};
 
 use crate::access::{Denied, Identity, STAFF};
 
-/// The prefix under which rules see a conversation's tags: `'tag.press' in trusted`.
+/// The name prefix with which a conversation's tags appear in routing rules. For example, a rule tests for the tag
+/// `press` with `'tag.press' in trusted`.
 pub const TAG: &str = "tag.";
 
 /// Returns the maps `(attributes, trusted)` that routing rules see, with origin prefixes removed from the names.

@@ -56,7 +56,7 @@ pub enum ClientFrame {
         /// A random client ID below 2^53 that stays the same across reconnects. It forms each command's idempotency key
         /// together with `number`.
         instance: u64,
-        /// The cursors from which to resume after a reconnect.
+        /// The last sequence numbers that the client received, from which delivery resumes after a reconnect.
         #[serde(default)]
         resume: Resume,
     },
@@ -391,13 +391,14 @@ pub enum ClientFrame {
     Targets(TargetFilter),
     /// Checks that the connection is alive. The node responds with `pong`.
     Ping {},
-    /// Responds to the node's `ping`. Sending it once after `welcome` opts in to these pings, and WebSocket-level pongs
-    /// then no longer count as activity. Web pages need this because browsers answer WebSocket pings even for frozen
-    /// pages.
+    /// Responds to the node's `ping` frame.
+    ///
+    /// A client opts in to `ping` frames by sending one `pong` after `welcome`. WebSocket-level pongs then no longer
+    /// count as activity. Web pages need this because browsers answer WebSocket-level pings even for frozen pages.
     Pong {},
 }
 
-/// The cursors from which a client resumes after reconnecting.
+/// The last sequence numbers that a client received, from which delivery resumes after it reconnects.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Resume {

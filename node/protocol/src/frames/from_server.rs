@@ -59,9 +59,10 @@ pub enum ServerFrame {
         /// The opaque signaling payload, up to 16 KiB.
         signal: String,
     },
-    /// Conversations that belong to the next `snapshot`, which is too large for one frame.
+    /// A batch of the agent's conversations, sent ahead of a `snapshot` frame whose content is too large for one frame.
     SnapshotPart {
-        /// The conversations to add to those of the next `snapshot`.
+        /// Some of the agent's conversations. The client combines them with the conversations in the next `snapshot`
+        /// frame.
         conversations: Vec<Conversation>,
     },
     /// The agent's complete current state, which replaces all earlier notifications.
@@ -285,8 +286,9 @@ pub struct Welcome {
     pub at_ms: Millis,
     /// When the token expires and the node closes the connection, in milliseconds since the Unix epoch.
     pub expires_at_ms: Millis,
-    /// The idle time in milliseconds after which the node sends `ping` to a client that opted in by sending `pong`. The
-    /// client is disconnected after three times as long. 0 means that the node does not support these pings.
+    /// The idle time in milliseconds after which the node sends a `ping` frame to a client that opted in by sending
+    /// `pong`. A client that stays idle for three times this long is disconnected. 0 means that the node does not
+    /// support `ping` frames.
     #[serde(default)]
     pub ping_ms: u64,
 }

@@ -7,10 +7,12 @@ use routing::ids::IdBuffer;
 
 use crate::frames::{Ack, EntryContent, Party, ServerFrame, TranscriptEntry};
 
-/// An upper bound on the size of these frames, excluding the message's text and media type.
+/// An upper bound on the size in bytes of a serialized `ack` or message `entry` frame, excluding the message's text and
+/// media type.
 const FRAME_BYTES: usize = 320;
 
-/// Serializes `frame`, or returns `None` if it has no fast path.
+/// Serializes an acknowledgment or a message's transcript entry with handwritten code. Returns `None` if `frame` needs
+/// the general serializer.
 pub(super) fn serialize(frame: &ServerFrame) -> Option<String> {
     match frame {
         ServerFrame::Ack(ack) => acknowledgement(ack),

@@ -125,7 +125,8 @@ pub struct WaitDiagnosis {
 pub struct NextStep {
     /// The time of the change, in Unix milliseconds.
     pub at_ms: Millis,
-    /// The ring that opens, or `None` if the change relaxes the skill requirements.
+    /// The number of the ring (tier of agents) that becomes eligible, or `None` if the change relaxes the skill
+    /// requirements instead.
     pub ring: Option<u8>,
     /// The number of additional agents who could then take the conversation, assuming that presence and load stay the
     /// same.
@@ -147,9 +148,9 @@ pub enum FailedPredicate {
         /// The queue in which the conversation waits.
         queue: QueueId,
     },
-    /// The agent's ring (tier) is open neither for this conversation nor for the whole queue.
+    /// The agent belongs to a ring (tier of agents) that is not yet eligible for this conversation.
     Ring {
-        /// The agent's ring in the queue. Ring 0 is always open.
+        /// The agent's ring (tier) in the queue. Agents in ring 0 are eligible from the start.
         ring: u8,
     },
     /// The agent does not have a required skill at the required level.
@@ -247,7 +248,8 @@ pub struct QueueMetrics {
     pub slots: u32,
     /// The number of additional conversations that the available members could take now.
     pub free_slots: u32,
-    /// The part of `free_slots` that is eligible for at least one conversation waiting in this queue.
+    /// The number of additional conversations that the available members could take now, counting only members who are
+    /// eligible for at least one conversation waiting in this queue.
     pub eligible_free_slots: u32,
 }
 
@@ -283,12 +285,12 @@ pub struct QueueManager {
 }
 
 impl QueueManager {
-    /// Creates a queue manager from views of the state, starting at log index 0.
+    /// Creates a queue manager from `views`, a snapshot of the tenant's routing data, starting at log index 0.
     pub fn new(views: Views) -> Self {
         Self::starting_at(0, views)
     }
 
-    /// Creates a queue manager from views of the state at log `index`.
+    /// Creates a queue manager from `views`, a snapshot of the tenant's routing data at log position `index`.
     ///
     /// Events up to and including `index` are already reflected in `views`, so [`Self::observe`] ignores them.
     pub fn starting_at(index: u64, views: Views) -> Self {
@@ -416,12 +418,12 @@ impl QueueManager {
         }
     }
 
-    /// Returns up to `limit` commands to propose at `now_ms`: expired timers first, then offers, then changes to shared
-    /// rings.
+    /// Returns up to `limit` commands to propose at `now_ms`: expired timers first, then offers, then commands that
+    /// open or close a ring (tier of agents) for a whole queue.
     ///
-    /// Each decision stays pending, and an offer reserves its conversation and the agents' capacity, until its events
-    /// are observed or its failure is reported to [`Self::settle`]. If `now_ms` is earlier than in a previous call, the
-    /// later time is used.
+    /// Each decision stays pending until its events are passed to [`Self::observe`] or its failure is reported to
+    /// [`Self::settle`]. A pending offer reserves its conversation and the agents' capacity. If `now_ms` is earlier
+    /// than in a previous call, the later time is used.
     pub fn decide(&mut self, now_ms: Millis, limit: usize) -> Vec<Decision> {
         self.decide_with(now_ms, limit, true)
     }
@@ -502,7 +504,8 @@ impl QueueManager {
         Some(Decision { id, command })
     }
 
-    /// Returns the next decision to share or stop sharing a ring. Called only when no more offers can be made.
+    /// Returns the next decision to open or close a ring (tier of agents) for a whole queue. Called only when no more
+    /// offers can be made.
     fn next_share(&mut self, id: DecisionId) -> Option<Decision> {
         let share = self.sharing.next(&mut self.index, self.now_ms)?;
         self.sharing.propose(id, &share);
@@ -518,7 +521,8 @@ impl QueueManager {
         })
     }
 
-    /// Reports the outcome of proposing a decision. May be called before or after the decision's events are observed.
+    /// Reports the outcome of proposing a decision. May be called before or after the decision's events are passed to
+    /// [`Self::observe`].
     pub fn settle(&mut self, id: DecisionId, result: DecisionOutcome) {
         match self.pending.get(id) {
             None => {}
@@ -574,9 +578,11 @@ impl QueueManager {
         self.pending.remove(id);
     }
 
-    /// Ends the pending decisions that were settled as applied or unknown, and releases their reservations.
+    /// Ends the pending decisions whose outcome was reported as applied or unknown, and releases the conversations and
+    /// agent capacity that they reserved.
     ///
-    /// Call this after a read barrier has passed and every event up to the barrier has been observed.
+    /// Call this after a read barrier on the replicated log, once every event up to the barrier has been passed to
+    /// [`Self::observe`].
     pub fn barrier_passed(&mut self) {
         // An injected bug, used to verify that the tests detect it.
         let forgotten = known_bugs::put_in("queue_manager::unknown_forgotten");
@@ -656,10 +662,11 @@ impl QueueManager {
         self.outlook(queue, None).1
     }
 
-    /// Returns whether any available agent, busy or not, could serve a conversation that joined the queue now, and the
-    /// conversation's estimated wait (see [`Self::estimate`]).
+    /// Predicts the service for a conversation that joins `queue` now. Returns whether an agent with the status
+    /// `available` could serve it, regardless of current load, and its estimated wait (see [`Self::estimate`]).
     ///
-    /// If `asked` is given, only agents who handle that channel and meet those requirements count.
+    /// `asked` optionally gives the conversation's channel and requirements. Only agents who match both are then
+    /// considered.
     pub fn outlook(&self, queue: QueueId, asked: Option<(&Channel, &Classification)>) -> (bool, Option<WaitEstimate>) {
         match self.index.queue_of.get(&queue) {
             Some(&handle) if self.index.queues[handle as usize].known => self.index.outlook(handle, asked, self.now_ms),
@@ -680,8 +687,8 @@ impl QueueManager {
         self.index.metrics()
     }
 
-    /// Returns a canonical dump of the indexes and timers, for comparison in tests. Omits round-robin positions, stride
-    /// passes and backoffs.
+    /// Returns a canonical dump of the indexes and timers, for comparison in tests. Omits round-robin positions,
+    /// weighted scheduling state and retry backoffs.
     #[doc(hidden)]
     pub fn canonical_state(&self) -> String {
         let mut timers: Vec<_> = self.timers.all().collect();

@@ -118,7 +118,7 @@ pub struct State {
     index: u64,
     at_ms: Millis,
     digest: u64,
-    /// The enabled log version. The default, 0, is treated as version 1.
+    /// The version of the replicated log's command format that is enabled. The default, 0, is treated as version 1.
     version: u16,
     scratch: ScratchBuffers,
 }
@@ -217,13 +217,14 @@ impl State {
         }
     }
 
-    /// Enables a log version. The version never decreases. Behavior that differs between versions must depend on it, so that all
-    /// replicas change at the same index.
+    /// Enables a version of the replicated log's command format. The enabled version never decreases. Behavior that
+    /// differs between releases must depend on it, so that all replicas switch at the same log index.
     pub fn enter(&mut self, version: u16) {
         self.version = self.version.max(version);
     }
 
-    /// Returns the enabled log version, which is at least 1. See [`crate::command::VERSION`].
+    /// Returns the enabled version of the replicated log's command format, which is at least 1. See
+    /// [`crate::command::VERSION`].
     pub fn version(&self) -> u16 {
         self.version.max(1)
     }
@@ -311,8 +312,8 @@ impl State {
         })
     }
 
-    /// Removes all tenants except `tenant`. Use this only on a copy of the state, because the digest still covers the
-    /// whole log.
+    /// Removes all tenants except `tenant`. Use this only on a copy of the state, because [`Self::digest`] still
+    /// includes the commands of the removed tenants.
     pub fn retain_only_tenant(&mut self, tenant: TenantId) {
         self.tenants.retain(|id, _| *id == tenant);
     }
@@ -739,8 +740,9 @@ impl Tenant {
         }
     }
 
-    /// Evicts the principal's least recently used idempotency window if the principal is at the limit. A client that
-    /// keeps creating instances therefore cannot evict the windows of other principals.
+    /// Evicts the principal's least recently used idempotency window (one client instance's stored results) if the
+    /// principal has the maximum number of them. A client that keeps creating instances therefore cannot evict the
+    /// windows of other principals.
     fn evict_windows_of(&mut self, principal: &Principal) {
         let theirs = self.stored.windows_of(principal);
         let theirs: Vec<_> = theirs.map(|(key, window)| (window.last_used_ms, key.1)).collect();

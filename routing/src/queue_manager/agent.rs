@@ -47,7 +47,8 @@ impl From<&Presence> for PresenceKind {
 /// Counts of the conversations that use an agent's capacity, either held or reserved by pending offers.
 #[derive(Debug, Default)]
 pub(super) struct AgentLoad {
-    /// Conversation counts, indexed by the channel's position in the profile. The extra slot is for unlisted channels.
+    /// The number of conversations on each channel, indexed by the channel's position in the agent's profile. The extra
+    /// element is for channels that the profile does not list.
     pub(super) by_channel: [u16; CHANNELS_MAX + 1],
     /// The number of conversations on channels that the agent no longer handles.
     pub(super) others: u32,
@@ -85,17 +86,17 @@ pub(super) struct Agent {
     pub(super) in_backoff: bool,
     /// The queue manager's event count at the agent's last update.
     pub(super) changed: u64,
-    /// A bit mask of the channel positions for which the agent is in the pool of free agents.
+    /// The channels on which the agent can receive an offer now, as one bit per channel of the agent's profile.
     pub(super) free: u32,
-    /// A bit mask of the channel positions with spare capacity. Ignores the rate limit and warm-up, which do not apply
-    /// to conversations reserved for this agent.
+    /// The channels on which the agent has spare capacity, as one bit per channel of the agent's profile. Ignores the
+    /// rate limit and warm-up, which do not apply to conversations reserved for this agent.
     pub(super) room: u32,
     /// The sign-in time, at which the warm-up period starts.
     pub(super) signed_in_at_ms: Millis,
     pub(super) recent: Vec<Millis>,
     /// The time until which the rate limit or warm-up blocks automatic offers.
     pub(super) paced_until_ms: Option<Millis>,
-    /// The agent's sort key in the pools. Only up to date while the agent is in a pool.
+    /// The agent's sort key among free agents. Only up to date while the agent is in a pool of free agents.
     pub(super) key: FreeKey,
 }
 
@@ -113,8 +114,8 @@ impl Agent {
         self.held.by_channel[slot].saturating_add(self.reserved.by_channel[slot])
     }
 
-    /// Returns the limit that prevents another conversation on the channel at `slot`, if any. Like
-    /// `Supply::no_capacity_for`, but also counts reservations.
+    /// Returns the capacity limit, if any, that prevents another conversation on the profile's channel at index `slot`.
+    /// Like `Supply::no_capacity_for`, but also counts capacity reserved by pending offers.
     pub(super) fn no_capacity_for(&self, profile: &Profile, slot: usize) -> Option<NoCapacity> {
         let shape = &profile.channels()[slot];
         if self.count(slot) >= shape.concurrent_max {
@@ -136,7 +137,8 @@ impl Agent {
             .then_some(NoCapacity::ExclusiveHeld)
     }
 
-    /// Computes the current values of the `room` and `paced_until_ms` fields.
+    /// Returns a bit mask of the channels on which the agent has spare capacity, and the time until which the rate
+    /// limit or warm-up blocks offers, if any.
     pub(super) fn capacity_and_pace(&self, profile: &Profile, now_ms: Millis) -> (u32, Option<Millis>) {
         let mut room = 0u32;
         if self.presence == PresenceKind::Available && !self.in_backoff {
@@ -162,7 +164,8 @@ impl Agent {
         }
     }
 
-    /// Returns the units in use of the capacity that the channel draws on, either interruptible or total.
+    /// Returns the capacity units that the agent is using: those of interruptible work if the channel is interruptible,
+    /// and those of all other work if it is not.
     pub(super) fn used_like(&self, shape: &ChannelShape) -> u32 {
         match shape.interruptible {
             true => self.held.interruptible.saturating_add(self.reserved.interruptible),
@@ -208,7 +211,8 @@ impl Agent {
             .take(most)
     }
 
-    /// Returns whether the agent has capacity on the channel at `slot`, ignoring the rate limit and warm-up.
+    /// Returns whether the agent has capacity on the profile's channel at index `slot`, ignoring the rate limit and
+    /// warm-up.
     pub(super) fn has_capacity(&self, slot: usize) -> bool {
         self.room & (1 << slot) != 0
     }

@@ -37,10 +37,10 @@ use crate::command::Explanation;
 use crate::ids::Millis;
 use crate::settings::AssignmentMethod;
 
-/// The points for one level of a requested skill. One place in the queue's agent ranking is worth 1 point, and there
-/// are at most 64 places.
+/// The score that one level of a requested skill adds to a match. It outweighs the queue's own ranking of agents, which
+/// adds 1 point per place for at most 64 places.
 const LEVEL_POINTS: i64 = 64;
-/// The weight of an ineligible pair, lower than any sum of points.
+/// The score of matching a conversation with an ineligible agent, lower than any total of valid scores.
 const IMPOSSIBLE: i64 = -(1 << 40);
 
 /// A conversation that was taken from its queue for a batch, with its best candidate agents.
@@ -54,22 +54,23 @@ struct Row {
     best: Vec<Rank>,
 }
 
-/// An agent who is a candidate in a batch, with the data that determines their number of columns.
+/// An agent who is a candidate in a batch, with the data that determines how many of its conversations they can take.
 #[derive(Debug)]
 struct AgentCapacity<'a> {
     agent: u32,
-    /// The first row that lists the agent as a candidate.
+    /// The first conversation in the batch that has this agent as a candidate.
     row: &'a Row,
-    /// The number of rows that list the agent.
+    /// The number of conversations in the batch that have this agent as a candidate.
     named: usize,
-    /// Whether all of those rows are on the same channel.
+    /// Whether all conversations that have this agent as a candidate are on the same channel.
     one_channel: bool,
 }
 
-/// For each row, the index of the chosen agent in `Row::best`, or `None` if the row is unmatched.
+/// For each conversation in a batch, the index of the chosen agent in `Row::best`, or `None` if no agent was chosen.
 type Matching = Vec<Option<usize>>;
 
-/// Scores the row's candidate at index `at`, where `wanted` is the number of candidates requested per row.
+/// Scores the match between the conversation `row` and its candidate agent at index `at`. Higher is better. `wanted` is
+/// the maximum number of candidates per conversation.
 fn points(row: &Row, at: usize, wanted: usize) -> i64 {
     let levels = if row.by_skill { row.best[at].levels() } else { 0 };
     levels * LEVEL_POINTS + (wanted - at) as i64
@@ -86,8 +87,8 @@ fn matched(matching: &Matching) -> usize {
     matching.iter().flatten().count()
 }
 
-/// Splits a batch's gain into `count` nearly equal parts that sum to it, so that reports count only the share of the
-/// offers that are applied.
+/// Splits `gain`, a batch's score improvement over greedy matching, into `count` nearly equal parts. Each offer carries
+/// one part, so reports count only the gain of offers that are applied.
 fn parts(gain: u32, count: u32) -> impl Iterator<Item = u32> {
     (0..count).map(move |place| gain / count + u32::from(place < gain % count))
 }
@@ -211,7 +212,8 @@ impl Index {
         self.withhold(conversation, |waiting| waiting.proposed = false);
     }
 
-    /// Returns the best matching and its gain in points over greedy matching.
+    /// Returns the best assignment of agents to the conversations in `rows`, and how many points it scores above greedy
+    /// matching.
     fn match_rows(&mut self, rows: &[Row], wanted: usize) -> (Matching, u32) {
         let one_by_one = self.match_one_by_one(rows);
         let together = match_together(rows, &self.columns(rows), wanted);
@@ -222,7 +224,7 @@ impl Index {
         (together, u32::try_from(gain).unwrap_or(0))
     }
 
-    /// Matches greedily, giving each row in turn its best remaining agent.
+    /// Matches greedily, giving each conversation in turn its best remaining agent.
     fn match_one_by_one(&mut self, rows: &[Row]) -> Matching {
         let mut matching = Matching::new();
         for row in rows {
@@ -251,7 +253,8 @@ impl Index {
         slot.is_some_and(|slot| agent.is_free(slot))
     }
 
-    /// Returns the column range of each candidate, indexed by row and then by rank. Agents get their columns in order
+    /// Returns the columns of the assignment matrix that belong to each candidate agent, indexed by conversation and
+    /// then by the agent's rank. A column stands for capacity for one conversation. Agents get their columns in order
     /// of first appearance.
     fn columns(&mut self, rows: &[Row]) -> Vec<Vec<Range<usize>>> {
         let most = rows.iter().map(|row| row.best.len()).sum();

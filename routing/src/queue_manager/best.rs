@@ -122,7 +122,8 @@ impl TopCandidates {
 }
 
 impl Index {
-    /// Collects the best free agents for a class into `best`, reading only the first entries of each eligible pool.
+    /// Collects into `best` the best free agents for a class (conversations with identical requirements). Reads only
+    /// the first entries of each eligible pool of free agents.
     pub(super) fn best_agents(&self, class: u32, best: &mut TopCandidates) {
         let class = &self.classes[class];
         let spec = &self.specs[class.key.spec];
@@ -156,8 +157,8 @@ impl Index {
         }
     }
 
-    /// Returns the rank of the class's preferred agent if they can take the conversation. They must be available, have
-    /// capacity and not be excluded, but need no skills or queue membership.
+    /// Returns the rank of the preferred agent `only` if they can take a conversation that is reserved for them. The
+    /// agent must be available, have capacity and not be excluded, but needs no skills or queue membership.
     pub(super) fn only_agent(&self, class: &Class, spec: &Spec, only: AgentId) -> Option<Rank> {
         let &handle = self.agent_of.get(&only)?;
         let agent = &self.agents[handle];
@@ -174,7 +175,8 @@ impl Index {
         })
     }
 
-    /// Ranks agents by `part`, a key shared by all agents of a pool, and then by longest idle time.
+    /// Ranks free agents by the key that `part` returns for their pool (group of interchangeable agents), and then by
+    /// longest idle time.
     fn by_idle(&self, class: &Class, spec: &Spec, best: &mut TopCandidates, part: impl Fn(u32) -> u64) {
         let mut last = (u64::MAX, Millis::MAX);
         spec.row.iter_both(&self.free_pools).for_each(|pool| {

@@ -1,4 +1,4 @@
-//! A growable bit set, used for the rows and columns of the compatibility matrix.
+//! A growable bit set, used to record which groups of agents can serve which groups of conversations.
 
 /// A set of small integer handles, stored as one bit each.
 #[derive(Clone, Debug, Default)]

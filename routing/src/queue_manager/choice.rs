@@ -27,14 +27,15 @@ pub(super) struct Choice {
     pub(super) explanation: Explanation,
 }
 
-/// The number of classes found unmatchable after which it is worth scanning all fresh pools to prune the candidate
-/// classes.
+/// The number of failed searches for a free agent after which the set of conversations that may be matchable is
+/// recomputed.
 const MISSES: u32 = 16;
 
 impl Index {
     /// Chooses the next conversation that a free agent can take, and its best agent. Returns `None` if there is none.
     ///
-    /// The choices of a batch, at most `most`, are returned by consecutive calls.
+    /// With batch matching, up to `most` conversations are matched at once, and consecutive calls return them one by
+    /// one.
     pub(super) fn next_choice(&mut self, now_ms: Millis, most: usize, explained: bool) -> Option<Choice> {
         if self.batch.is_empty() && self.routing.batch_max > 1 {
             self.batch = self.next_batch(now_ms, most, explained);
@@ -67,7 +68,7 @@ impl Index {
         }
     }
 
-    /// Records that no eligible agent is free for the class.
+    /// Records that no eligible agent is free for a class (conversations with identical requirements).
     pub(super) fn mark_unmatchable(&mut self, class: u32) {
         self.unmatchable.insert(class);
         self.fresh_classes.remove(class);
@@ -78,7 +79,8 @@ impl Index {
         }
     }
 
-    /// Returns the nonempty classes that may have a free agent, among the 64 handles that start at `64 * word`.
+    /// Returns the nonempty conversation classes for which an agent may be free, among the 64 class handles that start
+    /// at `64 * word`.
     pub(super) fn candidate_classes(&self, word: usize) -> Members {
         let may_have = self.reach.word(word) | self.fresh_classes.word(word);
         Members {
@@ -87,7 +89,7 @@ impl Index {
         }
     }
 
-    /// Reserves the first conversation of the class, and capacity at each agent to whom it is offered.
+    /// Reserves the first conversation of the class `handle`, and the capacity of each agent who will be offered it.
     fn take(&mut self, handle: u32, best: &TopCandidates, explained: bool, now_ms: Millis) -> Option<Choice> {
         let class = &self.classes[handle];
         let spec = &self.specs[class.key.spec];
@@ -172,7 +174,8 @@ impl Index {
         all
     }
 
-    /// Recomputes the candidate classes, dropping those whose pools no longer have a free agent.
+    /// Recomputes which conversation classes may be matchable, dropping those for which no eligible agent is free any
+    /// longer.
     fn drop_unreachable(&mut self) {
         self.misses = 0;
         self.queue_heads.review_all();

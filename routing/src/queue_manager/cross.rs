@@ -54,7 +54,7 @@ pub(super) struct QueueClaim {
 }
 
 impl QueueClaim {
-    /// Returns whether this claim is served before `other`.
+    /// Returns whether the queue with this claim takes precedence over the queue with `other`.
     pub(super) fn is_before(&self, other: &Self) -> bool {
         if self.expedited || other.expedited || (self.gain, self.per) == (other.gain, other.per) {
             return self.across < other.across;
@@ -98,7 +98,7 @@ impl Index {
         totals
     }
 
-    /// Returns whether serving one queue changes the claims of the other queues.
+    /// Returns whether, under the cross-queue policy, serving one queue changes the precedence of the other queues.
     pub(super) fn claims_move_together(&self) -> bool {
         matches!(
             self.routing.cross_queue,
@@ -106,7 +106,7 @@ impl Index {
         )
     }
 
-    /// Computes the claim of a queue whose first conversation has the ordering attributes `place`.
+    /// Computes a queue's precedence under the cross-queue policy. `place` describes the queue's first conversation.
     pub(super) fn claim(&self, queue: &Queue, place: &OrderInput, totals: &Totals, now_ms: Millis) -> QueueClaim {
         let (gain, per) = match self.routing.cross_queue {
             CrossQueue::PriorityThenAge => (0, 1),
@@ -138,12 +138,14 @@ impl Index {
         }
     }
 
-    /// Returns the stride scheduling pass at which the queue would start if it were served now.
+    /// Returns the virtual time (the pass, in stride scheduling) at which the queue's turn would start if it were
+    /// served now.
     fn start_pass(&self, queue: &Queue) -> u128 {
         queue.pass.max(self.pass)
     }
 
-    /// Saves the stride scheduling passes so that [`Self::put_passes`] can restore them after a trial match.
+    /// Returns a copy of the virtual times used by weighted scheduling, so that [`Self::put_passes`] can restore them
+    /// after a trial match.
     pub(super) fn passes(&self) -> Vec<u128> {
         if self.routing.cross_queue != CrossQueue::Weighted {
             return Vec::new();
@@ -161,8 +163,8 @@ impl Index {
         }
     }
 
-    /// Advances the queue's stride scheduling pass after it is served. An expedited conversation (`out_of_turn`) does
-    /// not advance the global pass.
+    /// Advances a queue's virtual time in weighted scheduling after it is served. An expedited conversation
+    /// (`out_of_turn`) does not advance the tenant-wide virtual time.
     pub(super) fn charge(&mut self, queue: u32, out_of_turn: bool) {
         if self.routing.cross_queue != CrossQueue::Weighted {
             return;

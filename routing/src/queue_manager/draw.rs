@@ -23,7 +23,8 @@ fn seeded(conversation: ConversationId, offers: u32) -> SplitMix64 {
     SplitMix64::new(seed)
 }
 
-/// Free agents with the same weight. `from..to` is the range that remains in the binary search.
+/// Free agents with the same weight in a random draw. `from..to` is the range of agents that the binary search has not
+/// yet ruled out.
 struct WeightGroup<'a> {
     agents: &'a Ranked<(AgentId, u32)>,
     weight: u64,
@@ -31,7 +32,7 @@ struct WeightGroup<'a> {
     to: usize,
 }
 
-/// The candidates of a draw: all agents in `parts` except those in `gone`, who are excluded or already drawn.
+/// The candidates of a random draw: all agents in `parts`, except the excluded or already drawn agents in `gone`.
 struct Urn<'a> {
     parts: Vec<WeightGroup<'a>>,
     gone: Vec<(AgentId, u64)>,
@@ -83,7 +84,8 @@ impl Urn<'_> {
 }
 
 impl Index {
-    /// Draws agents for the conversation in `slot` until `best` is full or no candidates remain.
+    /// Draws agents at random, by weight, for the conversation with the handle `slot`, until `best` is full or no
+    /// candidates remain.
     pub(super) fn by_draw(&self, class: &Class, spec: &Spec, queue: &Queue, slot: u32, best: &mut TopCandidates) {
         let weight_in = |profile: u32| {
             let membership = self.profiles[profile].membership(queue.id);

@@ -12,8 +12,8 @@ use crate::ids::{AgentId, ConversationId, Millis};
 use crate::limits::{REQUIREMENTS_MAX, SELECTORS_MAX};
 use crate::settings::Rings;
 
-/// The number of a queue's members who fail each predicate. An agent counts toward the first failure, in the order of
-/// [`Counts::removed`].
+/// The number of a queue's agents who fail each eligibility check. Each agent counts only toward the first check that
+/// they fail, in the order of [`Counts::removed`].
 #[derive(Clone, Debug, Default)]
 pub(super) struct Counts {
     pub(super) considered: u32,
@@ -55,7 +55,8 @@ impl Counts {
 }
 
 impl Index {
-    /// Counts the members of the class's queue who are eligible now, and those who fail each predicate.
+    /// Counts the queue's agents who are eligible now for the conversations in `class`, and the agents who fail each
+    /// eligibility check.
     pub(super) fn count(&self, class: &Class) -> Counts {
         let spec = &self.specs[class.key.spec];
         let mut counts = Counts::default();
@@ -142,15 +143,15 @@ impl Index {
         })
     }
 
-    /// Returns the number of conversations ahead of the one in `slot` in its queue.
+    /// Returns the number of conversations in the queue ahead of the conversation with the handle `slot`.
     pub(super) fn ahead(&self, slot: u32, now_ms: Millis) -> u64 {
         let waiting = &self.waiting[slot];
         let queue = &self.queues[self.queue_of_class[waiting.class as usize] as usize];
         queue.lanes.ahead(&queue.order, &waiting.place(), now_ms)
     }
 
-    /// Returns the conversation's next skill relaxation or ring opening, and the number of agents that it makes
-    /// eligible.
+    /// Returns the next scheduled change that relaxes the conversation's skill requirements or adds a tier of agents,
+    /// and the number of agents that it makes eligible.
     fn next_step(&self, conversation: ConversationId, spec: &Spec, timers: &Timers) -> Option<NextStep> {
         let settings = &self.queues[spec.key.queue as usize].settings;
         let steps = (0..).zip(&settings.relaxations).filter_map(|(step, relaxation)| {
@@ -186,7 +187,7 @@ impl Index {
         })
     }
 
-    /// Returns every predicate that the agent fails for the class.
+    /// Returns every reason why the agent cannot be offered the conversations in `class`.
     fn reasons(&self, class: &Class, spec: &Spec, id: AgentId) -> Vec<FailedPredicate> {
         let Some(&handle) = self.agent_of.get(&id) else {
             return vec![FailedPredicate::Unknown];

@@ -19,7 +19,8 @@ use super::slab::NONE;
 use crate::ids::Millis;
 use crate::settings::CrossQueue;
 
-/// The line shared by queues with comparable sort keys. Any other queue's line is its handle plus one.
+/// The index of the heap (line) shared by all queues whose sort keys are comparable. Every other queue has its own
+/// heap, at its handle plus one.
 const COMMON: u32 = 0;
 /// The number of consecutive stale entries popped from a heap after which the whole heap is filtered at once.
 const DROPS: u32 = 8;
@@ -27,59 +28,60 @@ const DROPS: u32 = 8;
 #[derive(Debug, Default)]
 struct ClassLine {
     classes: BinaryHeap<Reverse<(QueueRank, u32)>>,
-    /// The top of the heap when it was last checked.
+    /// The sort key and handle of the conversation class that was at the top of the heap when it was last checked.
     first: Option<(QueueRank, u32)>,
-    /// The claim of the first class, while the line is in the ranking.
+    /// The cross-queue precedence of the heap's first conversation, or `None` while the heap is not ranked.
     claim: Option<QueueClaim>,
 }
 
-/// An entry in the ranking of lines.
+/// An entry in the ranking that decides which line (heap of conversation classes) is served next.
 #[derive(Clone, Copy, Debug)]
 struct RankedLine {
     line: u32,
-    /// A pool that can serve the line's first class as long as it has a free agent, or [`NONE`] if the class needs a
-    /// full check.
+    /// A pool of free agents that can serve this entry's first conversation, or [`NONE`] if all pools must be checked.
+    /// It is valid until the pool becomes empty.
     pool: u32,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct QueueHeads {
     lines: Vec<ClassLine>,
-    /// Lines that have held a class since the last invalidation.
+    /// The lines (heaps of conversation classes) that have had an entry since the cache was last cleared.
     used: BitSet,
-    /// Classes whose heap entry matches their current first conversation.
+    /// The conversation classes whose heap entry is up to date with their first conversation.
     in_line: BitSet,
-    /// Lines whose first class may have changed.
+    /// The lines (heaps of conversation classes) whose top entry may have changed.
     dirty_lines: BitSet,
-    /// Lines that have a first class but no claim yet.
+    /// The nonempty lines (heaps of conversation classes) that are not in `ranking` yet.
     unranked: Vec<u32>,
-    /// The ranked lines, with the strongest claim last.
+    /// The lines (heaps of conversation classes) in order of precedence. The last one is served next.
     ranking: Vec<RankedLine>,
-    /// Pools that entries in the ranking have referred to.
+    /// The pools of free agents that entries in `ranking` have referred to.
     relied_on: BitSet,
-    /// Whether the ranking must be rechecked, because a pool in `relied_on` became empty or a line needs a full check.
+    /// Whether `ranking` must be rechecked, because an agent pool in `relied_on` became empty or an entry refers to no
+    /// pool.
     needs_review: bool,
     totals: Totals,
-    /// Whether `changed` lists every class that has changed since the last update.
+    /// Whether `changed` lists every conversation class that has changed since the last update.
     current: bool,
     changed: Vec<u32>,
 }
 
 impl QueueHeads {
-    /// Records that the class has a new first conversation.
+    /// Records that a different conversation is now first in `class`.
     pub(super) fn moved(&mut self, class: u32) {
         self.in_line.remove(class);
         self.review(class);
     }
 
-    /// Records that the class may have become, or stopped being, a candidate.
+    /// Marks `class` for a new check of whether an agent is free for its conversations.
     pub(super) fn review(&mut self, class: u32) {
         if self.current {
             self.changed.push(class);
         }
     }
 
-    /// Records that any class may have become, or stopped being, a candidate.
+    /// Marks every conversation class for a new check of whether an agent is free for it.
     pub(super) fn review_all(&mut self) {
         self.current = false;
         self.changed.clear();
@@ -143,11 +145,12 @@ impl QueueHeads {
 }
 
 impl Index {
-    /// Returns the class to serve next, among those that may have a free agent.
+    /// Returns the class (conversations with identical requirements) to serve next, among those for which an agent may
+    /// be free.
     ///
-    /// The class may turn out to have no free agent. The caller then marks it as unmatchable and calls again. If the
-    /// first class in a queue's own line is known to be unmatchable, it is returned first so that it does not block the
-    /// rest of that queue.
+    /// If no agent turns out to be free, the caller marks the class as unmatchable and calls again. In a queue that has
+    /// its own heap, a top class without a free agent is returned first, so that it does not block the rest of the
+    /// queue.
     pub(super) fn first_class(&mut self, now_ms: Millis) -> Option<u32> {
         self.line_up_changes(now_ms);
         while let Some(line) = self.queue_heads.dirty_lines.pop_first() {
@@ -214,7 +217,7 @@ impl Index {
         self.candidate_classes(class as usize / 64).bits & (1 << (class % 64)) != 0
     }
 
-    /// Returns the lowest handle among a queue's candidate classes.
+    /// Returns the lowest handle among a queue's conversation classes for which an agent may be free.
     fn first_candidate(&self, queue: u32) -> Option<u32> {
         let classes = &self.queues[queue as usize].classes;
         (0..classes.word_count()).find_map(|word| {
@@ -224,7 +227,7 @@ impl Index {
         })
     }
 
-    /// Returns the first valid entry of a line, after removing stale entries from the top of its heap.
+    /// Returns the first valid entry of the heap `line`, after removing stale entries from its top.
     fn first_in_line(&mut self, line: u32, now_ms: Millis) -> Option<(QueueRank, u32)> {
         let mut dropped = 0;
         loop {
@@ -242,7 +245,7 @@ impl Index {
         }
     }
 
-    /// Removes all classes that are no longer candidates from a line.
+    /// Removes from the heap `line` all conversation classes that can no longer be matched.
     fn drop_non_candidates(&mut self, line: u32) {
         let mut classes = std::mem::take(&mut self.queue_heads.lines[line as usize].classes);
         classes.retain(|&Reverse((_, class))| {
@@ -255,7 +258,8 @@ impl Index {
         self.queue_heads.lines[line as usize].classes = classes;
     }
 
-    /// Updates the ranking so that the only unranked lines are those whose first class is known to have no free agent.
+    /// Updates the ranking of lines (heaps of conversation classes). A line stays unranked only if no agent is free for
+    /// its first conversation.
     fn rank_lines(&mut self, now_ms: Millis) {
         let mut end = match std::mem::take(&mut self.queue_heads.needs_review) {
             true => self.queue_heads.ranking.len(),
@@ -286,8 +290,8 @@ impl Index {
         }
     }
 
-    /// Returns the line with the strongest claim by recomputing all claims. Used for policies under which each decision
-    /// invalidates the order of the ranking.
+    /// Returns the line (heap of conversation classes) to serve next, by recomputing the precedence of every line. Used
+    /// for cross-queue policies under which each decision can reorder the lines.
     fn strongest_now(&self, now_ms: Millis) -> Option<u32> {
         let totals = self.totals();
         let lines = self.queue_heads.ranking.iter().map(|front| front.line);
@@ -303,8 +307,8 @@ impl Index {
         Some(self.claim(queue, &self.waiting[*slot].place(), totals, now_ms))
     }
 
-    /// Returns the line's entry for the ranking, or `None` if it is a queue's own line and no agent is free for its
-    /// first class.
+    /// Builds the ranking entry for the heap `line`. Returns `None` if the heap belongs to a single queue and no agent
+    /// is free for its first conversation.
     fn front(&self, line: u32) -> Option<RankedLine> {
         let without_pool = RankedLine { line, pool: NONE };
         if line == COMMON {

@@ -52,30 +52,32 @@ pub(super) struct Queue {
     pub(super) choice: AssignmentMethod,
     pub(super) terms: CrossQueueTerms,
     pub(super) sla_threshold_ms: Millis,
-    /// The observed mean handle time, or 0 if there are no observations.
+    /// The measured mean handle time in milliseconds, or 0 if there is no data yet.
     pub(super) handle_ms: Millis,
     /// The number of agents who receive an offer at once. At least 1, and exactly 1 if offers are accepted
     /// automatically.
     pub(super) at_once: usize,
     /// The agent who had the last round-robin turn.
     pub(super) last_turn: Option<AgentId>,
-    /// The stride scheduling pass at which the queue's next turn starts.
+    /// The virtual time (the pass, in stride scheduling) at which the queue's next turn starts.
     pub(super) pass: u128,
     /// The number of conversations that can be offered now.
     pub(super) listed: u32,
-    /// The rings that are open to every conversation in the queue.
+    /// The rings (tiers of agents) that may serve every conversation in the queue.
     pub(super) rings: Rings,
-    /// Like `rings`, but without the rings that are currently shared.
+    /// The rings (tiers of agents) that may serve every conversation in the queue, excluding those that are open only
+    /// because of a sharing rule.
     pub(super) rings_unshared: Rings,
-    /// A bit mask of the rings that are currently shared with the queue.
+    /// A bit mask of the rings (tiers of agents) that a sharing rule has currently opened for the whole queue.
     pub(super) shared_rings: u8,
-    /// The conditions for sharing rings, as `(tier, rule)`.
+    /// The conditions under which additional tiers of agents serve the whole queue, as `(tier, rule)`.
     pub(super) share_rules: Vec<(u8, ShareRule)>,
     /// Whether the queue is within its business hours.
     pub(super) open: bool,
     /// The queue's observed handle time, customer patience and service level.
     pub(super) rates: QueueRates,
-    /// The moving average of the time that agents take to accept an offer, as observed by this queue manager.
+    /// The moving average of the time that agents take to accept an offer, in milliseconds, as measured by this queue
+    /// manager.
     pub(super) answer_ms: u64,
     /// Recent arrivals by priority, for wait estimates.
     pub(super) recent_arrivals: RecentArrivals,
@@ -93,52 +95,53 @@ pub(super) struct Index {
     pub(super) queues: Vec<Queue>,
     pub(super) queue_of: BTreeMap<QueueId, u32>,
 
-    /// Queues whose ring-sharing rules must be evaluated again.
+    /// The queues whose rules for borrowing additional tiers of agents must be evaluated again.
     pub(super) touched: BTreeSet<u32>,
 
     pub(super) waiting: Slab<Waiting>,
     /// Conversations that began to wait since the last call to `decide`.
     pub(super) newcomers: Vec<ConversationId>,
-    /// Conversations assigned since the last call to `decide`. The time is present if an offer was accepted, and is
-    /// used to measure how quickly agents accept.
+    /// The conversations assigned since the last call to `decide`, each with the time at which its offer was accepted,
+    /// if it had one. Used to measure how quickly agents accept.
     pub(super) answered: Vec<(ConversationId, Option<Millis>)>,
     /// The timestamp of the most recent agent event.
     pub(super) observed_at_ms: Millis,
-    /// The initial estimates of conversations that have left the queue but may return if their offer is not accepted.
+    /// The initial wait estimates of conversations that have left the queue but may return if their offer is not
+    /// accepted.
     pub(super) estimates: StoredEstimates,
     pub(super) waiting_of: IdMap<ConversationId, u32>,
     pub(super) specs: Slab<Spec>,
     pub(super) spec_of: BTreeMap<SpecKey, u32>,
     pub(super) classes: Slab<Class>,
     pub(super) class_of: BTreeMap<ClassKey, u32>,
-    /// The classes that are reserved for a preferred agent, keyed by that agent.
+    /// The classes of conversations that are reserved for a preferred agent, keyed by that agent.
     pub(super) only_classes: BTreeMap<AgentId, Vec<u32>>,
-    /// Classes without conversations, to be removed by the next sweep.
+    /// The conversation classes that are empty and will be removed by the next cleanup.
     pub(super) empty_classes: BTreeSet<u32>,
     /// The sort key of each class's first conversation, indexed by class handle.
     pub(super) heads: Vec<OrderKey>,
     /// The queue handle of each class, indexed by class handle.
     pub(super) queue_of_class: Vec<u32>,
-    /// Classes with at least one conversation that can be offered.
+    /// The conversation classes with at least one conversation that can be offered.
     pub(super) nonempty: BitSet,
-    /// Classes whose queue has an order that is not comparable with other queues.
+    /// The conversation classes whose sort keys cannot be compared with those of other queues.
     pub(super) apart: BitSet,
     /// The tenant-wide routing settings.
     pub(super) routing: Arc<RoutingSettings>,
     /// The version of the active routing policy, for explanations.
     pub(super) policy_version: u64,
-    /// The choices of the current batch that have not been returned yet.
+    /// The conversation-agent pairs from the current batch match that have not been returned yet.
     pub(super) batch: VecDeque<Choice>,
     /// The start of the tenant's current day.
     pub(super) today_ms: Millis,
-    /// The stride scheduling pass at which the last turn started.
+    /// The virtual time (the pass, in stride scheduling) at which the most recent turn of any queue started.
     pub(super) pass: u128,
 
     pub(super) agents: Slab<Agent>,
     pub(super) agent_of: IdMap<AgentId, u32>,
     pub(super) profiles: Slab<Profile>,
     pub(super) profile_of: BTreeMap<ProfileKey, u32>,
-    /// Profiles without agents, to be removed by the next sweep.
+    /// The agent profiles that have no agents and will be removed by the next cleanup.
     pub(super) empty_profiles: BTreeSet<u32>,
     pub(super) pools: Slab<Pool>,
     /// The idle start time of each pool's longest-idle agent, indexed by pool handle.
@@ -148,23 +151,24 @@ pub(super) struct Index {
     pub(super) paces: BTreeSet<(Millis, AgentId)>,
     pub(super) now_ms: Millis,
 
-    /// Pools with at least one free agent.
+    /// The agent pools that contain at least one free agent.
     pub(super) free_pools: BitSet,
-    /// Pools that gained a free agent since matching last ran to completion.
+    /// The agent pools that gained a free agent since matching last ran to completion.
     pub(super) fresh_pools: BitSet,
-    /// Classes that gained a conversation since matching last ran to completion.
+    /// The conversation classes that gained a conversation since matching last ran to completion.
     pub(super) fresh_classes: BitSet,
-    /// A superset of the classes that the fresh pools can serve.
+    /// A superset of the conversation classes that the agents in `fresh_pools` can serve.
     pub(super) reach: BitSet,
-    /// Pools whose classes are all known to be in `reach`.
+    /// The agent pools for which `reach` already contains every conversation class that they can serve.
     pub(super) reached: BitSet,
-    /// Classes found to have no free agent since a pool last gained one.
+    /// The conversation classes for which no free agent was found. Reset when an agent pool gains a free agent.
     pub(super) unmatchable: BitSet,
-    /// The number of classes found unmatchable since `reach` was computed.
+    /// The number of failed searches for a free agent since `reach` was computed.
     pub(super) misses: u32,
-    /// The cached order in which to serve classes, valid during one call to `decide`.
+    /// The cached order in which to serve conversation classes, valid during one call to `decide`.
     pub(super) queue_heads: QueueHeads,
-    /// A cache for recomputing `reach`, valid during one call to `decide`.
+    /// A cache of the conversation classes that groups of agent pools can serve. It is used to recompute `reach`, and
+    /// is valid during one call to `decide`.
     pub(super) unions: Unions,
 }
 
@@ -205,7 +209,8 @@ impl Index {
         queue
     }
 
-    /// Adds or updates a queue, and sorts its classes and pools again if its order or assignment method changed.
+    /// Adds or updates a queue. Sorts its conversations and free agents again if its order or assignment method
+    /// changed.
     pub(super) fn put_queue(&mut self, view: &QueueView) {
         let handle = self.queue(view.queue);
         let order = order::resolved(&view.settings);
@@ -244,7 +249,7 @@ impl Index {
         self.touch(handle);
     }
 
-    /// Restores the round-robin positions and stride scheduling passes from the replicated state.
+    /// Restores the round-robin positions and the weighted scheduling state from the replicated state.
     pub(super) fn put_turns(&mut self, turns: &RotationState) {
         self.pass = turns.pass;
         for (&id, &pass) in &turns.passes {
@@ -257,14 +262,15 @@ impl Index {
         }
     }
 
-    /// Marks the queue's ring-sharing rules, if it has any, for evaluation.
+    /// Schedules an evaluation of the queue's rules for borrowing additional tiers of agents, if it has any.
     pub(super) fn touch(&mut self, queue: u32) {
         if !self.queues[queue as usize].share_rules.is_empty() {
             self.touched.insert(queue);
         }
     }
 
-    /// Recomputes the compatibility matrix for a queue after its open rings changed.
+    /// Recomputes which agents can serve which of a queue's conversations, after its open rings (tiers of agents)
+    /// changed.
     fn rebuild_relations(&mut self, queue: u32) {
         let specs: Vec<u32> = self.queues[queue as usize].specs.iter().copied().collect();
         for handle in specs {
@@ -307,8 +313,8 @@ impl Index {
         }
     }
 
-    /// Computes a spec's compatibility with every profile of its queue. Incompatible profiles are recorded too, for
-    /// explanations.
+    /// Computes the compatibility of a spec (set of conversation requirements) with every agent profile in its queue.
+    /// Incompatible profiles are recorded too, for routing explanations.
     pub(super) fn relate_spec(&mut self, spec: u32) {
         let profiles: Vec<u32> = self.queues[self.specs[spec].key.queue as usize]
             .profiles
@@ -320,7 +326,7 @@ impl Index {
         }
     }
 
-    /// Computes one cell of the compatibility matrix.
+    /// Computes and stores whether one agent profile meets one set of conversation requirements.
     pub(super) fn relate(&mut self, spec_handle: u32, profile_handle: u32) {
         let spec = &mut self.specs[spec_handle];
         let queue = &self.queues[spec.key.queue as usize];
@@ -435,10 +441,10 @@ impl Index {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Relation {
     pub(super) profile: u32,
-    /// The profile's pool for the spec's channel.
+    /// The handle of the pool that holds the profile's free agents for the conversation's channel.
     pub(super) pool: u32,
     pub(super) fails: Mismatch,
-    /// The sum of the profile's levels in the spec's required and preferred skills.
+    /// The sum of the agent profile's levels in the conversation's required and preferred skills.
     pub(super) score: u32,
 }
 
@@ -448,13 +454,13 @@ impl Relation {
     }
 }
 
-/// The first requirement of a spec that an agent profile does not meet.
+/// The first of a conversation's requirements that an agent profile does not meet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Mismatch {
     Nothing,
-    /// The profile's ring is not open.
+    /// The agents belong to a ring (tier) that is not yet eligible for the conversation.
     Ring,
-    /// The profile does not match the selector at this index.
+    /// The agents' attributes do not match the conversation's selector at this index.
     Selector(u8),
     /// The profile does not have the required skill at this index, or its level is too low.
     Skill(u8),

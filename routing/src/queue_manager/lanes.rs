@@ -45,7 +45,8 @@ impl Lanes {
             .min()
     }
 
-    /// Returns the number of conversations that precede `place` under `order` at `now_ms`.
+    /// Returns the number of conversations that are ahead of the conversation described by `place`, under `order` at
+    /// `now_ms`.
     pub(super) fn ahead(&self, order: &Order, place: &OrderInput, now_ms: Millis) -> u64 {
         let standing = |place: &OrderInput| OrderKey::within(order, place).standing(order, now_ms);
         let mine = standing(place);
@@ -68,7 +69,8 @@ impl Lanes {
         }
     }
 
-    /// Iterates over the lanes, each with the priority and expedited flag that its entries share.
+    /// Iterates over the lanes (lists of equally urgent conversations), each with the priority and expedited flag that
+    /// its entries share.
     fn all(&self) -> impl Iterator<Item = (&Lane, OrderInput)> {
         let place = |expedited, priority| OrderInput {
             expedited,

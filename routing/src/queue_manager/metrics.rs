@@ -67,8 +67,8 @@ impl Index {
         known
     }
 
-    /// Returns the pools that can serve a waiting conversation of these specs, ignoring conversations reserved for a
-    /// preferred agent.
+    /// Returns the agent pools that can serve a waiting conversation with one of the requirement sets in `specs`.
+    /// Ignores conversations reserved for a preferred agent.
     fn pools_in_demand(&self, specs: &std::collections::BTreeSet<u32>) -> BitSet {
         let mut wanted = BitSet::default();
         for &spec in specs {
@@ -88,7 +88,8 @@ pub(super) fn slots(profile: &Profile) -> u32 {
     most.max().unwrap_or(0)
 }
 
-/// Returns the number of conversations that an idle agent with this profile could take on the channel at `slot`.
+/// Returns the number of conversations that an idle agent with this profile could take on the profile's channel at
+/// index `slot`.
 pub(super) fn slots_of(profile: &Profile, slot: usize) -> u32 {
     let shape = &profile.channels()[slot];
     let by_total = profile.pool_of(shape).checked_div(shape.cost).unwrap_or(u32::MAX);

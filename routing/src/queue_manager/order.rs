@@ -42,7 +42,8 @@ impl OrderKey {
         arrival: u64::MAX,
     };
 
-    /// Returns a conversation's sort key within its class. `order` must come from [`resolved`].
+    /// Returns a conversation's sort key among conversations with identical requirements. `order` must come from
+    /// [`resolved`].
     pub(super) fn within(order: &Order, place: &OrderInput) -> Self {
         let below = u64::from(PRIORITY_MAX.saturating_sub(place.priority));
         let rank = match order {
@@ -121,7 +122,8 @@ pub(super) fn resolved(settings: &QueueSettings) -> Order {
     }
 }
 
-/// Returns the priority if the queue order needs a separate class for each priority, or `None` otherwise.
+/// Returns `Some(priority)` if conversations of different priorities must be sorted separately, as under accumulating
+/// priority, or `None` otherwise.
 pub(super) fn band(order: &Order, priority: u8) -> Option<u8> {
     matches!(order, Order::AccumulatingPriority { .. }).then_some(priority)
 }

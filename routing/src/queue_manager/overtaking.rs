@@ -37,8 +37,8 @@ impl RecentArrivals {
         *count = count.saturating_add(1);
     }
 
-    /// Returns the mean time between arrivals that would overtake the conversation at `place` if it waits another
-    /// `wait_ms`. Returns 0 if none are expected.
+    /// Returns the mean time in milliseconds between arrivals that would overtake the conversation described by
+    /// `place`, if it waits another `wait_ms`. Returns 0 if none are expected.
     pub(super) fn overtaken_ms(&self, order: &Order, place: &OrderInput, wait_ms: u64, now_ms: Millis) -> u64 {
         let lasted_ms = now_ms.saturating_sub(self.since_ms);
         if place.expedited || lasted_ms >= 2 * WINDOW_MS {

@@ -1,8 +1,9 @@
 //! Tracks proposed decisions until their outcome is known, and the backoff after a failed offer.
 //!
-//! The events of an applied offer and the result of its proposal can arrive in either order. A reservation is released
-//! once the events have been observed, because the agent's load then includes the offer, or once the offer is known to
-//! have failed. A read barrier releases any that remain. As a result, a slot is never offered twice and never leaks.
+//! A proposed offer reserves its agent's capacity. The offer's events and the result of its proposal can arrive in
+//! either order. The reservation is released once the events arrive, because the agent's load then includes the offer,
+//! or once the offer is known to have failed. A read barrier releases any remaining reservations. As a result, capacity
+//! is never offered twice and never leaks.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,7 +18,7 @@ use crate::rejection::Rejection;
 /// The initial backoff after a failed offer. It doubles with each consecutive failure, up to 256 times this value.
 const BACKOFF_MS: u64 = 50;
 
-/// An offer that has been decided but not yet observed in the replicated state.
+/// An offer that the queue manager has decided on, but whose committed events it has not received yet.
 #[derive(Clone, Debug)]
 pub(super) struct PendingOffer {
     pub(super) conversation: ConversationId,
@@ -29,7 +30,7 @@ pub(super) struct PendingOffer {
     pub(super) paced: bool,
     /// The queue manager's event count at the time of the decision.
     pub(super) decided: u64,
-    /// Whether an event that may affect the conversation has been observed since the decision.
+    /// Whether the queue manager has received an event that may affect the conversation since it decided on the offer.
     pub(super) heard: bool,
 }
 
@@ -44,7 +45,7 @@ impl PendingOffer {
 pub(super) enum PendingDecision {
     Offer(PendingOffer),
     Fire(Timer),
-    /// A change to a ring's sharing, as `(queue handle, ring)`.
+    /// A decision to open or close a ring (tier of agents) for a whole queue, as `(queue handle, ring)`.
     Share(u32, u8),
 }
 
@@ -61,10 +62,11 @@ pub(super) struct PendingDecisions {
     all: Slab<PendingDecision>,
     handle_of: IdMap<DecisionId, u32>,
     offers: IdMap<ConversationId, DecisionId>,
-    /// Offers whose events have been observed. Their reservations are released before the next decision, when the whole
-    /// log entry has been observed.
+    /// The offers whose committed events have arrived. Their reserved capacity is released just before the next
+    /// decision, by which time the agents' updated load has arrived too.
     applied_ids: Vec<DecisionId>,
-    /// Decisions with an applied or unknown outcome, which the next read barrier ends.
+    /// The decisions whose outcome was reported as applied or unknown. They stay pending until their events arrive or
+    /// the next read barrier passes.
     awaiting_barrier: BTreeSet<DecisionId>,
     backoffs: BTreeMap<BackoffTarget, (u32, Millis)>,
     backoff_ends: BTreeSet<(Millis, BackoffTarget)>,
@@ -97,7 +99,7 @@ impl PendingDecisions {
         })
     }
 
-    /// Records that an event about the conversation was observed while its offer was pending.
+    /// Records that an event about the conversation arrived while its offer was pending.
     pub(super) fn mark_observed(&mut self, conversation: ConversationId) {
         if let Some(id) = self.offers.get(&conversation)
             && let Some(&handle) = self.handle_of.get(id)
@@ -107,7 +109,7 @@ impl PendingDecisions {
         }
     }
 
-    /// Records that an event that may affect every pending offer was observed, such as a change to a queue.
+    /// Records the arrival of an event that may affect every pending offer, such as a change to a queue.
     pub(super) fn mark_all_observed(&mut self) {
         for pending in self.all.values_mut() {
             if let PendingDecision::Offer(offer) = pending {
@@ -155,8 +157,8 @@ impl PendingDecisions {
         }
     }
 
-    /// Starts an exponential backoff for the target. It lasts until it expires or an event about the target is
-    /// observed.
+    /// Delays offers for a conversation or an agent with exponential backoff. The delay ends early if an event about
+    /// that conversation or agent arrives.
     pub(super) fn back_off(&mut self, who: BackoffTarget, now_ms: Millis) {
         let (count, until_ms) = self.backoffs.get(&who).copied().unwrap_or((0, 0));
         self.backoff_ends.remove(&(until_ms, who));
@@ -165,14 +167,15 @@ impl PendingDecisions {
         self.backoff_ends.insert((until_ms, who));
     }
 
-    /// Cancels the target's backoff and resets its failure count.
+    /// Cancels the backoff of a conversation or an agent, and resets its failure count.
     pub(super) fn end_backoff(&mut self, who: BackoffTarget) {
         if let Some((_, until_ms)) = self.backoffs.remove(&who) {
             self.backoff_ends.remove(&(until_ms, who));
         }
     }
 
-    /// Removes and returns the next target whose backoff has expired. Its count of consecutive failures is retained.
+    /// Removes and returns the next conversation or agent whose backoff has expired. Its count of consecutive failures
+    /// is retained.
     pub(super) fn take_backoff_ended(&mut self, now_ms: Millis) -> Option<BackoffTarget> {
         let &(until_ms, who) = self.backoff_ends.first().filter(|(until_ms, _)| *until_ms <= now_ms)?;
         self.backoff_ends.remove(&(until_ms, who));

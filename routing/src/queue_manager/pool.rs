@@ -1,4 +1,4 @@
-//! Pools, which hold the free agents of one profile for one channel.
+//! Pools, each of which holds the interchangeable agents who are free on one channel.
 
 use std::collections::BTreeSet;
 
@@ -8,13 +8,14 @@ use super::slab::Slab;
 use super::slowdown::Slowdown;
 use crate::ids::{AgentId, Millis};
 
-/// The free agents of one profile for one channel, sorted in each order that the profile's queues need.
+/// The agents with the same profile (routing settings) who are free on one channel, sorted once for each assignment
+/// method that their queues need.
 #[derive(Debug, Default)]
 pub(super) struct Pool {
     pub(super) profile: u32,
-    /// The position of the channel in the profile.
+    /// The index of the pool's channel in the agent profile's list of channels.
     pub(super) slot: u8,
-    /// The classes that this pool can serve.
+    /// The conversation classes that the agents in this pool can serve.
     pub(super) row: BitSet,
     pub(super) by_idle: BTreeSet<(Millis, AgentId, u32)>,
     pub(super) by_load: Option<BTreeSet<(u32, Millis, AgentId, u32)>>,
@@ -72,24 +73,26 @@ impl Pool {
     }
 }
 
-/// The number of consecutive pool handles whose rows are cached as one union.
+/// The number of consecutive agent pools that share one cache entry in [`Unions`].
 const GROUP: usize = 16;
 
-/// A cache of the classes that groups of pools can serve. A burst of decisions queries nearly the same pools
-/// repeatedly.
+/// A cache of the conversation classes that groups of agent pools can serve. A burst of decisions queries nearly the
+/// same pools repeatedly.
 #[derive(Debug, Default)]
 pub(super) struct Unions {
-    /// For each group, a bit mask of the included pools and the union of their rows.
+    /// For each group of agent pools, a bit mask of the pools included, and the conversation classes that any of them
+    /// can serve.
     groups: Vec<(u64, BitSet)>,
 }
 
 impl Unions {
-    /// Clears the cache. Must be called before any pool's row changes.
+    /// Clears the cache. Must be called before changing which conversation classes any agent pool can serve.
     pub(super) fn invalidate(&mut self) {
         self.groups.clear();
     }
 
-    /// Adds to `classes` every class that a pool in `these` can serve.
+    /// Adds to `classes` every conversation class that can be served by one of the agent pools whose handles are in
+    /// `these`.
     pub(super) fn add_rows(&mut self, these: &BitSet, pools: &Slab<Pool>, classes: &mut BitSet) {
         self.groups
             .resize_with(these.word_count() * 64 / GROUP, Default::default);

@@ -23,7 +23,8 @@ pub(super) struct ProfileKey {
 /// A profile's capacity settings for one channel.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct ChannelShape {
-    /// The channel, or `None` for all text channels that the profile does not list. Those share the last slot.
+    /// The channel, or `None` for the last entry of a profile, which covers all text channels that the profile does not
+    /// list.
     pub(super) channel: Option<Channel>,
     pub(super) concurrent_max: u16,
     pub(super) cost: u32,
@@ -67,7 +68,7 @@ impl ProfileKey {
 pub(super) struct Profile {
     pub(super) key: ProfileKey,
     pub(super) queues: Vec<u32>,
-    /// The profile's pool handles, indexed by the channel's position in the key.
+    /// The handles of the profile's pools of free agents, one per channel, in the order of the profile's channels.
     pub(super) pools: Vec<u32>,
     pub(super) members: BTreeSet<u32>,
     pub(super) agents: u32,
@@ -83,7 +84,8 @@ impl Profile {
         self.key.total
     }
 
-    /// Returns the size, in units, of the capacity that the channel draws on, either interruptible or total.
+    /// Returns the capacity limit, in units, that applies to the channel: the interruptible capacity if the channel is
+    /// interruptible, or else the total capacity.
     pub(super) fn pool_of(&self, shape: &ChannelShape) -> u32 {
         match shape.interruptible {
             true => self.key.interruptible,
@@ -114,8 +116,8 @@ impl Profile {
             .map_or(0, |at| self.key.skills[at].1)
     }
 
-    /// Computes this profile's compatibility with a spec of one of its queues. `rings` are the rings that are open for
-    /// the spec.
+    /// Computes whether this profile's agents meet the conversation requirements `spec` in `queue`. `rings` are the
+    /// tiers of agents that may serve the conversation.
     pub(super) fn relation(&self, handle: u32, spec: &SpecKey, queue: QueueId, rings: Rings) -> Relation {
         let in_ring = self
             .membership(queue)

@@ -1,4 +1,4 @@
-//! Ring sharing, which lends additional agents to a queue while a condition holds.
+//! Ring sharing, which lends a ring (an additional tier of agents) to a queue while a condition holds.
 //!
 //! A ring is shared as soon as its rule holds, and stays shared for at least [`RING_SHARED_AT_LEAST_MS`] to prevent
 //! flapping. Wait estimates for a rule exclude the shared agents. Otherwise, sharing a ring would immediately clear the
@@ -13,22 +13,22 @@ use crate::ids::{Millis, QueueId};
 use crate::limits::{RING_SHARED_AT_LEAST_MS, SERVICE_LEVEL_SAMPLE_MIN};
 use crate::settings::{QueueSettings, RingOpens, ShareRule};
 
-/// The delay before a failed change to a ring is proposed again.
+/// The delay before a failed command to open or close a ring (tier of agents) is proposed again.
 const REJECTION_BACKOFF_MS: u64 = 1_000;
 
-/// Identifies a ring as `(queue handle, tier)`.
+/// Identifies a ring (tier of agents) as `(queue handle, tier)`.
 type RingKey = (u32, u8);
 
-/// The queue manager's local state for one conditional ring.
+/// The queue manager's local state for a ring (tier of agents) that serves a queue only while a condition holds.
 #[derive(Clone, Copy, Debug, Default)]
 struct RingState {
-    /// The time at which the ring became shared, or `None` if it is not shared.
+    /// The time at which this tier of agents was lent to the queue, or `None` if it is not lent now.
     since_ms: Option<Millis>,
     proposed: Option<(DecisionId, bool)>,
     not_before_ms: Millis,
 }
 
-/// A decision to start or stop sharing a ring with a queue.
+/// A decision to start or stop lending a ring (tier of agents) to a queue.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Share {
     pub(super) queue: QueueId,
@@ -38,7 +38,7 @@ pub(super) struct Share {
     pub(super) why: String,
 }
 
-/// Tracks the state of conditional rings and when to evaluate each queue's rules next.
+/// Tracks which rings (tiers of agents) are lent to each queue, and when to evaluate each queue's rules next.
 #[derive(Debug, Default)]
 pub(super) struct Sharing {
     rings: BTreeMap<RingKey, RingState>,
@@ -46,7 +46,7 @@ pub(super) struct Sharing {
     wake_of: BTreeMap<u32, Millis>,
 }
 
-/// Returns the queue's conditional rings as `(tier, rule)`. Tiers start at 1.
+/// Returns the tiers of agents that serve the queue only while a condition holds, as `(tier, rule)`. Tiers start at 1.
 pub(super) fn rules(settings: &QueueSettings) -> Vec<(u8, ShareRule)> {
     let numbered = (1..).zip(&settings.rings);
     numbered
@@ -58,8 +58,8 @@ pub(super) fn rules(settings: &QueueSettings) -> Vec<(u8, ShareRule)> {
 }
 
 impl Sharing {
-    /// Returns the next ring to share or stop sharing. The same change is returned until it is passed to
-    /// [`Self::propose`].
+    /// Returns the next ring (tier of agents) to start or stop lending to a queue. The same change is returned until it
+    /// is passed to [`Self::propose`].
     pub(super) fn next(&mut self, index: &mut Index, now_ms: Millis) -> Option<Share> {
         while let Some(&(due_ms, queue)) = self.wakes.first()
             && due_ms <= now_ms
@@ -127,17 +127,18 @@ impl Sharing {
         None
     }
 
-    /// Records that the change is being proposed as decision `id`.
+    /// Records that `share` is being proposed as decision `id`.
     pub(super) fn propose(&mut self, id: DecisionId, share: &Share) {
         self.rings.entry((share.handle, share.ring)).or_default().proposed = Some((id, share.shared));
     }
 
-    /// Restores the time at which a ring became shared, from the replicated state.
+    /// Restores, from the replicated state, the time at which a ring (tier of agents) was lent to a queue.
     pub(super) fn restore(&mut self, handle: u32, ring: u8, since_ms: Millis) {
         self.rings.entry((handle, ring)).or_default().since_ms = Some(since_ms);
     }
 
-    /// Updates a queue's rings from a committed event, and returns the pending decisions that the event confirms.
+    /// Records which rings (tiers of agents) are lent to a queue according to a committed event. Returns the pending
+    /// decisions that the event confirms.
     pub(super) fn mark_observed(&mut self, handle: u32, shared_rings: u8, now_ms: Millis) -> Vec<DecisionId> {
         let mut settled = Vec::new();
         for (&(_, ring), known) in self.rings.range_mut((handle, 0)..=(handle, u8::MAX)) {
@@ -153,7 +154,8 @@ impl Sharing {
         settled
     }
 
-    /// Discards a pending proposal so that the ring is evaluated again, after a backoff if `refused` is true.
+    /// Discards a pending proposal so that the ring's sharing rule is evaluated again, after a backoff if `refused` is
+    /// true.
     pub(super) fn invalidate(&mut self, key: RingKey, id: DecisionId, refused: bool, now_ms: Millis) {
         if let Some(known) = self.rings.get_mut(&key)
             && known.proposed.is_some_and(|(proposed, _)| proposed == id)
@@ -167,8 +169,8 @@ impl Sharing {
 }
 
 impl Index {
-    /// Evaluates a sharing rule. Returns whether it holds, a readable reason, and the time at which it will start to
-    /// hold if nothing else changes.
+    /// Evaluates a rule for lending additional agents to a queue. Returns whether it holds, a readable reason, and the
+    /// time at which it will start to hold if nothing else changes.
     fn holds(&self, handle: u32, rule: ShareRule, now_ms: Millis) -> (bool, String, Option<Millis>) {
         let queue = &self.queues[handle as usize];
         let length = queue.lanes.len();

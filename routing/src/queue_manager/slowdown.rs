@@ -20,14 +20,15 @@ const ZERO: u64 = 1 << 62;
 pub(super) struct Slowdown {
     /// Whether any handle times have been observed for the agent.
     pub(super) observed: bool,
-    /// The added time in milliseconds, offset by [`ZERO`], or 0 if nothing has been observed.
+    /// The customer time that one more conversation would add, in milliseconds and offset by [`ZERO`]. It is 0 if the
+    /// agent has no measured handle times.
     pub(super) part: u64,
     /// The agent's number of concurrent conversations.
     pub(super) held: u32,
 }
 
 impl Slowdown {
-    /// The smallest key of an agent with observations. All agents without observations sort before it.
+    /// The smallest key of an agent with measured handle times. All agents without measurements sort before it.
     pub(super) const FIRST_OBSERVED: Self = Self {
         observed: true,
         part: 0,
@@ -48,13 +49,13 @@ impl Slowdown {
     }
 }
 
-/// Returns the key for an agent without observations, based on the queue's mean handle time.
+/// Returns the sort key for an agent without measured handle times, based on the queue's mean handle time.
 pub(super) fn unobserved(queue_handle_ms: Millis) -> u64 {
     key(i128::from(queue_handle_ms))
 }
 
-/// Converts a key back to the added time in milliseconds. Returns 0 for the key 0, which means that nothing was
-/// observed.
+/// Converts a sort key back to the customer time that one more conversation would add, in milliseconds. Returns 0 for
+/// the key 0, which stands for an agent without measured handle times.
 pub(super) fn added_ms(part: u64) -> i64 {
     if part == 0 {
         return 0;

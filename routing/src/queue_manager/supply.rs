@@ -14,7 +14,8 @@ use crate::known_bugs;
 use crate::settings::{AgentSettings, AssignmentMethod};
 use crate::view::Supply;
 
-/// The number of empty profiles to retain, in addition to half of all profiles, before they are swept.
+/// The number of unused agent profiles to tolerate. A cleanup runs once there are more than this number plus half of
+/// all profiles.
 const RETAINED_EMPTY_PROFILES: usize = 64;
 
 impl Index {
@@ -115,7 +116,7 @@ impl Index {
         }
     }
 
-    /// Advances the time, and returns agents to their pools if their rate limit or warm-up now allows an offer.
+    /// Advances the time, and marks agents as free again if their rate limit or warm-up now allows an offer.
     pub(super) fn advance(&mut self, now_ms: Millis) {
         self.now_ms = now_ms;
         while let Some(&(until_ms, id)) = self.paces.first()
@@ -231,7 +232,7 @@ impl Index {
         }
     }
 
-    /// Updates the agent's entries in the pools to match their presence, load and reservations.
+    /// Updates the agent's entries in the pools of free agents to match their presence, load and pending offers.
     fn refresh(&mut self, handle: u32) {
         let agent = &mut self.agents[handle];
         let profile = &self.profiles[agent.profile];
@@ -310,8 +311,8 @@ impl Index {
         }
     }
 
-    /// Returns how many more conversations on the channel the agent can take, up to `most`. Equivalent to reserving and
-    /// then releasing each one, but does not modify the pools' sorted sets.
+    /// Returns how many more conversations on the channel the agent can take, up to `most`. Leaves the agent's load and
+    /// the pools of free agents unchanged.
     pub(super) fn fitting(&mut self, handle: u32, channel: &Channel, paced: bool, most: usize) -> usize {
         let Agent {
             id,
@@ -389,7 +390,8 @@ impl Index {
         handle
     }
 
-    /// Rebuilds the sorted sets of a profile's pools, with only those that its queues' assignment methods need.
+    /// Rebuilds the sorted sets of a profile's free agents, keeping only the sort orders that its queues' assignment
+    /// methods need.
     pub(super) fn reorder_pools(&mut self, handle: u32) {
         let profile = &self.profiles[handle];
         let needs = |choice| {
@@ -421,7 +423,7 @@ impl Index {
         }
     }
 
-    /// Sets the start of the current day. If it changed, visits every agent to reset the counts of earlier days.
+    /// Sets the start of the current day. If the day changed, resets every agent's daily assignment count.
     pub(super) fn put_today(&mut self, today_ms: Millis) {
         if self.today_ms != today_ms {
             self.today_ms = today_ms;

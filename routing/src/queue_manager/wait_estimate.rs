@@ -37,26 +37,27 @@ use crate::ids::{AgentId, Channel, ConversationId, Millis};
 use crate::limits::{self, PRIORITY_MAX};
 use crate::settings::{Classification, Rings};
 
-/// The number of fractional bits in a stage's mean duration.
+/// The number of fractional bits in the fixed-point mean time that a conversation takes to advance one queue position.
 const STAGE_BITS: u32 = 20;
 /// The number of fractional bits in a ratio.
 const RATIO_BITS: u32 = 32;
 /// The 0.9 quantile of the standard normal distribution, 1.2815515655, in units of 2⁻³².
 const Z90: u128 = 5_504_222_062;
-/// The number of stages that are summed individually. Later stages are summed in growing blocks by the midpoint rule,
-/// with an error below 10⁻⁴.
+/// The number of queue positions whose waits are summed individually. Further positions are summed in growing blocks by
+/// the midpoint rule, with an error below 10⁻⁴.
 const BLOCK_FROM: u64 = 64;
 /// The number of distinct requirement sets in a queue above which all conversations are assumed to compete for the same
 /// agents.
 const SPECS_MAX: usize = 64;
 /// The number of fractional bits in a rate per millisecond.
 const RATE_BITS: u32 = 64;
-/// The cap on a stage's variance divided by its squared mean. Above it, the quantile approximation would be inaccurate.
+/// The cap on variance divided by squared mean, for the time to advance one queue position. Above it, the quantile
+/// approximation would be inaccurate.
 const SPREAD_MAX: u128 = 3;
 /// The maximum number of upcoming offer times to consider for rate-limited agents. Positions further back are
 /// extrapolated.
 const OPENINGS_MAX: usize = 64;
-/// The cap on a stage's mean duration, in fixed-point milliseconds.
+/// The cap on the mean time to advance one queue position, in fixed-point milliseconds.
 const STAGE_MAX: u128 = (limits::DURATION_MAX_MS as u128) << STAGE_BITS;
 
 /// The inputs of the wait estimate for one position in a queue.
@@ -64,23 +65,23 @@ const STAGE_MAX: u128 = (limits::DURATION_MAX_MS as u128) << STAGE_BITS;
 pub(super) struct EstimateInput {
     /// The number of conversations ahead that compete for the same agents.
     pub(super) ahead: u64,
-    /// The number of agent slots that can serve the conversation, in thousandths. A slot shared with other queues
-    /// counts partially.
+    /// The number of conversations that the eligible agents can handle at once, in thousandths. Capacity shared with
+    /// other queues counts partially.
     pub(super) slots_milli: u64,
     /// The number of eligible agents with spare capacity.
     pub(super) free: u64,
-    /// The mean time for which a conversation occupies a slot, or 0 if there are no observations.
+    /// The mean time in milliseconds for which a conversation uses an agent's capacity, or 0 if there is no data yet.
     pub(super) handle_ms: u64,
-    /// The mean time until a customer abandons the queue, or 0 if no abandonment was observed.
+    /// The mean time in milliseconds until a customer abandons the queue, or 0 if no customer has abandoned it.
     pub(super) patience_ms: u64,
-    /// The mean time between later arrivals that overtake the conversation, or 0 if there are none.
+    /// The mean time in milliseconds between later arrivals that overtake the conversation, or 0 if there are none.
     pub(super) overtaken_ms: u64,
-    /// The mean time that agents take to accept an offer.
+    /// The mean time that agents take to accept an offer, in milliseconds.
     pub(super) answer_ms: u64,
 }
 
-/// Estimates the wait. Returns `None` if no slots can serve the conversation, or if it must wait for a slot and no
-/// handle times have been observed.
+/// Estimates a conversation's wait. Returns `None` if no agent can serve it, or if it must wait for a busy agent and no
+/// handle times have been measured.
 pub(super) fn wait(facts: &EstimateInput) -> Option<WaitEstimate> {
     if facts.slots_milli == 0 {
         return None;
@@ -104,8 +105,8 @@ pub(super) fn wait(facts: &EstimateInput) -> Option<WaitEstimate> {
     Some(quantiles(mean, variance))
 }
 
-/// Returns the mean and variance of the middle stage in a block of `block` stages. The block's first stage has `from`
-/// conversations ahead.
+/// Returns the mean and variance of the time to advance one queue position, at the midpoint of `block` consecutive
+/// positions. The first of these positions has `from` conversations ahead.
 fn stage(facts: &EstimateInput, from: u64, block: u64) -> (u128, u128) {
     let per_ms = |times: u128, ms: u128| (times << RATE_BITS).checked_div(ms).unwrap_or(0);
     let served = per_ms(facts.slots_milli.into(), 1_000 * u128::from(facts.handle_ms));
@@ -126,8 +127,8 @@ fn is_plausible(estimate: &WaitEstimate) -> bool {
     estimate.p90_ms <= limits::ESTIMATE_MAX_MS
 }
 
-/// Combines two estimates. Each quantile comes from `first` if it is at most `for_ms`, and is otherwise `for_ms` plus
-/// the quantile of `later`.
+/// Combines the wait estimate `first`, which applies for the next `for_ms` milliseconds, with `later`, which applies
+/// afterward. A quantile of `first` that exceeds `for_ms` is replaced by `for_ms` plus the same quantile of `later`.
 fn first_or_later(
     first: Option<WaitEstimate>,
     for_ms: Option<u64>,
@@ -171,11 +172,12 @@ fn quantiles(mean: u128, variance: u128) -> WaitEstimate {
 /// The agent capacity that can serve a waiting conversation.
 #[derive(Default)]
 struct Staffing {
-    /// The slots of agents who are not blocked by a rate limit or warm-up, in thousandths.
+    /// The number of conversations that the agents can handle at once, in thousandths. Excludes agents who are blocked
+    /// by a rate limit or warm-up.
     slots_milli: u64,
     free: u64,
-    /// The times at which blocked agents can receive further offers, in ascending order. At most [`OPENINGS_MAX`]
-    /// entries.
+    /// The times at which agents blocked by a rate limit or warm-up can receive further offers, in ascending order. At
+    /// most [`OPENINGS_MAX`] entries.
     openings_ms: Vec<Millis>,
 }
 
@@ -248,7 +250,8 @@ impl Index {
         (staff.slots_milli > 0, estimate.filter(is_plausible))
     }
 
-    /// Returns the queue's profiles that meet a new conversation's requirements, each with the position of its channel.
+    /// Returns the queue's agent profiles that meet a new conversation's requirements, each with the index of `channel`
+    /// in that profile.
     fn able_to_serve(&self, handle: u32, channel: &Channel, asked: &Classification) -> Vec<(u32, usize)> {
         let queue = &self.queues[handle as usize];
         let spec = SpecKey {
@@ -282,7 +285,8 @@ impl Index {
         }
     }
 
-    /// Returns the queue's profiles in the open `rings`, each with the position of its highest-capacity channel.
+    /// Returns the queue's agent profiles that belong to one of the tiers in `rings`, each with the index of its
+    /// highest-capacity channel.
     fn serving_newcomers(&self, handle: u32, rings: Rings) -> Vec<(u32, usize)> {
         let queue = &self.queues[handle as usize];
         let roomiest = |&handle: &u32| {
@@ -388,8 +392,9 @@ impl Index {
         staff
     }
 
-    /// Returns the queue's share, in thousandths of a slot, of `agents` agents with `slots` slots each. A profile's
-    /// capacity is divided among its queues in proportion to their lengths.
+    /// Returns the queue's share of the capacity of a group of agents, in thousandths of a conversation. The group has
+    /// `agents` members who can each handle `slots` conversations. Its capacity is divided among its queues in
+    /// proportion to their lengths.
     fn share(&self, profile: &Profile, queue: u32, agents: u32, slots: u32) -> u64 {
         let all = 1_000 * u64::from(agents) * u64::from(slots);
         if profile.queues.len() == 1 {
@@ -406,8 +411,8 @@ impl Index {
         all * here / (here + others)
     }
 
-    /// Estimates how many of the `ahead` conversations compete for the same agents, from the queue's mix of
-    /// requirements.
+    /// Estimates how many of the conversations ahead in the queue compete for the same agents as a conversation with
+    /// the requirements `spec`. `ahead` is the total number ahead.
     fn rivals(&self, spec: &Spec, ahead: u64) -> u64 {
         let specs = &self.queues[spec.key.queue as usize].specs;
         if specs.len() == 1 || specs.len() > SPECS_MAX || ahead == 0 {

@@ -15,8 +15,8 @@ use crate::limits::RETAINED_ESTIMATES_MAX;
 use crate::settings::{Order, Requirement, Selector};
 use crate::view::Demand;
 
-/// The number of empty classes to retain, in addition to half of all classes, before they are swept. Retaining them
-/// avoids rebuilding classes that soon fill again.
+/// The number of empty conversation classes to tolerate. A cleanup runs once there are more than this number plus half
+/// of all classes. Retaining them avoids rebuilding classes that soon fill again.
 const RETAINED_EMPTY_CLASSES: usize = 256;
 
 /// A waiting conversation. The struct is compact because there can be a million of them.
@@ -26,7 +26,7 @@ pub(super) struct Waiting {
     pub(super) since_ms: Millis,
     pub(super) arrival: u64,
     pub(super) class: u32,
-    /// The conversation's epoch, which seeds weighted random assignment.
+    /// The conversation's epoch (fencing token), which seeds weighted random assignment.
     pub(super) offers: u32,
     pub(super) priority: u8,
     pub(super) expedited: bool,
@@ -83,11 +83,11 @@ impl RecordedEstimate {
     }
 }
 
-/// An initial estimate, the queue's handle, and the time at which the conversation was offered.
+/// A conversation's initial wait estimate, its queue's handle, and the time at which it was offered.
 type StoredEstimate = (RecordedEstimate, u32, Millis);
 
-/// The initial estimates of offered conversations. Holds at most [`RETAINED_ESTIMATES_MAX`] entries and evicts the oldest
-/// first.
+/// The initial wait estimates of offered conversations. Holds at most [`RETAINED_ESTIMATES_MAX`] entries and evicts the
+/// oldest first.
 #[derive(Debug, Default)]
 pub(super) struct StoredEstimates {
     by_conversation: IdMap<ConversationId, (u64, StoredEstimate)>,
@@ -146,7 +146,8 @@ pub(super) struct SpecKey {
     pub(super) preferred: Arc<[Requirement]>,
     /// The conditions on the agent's attributes, sorted.
     pub(super) selectors: Arc<[Selector]>,
-    /// A bit mask of the rings opened for this conversation. Excludes rings that are open to the whole queue.
+    /// A bit mask of the rings (tiers of agents) opened for this conversation. Excludes rings that are open to the
+    /// whole queue.
     pub(super) rings: u8,
 }
 
@@ -154,14 +155,14 @@ pub(super) struct SpecKey {
 pub(super) struct Spec {
     pub(super) key: SpecKey,
     pub(super) classes: Vec<u32>,
-    /// The spec's compatibility with every profile of its queue, sorted by profile handle.
+    /// The compatibility of these requirements with every agent profile in the queue, sorted by profile handle.
     pub(super) relations: Vec<Relation>,
-    /// The pools that can serve this spec.
+    /// The agent pools that meet these requirements.
     pub(super) row: BitSet,
 }
 
-/// Identifies a class: conversations with the same spec that can be offered to the same agents. Most conversations have
-/// no preferred or excluded agents.
+/// Identifies a class: conversations with identical requirements that can be offered to the same agents. Most
+/// conversations have no preferred or excluded agents.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct ClassKey {
     pub(super) spec: u32,
@@ -169,7 +170,7 @@ pub(super) struct ClassKey {
     pub(super) only: Option<AgentId>,
     /// The agents who are temporarily excluded, for example after declining an offer. Sorted by ID.
     pub(super) excluded: Box<[AgentId]>,
-    /// The priority of the conversations, if the queue's order needs a separate class for each priority.
+    /// The priority of the conversations, if the queue's order sorts each priority separately.
     pub(super) band: Option<u8>,
 }
 
@@ -243,7 +244,8 @@ impl Index {
         self.enlist(slot);
     }
 
-    /// Removes all of a queue's conversations from their classes, and returns their handles for [`Self::join_bands`].
+    /// Removes all of a queue's conversations from their classes (groups with identical requirements), and returns
+    /// their handles for [`Self::join_bands`].
     pub(super) fn leave_bands(&mut self, queue: u32) -> Vec<u32> {
         let slots = self.waiting.iter();
         let slots: Vec<u32> = slots
@@ -257,7 +259,7 @@ impl Index {
         slots
     }
 
-    /// Adds the conversations to the classes that their queue's new order requires.
+    /// Regroups the conversations with the handles `slots` into classes, after their queue's order changed.
     pub(super) fn join_bands(&mut self, slots: Vec<u32>) {
         for slot in slots {
             let waiting = &self.waiting[slot];
@@ -309,7 +311,8 @@ impl Index {
         &self.queues[self.queue_of_class[class as usize] as usize].order
     }
 
-    /// Adds a conversation to its queue's positions and, if it can be offered, to its class's order.
+    /// Gives the conversation with the handle `slot` a position in its queue and, if it can be offered, makes it
+    /// available for matching.
     pub(super) fn enlist(&mut self, slot: u32) {
         let waiting = &self.waiting[slot];
         if waiting.has_place() {
@@ -332,7 +335,8 @@ impl Index {
         self.fresh_classes.insert(class);
     }
 
-    /// Adds a conversation to its queue's count and lanes if `on` is true, and removes it otherwise.
+    /// Adds the conversation with the handle `slot` to its queue's length and position index if `on` is true, and
+    /// removes it otherwise.
     fn list(&mut self, slot: u32, on: bool) {
         let waiting = &self.waiting[slot];
         let handle = self.queue_of_class[waiting.class as usize];
@@ -348,7 +352,8 @@ impl Index {
         self.touch(handle);
     }
 
-    /// Removes a conversation from its queue's positions and its class's order, if it is in them.
+    /// Removes the conversation with the handle `slot` from its queue's position index and from matching, if it is
+    /// there.
     pub(super) fn delist(&mut self, slot: u32) {
         let waiting = &self.waiting[slot];
         if waiting.has_place() {
@@ -364,7 +369,7 @@ impl Index {
         self.renew_head(handle);
     }
 
-    /// Removes the first conversation from a class's order.
+    /// Removes the first conversation of the class `handle` from those available for matching.
     pub(super) fn pop_head(&mut self, handle: u32) {
         if let Some((_, slot)) = self.classes[handle].order.pop_first() {
             self.list(slot, false);
@@ -382,7 +387,7 @@ impl Index {
         }
     }
 
-    /// Sorts a class again after its queue's order changed.
+    /// Sorts the conversations of the class `handle` again after their queue's order changed.
     pub(super) fn reorder_class(&mut self, handle: u32) {
         let order = self.order_of(handle).clone();
         if order::is_common(&order) {
@@ -470,7 +475,7 @@ impl Index {
         spec
     }
 
-    /// Removes all empty classes, and the specs that have no classes left.
+    /// Removes all empty conversation classes, and the requirement sets that no class uses any longer.
     pub(super) fn sweep_classes(&mut self) {
         for handle in std::mem::take(&mut self.empty_classes) {
             let Some(class) = self.classes.remove(handle) else {

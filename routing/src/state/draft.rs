@@ -35,10 +35,10 @@ pub(crate) struct Draft<'a> {
     pub at_ms: Millis,
     /// The principal from the command's idempotency key, if it has one.
     by: Option<&'a Principal>,
-    /// The author and the note to record with a new policy version, if the command supplies them.
+    /// The author and the note to record with a new routing policy version, if the command supplies them.
     pub(super) said: Option<(Principal, String)>,
-    /// Whether the command delivers a message from an asynchronous channel (email, SMS, messaging). Admission never
-    /// rejects one.
+    /// Whether the command delivers a message from an asynchronous channel (email, SMS, messaging). Such a message is
+    /// accepted even if its queue is closed or full.
     pub(super) asynchronous: bool,
     pub(super) changes: Changes,
 }
@@ -52,7 +52,8 @@ pub(crate) struct Changes {
     pub queues: BTreeMap<QueueId, Option<Arc<Queue>>>,
     /// Whether the command ended a 15-minute reporting interval.
     pub interval_ended: bool,
-    /// Whether the command fired a queue's `Timer::AdmitDeferred`.
+    /// Whether the command fired a queue's `Timer::AdmitDeferred`, which admits conversations that the queue could not
+    /// take earlier.
     pub(super) admit_deferred: bool,
     pub(super) name: Option<Arc<str>>,
     pub(super) skills: Option<Arc<BTreeMap<SkillName, String>>>,
@@ -271,7 +272,7 @@ impl<'a> Draft<'a> {
         self.changes.interval_ended = true;
     }
 
-    /// Records that a queue's deferred admission timer has fired.
+    /// Records that the command fired a queue's timer for admitting conversations that it could not take earlier.
     pub(super) fn mark_deferred_admitted(&mut self) {
         self.changes.admit_deferred = true;
     }
@@ -303,8 +304,8 @@ impl<'a> Draft<'a> {
         }
     }
 
-    /// Returns the deadline of a conversation's timer if it has been reached. If `epoch` is given, it must be the
-    /// conversation's current epoch.
+    /// Returns the deadline of a conversation's timer if it has been reached. If `epoch` is given, it must match the
+    /// conversation's current epoch (fencing token).
     pub(super) fn must_be_alarm_due(
         &self,
         id: ConversationId,
@@ -347,8 +348,8 @@ impl<'a> Draft<'a> {
         Ok(())
     }
 
-    /// Moves a conversation to `stage`, updates its agents' load, and clears the timers that do not apply in that
-    /// stage. All stage changes must use this method.
+    /// Moves a conversation to a new lifecycle stage, updates its agents' load, and clears the timers that do not apply
+    /// in that stage. All stage changes must use this method.
     pub(super) fn enter(&mut self, id: ConversationId, stage: Stage) -> Result<&mut Conversation, Rejection> {
         if self.conversation(id)?.stage == Stage::Scheduled && stage != Stage::Scheduled {
             self.emit(Event::Scheduled {
@@ -415,7 +416,8 @@ impl<'a> Draft<'a> {
     }
 }
 
-/// Accounts for snoozed time on a change of stage, and clears the state that only a waiting conversation has.
+/// Updates the time that a conversation has spent snoozed as it enters the lifecycle stage `next`, and clears the state
+/// that only a waiting conversation has.
 fn track_snoozed_time(row: &mut Conversation, next: &Stage, at_ms: Millis) {
     let (was, is) = (row.stage == Stage::Scheduled, *next == Stage::Scheduled);
     let waits = matches!(next, Stage::Waiting | Stage::Offered { .. } | Stage::Scheduled);

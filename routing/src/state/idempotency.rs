@@ -18,9 +18,9 @@ use crate::settings::{Calendar, Classification};
 
 pub(crate) type WindowKey = (Principal, u64);
 
-/// The maximum encoded size of an [`Answer`]: 9 + 9 + 19 + 10 + 10 + 5 bytes.
+/// The maximum encoded size of an [`Answer`] in bytes, which is the sum of the maximum sizes of its six fields.
 const ANSWER_MAX_BYTES: usize = 62;
-/// The size of the length prefix and length suffix of each encoded [`Answer`].
+/// The combined size in bytes of the length prefix and length suffix of each encoded [`Answer`].
 const LENGTHS_BYTES: usize = 2;
 
 /// The recent command results of one client instance, by command number.
@@ -33,7 +33,7 @@ pub(crate) struct Window {
     count: usize,
     /// The highest command number that has a stored result.
     newest: u64,
-    /// The number of the last evicted result. Results at or below it may be missing.
+    /// The command number of the last evicted result. Results with this or a lower number may be missing.
     floor: Option<u64>,
     pub last_used_ms: Millis,
     /// The time and conversation of the first result. All results are encoded relative to it.
@@ -43,12 +43,13 @@ pub(crate) struct Window {
 #[derive(Serialize, Deserialize)]
 struct Answer {
     number: u64,
-    /// The time since the window's first result, in wrapping arithmetic.
+    /// The milliseconds since the first result in the idempotency window, in wrapping arithmetic.
     after_ms: Millis,
     conversation: ConversationRef,
     seq: Option<Seq>,
     epoch: Option<Epoch>,
-    /// The fingerprint of the command that used the number.
+    /// A hash of the command that produced this result, used to detect a different command with the same idempotency
+    /// key.
     planned: CommandFingerprint,
 }
 

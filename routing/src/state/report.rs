@@ -43,9 +43,9 @@ pub(crate) struct Report {
     pub due_ms: Option<Millis>,
     /// The metrics of the current and recent intervals, and late updates to older ones.
     pub rows: ChunkedMap<RowKey, Metrics>,
-    /// The time meters of the agents who are signed in or still handling conversations.
+    /// The time-tracking state of each agent who is signed in or still handling conversations.
     pub meters: ChunkedMap<AgentId, Meter>,
-    /// Recent resolutions, used to detect repeat contacts.
+    /// The recently resolved conversations by customer, used to detect repeat contacts.
     pub resolutions: Resolutions,
     /// The total waiting time in each queue since its last abandonment, in milliseconds.
     pub waited_ms: BTreeMap<QueueId, u64>,
@@ -85,7 +85,7 @@ struct ReportFold<'a> {
     events: &'a [Event],
     /// The outcomes of the conversations that this command closed.
     outcomes: BTreeMap<ConversationId, CloseOutcome>,
-    /// The agents whose meters have been advanced to `at_ms`.
+    /// The agents whose time has already been recorded up to `at_ms`.
     met: BTreeSet<AgentId>,
     /// The events to emit, in addition to those for evicted report rows.
     told: Vec<Event>,
@@ -270,8 +270,8 @@ impl ReportFold<'_> {
         queue.map_or(0, |queue| queue.settings.sla_threshold_ms)
     }
 
-    /// Ends a reporting interval. Records all agents' time, expires old resolutions, resets daily counts on a new day,
-    /// and refreshes each queue's recent service level.
+    /// Ends a reporting interval. Records all agents' time, drops resolved conversations that are too old to have a
+    /// repeat contact, resets daily counts on a new day, and refreshes each queue's recent service level.
     fn end_interval(&mut self) {
         let everybody: Vec<AgentId> = self.report.meters.iter().map(|(id, _)| *id).collect();
         everybody.into_iter().for_each(|agent| self.meet(agent));

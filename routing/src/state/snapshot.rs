@@ -32,7 +32,7 @@ use crate::settings::{AgentSettings, PolicyVersion, QueueSettings};
 use crate::view::{HandleTimes, Mention, Presence, QueueRates, RotationState};
 
 const MAGIC: [u8; 6] = *b"kaiwaS";
-/// The maximum size of an encoded frame. The largest frame is a tenant's list of rules.
+/// The maximum size in bytes of one encoded frame in a snapshot. The largest frame is a tenant's list of rules.
 const FRAME_MAX_BYTES: u32 = 64 << 20;
 
 /// A point-in-time copy of the state, which can be written as a snapshot while the live state continues to change.

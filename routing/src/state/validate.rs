@@ -72,7 +72,7 @@ pub(crate) fn not_yours() -> Rejection {
     }
 }
 
-/// Checks that the conversation is open or in wrap-up, when agents often record what it was about.
+/// Checks that the conversation can be edited, which requires it to be open or in wrap-up.
 pub(crate) fn editable(row: &Conversation) -> Result<(), Rejection> {
     match row.stage.phase() {
         crate::event::Phase::Closed => Err(wrong_state(row, "open")),
@@ -96,7 +96,7 @@ pub(crate) fn within(what: &str, is: u64, max: u64) -> Result<(), Rejection> {
     })
 }
 
-/// Checks that a name is not empty and is at most [`limits::NAME_MAX_BYTES`] long.
+/// Checks that a name is not empty and is at most [`limits::NAME_MAX_BYTES`] bytes long.
 pub(crate) fn name(what: &str, text: &str) -> Result<(), Rejection> {
     if text.is_empty() {
         return Err(invalid(what, "must not be empty"));
@@ -104,7 +104,7 @@ pub(crate) fn name(what: &str, text: &str) -> Result<(), Rejection> {
     self::text(what, text)
 }
 
-/// Checks that a string, which may be empty, is at most [`limits::NAME_MAX_BYTES`] long.
+/// Checks that a string, which may be empty, is at most [`limits::NAME_MAX_BYTES`] bytes long.
 pub(crate) fn text(what: &str, text: &str) -> Result<(), Rejection> {
     at_most(what, text.len(), limits::NAME_MAX_BYTES)
 }
@@ -158,10 +158,11 @@ pub(crate) fn attributes(attributes: &BTreeMap<String, Value>) -> Result<(), Rej
     )
 }
 
-/// Checks a change that may come from a customer against the customer's budget and the limits on all attributes.
+/// Checks an attribute change that may come from a customer against the limits on customer-writable attributes and on
+/// all attributes.
 ///
-/// Bots and the platform also set attributes that customers can write, and may exceed the budget. A change that adds no key and no
-/// bytes to those attributes is therefore always within it.
+/// Bots and the platform can push the customer-writable attributes over their limits. A change that adds no key and no
+/// bytes to them is therefore still accepted.
 pub(crate) fn supplied_attributes(
     before: &BTreeMap<String, Value>,
     after: &BTreeMap<String, Value>,
@@ -316,7 +317,7 @@ pub(crate) fn supervisor(d: &Draft<'_>, by: &Principal) -> Result<(), Rejection>
     }
 }
 
-/// Checks that `epoch` is the conversation's current epoch.
+/// Checks that `epoch` matches the conversation's current epoch (fencing token), which rejects stale commands.
 pub(crate) fn current(row: &Conversation, epoch: Epoch) -> Result<(), Rejection> {
     // Injected bug, used to verify the tests.
     if epoch == row.epoch || known_bugs::put_in("routing::epoch_unchecked") {
@@ -328,8 +329,8 @@ pub(crate) fn current(row: &Conversation, epoch: Epoch) -> Result<(), Rejection>
     })
 }
 
-/// Checks that `agent` is the conversation's assignee under `epoch`, and returns the stage, which is assigned or
-/// paused.
+/// Checks that `agent` is the conversation's assignee and that `epoch` is its current fencing token. Returns the
+/// conversation's lifecycle stage, which is assigned or paused.
 pub(crate) fn owner(d: &Draft<'_>, id: ConversationId, agent: AgentId, epoch: Epoch) -> Result<Stage, Rejection> {
     d.agent(agent)?;
     let row = d.conversation(id)?;

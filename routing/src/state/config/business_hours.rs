@@ -111,8 +111,8 @@ pub(crate) fn is_served_when_absent(d: &mut Draft<'_>, id: ConversationId) -> Re
     Ok(())
 }
 
-/// Rejects a timed step with `NotDue` while the queue is closed. The step is next due when the queue opens, and in one
-/// second at the earliest.
+/// Checks that the queue is open before a timed step, such as an escalation, runs. Otherwise returns `NotDue` with the
+/// queue's next opening time, but at least one second from now.
 pub(crate) fn must_be_open(d: &Draft<'_>, queue: QueueId) -> Result<(), Rejection> {
     let row = d.queue(queue)?;
     if row.open {

@@ -66,8 +66,8 @@ pub(crate) fn substitute_queue(d: &Draft<'_>, queue: QueueId) -> Result<QueueId,
     }
 }
 
-/// Decides how a reopened conversation is admitted to `queue`. Like a new one, it can be accepted as an offline
-/// message, unless that would close it again.
+/// Decides how a reopened conversation is admitted to `queue`. If the queue is closed or full, the conversation can be
+/// accepted as an offline message, unless the queue closes such conversations immediately.
 pub(crate) fn again(d: &Draft<'_>, queue: QueueId) -> Result<Admission, Rejection> {
     match at(d, queue, limits::ADMISSION_QUEUES_MAX)? {
         Some(Admission::Offline { queue: of, .. }) if d.queue(of)?.settings.close_when_offline => {
@@ -78,7 +78,8 @@ pub(crate) fn again(d: &Draft<'_>, queue: QueueId) -> Result<Admission, Rejectio
     }
 }
 
-/// Rejects a live conversation. An asynchronous one waits in `queue` anyway.
+/// Handles a conversation that no queue admits. One from an asynchronous channel, such as email, waits in `queue`
+/// anyway. Any other is rejected.
 fn not_admitted(d: &Draft<'_>, queue: QueueId) -> Result<Admission, Rejection> {
     match d.asynchronous {
         true => Ok(Admission::Queue(queue)),

@@ -81,7 +81,8 @@ fn note_disposition(d: &mut Draft<'_>, id: ConversationId, text: Option<&str>) -
     Ok(())
 }
 
-/// Returns the outcome for a customer who stopped waiting: answered, abandoned or short-abandoned.
+/// Returns the outcome of a conversation whose customer stopped waiting. It is answered if no first reply is
+/// outstanding. Otherwise it is abandoned, or short-abandoned if the wait was below the queue's `short_abandon_ms`.
 pub(crate) fn outcome_without_answer(d: &Draft<'_>, id: ConversationId) -> Result<CloseOutcome, Rejection> {
     let row = d.conversation(id)?;
     let waited_ms = unserved_wait_ms(d, row)?;

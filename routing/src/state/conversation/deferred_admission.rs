@@ -15,7 +15,8 @@ use crate::state::rows::index::WaitingKey;
 use crate::state::rows::queue::Queue;
 use crate::state::rows::tenant::Tenant;
 
-/// The delay before admission is retried for a queue whose oldest conversation has waited longer than `wait_max_ms`.
+/// The delay before admission is retried when a queue admits no conversations because its longest wait exceeds
+/// `wait_max_ms`.
 const RETRY_MS: u64 = 1_000;
 
 /// The maximum number of conversations admitted by one command. If more remain, the timer fires again immediately.
@@ -43,7 +44,8 @@ impl Tenant {
             && (length_max == 0 || self.queue_counts(id).in_queue() < length_max)
     }
 
-    /// Returns an immediately due timer for each queue that can admit deferred conversations.
+    /// Returns an immediately due timer for each queue that now has space for conversations that it could not admit
+    /// earlier.
     pub(crate) fn admission_timers(&self) -> Vec<Due> {
         let wanted = self.index.deferred.keys();
         let rows = wanted.filter_map(|id| Some((*id, self.stored.queues.get(id)?)));
@@ -75,7 +77,7 @@ pub(crate) fn defer(d: &mut Draft<'_>, id: ConversationId, queue: QueueId) -> Re
     Ok(())
 }
 
-/// Admits as many deferred conversations as the queue has space for, oldest first.
+/// Admits the conversations that are waiting to enter `queue`, oldest first, as far as it has space.
 pub(crate) fn admit_deferred(d: &mut Draft<'_>, queue: QueueId) -> Result<Receipt, Rejection> {
     let row = d.queue(queue).map_err(|_| Rejection::NothingOutstanding)?;
     if !d.base().can_admit(queue, &row) {

@@ -1,4 +1,5 @@
-//! Messages, notes, read cursors and attributes. All entries of a conversation share one `seq` (invariant E).
+//! Messages, notes, read cursors and attributes. All transcript entries of a conversation are numbered in one sequence
+//! without gaps.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -221,13 +222,14 @@ pub(crate) fn attributes(
 /// The origin of a change to a conversation's attributes, which determines the size limits that apply.
 #[derive(Clone, Copy)]
 pub(crate) enum AttributeSource {
-    /// A client or an inbound message. Keys without the staff prefix count against the customer's budget.
+    /// A client or an inbound message. Attributes without the staff prefix count toward the size limits for
+    /// customer-supplied attributes.
     Client,
-    /// A bot or an LLM. The customer's budget does not apply.
+    /// A bot or an LLM. The size limits for customer-supplied attributes do not apply.
     Automation,
 }
 
-/// Sets or removes (`None`) a conversation's attributes, regardless of its stage.
+/// Updates a conversation's attributes, whether it is open or closed. A value of `None` removes the attribute.
 pub(crate) fn update_attributes(
     d: &mut Draft<'_>,
     id: ConversationId,

@@ -1,11 +1,11 @@
-//! Offers and assignments. The state validates the queue manager's choice and fences it with an epoch.
+//! Offers and assignments. The state validates the queue manager's choice and gives the offer an epoch (fencing token).
 //!
-//! - An offer to several agents has one epoch and one deadline. The first agent to accept gets the conversation. The other offers end as
-//!   `taken_by_another`, and a late accept is rejected with `offer_taken`.
-//! - A decline or a departing agent ends only that agent's offer. The deadline ends all offers and counts as a timeout for each agent.
-//!   Anything that removes the conversation also ends all offers.
-//! - An offer keeps the terms it was made with ([`OfferTerms`]): its deadline, how long an agent who declines or misses it is excluded, and
-//!   after how many timeouts the agent is set to away. Changed settings apply from the next offer.
+//! - An offer to several agents has one epoch and one deadline. The first agent to accept gets the conversation. The
+//!   other offers end as `taken_by_another`, and a late accept is rejected with `offer_taken`.
+//! - A decline or a departing agent ends only that agent's offer. The deadline ends all offers and counts as a timeout
+//!   for each agent. Anything that removes the conversation also ends all offers.
+//! - An offer keeps the terms it was made with ([`OfferTerms`]): its deadline, how long an agent who declines or misses
+//!   it is excluded, and after how many timeouts the agent is set to away. Changed settings apply from the next offer.
 
 use std::sync::Arc;
 
@@ -172,8 +172,8 @@ fn record_offer_turn(
     Ok(())
 }
 
-/// Checks that the agent can be offered the conversation now. This repeats the queue manager's check, whose view may be
-/// stale.
+/// Checks that the agent can be offered the conversation now. The queue manager has made the same check, but its data
+/// may be stale.
 fn may_be_assigned(
     who: &Agent,
     agent: AgentId,
@@ -214,7 +214,8 @@ fn may_be_assigned(
     }
 }
 
-/// Checks the agent's queue membership, ring, attributes and skills against the conversation.
+/// Checks that the agent is a member of the queue, is in an open ring (tier of agents), and has the attributes and
+/// skills that the conversation requires.
 pub(crate) fn must_qualify(who: &Agent, row: &Conversation, queue: &Queue) -> Result<(), Rejection> {
     let no = |why: &str| Err(Rejection::NotEligible { why: why.to_owned() });
     let Some(membership) = row.queue.and_then(|queue| who.settings.queues.get(&queue)) else {
@@ -285,8 +286,8 @@ pub(crate) fn explain(d: &mut Draft<'_>, id: ConversationId, agent: AgentId, how
     Ok(())
 }
 
-/// Adds to the routing explanation that `agent` was the first to accept an offer made to `of` agents. Does nothing for
-/// a single offer.
+/// Adds to the routing explanation that `agent` was the first to accept a parallel offer. `of` is the number of agents
+/// who received it. Does nothing if there was only one.
 fn explain_first(d: &mut Draft<'_>, id: ConversationId, agent: AgentId, of: usize) -> Result<(), Rejection> {
     if of < 2 {
         return Ok(());
@@ -309,7 +310,7 @@ pub(crate) fn name_of(d: &Draft<'_>, agent: AgentId) -> String {
         .map_or_else(|_| agent.to_string(), |row| row.settings.name.clone())
 }
 
-/// Assigns the conversation to `agent` under its current epoch.
+/// Assigns the conversation to `agent` without changing its epoch (fencing token).
 pub(crate) fn assign(d: &mut Draft<'_>, id: ConversationId, agent: AgentId) -> Result<(), Rejection> {
     let announcement = participants::becomes_owner(d, id, agent)?;
     let at_ms = d.at_ms;

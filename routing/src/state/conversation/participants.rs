@@ -211,7 +211,7 @@ pub(crate) fn remove(
 }
 
 /// Completes a warm transfer by assigning the conversation to an invited participant. The conversation gets a new epoch
-/// and keeps its age.
+/// (fencing token) and keeps its age.
 pub(crate) fn complete_transfer(
     d: &mut Draft<'_>,
     id: ConversationId,
@@ -426,7 +426,8 @@ pub(crate) fn is_in_conference(d: &Draft<'_>, id: ConversationId, agent: AgentId
     Ok(d.conversation(id)?.role_of(agent) == Some(Role::Conference) && d.agent(agent)?.is_connected())
 }
 
-/// Ends the new owner's role as a participant, if they have one. Returns the transcript entry that announces the new owner.
+/// Ends the participant role, if any, of an agent who is becoming the assignee. Returns the transcript entry that
+/// announces the new assignee.
 pub(crate) fn becomes_owner(d: &mut Draft<'_>, id: ConversationId, agent: AgentId) -> Result<EntryKind, Rejection> {
     const REASON: &str = "became the assignee";
     match d.conversation(id)?.role_of(agent) {
@@ -571,7 +572,8 @@ fn reason_name(reason: &UnassignReason) -> &'static str {
     }
 }
 
-/// Validates a command that only records a view in the audit log. The conversation may already be archived.
+/// Validates a command that records in the audit log that a staff member viewed a conversation. The conversation may
+/// already be archived.
 pub(crate) fn record_view(
     d: &mut Draft<'_>,
     conversation: ConversationId,

@@ -1,7 +1,8 @@
-//! Lowers a conversation's requirements and widens its ring of agents as it waits. Its age, priority and order do not change.
+//! Lowers a conversation's skill requirements and opens further rings (tiers of agents) as it waits. Its age, priority
+//! and order do not change.
 //!
-//! Relaxation steps and rings belong to one stay in a queue. A failed offer keeps them. A move to another queue, or a new wait after an
-//! assignment, restarts with the original requirements and tier 0.
+//! This progress is kept when an offer fails. After a move to another queue, or when it waits again after an
+//! assignment, the conversation restarts with its original requirements and only the first tier of agents.
 
 use std::sync::Arc;
 
@@ -61,7 +62,7 @@ fn asks(row: &Conversation) -> SkillRequest {
     }
 }
 
-/// Restores a conversation's original skill requirements and limits it to tier 0 again.
+/// Restores a conversation's original skill requirements and limits it to the first tier of agents again.
 pub(crate) fn start_over(row: &mut Conversation) {
     row.relaxed = 0;
     row.rings = 0;
@@ -71,8 +72,8 @@ pub(crate) fn start_over(row: &mut Conversation) {
     }
 }
 
-/// Sets a waiting conversation's timers for its remaining relaxation steps and rings. Steps that would change nothing
-/// get no timer.
+/// Sets a waiting conversation's timers for the remaining steps that relax its skill requirements or open another tier
+/// of agents. Steps that would change nothing get no timer.
 pub(crate) fn set_alarms(row: &mut Conversation, settings: &QueueSettings) {
     row.alarms
         .retain(|(alarm, _)| !matches!(alarm, Alarm::Relaxation(_) | Alarm::RingOpens(_)));
@@ -100,7 +101,8 @@ pub(crate) fn set_alarms(row: &mut Conversation, settings: &QueueSettings) {
     }
 }
 
-/// Returns each ring's tier, starting at 1, and its opening condition.
+/// Returns the queue's additional tiers of agents, numbered from 1, each with the condition under which it becomes
+/// eligible.
 fn rings(settings: &QueueSettings) -> impl Iterator<Item = (u8, RingOpens)> + '_ {
     let numbered = settings.rings.iter().take(limits::RINGS_MAX).zip(1..);
     numbered.map(|(ring, tier)| (tier, ring.opens))
@@ -162,7 +164,8 @@ pub(crate) fn ring_opens(d: &mut Draft<'_>, id: ConversationId, ring: u8) -> Res
     Ok(d.receipt_for(id))
 }
 
-/// Opens or closes a conditional ring for a whole queue, after the queue manager has found that its condition changed.
+/// Opens or closes a ring (tier of agents) for a whole queue, after the queue manager has found that the ring's
+/// condition changed.
 pub(crate) fn share_ring(
     d: &mut Draft<'_>,
     id: QueueId,
@@ -210,7 +213,8 @@ pub(crate) fn share_ring(
     Ok(d.receipt())
 }
 
-/// Returns the bit mask `shared` without the rings that are no longer conditional under `settings`.
+/// Returns `shared`, a bit mask of the rings (tiers of agents) lent to a queue, without the rings that no longer have a
+/// sharing rule in `settings`.
 pub(crate) fn still_shared(settings: &QueueSettings, shared: u8) -> u8 {
     let may_be = rings(settings).filter(|(_, opens)| matches!(opens, RingOpens::While(_)));
     may_be.fold(0, |bits, (tier, _)| bits | 1 << tier) & shared

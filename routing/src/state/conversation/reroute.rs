@@ -73,7 +73,8 @@ fn classify(d: &mut Draft<'_>, id: ConversationId, given: &Classification) -> Re
     Ok(queue)
 }
 
-/// Picks a queue when the rules name none: one of the last agent's, else one that has a member, else the first.
+/// Picks a queue when the routing rules name none. Prefers a queue of the conversation's last agent, then any queue
+/// that has a member, then the queue with the lowest ID.
 fn fallback_queue(d: &Draft<'_>, row: &Conversation) -> Option<QueueId> {
     let stored = d.stored();
     let last = row.offers.last_agent.and_then(|agent| stored.agents.get(&agent));

@@ -123,7 +123,8 @@ pub(crate) fn snooze_until(
     })
 }
 
-/// Snoozes a conversation from any stage, and returns the sequence number of the transcript entry.
+/// Snoozes a conversation regardless of its lifecycle stage, and returns the sequence number of the transcript entry
+/// that records the snooze.
 pub(crate) fn enter(d: &mut Draft<'_>, id: ConversationId, schedule: &Schedule) -> Result<u64, Rejection> {
     let schedule = *schedule;
     let seq = d.entry(id, EntryKind::Scheduled { schedule })?;
@@ -172,7 +173,7 @@ pub(crate) fn due(d: &mut Draft<'_>, id: ConversationId) -> Result<Receipt, Reje
 
 /// Wakes a snoozed conversation when its customer writes. It keeps its age and is briefly reserved for its last agent.
 ///
-/// A conversation that awaits deferred admission is not woken.
+/// A conversation that was snoozed because its queue was closed or full is not woken.
 pub(crate) fn wake_on_message(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
     let row = d.conversation(id)?;
     if row.queueing().pending_queue.is_some() {

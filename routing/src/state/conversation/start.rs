@@ -182,7 +182,7 @@ fn existing_conversation(d: &Draft<'_>, who: &NewConversation<'_>) -> Option<Con
     open.last().copied().filter(|_| open.len() >= most)
 }
 
-/// Returns whether the customer started it.
+/// Returns whether the command that starts the conversation was sent by the conversation's own customer.
 fn is_customer_initiated(d: &Draft<'_>, who: &NewConversation<'_>) -> bool {
     matches!(d.by(), Some(Principal::Customer(customer)) if customer == who.customer)
 }
@@ -211,8 +211,10 @@ pub(crate) fn check_customer_limits(d: &Draft<'_>, who: &NewConversation<'_>) ->
     validate::at_most("number of the customer's open conversations", open + 1, most)
 }
 
-/// Returns whether a customer may start a conversation on `channel`. Customers choose the name, and reports keep a row for each
-/// name, so agents that take any channel make only a bounded number of new names acceptable.
+/// Returns whether a customer may start a conversation on `channel`.
+///
+/// Customers supply the channel name, and reports keep a row for each name. The number of distinct names is therefore
+/// limited, even if some agents accept any channel.
 fn may_choose(d: &Draft<'_>, channel: &Channel) -> bool {
     let index = &d.base().index;
     if index.served.is_empty() || index.served.contains_key(channel) {
@@ -357,8 +359,8 @@ fn can_become_available(d: &Draft<'_>, agent: AgentId, channel: &Channel) -> boo
     who.is_ok_and(|who| snooze::behind(&who.presence) == &Presence::Available && who.serves(channel))
 }
 
-/// Ends the reservations for an agent who can no longer take those conversations, so that other agents can be offered
-/// them.
+/// Releases the conversations that are reserved for `agent` but that the agent can no longer take, so that they can be
+/// offered to other agents.
 pub(crate) fn release_futile_waits(d: &mut Draft<'_>, agent: AgentId) -> Result<(), Rejection> {
     // Only presence and settings matter, so skip the scan for the common changes, which are offers and assignments.
     let before = d.stored().agents.get(&agent);
@@ -495,7 +497,7 @@ pub(crate) fn unassign(d: &mut Draft<'_>, id: ConversationId, reason: UnassignRe
     lose_owner(d, id, reason)
 }
 
-/// Removes a conversation's assignee and increments its epoch. Other participants stay.
+/// Removes a conversation's assignee and increments its epoch (fencing token). Other participants stay.
 pub(crate) fn lose_owner(d: &mut Draft<'_>, id: ConversationId, reason: UnassignReason) -> Result<(), Rejection> {
     let row = d.conversation(id)?;
     let (Some(agent), Some(queue), epoch) = (row.stage.agent(), row.queue, row.epoch) else {
@@ -576,10 +578,11 @@ pub(crate) fn customer_left(d: &mut Draft<'_>, id: ConversationId) -> Result<Rec
     Ok(d.receipt_for(id))
 }
 
-/// Exempts a queued conversation from the abandon hold if its customer left a message that no person has answered.
+/// Keeps a queued conversation eligible for offers after its customer disconnects, if the customer left a message that
+/// no human has answered.
 ///
-/// The state cannot know what reached an agent's screen: an assignment may have gone to a dead connection. So only a reply counts as
-/// having seen a message. A bot's reply does not count once the bot has given the conversation up.
+/// An assignment does not prove that an agent saw the message, because it may have gone to a dead connection. Only a
+/// reply does. A bot's reply does not count once the bot has released the conversation.
 fn keep_if_unanswered(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
     let row = d.conversation(id)?;
     if !row.in_queue() || !row.held() || known_bugs::put_in("routing::unanswered_abandoned") {

@@ -26,7 +26,7 @@ impl Conversation {
     }
 }
 
-/// Excludes the sender of a transfer for at most `for_ms` milliseconds.
+/// Prevents offers of the conversation to `sender`, the agent who transferred it, for at most `for_ms` milliseconds.
 pub(crate) fn begin(d: &mut Draft<'_>, id: ConversationId, sender: AgentId, for_ms: u64) -> Result<(), Rejection> {
     offer::exclude_agent(d, id, sender, for_ms)?;
     if !d.agent(sender)?.settings.is_bot() {
@@ -36,7 +36,8 @@ pub(crate) fn begin(d: &mut Draft<'_>, id: ConversationId, sender: AgentId, for_
     Ok(())
 }
 
-/// Reviews every transfer exclusion that the command may have affected.
+/// Lets agents be offered a conversation that they transferred, if no other agent is eligible for it after the current
+/// command.
 pub(crate) fn review(d: &mut Draft<'_>) -> Result<(), Rejection> {
     let changed = d.changes.conversations.values().flatten();
     let mut affected: BTreeSet<ConversationId> = changed
@@ -75,7 +76,8 @@ fn eligibility_changed(d: &Draft<'_>) -> bool {
     !d.changes.queues.is_empty() || d.changes.agents.iter().any(agent_changed)
 }
 
-/// Returns the earliest eligible sender, provided that the conversation is waiting and no other agent is eligible.
+/// Returns the agent whose exclusion should end early: the first eligible agent who transferred the conversation.
+/// Returns `None` unless the conversation is waiting and no other agent is eligible.
 fn sender_to_readmit(d: &Draft<'_>, row: &Conversation) -> Option<AgentId> {
     if row.stage != Stage::Waiting || row.offers.only.is_some() {
         return None;

@@ -55,7 +55,7 @@ fn out_of_order_numbers_are_accepted() {
     );
 }
 
-/// With a million customers a day, the size of each stored result matters.
+/// Checks that stored results are small and decode correctly. Their size matters with a million customers a day.
 #[test]
 fn packed_results_are_compact_and_round_trip() {
     let mut window = Window::default();
@@ -221,8 +221,8 @@ fn reusing_a_number_for_another_command_is_rejected() {
     }
 }
 
-/// On a retry, another node may apply different rules, generate a new ID, see a different assignee, or compute
-/// different opening hours.
+/// Checks that a retry has the same fingerprint even if another node applies different rules, generates a new ID, sees
+/// a different assignee or computes different opening hours.
 #[test]
 fn retry_through_another_node_has_the_same_fingerprint() {
     let participant = Author::Participant { agent: MIA };

@@ -20,7 +20,8 @@ impl Conversation {
     }
 }
 
-/// Applies `change` in any phase of the conversation. Nothing changes if the result exceeds a limit.
+/// Applies `change` to a conversation's feature state, such as tags and mentions, whether it is open or closed. Rejects
+/// the change if the result exceeds a limit.
 pub(crate) fn update(
     d: &mut Draft<'_>,
     id: ConversationId,

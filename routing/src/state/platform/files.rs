@@ -1,4 +1,4 @@
-//! File uploads. Parts arrive once each and in order, and the file's length determines which parts exist.
+//! File uploads. Each part of a file is uploaded once, in order. The file's size determines the number of parts.
 
 use std::sync::Arc;
 

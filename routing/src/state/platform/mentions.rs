@@ -47,9 +47,10 @@ pub(crate) fn mention(
     Ok(receipt)
 }
 
-/// Adds a delivery failure to an agent's own list. Like a mention, it lets the agent read the conversation after it is closed.
+/// Notifies an agent of a delivery failure through their list of unread mentions. Like a mention, this lets the agent
+/// read the conversation after it is closed.
 ///
-/// The list holds one unseen failure per conversation, so that a flood of bounces cannot evict other items.
+/// The list holds at most one unread failure per conversation, so that a flood of bounces cannot evict other items.
 pub(crate) fn notify(d: &mut Draft<'_>, id: ConversationId, seq: Seq, agent: AgentId) -> Result<(), Rejection> {
     let added = d.changes.mentions.iter().filter_map(|change| match change {
         Change::Add(to, mention) if *to == agent => Some(mention),

@@ -21,9 +21,10 @@ use crate::state::rows::conversation::{Alarm, Conversation};
 /// The unsent messages of one conversation.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Outbox {
-    /// The first entry that the outbox is responsible for. Earlier entries were written in a web chat.
+    /// The sequence number of the first transcript entry that the outbox tracks. Earlier entries were written in a web
+    /// chat.
     pub tracked_from: Option<Seq>,
-    /// Oldest first.
+    /// The messages that the channel provider has not accepted yet, oldest first.
     pub unsent: Vec<Unsent>,
 }
 
@@ -31,8 +32,8 @@ pub(crate) struct Outbox {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Unsent {
     pub seq: Seq,
-    /// The destination, fixed when the message is written. If the message moved to another channel account, that
-    /// account's sender might already have read past it in the feed.
+    /// The destination address, fixed when the message is written. Redirecting the message later could lose it, because
+    /// the delivery task of another channel account may already be past it in the event feed.
     to: ChannelAddress,
     deadline_ms: Millis,
 }
@@ -149,17 +150,19 @@ fn fail_unsent(
     Ok(())
 }
 
-/// Records that message `of` will never reach the customer. Returns the position of the new entry.
+/// Records that the message with the sequence number `of` will never reach the customer. Returns the sequence number of
+/// the transcript entry that reports the failure.
 pub(crate) fn mark_failed(d: &mut Draft<'_>, id: ConversationId, of: Seq, why: &str) -> Result<Seq, Rejection> {
     d.conversation_mut(id)?
         .update_delivery(|delivery| push_bounded(&mut delivery.failed, of));
     report(d, id, of, why)
 }
 
-/// Appends an `Undelivered` entry and returns its position.
+/// Appends an `Undelivered` entry to the transcript and returns its sequence number.
 ///
-/// It also notifies the current or last assignee, because the conversation is often closed by then. A queued
-/// conversation needs no notification: its next agent reads the transcript, and an earlier one must not regain access to it.
+/// Also notifies the current or last assignee, because the conversation is often closed by the time a delivery fails.
+/// No one is notified for a queued conversation, because its next agent reads the transcript and an earlier agent must
+/// not regain access.
 pub(crate) fn report(d: &mut Draft<'_>, id: ConversationId, of: Seq, why: &str) -> Result<Seq, Rejection> {
     let why = why.to_owned();
     let seq = d.entry(id, EntryKind::Undelivered { of, why })?;
@@ -175,7 +178,7 @@ fn unsent(row: &Conversation) -> &[Unsent] {
     &row.delivery().outbox.unsent
 }
 
-/// Changes the unsent messages and keeps the alarm at the deadline of the oldest.
+/// Applies `change` to a conversation's unsent messages, and sets its delivery timer to the deadline of the oldest one.
 fn change(row: &mut Conversation, change: impl FnOnce(&mut Vec<Unsent>)) {
     row.update_delivery(|delivery| change(&mut delivery.outbox.unsent));
     match next_deadline_ms(row) {

@@ -12,8 +12,8 @@ use crate::resources::{BOT_KIND, Checkpoint, Needed, ResourceChange, ResourceCon
 use crate::state::draft::Draft;
 use crate::state::{presence, validate};
 
-/// The metadata of a configuration resource. The state does not store the resource's body, which is emitted in an event
-/// with this version.
+/// The metadata of a configuration resource. The resource's body is not stored in the state, and is only emitted in the
+/// event that announces each version.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Resource {
     pub version: u64,
@@ -91,8 +91,8 @@ pub(crate) fn change(
     })
 }
 
-/// Signs out the agent of each deleted bot. The leader cannot do this reliably afterward, because the agent then looks like an
-/// external bot.
+/// Signs out the agent of each bot that `changes` deletes. This must happen in the same command, because afterward the
+/// agent cannot be distinguished from an externally hosted bot.
 fn sign_out_deleted_bots(d: &mut Draft<'_>, changes: &[ResourceChange]) -> Result<(), Rejection> {
     let before = d.base();
     for change in changes {
@@ -107,8 +107,8 @@ fn sign_out_deleted_bots(d: &mut Draft<'_>, changes: &[ResourceChange]) -> Resul
     Ok(())
 }
 
-/// Replaces a resource's checkpoint if its revision is `expected`. This emits no event and does not change the
-/// resource's version.
+/// Replaces a resource's checkpoint (its saved progress in the event feed) if the current revision equals `expected`.
+/// This emits no event and does not change the resource's version.
 pub(crate) fn checkpoint(
     d: &mut Draft<'_>,
     resource: &ResourceId,

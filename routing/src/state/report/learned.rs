@@ -20,7 +20,7 @@ pub(super) fn day_of(routing: &RoutingSettings, at_ms: Millis) -> Millis {
     routing.day_start_ms(at_ms)
 }
 
-/// Adds a handle time to the moving average for the concurrency level `at_once`.
+/// Adds a handle time to the moving average for agents who handle `at_once` conversations at the same time.
 fn observe(speeds: &mut HandleTimes, at_once: u64, took_ms: u64) {
     let level = usize::try_from(at_once.max(1) - 1).map_or(SPEED_LEVELS - 1, |level| level.min(SPEED_LEVELS - 1));
     speeds.handle_ms[level] = match speeds.seen[level] {
@@ -31,7 +31,7 @@ fn observe(speeds: &mut HandleTimes, at_once: u64, took_ms: u64) {
 }
 
 impl ReportFold<'_> {
-    /// Updates an agent's average handle times with a completed leg.
+    /// Updates an agent's average handle times with a completed assignment (`leg`).
     pub(super) fn learn_from(&mut self, agent: AgentId, leg: &Leg) {
         let working_ms = leg.talk_ms + leg.wrap_ms;
         if working_ms == 0 {
@@ -46,7 +46,8 @@ impl ReportFold<'_> {
         }
     }
 
-    /// Updates the queue's average handle time with the time that a leg used an agent's capacity. Pauses do not count.
+    /// Updates the queue's average handle time with the time for which a completed assignment (`leg`) used the agent's
+    /// capacity. Pauses do not count.
     pub(super) fn learn_slot(&mut self, row: &Conversation, leg: &Leg) {
         let took_ms = leg.talk_ms + leg.wrap_ms;
         let Some(queue) = row.queue else { return };

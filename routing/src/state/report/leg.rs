@@ -12,7 +12,8 @@ use crate::state::rows::conversation::{Conversation, Stage};
 pub(crate) struct Leg {
     /// The time up to which the totals have been accumulated.
     pub at_ms: Millis,
-    /// The agent's attention counter at `at_ms`. `crowd_then_ms` is the concurrency counter at the same time.
+    /// The value of the agent's cumulative `attention` counter at `at_ms`. The counter grows with elapsed time divided
+    /// by the number of concurrent conversations.
     pub attention_then: u64,
     pub crowd_then_ms: u64,
     pub talk_ms: u64,
@@ -20,7 +21,8 @@ pub(crate) struct Leg {
     pub wrap_ms: u64,
     /// The conversation's share of the agent's time, in units of 1/[`crate::report::ATTENTION_ONE`] ms.
     pub attention: u64,
-    /// The agent's number of concurrent conversations, integrated over the time that this one was not paused.
+    /// The agent's number of concurrent conversations, integrated over the milliseconds during which this conversation
+    /// was not paused.
     pub crowd_ms: u64,
 }
 
@@ -47,7 +49,8 @@ fn owner(row: Option<&Conversation>) -> Option<(AgentId, Millis)> {
 }
 
 impl Leg {
-    /// Adds the time up to `at_ms` to the totals for the stage `was`.
+    /// Adds the time up to `at_ms` to the assignment's totals. `was` is the conversation's lifecycle stage during that
+    /// time.
     fn settle(&mut self, was: &Stage, at_ms: Millis, (attention, crowd_ms): (u64, u64)) {
         let span_ms = at_ms.saturating_sub(self.at_ms);
         match was {
@@ -74,7 +77,8 @@ impl Leg {
 }
 
 impl ReportFold<'_> {
-    /// Continues, ends or starts a leg, depending on how the conversation's assignment changed.
+    /// Starts, continues or ends the measurement of an agent's assignment (a leg), depending on how the conversation
+    /// changed.
     pub(super) fn leg(&mut self, before: Option<&Conversation>, after: Option<&mut Conversation>) {
         let (was, is) = (owner(before), owner(after.as_deref()));
         let mut leg = None;

@@ -12,7 +12,8 @@ use crate::state::rows::agent::Agent;
 use crate::state::rows::conversation::Conversation;
 use crate::view::Presence;
 
-/// An agent's status and load since `at_ms`, with cumulative counters of attention and concurrency.
+/// An agent's status and load since `at_ms`, with cumulative counters from which each conversation's share of the
+/// agent's time is computed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Meter {
     /// The time up to which the agent's time has been recorded.
@@ -23,12 +24,13 @@ pub(crate) struct Meter {
     pub held: u32,
     /// The capacity units in use.
     pub used: u32,
-    /// The capacity units that count as offered: all usable units while the agent is available, otherwise only those in
-    /// use.
+    /// The capacity units that the agent provides for work: all usable units while the agent is available, otherwise
+    /// only those in use.
     pub offered: u32,
-    /// The integral of `1 / held` over the time that `held` was nonzero, in units of 1/[`ATTENTION_ONE`] ms.
+    /// The cumulative time that each of the agent's conversations has received: elapsed time divided by the number of
+    /// concurrent conversations, in units of 1/[`ATTENTION_ONE`] ms.
     pub attention: u64,
-    /// The integral of `held` over time, in milliseconds.
+    /// The agent's number of concurrent conversations integrated over time, in conversation-milliseconds.
     pub crowd_ms: u64,
 }
 
@@ -117,7 +119,8 @@ impl ReportFold<'_> {
         });
     }
 
-    /// Returns an agent's current `(attention, crowd_ms)` counters, or zeros if the agent has no meter.
+    /// Returns the cumulative counters `(attention, crowd_ms)` of an agent's [`Meter`], or zeros if the agent's time is
+    /// not being tracked.
     pub(super) fn clocks(&self, agent: AgentId) -> (u64, u64) {
         let meter = self.report.meters.get(&agent);
         meter.map_or((0, 0), |meter| (meter.attention, meter.crowd_ms))
@@ -134,8 +137,8 @@ impl ReportFold<'_> {
         }
     }
 
-    /// Updates an agent's meter, creating it if necessary. An existing meter must already be advanced to the current
-    /// time.
+    /// Applies `change` to an agent's time-tracking state, creating it if necessary. The agent's time must already be
+    /// recorded up to now.
     fn meter(&mut self, agent: AgentId, change: impl FnOnce(&mut Meter)) {
         if !self.report.meters.contains(&agent) {
             let new = Meter {
@@ -149,8 +152,8 @@ impl ReportFold<'_> {
         }
     }
 
-    /// Copies each affected agent's new status into their meter. Removes the meters of deleted agents and of offline
-    /// agents with no conversations.
+    /// Copies each affected agent's new status into their time-tracking state. Stops tracking deleted agents, and
+    /// offline agents with no conversations.
     pub(super) fn set_meters(&mut self) {
         for agent in self.met.clone() {
             let Some(row) = self.agent(agent) else {

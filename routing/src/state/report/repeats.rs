@@ -21,7 +21,7 @@ fn key_of(customer: &CustomerId) -> CustomerKey {
     xxh3_128(customer.0.as_bytes())
 }
 
-/// The most recent resolution of a customer's conversation.
+/// A record of a customer's most recently resolved conversation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Resolution {
     at_ms: Millis,
@@ -30,7 +30,7 @@ pub(crate) struct Resolution {
     agent: Option<AgentId>,
 }
 
-/// Each customer's most recent resolution, indexed by customer and by time.
+/// Each customer's most recently resolved conversation, indexed by customer and by time.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Resolutions {
     by_customer: ChunkedMap<CustomerKey, Resolution>,
@@ -38,12 +38,12 @@ pub(crate) struct Resolutions {
 }
 
 impl Resolutions {
-    /// Returns the resolutions by customer, as stored in snapshots.
+    /// Returns each customer's most recently resolved conversation, as stored in snapshots.
     pub(crate) fn rows(&self) -> &ChunkedMap<CustomerKey, Resolution> {
         &self.by_customer
     }
 
-    /// Rebuilds the time index for resolutions that were read from a snapshot.
+    /// Builds the collection from the per-customer records in a snapshot, and rebuilds its index by time.
     pub(crate) fn of(by_customer: ChunkedMap<CustomerKey, Resolution>) -> Self {
         let mut by_age = ChunkedMap::default();
         for (customer, last) in by_customer.iter() {
@@ -52,7 +52,7 @@ impl Resolutions {
         Self { by_customer, by_age }
     }
 
-    /// Returns whether the customer index and the time index contain the same resolutions.
+    /// Returns whether the index by customer and the index by time contain the same records.
     pub(crate) fn is_consistent(&self) -> bool {
         self.by_customer.len() == self.by_age.len()
             && (self.by_customer.iter()).all(|(customer, last)| self.by_age.contains(&(last.at_ms, *customer)))
@@ -64,7 +64,7 @@ impl Resolutions {
         Some(last)
     }
 
-    /// Removes the customer's stored resolution, if there is one.
+    /// Removes the record of the customer's last resolved conversation, if there is one.
     pub(crate) fn erase(&mut self, customer: &CustomerId) {
         self.take(key_of(customer));
     }
@@ -90,7 +90,8 @@ impl Resolutions {
 }
 
 impl Report {
-    /// Removes the resolutions older than `before_ms`, which can no longer be followed by a repeat contact.
+    /// Removes the records of conversations resolved before `before_ms`, which are too old to be followed by a repeat
+    /// contact.
     pub(super) fn expire_resolutions(&mut self, before_ms: Millis) {
         while (self.resolutions.oldest()).is_some_and(|(at_ms, _)| at_ms < before_ms) {
             self.resolutions.evict_oldest();
@@ -116,8 +117,8 @@ impl ReportFold<'_> {
         self.report.resolutions.put(key_of(&row.customer), last);
     }
 
-    /// Counts a repeat contact if the customer had a resolution within the FCR window. It is counted once, in the
-    /// interval of that resolution.
+    /// Counts a repeat contact if one of the customer's conversations was resolved within the first contact resolution
+    /// (FCR) window. It is counted once, in the reporting interval in which that conversation was resolved.
     pub(super) fn record_repeat_contact(&mut self, customer: &CustomerId) {
         let Some(last) = self.report.resolutions.take(key_of(customer)) else {
             return;

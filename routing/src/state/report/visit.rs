@@ -1,4 +1,5 @@
-//! Counts what happens when a conversation changes stage. The waits themselves are counted in [`super::waits`].
+//! Updates report counters when a conversation moves to another lifecycle stage. Waiting times are measured in
+//! [`super::waits`].
 
 use std::sync::Arc;
 
@@ -22,7 +23,8 @@ impl ReportFold<'_> {
         self.waits(before, after);
     }
 
-    /// Records the gain from batch assignment if the conversation's agent was just chosen as part of a batch.
+    /// If the conversation's agent was just chosen by batch matching, records the conversation's share of the score
+    /// improvement over greedy matching.
     fn batch(&mut self, before: Option<&Conversation>, after: &Conversation) {
         let (Some(why), chosen) = (&after.notes.explanation, !matches!(after.stage, Stage::Waiting)) else {
             return;

@@ -18,7 +18,7 @@ use crate::ids::{Millis, QueueId};
 use crate::report::{Metrics, Subject, quarter_hour_of};
 use crate::state::rows::conversation::{Conversation, Stage};
 
-/// A timestamp, with the total time that had been excluded from the conversation's waits by then.
+/// A timestamp, together with the conversation's total non-waiting time (such as snoozes) up to that moment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct WaitMark {
     at_ms: Millis,
@@ -28,24 +28,25 @@ pub(crate) struct WaitMark {
 /// A wait for an agent's first reply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Wait {
-    /// The arrival, from which first response time is measured even if the conversation was snoozed since.
+    /// The conversation's arrival time. First response time is measured from it even if the conversation was snoozed
+    /// since.
     came: WaitMark,
     /// The start of the current wait, or `None` while the conversation is snoozed.
     began: Option<WaitMark>,
 }
 
-/// A conversation's ongoing waits.
+/// A conversation's ongoing waits for a first reply: the customer's overall wait, and the wait in the current queue.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Waits {
     customer: Option<Wait>,
     queue: Option<Wait>,
-    /// Whether the current command added an agent's message to the customer. The report fold resets this, so it is
-    /// never persisted.
+    /// Whether the current command added an agent's message to the customer. It is reset when the report is updated at
+    /// the end of the command, so it is never persisted.
     spoken: bool,
 }
 
 /// A compact in-memory form of [`Waits`] with the same serialization. A conversation in its first queue, the common
-/// case, needs only one mark.
+/// case, needs only one [`WaitMark`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "Waits", into = "Waits")]
 pub(crate) enum PackedWaits {
@@ -142,8 +143,9 @@ impl Conversation {
         began.map_or(0, |began| self.wait_until_abandoned_ms(began, at_ms, closed_since_ms))
     }
 
-    /// Returns the wait until the customer abandoned. It ends when they disconnected, if the conversation is held for
-    /// their return, and otherwise at `at_ms`. Time after the queue closed is excluded.
+    /// Returns how long the customer waited before abandoning, in milliseconds. The wait ends when they disconnected,
+    /// if the conversation is on hold for their return, and otherwise at `at_ms`. Time after the queue closed is
+    /// excluded.
     fn wait_until_abandoned_ms(&self, began: WaitMark, at_ms: Millis, closed_since_ms: Option<Millis>) -> u64 {
         let gave_up_ms = self.left_at_ms.filter(|_| self.held()).unwrap_or(at_ms);
         let closed_ms = closed_since_ms.filter(|_| self.in_queue()).unwrap_or(at_ms);

@@ -70,7 +70,8 @@ pub(crate) struct Agent {
 }
 
 impl Agent {
-    /// Returns the timer that ends the agent's presence lease, if the agent is disconnected.
+    /// Returns the timer that takes a disconnected agent offline after the grace period, or `None` if the agent is not
+    /// disconnected.
     pub(crate) fn lease_timer(&self, agent: AgentId) -> Option<Due> {
         match self.presence {
             Presence::Disconnected { until_ms, .. } => Some(Due {

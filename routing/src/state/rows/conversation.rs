@@ -52,7 +52,8 @@ pub(crate) enum Stage {
     Scheduled,
 }
 
-/// A kind of deadline on a conversation. Together with the conversation's ID and epoch, it identifies a [`Timer`].
+/// A kind of deadline on a conversation. Together with the conversation's ID and epoch (fencing token), it identifies a
+/// [`Timer`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) enum Alarm {
     OfferDeadline,
@@ -116,7 +117,7 @@ impl Stage {
         }
     }
 
-    /// Returns the agent whose capacity this stage uses. A paused conversation uses none.
+    /// Returns the agent whose capacity a conversation in this lifecycle stage uses. A paused conversation uses none.
     pub(crate) fn occupies(&self) -> Option<AgentId> {
         match self {
             Self::Paused { .. } => None,
@@ -141,7 +142,8 @@ impl Stage {
         }
     }
 
-    /// Returns whether `alarm` may be set in this stage. Entering a stage clears the alarms that it does not allow.
+    /// Returns whether the deadline `alarm` may be set in this lifecycle stage. Entering a stage clears the deadlines
+    /// that it does not allow.
     pub(crate) fn allows(&self, alarm: Alarm) -> bool {
         use Alarm::*;
         match self {
@@ -162,7 +164,7 @@ impl Stage {
         }
     }
 
-    /// Returns the name of the stage for use in rejection messages.
+    /// Returns the name of the lifecycle stage for use in rejection messages.
     pub(crate) fn as_str(&self) -> &'static str {
         match self {
             Self::Waiting => "waiting",
@@ -216,7 +218,7 @@ pub(crate) struct Conversation {
     /// A bitmask of the queue's rings (tiers of agents) that have opened since the conversation entered the queue.
     pub rings: u8,
     pub offers: SparseBox<Offers>,
-    /// The pending alarms and their due times, sorted by alarm and without duplicates.
+    /// The conversation's pending deadlines as `(kind, due time)`, sorted by kind and without duplicates.
     pub alarms: ThinVec<(Alarm, Millis)>,
     pub last_seq: Seq,
     pub last_seq_for_customer: Seq,
@@ -472,7 +474,7 @@ impl Conversation {
         Some((owner, self.since_ms, self.arrival, self.id))
     }
 
-    /// Returns the agents with a pending offer, starting with the one stored in the stage.
+    /// Returns the agents with a pending offer for the conversation. The agent named in [`Stage::Offered`] comes first.
     pub(crate) fn offered_to(&self) -> Vec<AgentId> {
         match self.stage {
             Stage::Offered { agent, .. } => std::iter::once(agent)

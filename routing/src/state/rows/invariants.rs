@@ -14,7 +14,8 @@ use crate::view::Presence;
 use crate::violation::{Violation, bounded, follows, holds};
 
 impl Tenant {
-    /// Checks invariants C, E, H, I and L on at most `rows` conversations with IDs greater than `after`.
+    /// Checks the assignee, participants, timers, read positions, requirements and size limits of up to `rows`
+    /// conversations with IDs greater than `after`.
     pub(crate) fn check_rows(&self, after: ConversationId, rows: usize) -> Result<(), Violation> {
         self.stored
             .conversations
@@ -37,7 +38,8 @@ impl Tenant {
             })
     }
 
-    /// Returns the ID of the conversation that is `rows` rows after `after`, or `None` if there is no such row.
+    /// Returns the ID of the conversation that follows `after` by `rows` positions in ID order, or `None` if there are
+    /// not that many.
     pub(crate) fn row_after(&self, after: ConversationId, rows: usize) -> Option<ConversationId> {
         let mut later = self.stored.conversations.iter_after(after).map(|(id, _)| *id);
         later.nth(rows.checked_sub(1)?)
@@ -93,8 +95,7 @@ impl Tenant {
         })
     }
 
-    /// Checks that each participant and invited agent is permitted in their role and appears only once (invariants C,
-    /// H, I and L).
+    /// Checks that each participant and invited agent is permitted in their role and appears only once.
     fn check_participants(&self, row: &Conversation) -> Result<(), Violation> {
         let Some(extras) = &row.extras else { return Ok(()) };
         let id = row.id;
@@ -133,7 +134,7 @@ impl Tenant {
         )
     }
 
-    /// Checks invariants D, E, I and L on all agents and idempotency windows.
+    /// Checks each agent's load, capacity and event stream, and the size limits of idempotency windows.
     pub(crate) fn check_agents(&self) -> Result<(), Violation> {
         let mut loads: BTreeMap<AgentId, BTreeMap<Channel, u16>> = BTreeMap::new();
         for (_, row) in self.stored.conversations.iter() {
@@ -212,8 +213,8 @@ impl Tenant {
         )
     }
 
-    /// Checks that the agents' meters match the rows, and that report data is bounded and will be evicted (invariants
-    /// H, I and L).
+    /// Checks that the agents' time tracking matches their actual status and load, and that report data is bounded and
+    /// will be evicted.
     fn check_report(&self) -> Result<(), Violation> {
         let report = &self.stored.report;
         let mut held: BTreeMap<AgentId, u32> = BTreeMap::new();
@@ -244,7 +245,7 @@ impl Tenant {
         bounded("resolutions", report.resolutions.rows().len(), limits::RESOLUTIONS_MAX)
     }
 
-    /// Checks that each queue is open exactly when its calendar is (invariant H).
+    /// Checks that each queue is open exactly when its calendar is.
     pub(crate) fn check_calendars(&self) -> Result<(), Violation> {
         bounded("calendars", self.stored.calendars.len(), limits::CALENDARS_MAX)?;
         for (id, queue) in &self.stored.queues {
@@ -259,7 +260,7 @@ impl Tenant {
         Ok(())
     }
 
-    /// Checks that the index of waiting conversations matches a full scan (invariant H).
+    /// Checks that the index of waiting conversations matches a full scan.
     fn check_waiting(&self) -> Result<(), Violation> {
         let mut scanned: BTreeMap<(QueueId, u8), WaitingClass> = BTreeMap::new();
         for (_, row) in self.stored.conversations.iter() {
@@ -280,7 +281,7 @@ impl Tenant {
         })
     }
 
-    /// Checks that the indexes and the report's meters match the rows that they are derived from (invariant H).
+    /// Checks that the indexes and the agents' time tracking match the rows that they are derived from.
     pub(crate) fn check_index(&self) -> Result<(), Violation> {
         let mut index = Index::default();
         for (_, row) in self.stored.conversations.iter() {
@@ -298,14 +299,14 @@ impl Tenant {
     }
 }
 
-/// Checks that an agent's load is within their capacity, unless the capacity was lowered (invariant D).
+/// Checks that an agent's load is within their capacity, unless the capacity was lowered.
 fn check_capacity(id: AgentId, agent: &Agent) -> Result<(), Violation> {
     holds('D', agent.fits() || agent.over_capacity, || {
         format!("{id} has a load of {:?}, which exceeds its capacity", agent.load)
     })
 }
 
-/// Checks that a conversation has every alarm that its stage needs, and none that the stage forbids (invariant I).
+/// Checks that a conversation has every timer that its lifecycle stage needs, and none that the stage forbids.
 fn check_alarms(row: &Conversation) -> Result<(), Violation> {
     let id = row.id;
     for (alarm, _) in &row.alarms {
@@ -365,7 +366,7 @@ fn check_alarms(row: &Conversation) -> Result<(), Violation> {
     )
 }
 
-/// Checks that skill requirements change only through relaxation steps, and are never raised (invariant C).
+/// Checks that skill requirements change only through relaxation steps, and are never raised.
 fn check_relaxed(row: &Conversation) -> Result<(), Violation> {
     let id = row.id;
     let as_asked = row.needs.required == row.needs.asked_required && row.needs.preferred == row.needs.asked_preferred;
@@ -386,7 +387,7 @@ fn check_relaxed(row: &Conversation) -> Result<(), Violation> {
     })
 }
 
-/// Checks that no read position is past the end of the transcript (invariant E).
+/// Checks that no read position is past the end of the transcript.
 fn check_cursors(row: &Conversation) -> Result<(), Violation> {
     let id = row.id;
     let ordered = row.last_seq_for_customer <= row.last_seq;

@@ -12,7 +12,7 @@ pub(crate) struct Queue {
     /// The version of the settings, which increases with each change. It is the change's log index, unless two changes
     /// share an index.
     pub version: u64,
-    /// A bitmask of the queue's rings (tiers of agents) that are currently shared.
+    /// A bitmask of the rings (tiers of agents) that a sharing rule has currently opened for the whole queue.
     pub shared_rings: u8,
     /// Whether the queue is open, as of its calendar's last opening or closing.
     pub open: bool,

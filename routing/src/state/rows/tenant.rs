@@ -58,7 +58,7 @@ pub(crate) struct TenantRows {
     /// The time of the next sweep for unused idempotency windows, if one is scheduled.
     pub expire_at_ms: Option<Millis>,
     pub resources: ChunkedMap<ResourceId, Resource>,
-    /// The number of resource changes so far.
+    /// The number of changes to the tenant's configuration resources so far.
     pub resources_version: u64,
     pub keys: Arc<Keys>,
     /// The state of round robin and weighted scheduling, so that a new leader continues where the last one stopped.
@@ -67,7 +67,7 @@ pub(crate) struct TenantRows {
     pub audit: Arc<AuditChain>,
     /// Incomplete uploads.
     pub uploads: Arc<BTreeMap<FileId, Upload>>,
-    /// The size of all files, including incomplete uploads.
+    /// The total size in bytes of the tenant's files, including incomplete uploads.
     pub files_bytes: u64,
     /// Each agent's unread mentions, oldest first.
     pub mentions: Arc<BTreeMap<AgentId, Vec<Mention>>>,
@@ -75,15 +75,15 @@ pub(crate) struct TenantRows {
     pub next_outbound_ms: Arc<BTreeMap<QueueId, Millis>>,
 }
 
-/// The facts of an automatic offer that later choices depend on.
+/// The details of an automatic offer that advance round-robin and weighted scheduling.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct OfferTurn {
     pub queue: QueueId,
-    /// The agent, if the queue uses round robin.
+    /// The agent who received the offer, if the queue uses round-robin assignment.
     pub agent: Option<AgentId>,
     /// The queue's weight, if queues are served by weight.
     pub weight: Option<u32>,
-    /// Whether the conversation was served first regardless of the weights.
+    /// Whether the conversation was expedited, and so was served first regardless of the queues' weights.
     pub expedited: bool,
 }
 
@@ -104,7 +104,8 @@ impl TenantRows {
         }
     }
 
-    /// Records since when the rings of a queue are shared. `before` and `after` have one bit per ring.
+    /// Records the time at which each ring (tier of agents) was lent to a queue. `before` and `after` are bitmasks of
+    /// the rings that are lent before and after the change.
     pub(crate) fn record_shared_rings(&mut self, queue: QueueId, before: u8, after: u8, at_ms: Millis) {
         for ring in (0..8).filter(|ring| (before ^ after) >> ring & 1 == 1) {
             let since_ms = &mut Arc::make_mut(&mut self.turns).shared_since_ms;

@@ -51,7 +51,7 @@ impl RoutingRequirements {
 /// A conversation's pending offers, preferred and previous agents, and exclusions.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Offers {
-    /// The agents with a parallel offer, other than the one stored in the stage, in ascending order.
+    /// The other agents who received the offer in parallel with the first agent, sorted by ID.
     pub also_offered: ThinVec<AgentId>,
     pub terms: OfferTerms,
     pub only: Option<AgentId>,

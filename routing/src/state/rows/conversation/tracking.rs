@@ -1,7 +1,7 @@
-//! The part of a conversation's row that tracks its queueing, its waits and the delivery of its messages.
+//! The part of a conversation's row that tracks its queueing, its waiting times and the delivery of its messages.
 //!
-//! The row has room for only one more pointer, so these share a box. The box is dropped when it holds nothing but defaults, so that
-//! equal histories give equal bytes.
+//! These fields share one box to keep the row small. The box is dropped when it holds only defaults, so that equal
+//! states serialize to equal bytes.
 
 use serde::{Deserialize, Serialize};
 
@@ -31,7 +31,8 @@ pub(crate) struct Queueing {
     pub awaits_opening: bool,
     /// A preferred agent who was skipped because they could not take the conversation in time.
     pub skipped_agent: Option<AgentId>,
-    /// Time that does not count as waiting: snoozed, closed before a reopening, or outside business hours.
+    /// The milliseconds that do not count as waiting, because the conversation was snoozed, closed before a reopening,
+    /// or outside business hours.
     pub excluded_ms: u64,
     /// When the current snooze began.
     pub snoozed_since_ms: Option<Millis>,
@@ -44,17 +45,17 @@ pub(crate) struct Queueing {
 pub(crate) struct Delivery {
     /// The address that the customer last wrote from, or `None` if they use a direct connection such as web chat.
     pub reach: Option<ChannelAddress>,
-    /// The provider's ids of the latest inbound messages.
+    /// The channel provider's IDs of the latest inbound messages, used to detect redeliveries.
     pub received: Vec<ProviderId>,
-    /// The provider's ids of the latest outbound messages.
+    /// The channel provider's IDs of the latest outbound messages, each with its transcript sequence number.
     pub sent: Vec<(ProviderId, Seq)>,
     /// Delivery receipts that arrived before the provider's response with the message id.
     pub early: Vec<(ProviderId, DeliveryStatus)>,
-    /// Messages that did not reach the customer.
+    /// The transcript sequence numbers of messages that did not reach the customer.
     pub failed: Vec<Seq>,
-    /// When the last message was written, if a participant is reached through a channel.
+    /// The time of the last message, or 0 if no participant uses an external channel such as email or SMS.
     pub last_message_ms: Millis,
-    /// The latest automatic replies.
+    /// The sequence numbers and authors of the latest automatic replies, such as out-of-office emails.
     pub automatic_replies: Vec<(Seq, Author)>,
     pub outbox: Outbox,
 }

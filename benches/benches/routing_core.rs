@@ -88,7 +88,7 @@ fn cpu_time() -> Duration {
 
 const FEW: usize = 1_000;
 const MANY: usize = 100_000;
-/// The number of slots freed at once in the batched benchmarks.
+/// The number of conversations that are ended at once to free agent capacity in the batched benchmarks.
 const BATCH: usize = 1_000;
 
 /// Returns the CPU time that the queue manager needs to make `decisions` decisions in batches.
@@ -105,7 +105,8 @@ fn batched(shop: &mut ContactCenter, decisions: u64, explained: bool) -> Duratio
     spent.mul_f64(decisions as f64 / made as f64)
 }
 
-/// Frees one slot at a time and returns a histogram of the wall-clock time per decision, in nanoseconds.
+/// Repeatedly frees capacity for one conversation and times the routing decision that fills it. Returns a histogram of
+/// the wall-clock time per decision, in nanoseconds.
 fn singly(shop: &mut ContactCenter, decisions: usize, explained: bool) -> Histogram<u64> {
     let mut nanos =
         Histogram::new_with_bounds(1, 60_000_000_000, 3).expect("the histogram bounds and precision are valid");

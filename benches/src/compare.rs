@@ -16,8 +16,8 @@ use statistics::{Mean, by_chance, holm, of_runs, of_series};
 
 /// The exit code used when at least one metric is significantly worse in B than in A.
 const EXIT_WORSE: u8 = 1;
-/// The minimum number of runs on each side for treating each run as one observation. With fewer runs, their intervals
-/// are compared instead.
+/// The minimum number of runs that both sides of a comparison need for each run to count as one observation. With fewer
+/// runs, the reporting intervals within the runs are the observations.
 const RUNS_FOR_WHOLES: usize = 3;
 /// The minimum number of intervals needed to compare a time series.
 const INTERVALS_MIN: usize = 10;

@@ -169,7 +169,7 @@ pub(crate) struct Report {
     pub abandonment: Option<f64>,
     /// The mean number of waiting conversations during the measurement period, as counted by the generator.
     pub waiting_mean: f64,
-    /// The mean fraction of agent slots in use during the measurement period.
+    /// The mean fraction of the agents' total conversation capacity that was in use during the measurement period.
     pub occupancy: f64,
     pub prediction: Option<Prediction>,
     pub intervals: Vec<Interval>,

@@ -393,7 +393,8 @@ impl RunContext {
         Ok(LoadSource::Alone(Box::new(world), heard))
     }
 
-    /// Builds the run description for generators. The coordinator fills in `generator` and `of`.
+    /// Builds the run description that is sent to each load generator. The coordinator later fills in the recipient's
+    /// index and the number of generators.
     fn welcome(&self, job: &Job) -> Welcome {
         Welcome {
             generator: 0,

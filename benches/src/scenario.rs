@@ -21,9 +21,9 @@ pub(crate) struct Scenario {
     pub name: String,
     pub about: String,
     pub seed: u64,
-    /// The length of the warm-up, which precedes the measurement period.
+    /// The length of the warm-up that precedes the measurement period, in milliseconds.
     pub warm_up_ms: u64,
-    /// The length of the measurement period.
+    /// The length of the measurement period, in milliseconds.
     pub length_ms: u64,
     /// The maximum time to wait for outstanding responses and deliveries after the measurement period.
     pub settle_ms: u64,
@@ -58,8 +58,8 @@ pub(crate) struct QueuePlan {
     pub name: String,
     pub tenant: usize,
     pub auto_accept: bool,
-    /// The queue's `order` setting. Like the two fields that follow, it is copied unchanged into the generated tenant
-    /// file.
+    /// The queue's `order` setting, which determines which waiting conversation is served first. It is copied unchanged
+    /// into the generated tenant file.
     pub order: Option<String>,
     pub assignment_method: Option<String>,
     pub offer_timeout: Option<String>,
@@ -77,15 +77,15 @@ pub(crate) struct AgentPlan {
     /// Whether these agents are supervisors, who can follow every conversation in their tenant.
     pub supervisor: bool,
     pub concurrency: usize,
-    /// The time from receiving an offer to accepting it.
+    /// The time from receiving an offer to accepting it, in milliseconds.
     pub accept: Distribution,
-    /// The time from assignment to closing or transferring the conversation.
+    /// The time from assignment to closing or transferring the conversation, in milliseconds.
     pub handle: Distribution,
-    /// The time spent on wrap-up after a conversation, or `None` if the group has no wrap-up time.
+    /// The time spent on wrap-up after a conversation, in milliseconds, or `None` if the group has no wrap-up time.
     pub wrap_up: Option<Distribution>,
     /// The number of messages that an agent sends per conversation.
     pub messages: Distribution,
-    /// The time between an agent's messages.
+    /// The time between an agent's messages, in milliseconds.
     pub think: Distribution,
     /// The size of a message's text, in bytes.
     pub bytes: Distribution,
@@ -109,7 +109,7 @@ pub(crate) struct CustomerPlan {
     pub messages: Distribution,
     pub think: Distribution,
     pub bytes: Distribution,
-    /// How long a customer connects before starting the conversation.
+    /// The time between a customer connecting and starting the conversation, in milliseconds.
     pub connect_ahead_ms: u64,
     pub reconnect_every: Option<Distribution>,
 }

@@ -1,5 +1,5 @@
-//! A synthetic contact center with busy agents and long queues. It drives the queue manager with views and events,
-//! without a state machine.
+//! A synthetic contact center with busy agents and long queues. It feeds agent and conversation updates directly to the
+//! queue manager, without the routing state machine.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -381,7 +381,7 @@ impl ContactCenter {
         }));
     }
 
-    /// Picks a random agent `slots` times and ends one of that agent's conversations, if there is one.
+    /// Frees agent capacity by ending up to `slots` conversations, each from a randomly picked agent.
     pub(crate) fn free(&mut self, slots: usize) {
         for _ in 0..slots {
             let one = self.dice.below(self.supplies.len());

@@ -154,8 +154,9 @@ impl FullStack {
         made
     }
 
-    /// Returns the CPU time to make, explain, apply and observe `decisions` decisions. Closing conversations to free
-    /// slots is not timed.
+    /// Returns the CPU time for `decisions` routing decisions. It covers making and explaining each decision, applying
+    /// it to the state, and passing the resulting events to the queue manager. Closing conversations to free capacity
+    /// is not timed.
     pub(crate) fn circle(&mut self, decisions: u64) -> Duration {
         let (mut spent, mut made) = (Duration::ZERO, 0);
         while made < decisions {

@@ -1,5 +1,5 @@
-//! Executes one run: sends the scheduled messages, waits for them to settle, and samples CPU time and metrics before
-//! and after.
+//! Executes one run of the message benchmark: sends the scheduled messages, waits for their acknowledgment and
+//! delivery, and samples CPU time and metrics before and after.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -17,7 +17,8 @@ use super::schedule::{Arrivals, Schedule};
 use crate::machine::{CpuTimes, Memory, load_average};
 use crate::modes::series::{Growth, HOUR_S};
 
-/// The backlog of unsettled messages at which a run is aborted, in seconds of traffic at the run's rate.
+/// The backlog of unacknowledged or undelivered messages at which a run is aborted, in seconds of traffic at the run's
+/// rate.
 const BEHIND_MAX_S: f64 = 3.0;
 /// The time past the end of the schedule after which a lagging sender aborts the run.
 const LATE_MAX: Duration = Duration::from_secs(2);

@@ -25,10 +25,11 @@ use super::drive::{say, settle};
 use super::fixture::{Current, MessageFixture, Population};
 use super::recorder::{Recorder, Window};
 
-/// The number of conversations per customer and per agent.
+/// The number of conversations that each customer and each agent takes part in.
 const CONVERSATIONS_EACH: usize = 32;
 const BYTES: usize = 200;
-/// The number of uncounted waves, which let both sides send and Callgrind instrument the code.
+/// The number of warm-up rounds of messages, whose instructions are not counted. They let Callgrind instrument the code
+/// that customers' and agents' messages run through.
 const WARM_UP_WAVES: usize = 3;
 
 /// The separately reported parts of the message path, as `(label, function)`. A function's count includes its callees.

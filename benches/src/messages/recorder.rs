@@ -100,8 +100,8 @@ impl Recorder {
         }
     }
 
-    /// Calls `act` with the ledger of the sender's conversation and updates the count of unsettled messages. Returns
-    /// `None` for an unknown sender.
+    /// Calls `act` with the delivery ledger of the sender's conversation, and updates the count of messages that await
+    /// acknowledgment or delivery. Returns `None` for an unknown sender.
     fn with<T>(&mut self, sender: usize, act: impl FnOnce(&mut DeliveryLedger) -> T) -> Option<T> {
         let account = self.conversations.get_mut(sender / 2)?;
         let before = account.open();

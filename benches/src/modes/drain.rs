@@ -130,7 +130,7 @@ struct Receipt {
 }
 
 /// Starts the backlog's conversations over REST, without keeping the customers connected. Returns each conversation's
-/// log timestamp in milliseconds.
+/// start time as recorded by the cluster, in Unix milliseconds.
 async fn fill(args: &DrainArgs, stage: &RunFixture, nonce: u32) -> Result<Vec<u64>> {
     let http = client()?;
     let starting = futures::stream::iter(0..args.backlog as u32).map(|number| {

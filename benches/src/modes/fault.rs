@@ -93,14 +93,15 @@ pub(crate) struct FaultArgs {
 struct InjectedFault {
     node: u64,
     calm_from_us: u64,
-    /// The time just before the fault was injected.
+    /// The time just before the fault was injected, in microseconds since the traffic started.
     at_us: u64,
-    /// The time just after the signal was sent, or `at_us` for a restart. Only messages sent from then on are used to
-    /// measure failover.
+    /// The time just after the signal was sent to the node, in microseconds since the traffic started. It equals
+    /// `at_us` for a restart. Only messages sent from then on are used to measure failover.
     done_us: u64,
-    /// The time at which the node was running again and had caught up.
+    /// The time at which the node was running again and had caught up, in microseconds since the traffic started.
     back_us: u64,
-    /// The time at which the load was steady again and preparation for the next fault began.
+    /// The time at which the load was steady again and preparation for the next fault began, in microseconds since the
+    /// traffic started.
     until_us: u64,
     /// The shards that the node led before the fault.
     led: Vec<u32>,

@@ -61,8 +61,8 @@ pub(super) struct Clients {
     pub urls: Vec<String>,
     pub pairs: Vec<Pair>,
     pub agents: Vec<Member>,
-    /// The supervisors who follow the first conversation. Their events carry agent numbers that continue after the last
-    /// agent's.
+    /// The supervisors who follow the first conversation. In client events, they are numbered as agents, starting after
+    /// the last real agent.
     pub listeners: Vec<Member>,
 }
 

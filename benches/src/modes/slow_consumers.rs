@@ -37,7 +37,8 @@ const BYTES_PER_S: f64 = 300e3;
 const FOLLOWED_MAX: usize = 256;
 /// The memory growth allowed per slow client, in MiB. It is twice the default limit on a socket's queued output.
 const GROWTH_PER_CLIENT_MIB: f64 = 2.0;
-/// The fixed memory growth allowed for all nodes beyond their growth in the first phase, in MiB.
+/// The fixed part of the nodes' allowed memory growth while clients stall, in MiB. It is added to their growth in the
+/// baseline phase and to an allowance per slow client.
 const GROWS_MIB: f64 = 48.0;
 /// The warm-up time before the first phase.
 const WARM_UP: Duration = Duration::from_secs(3);

@@ -20,11 +20,11 @@ const MOMENTS: u32 = 120;
 pub(crate) struct Prediction {
     /// The mean number of arriving customers per second.
     pub arrivals_per_s: f64,
-    /// The mean time for which a customer occupies an agent slot, in seconds.
+    /// The mean time for which a conversation counts against an agent's capacity, in seconds.
     pub service_s: f64,
     /// The mean time that a customer waits before abandoning, in seconds. 0 means that customers never abandon.
     pub patience_s: f64,
-    /// The total number of agent slots.
+    /// The number of conversations that all agents can handle at once.
     pub places: f64,
     pub wait_probability: f64,
     pub wait_s: f64,
@@ -92,7 +92,7 @@ impl ModelDistributions<'_> {
         self.customers().map(rate).sum()
     }
 
-    /// Returns the number of agent slots permanently occupied by standing conversations.
+    /// Returns the number of conversations that stay open for the whole run and so permanently use agent capacity.
     fn held(&self) -> f64 {
         let held = |customers: &crate::scenario::CustomerPlan| match customers.comes {
             ArrivalPattern::Standing { count, .. } => count,
@@ -101,7 +101,8 @@ impl ModelDistributions<'_> {
         self.customers().map(held).sum::<usize>() as f64
     }
 
-    /// Returns the number of agent slots available to arriving customers.
+    /// Returns the number of arriving customers that the agents can serve at once, excluding the capacity used by
+    /// conversations that stay open for the whole run.
     fn places(&self) -> f64 {
         let all: usize = self.agents().map(|agents| agents.count * agents.concurrency).sum();
         (all as f64 - self.held()).max(0.0)
@@ -180,7 +181,8 @@ impl ModelDistributions<'_> {
 
 /// Predicts the queueing metrics of `scenario` with its arrival rates multiplied by `scale`.
 ///
-/// Returns `None` if no customers arrive, or if a pool with arrivals has no free slots or no steady state.
+/// Returns `None` if no customers arrive, or if they arrive at a group of queues that has no free agent capacity or no
+/// steady state.
 pub(crate) fn predict(scenario: &Scenario, scale: f64) -> Option<Prediction> {
     let (from_s, length_s) = (scenario.warm_up_ms as f64 / 1e3, scenario.length_ms as f64 / 1e3);
     let target_s = scenario.service_level_ms as f64 / 1e3;

@@ -30,8 +30,8 @@ pub(crate) enum Purpose {
     Other,
 }
 
-/// A change of conversation state seen in the transcript. Only distributed runs report these, because another generator
-/// may simulate the other side.
+/// A change of conversation state seen in the transcript. It is reported only in distributed runs, where the customer
+/// and the agent may be simulated by different generators.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Turn {
     Joined,

@@ -72,7 +72,7 @@ pub(crate) struct Generator {
     pub cpu: f64,
     /// The generator's resident memory, in MiB.
     pub mib: f64,
-    /// The generator's schedule lag in the last interval.
+    /// The delay between the intended and actual times of the generator's actions in the last interval.
     pub lag: Option<Summary>,
 }
 

@@ -128,7 +128,7 @@ pub(crate) struct Interval {
     pub counts: BTreeMap<String, u64>,
     /// The number of waiting conversations at the end of the interval, as counted by the generator.
     pub waiting: u64,
-    /// The number of agent slots in use at the end of the interval.
+    /// The number of conversations that count against the agents' capacity at the end of the interval.
     pub busy: u64,
 }
 
@@ -236,9 +236,10 @@ impl Open {
 /// The latency histograms and event counts of a run. All times are in microseconds since the start of the run.
 pub(crate) struct Record {
     interval_us: u64,
-    /// The start of the measurement period. Only samples intended within the period count toward the totals.
+    /// The start of the measurement period, in microseconds since the start of the run. Only operations that were
+    /// scheduled to start within the period count toward the totals.
     from_us: u64,
-    /// The exclusive end of the measurement period.
+    /// The exclusive end of the measurement period, in microseconds since the start of the run.
     until_us: u64,
     whole: [Histogram<u64>; MEASURES.len()],
     open: VecDeque<Open>,
@@ -365,7 +366,8 @@ impl Record {
             .or_default() += 1;
     }
 
-    /// Sets the numbers of waiting conversations and busy agent slots for the interval that contains `at_us`.
+    /// Sets the number of waiting conversations, and the number that agents are handling (`busy`), for the interval
+    /// that contains `at_us`.
     pub(crate) fn level(&mut self, at_us: u64, waiting: u64, busy: u64) {
         let at = self.interval(at_us);
         (self.intervals[at].waiting, self.intervals[at].busy) = (waiting, busy);
@@ -381,15 +383,15 @@ impl Record {
         self.totals[count as usize]
     }
 
-    /// Returns the summary of `measure` for the interval that contains `at_us`, or `None` if that interval is closed or
-    /// has no samples.
+    /// Returns the summary of `measure` for the interval that contains `at_us`, or `None` if that interval has no
+    /// samples or is too old to still have its histogram.
     pub(crate) fn at(&self, measure: Measure, at_us: u64) -> Option<Summary> {
         let at = ((at_us / self.interval_us) as usize).checked_sub(self.closed)?;
         self.open.get(at)?.histograms[measure as usize].as_ref().map(Into::into)
     }
 
     /// Serializes the histograms of `measures` for the interval that contains `at_us`. The result is empty unless that
-    /// interval is open.
+    /// interval is recent enough to still accept samples.
     pub(crate) fn packed_at(&self, measures: &[Measure], at_us: u64) -> Packed {
         let at = ((at_us / self.interval_us) as usize).checked_sub(self.closed);
         let Some(open) = at.and_then(|at| self.open.get(at)) else {

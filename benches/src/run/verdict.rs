@@ -16,7 +16,8 @@ const LATE_SHARE_MAX: f64 = 0.2;
 const FULL: f64 = 0.95;
 /// The largest fraction of a saturated machine's cores that unrelated processes may use in a valid run.
 const OTHERS_SHARE_MAX: f64 = 0.2;
-/// The generator's largest allowed share of the CPU time used by it and the nodes on a saturated machine.
+/// The largest fraction of the combined CPU time of the generator and the nodes that the generator may use on a
+/// saturated machine.
 const OWN_SHARE_MAX: f64 = 0.5;
 
 /// Returns the reasons why the generator or its machine, rather than the cluster, may have limited the results. An

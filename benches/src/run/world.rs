@@ -37,7 +37,7 @@ use schedule::{Layout, Schedule, Share, Times};
 
 /// The maximum number of concurrent customers per generator. Further arrivals are dropped and counted.
 const CUSTOMERS_MAX: usize = 200_000;
-/// How long to wait for all standing conversations to be assigned before a run starts.
+/// How long to wait, before a run starts, for the assignment of the conversations that stay open for the whole run.
 pub(super) const STANDING_WAIT: Duration = Duration::from_secs(180);
 /// The maximum number of lost messages that a report lists individually.
 const LOST_NAMED_MAX: usize = 20;
@@ -47,7 +47,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(100);
 /// An action that the simulation performs at a scheduled time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Task {
-    /// Takes the arrivals that are due from the schedule.
+    /// Fetches the customer arrivals that are due and schedules their conversations.
     Comes,
     Start(u32),
     LosesPatience(u32),
@@ -56,7 +56,7 @@ pub(super) enum Task {
     Accept(u32, u64),
     HandleOver(u32, u64),
     WrapUpOver(u32, usize, u64),
-    /// Sends the next scheduled message in one of the standing conversations of this customer class.
+    /// Sends the next scheduled message in one of the long-lived conversations of the customer class with this index.
     Talk(usize),
     Break(usize),
     Back(usize),
@@ -97,8 +97,8 @@ pub(super) struct Conversation {
     transferred: bool,
     /// The index of the agent who holds the offer or assignment, and its epoch.
     owner: Option<(usize, Epoch)>,
-    /// The log timestamp of the latest assignment to a local agent, in milliseconds. In a distributed run, earlier
-    /// messages are excluded from that agent's delivery latency.
+    /// The time of the latest assignment to one of this generator's agents, in Unix milliseconds as recorded by the
+    /// cluster. In a distributed run, earlier messages are excluded from that agent's delivery latency.
     owned_ms: Option<u64>,
     /// Whether the customer has seen the conversation's closing entry, or the conversation failed to start.
     saw_end: bool,
@@ -115,11 +115,12 @@ pub(super) struct Agent {
     pub id: usize,
     pub plan: usize,
     pub tenant: usize,
-    /// The index of the agent's group, which consists of the agents with the same plan and tenant.
+    /// The index of the agent's group, which consists of the agents with the same tenant and the same definition in the
+    /// scenario.
     pub group: usize,
     pub client: Client,
     pub available: bool,
-    /// The numbers of the conversations that occupy the agent's slots: offered, assigned or in wrap-up.
+    /// The numbers of the conversations that count against the agent's capacity: offered, assigned or in wrap-up.
     pub has: Vec<u32>,
     pub broke_us: Option<u64>,
 }
@@ -133,7 +134,8 @@ pub(super) struct Class {
     /// The index of the customers' queue, unique across all tenants.
     queue: usize,
     standing: Vec<u32>,
-    /// The remaining send times of messages in the standing conversations.
+    /// The remaining send times of messages in this class's long-lived conversations, in seconds since the start of the
+    /// run.
     talk: Times,
     /// The number of send times taken from `talk` so far.
     talked: u64,
@@ -233,7 +235,7 @@ pub(super) struct World {
     pub(super) tenants: Vec<Tenant>,
     pub(super) wire: EventSender,
     pub(super) agents: Vec<Agent>,
-    /// The number of free slots in each agent group.
+    /// The number of further conversations that each agent group has capacity for.
     pub(super) free: Vec<i64>,
     classes: Vec<Class>,
     schedule: Schedule,
@@ -376,8 +378,8 @@ impl World {
     ///
     /// # Errors
     ///
-    /// Returns an error if the run is aborted, the standing conversations are not assigned in time, or the event
-    /// channel or coordinator disconnects.
+    /// Returns an error if the run is aborted, the conversations opened before the run are not assigned in time, or the
+    /// event channel or coordinator disconnects.
     pub(super) fn play(mut self, news: &Receiver<WorldEvent>) -> Result<WorldResult> {
         let planned_us = self.until_us;
         self.gather_standing(news)?;

@@ -157,8 +157,8 @@ impl Schedule {
     }
 }
 
-/// Reads the arrival process `{ kind = "…", … }` at `key`, adding any errors to `mistakes`. Trace files are resolved
-/// relative to `folder`. Returns `None` if the key is absent or unusable.
+/// Reads the arrival process `{ kind = "…", … }` at `key`, adding any validation problems to `errors`. Trace files are
+/// resolved relative to `folder`. Returns `None` if the key is absent or unusable.
 pub(crate) fn read(
     reader: &mut Reader<'_>,
     key: &'static str,
@@ -292,8 +292,8 @@ fn trace(table: &mut Reader<'_>, folder: &std::path::Path, errors: &mut InputErr
     Some(times)
 }
 
-/// Reads the percentage at `key` and returns it as a fraction, or 0 if the key is absent. A value above 100 adds an
-/// error to `mistakes`.
+/// Reads the percentage at `key` and returns it as a fraction, or 0 if the key is absent. A value above 100 is reported
+/// in `errors`.
 pub(crate) fn share(reader: &mut Reader<'_>, key: &'static str, errors: &mut InputErrors) -> f64 {
     let percent = optional(reader, key, Unit::Number, errors).unwrap_or(0.0);
     if percent > 100.0 {

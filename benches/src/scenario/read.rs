@@ -129,7 +129,8 @@ fn check_whole(scenario: &Scenario, errors: &mut InputErrors) {
     }
 }
 
-/// Reads the required `name` key, and checks that it uses only allowed characters and differs from all `others`.
+/// Reads the required `name` key, and checks that it uses only allowed characters and is not among the existing names
+/// in `others`.
 fn name_of<'a>(reader: &mut Reader<'_>, others: impl Iterator<Item = &'a str>, errors: &mut InputErrors) -> String {
     let name = reader.required_text("name", errors).unwrap_or_default();
     let plain = |c: char| c.is_ascii_alphanumeric() || "-_.".contains(c);
@@ -252,7 +253,7 @@ fn skills(reader: &mut Reader<'_>, tenant: usize, scenario: &Scenario, errors: &
     skills
 }
 
-/// Reads the distribution at `key`, defaulting to the constant `absent`.
+/// Reads the distribution at `key`. If the key is missing, returns a constant distribution with the value of `absent`.
 fn drawn(
     reader: &mut Reader<'_>,
     key: &'static str,

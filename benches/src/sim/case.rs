@@ -49,7 +49,7 @@ pub(super) struct Run {
 }
 
 /// The parameters shared by all customer classes: the service rate µ, the abandonment rate θ, the number of agents and
-/// the slots per agent.
+/// the number of concurrent conversations per agent.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Rates {
     pub mu: f64,

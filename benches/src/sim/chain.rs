@@ -55,7 +55,7 @@ pub(super) struct TwoClasses {
     pub wait: [f64; 2],
     pub wait_probability: [f64; 2],
     pub queue: [f64; 2],
-    /// The fraction of busy slots in each agent group.
+    /// The fraction of each agent group's conversation capacity that is in use.
     pub occupancy: [f64; 2],
 }
 

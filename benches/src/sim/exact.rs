@@ -47,8 +47,8 @@ impl Station {
         self.theta > 0.0 || self.lambda < self.capacity()
     }
 
-    /// Returns the stationary probabilities that all servers are busy and k customers wait, relative to k = 0. The
-    /// negligible tail is omitted.
+    /// Returns, at index k, the steady-state probability that all servers are busy and k customers wait, divided by the
+    /// probability for k = 0. Negligible values at the end are omitted.
     fn queue_weights(&self) -> Vec<f64> {
         let mut weights = vec![1.0];
         let mut last = 1.0;

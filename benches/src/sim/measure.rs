@@ -56,7 +56,7 @@ struct Batch {
     /// The time integral of the total queue length, as counted by the routing state.
     queue: f64,
     classes: Vec<ClassSums>,
-    /// The time integral of each agent group's busy slots.
+    /// The time integral of the number of conversations that each agent group is handling.
     busy: Vec<f64>,
 }
 
@@ -76,7 +76,7 @@ pub(super) enum Quantity {
     Queue(Option<usize>),
     /// One class's share of the mean queue length, `E[Qᵢ] / E[Q]`.
     QueueShare(usize),
-    /// The fraction of an agent group's slots that are busy.
+    /// The fraction of an agent group's conversation capacity that is in use.
     Occupancy(usize),
     /// The residual of Little's law, `E[Qᵢ] − λᵢE[Wᵢ]`, which is 0 under any policy (Little 1961).
     LittlesLaw(usize),

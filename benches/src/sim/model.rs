@@ -14,8 +14,8 @@ use routing::settings::{
 };
 use routing::simulation::{Arrival, Input, InputKind, Patience, Service, World};
 
-/// The number of simulated milliseconds per unit of model time. It makes rounding negligible, while the state's
-/// 15-minute reporting intervals (9 units) stay cheap to process.
+/// The number of simulated milliseconds per unit of model time. It is large enough to make rounding negligible, and
+/// small enough that the routing state's 15-minute reporting intervals (9 units each) add little work.
 pub(super) const TICKS: f64 = 100_000.0;
 /// The time at which a simulation starts, in units of model time.
 pub(super) const START: f64 = 10.0;
@@ -24,7 +24,7 @@ pub(super) const START: f64 = 10.0;
 #[derive(Clone, Debug)]
 pub(super) struct Class {
     pub rate: Rate,
-    /// The service rate per slot, which is the reciprocal of the mean handle time.
+    /// The service rate of one conversation, which is the reciprocal of the mean handle time.
     pub mu: f64,
     /// The abandonment rate per waiting customer, or 0 for no abandonment.
     pub theta: f64,
@@ -96,7 +96,7 @@ fn ticks(time: f64) -> u64 {
 }
 
 impl Model {
-    /// Returns the total number of slots in an agent group.
+    /// Returns the number of conversations that an agent group can handle at once.
     pub(super) fn slots(&self, group: usize) -> f64 {
         let group = &self.groups[group];
         f64::from(group.agents) * f64::from(group.slots)

@@ -1,8 +1,11 @@
 //! Hosted bots, which answer customers with a flow or a webhook.
 //!
-//! Each bot is a subscription on the shard's leader. It signs the bot's agent in, and submits a [`turn`] to the actor
-//! of each of the bot's conversations that has changed. No checkpoint is needed, because a turn stores the bot's
-//! position together with its messages ([`routing::turn`]). A new leader examines each conversation once and continues.
+//! Each bot runs as an event subscription on the leader of its tenant's shard. It signs in the agent account that
+//! represents the bot. Whenever one of the bot's conversations changes, it submits a [`turn`] to that conversation's
+//! actor.
+//!
+//! No checkpoint is needed, because a turn stores the bot's progress together with its messages ([`routing::turn`]). A
+//! new leader examines each conversation once and continues.
 
 pub mod flow;
 pub(crate) mod talk;
@@ -146,7 +149,8 @@ impl BotHost {
         self.read(|tenant| tenant.involves(bot, conversation)) == Some(true)
     }
 
-    /// Updates `hosted` to the bot called `name`, and signs out an agent that the cluster no longer runs.
+    /// Sets `hosted` to the agent ID of the hosted bot called `name`, if there is one. Signs out the agent previously
+    /// in `hosted` if it is no longer a hosted bot.
     fn find_agent(&self, name: &str, hosted: &mut Option<AgentId>) {
         let found = self.read(|tenant| tenant.agent_named(name).filter(|agent| tenant.is_hosted_bot(*agent)));
         let previous = std::mem::replace(hosted, found.flatten());
@@ -170,8 +174,8 @@ impl BotHost {
         }
     }
 
-    /// Submits a turn after each change and at each deadline, for as long as the bot has the conversation. Returns the
-    /// conversation's ID.
+    /// Runs a bot turn whenever the conversation changes or a timer expires, for as long as the bot handles the
+    /// conversation. Returns the conversation's ID.
     async fn serve(
         &self,
         bot: AgentId,

@@ -22,15 +22,15 @@ const RESULTS_MAX: usize = 3;
 /// How long an unused index stays in memory.
 const INDEX_TTL: Duration = Duration::from_secs(3_600);
 
-/// The versions of a tenant's articles, and their index.
+/// A search index of a tenant's articles, paired with the article versions from which it was built.
 type VersionedIndex = (Arc<[u64]>, Arc<Index>);
 
 /// A cache of each tenant's article index. Clones share their entries.
 #[derive(Clone)]
 pub struct KnowledgeBase {
-    /// Indexes that were recently checked against the articles.
+    /// Each tenant's search index, if it was recently confirmed to be up to date.
     current: TtlCache<TenantId, Arc<Index>>,
-    /// The last index that was built, which is reused while the versions are the same.
+    /// Each tenant's most recently built search index, which is reused until an article changes.
     built: TtlCache<TenantId, VersionedIndex>,
 }
 

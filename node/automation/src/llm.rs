@@ -40,7 +40,8 @@ const CALLS_PER_CUSTOMER_MAX: u32 = 50;
 const TRACKED_CUSTOMERS_MAX: u64 = 50_000;
 const DAY_MS: u64 = 24 * 3_600_000;
 
-/// A day since the Unix epoch, and a customer.
+/// The key for a customer's daily count of model calls: the number of days since the Unix epoch, the tenant and the
+/// customer.
 type CustomerDay = (u64, TenantId, CustomerId);
 
 /// The number of model calls that each customer has caused on this node.
@@ -57,7 +58,7 @@ static CUSTOMER_CALLS: LazyLock<Cache<CustomerDay, Arc<AtomicU32>>> = LazyLock::
 struct DailyUsage {
     day: u64,
     calls: u32,
-    /// The number of the last feed item that was processed.
+    /// The sequence number of the last processed item in the tenant's event feed.
     read: u64,
 }
 

@@ -32,9 +32,9 @@ use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-/// The handle time that is assumed until the queue has observed one.
+/// The time that agents are assumed to spend on a conversation until the queue has measured it, in milliseconds.
 const DEFAULT_HANDLE_TIME_MS: u64 = 300_000;
-/// The retry delay when the reply queue has no spare capacity.
+/// The retry delay when the queue that handles a campaign's replies has no spare capacity, in milliseconds.
 const BUSY_RETRY_MS: u64 = 5_000;
 const MINUTE_MS: u64 = 60_000;
 

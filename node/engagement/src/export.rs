@@ -114,7 +114,8 @@ pub struct EmailTranscriptRequest {
     pub address: Option<String>,
 }
 
-/// The period during which a reply to an emailed transcript continues that email's conversation, in the same queue.
+/// How long a customer's reply to an emailed transcript is added to the conversation that sent the email, in
+/// milliseconds.
 const REPLY_WINDOW_MS: u64 = 7 * 24 * 3_600_000;
 
 /// Emails the conversation's transcript to the customer.

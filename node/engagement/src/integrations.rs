@@ -28,14 +28,16 @@ use utoipa::ToSchema;
 const CONCURRENT_REQUESTS_MAX: usize = 16;
 /// The maximum number of cards that a lookup returns.
 const CARDS_MAX: usize = 50;
-/// How long an unused integration keeps its concurrency limit. Must be longer than any request.
+/// How long the semaphore that limits an integration's concurrent requests stays cached while unused. Must be longer
+/// than any request.
 const PERMITS_TTL: Duration = Duration::from_secs(600);
 
 /// A cache of integration clients. Clones share their entries.
 #[derive(Clone)]
 pub struct Integrations {
     loaded: ResourceCache<IntegrationClient>,
-    /// Outlives `loaded`, so that requests in flight still count after a reload.
+    /// The semaphore that limits each integration's concurrent requests. It is cached longer than the client, so that
+    /// requests in flight still count after the client is reloaded.
     permits: ResourceCache<Semaphore>,
 }
 
@@ -118,7 +120,7 @@ async fn load(state: &AppState, tenant: TenantId, name: &str) -> Result<Arc<Inte
 /// unverified.
 ///
 /// Attributes from tokens and staff take precedence, then the stored contact, then values that the customer entered.
-/// The last are unverified, because a customer can enter another person's address.
+/// Customer-entered values are unverified, because a customer can enter another person's address.
 pub(crate) async fn customer(
     state: &AppState,
     tenant: TenantId,

@@ -47,7 +47,8 @@ const TUS_RESUMABLE: HeaderName = HeaderName::from_static("tus-resumable");
 const UPLOAD_OFFSET: HeaderName = HeaderName::from_static("upload-offset");
 const UPLOAD_LENGTH: HeaderName = HeaderName::from_static("upload-length");
 const UPLOAD_METADATA: HeaderName = HeaderName::from_static("upload-metadata");
-/// The maximum wait for the next chunk of a request body. Complete parts that arrived earlier stay stored.
+/// The maximum wait for the next chunk of an upload's request body. After a timeout, the file parts that were fully
+/// received remain stored.
 const UPLOAD_IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The lifetime of a signed download link, in seconds.
 const LINK_TTL_S: u64 = 3_600;

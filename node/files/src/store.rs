@@ -153,9 +153,9 @@ fn name(whose: &FileRef) -> String {
 /// A reader that downloads a file from the object store and decrypts it one part at a time.
 pub struct StoredFileReader {
     key: Cipher,
-    /// The file offset of the next part.
+    /// The offset of the next part to read, in bytes from the start of the unencrypted file.
     at: u64,
-    /// The total size of the file.
+    /// The total size of the unencrypted file, in bytes.
     bytes: u64,
     answer: Response,
     /// Encrypted bytes that have been received but not yet returned.

@@ -36,11 +36,12 @@ const CHANNEL: &str = "voice";
 pub(crate) const PHONE: &str = "phone";
 /// The conversation attribute that holds the dialed number.
 pub(crate) const DIALED: &str = "dialed";
-/// The attribute that puts a call on hold. Its value is the assignment's epoch, so a transfer ends the hold.
+/// The conversation attribute that puts a call on hold. Its value identifies the current assignment (its epoch), so a
+/// transfer ends the hold.
 const ON_HOLD: &str = "staff.on_hold";
-/// How long a call that was transferred from a phone is reserved for the target agent.
+/// How long a call that an agent transferred with their phone is reserved for the target agent, in milliseconds.
 const TRANSFER_WAIT_MS: u64 = 15_000;
-/// The delay before retrying a callback that the phone network could not connect.
+/// The delay before retrying a callback that the phone network could not connect, in milliseconds.
 const CALLBACK_RETRY_MS: u64 = 5 * 60_000;
 /// The transcript message that records that the agent and caller were connected. It is a symbol, so it needs no
 /// translation.
@@ -54,8 +55,8 @@ pub(crate) fn string_attribute<'v>(view: &'v ConversationView, name: &str) -> Op
     }
 }
 
-/// Returns the agents who should have a leg in the call, as `(agent, turn, role)`. The turn distinguishes successive
-/// offers or invitations to the same agent.
+/// Returns the agents who should be connected to the call, as `(agent, turn, role)`. `turn` is a number that
+/// distinguishes successive offers or invitations to the same agent.
 pub(crate) fn seats(view: &ConversationView) -> Vec<(AgentId, u64, SeatRole)> {
     let role = match view.phase {
         Phase::Offered => SeatRole::Offered,
@@ -100,7 +101,8 @@ fn stage(view: &ConversationView) -> CallStage {
     }
 }
 
-/// Returns a hash of the state that determines a call's plan. When it changes, the bridge should report again.
+/// Returns a hash of the call's stage, its agents and the caller's presence. A changed hash tells the telephony bridge
+/// to send a new report and fetch the desired call state.
 pub(crate) fn change_marker(view: &ConversationView) -> String {
     let matters = cluster::codec::encode(&(stage(view), seats(view), view.customer_present));
     format!("{:x}", xxhash_rust::xxh3::xxh3_64(&matters))
@@ -201,8 +203,8 @@ impl AuthenticatedLine {
         })
     }
 
-    /// Commits a command and ignores a rejection. A rejection means that another change came first, and the plan gives
-    /// the bridge the current state.
+    /// Commits a command and ignores a rejection. A rejection means that another change to the call came first, which
+    /// the bridge learns from the response to its report.
     async fn try_to(&self, key: Option<IdempotencyKey>, command: Command) -> Result<(), Problem> {
         match self.state.backend.command(self.tenant, key, command).await {
             Ok(_) | Err(EngineError::Rejected(_)) => Ok(()),
@@ -274,7 +276,8 @@ impl AuthenticatedLine {
         receipt.conversation.ok_or_else(Problem::internal)
     }
 
-    /// Returns a separate identity for each call, because the state stores only a few idempotency keys per identity.
+    /// Returns the identity under which the commands for `call` are submitted. Each call has its own, because the
+    /// cluster remembers only a few idempotency keys per identity.
     fn identity(&self, call: &str) -> Identity {
         Identity {
             tenant: self.tenant,
@@ -283,9 +286,10 @@ impl AuthenticatedLine {
         }
     }
 
-    /// Records in the transcript that the assignee and caller are connected, and returns the epoch of the last answered
-    /// assignment. An assignment alone is not an answer, because a phone may ring unanswered, especially during a
-    /// callback.
+    /// Records in the transcript that the assigned agent and the caller are connected. Returns the epoch (sequence
+    /// number) of the last assignment that was answered, if any.
+    ///
+    /// An assignment alone is not an answer, because a phone may ring unanswered, especially during a callback.
     async fn note_answer(&self, view: &ConversationView, report: &CallReport) -> Result<Option<u64>, Problem> {
         let (conversation, epoch) = (view.conversation, view.epoch);
         let is_due = view.phase == Phase::Assigned && report.caller == LegState::Up && report.answered != Some(epoch.0);

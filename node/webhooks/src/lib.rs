@@ -79,11 +79,11 @@ const CHECKPOINT_TIMEOUT: Duration = Duration::from_secs(10);
 const LAG_REPORT_INTERVAL: Duration = Duration::from_secs(5);
 /// The number of consecutive failed attempts after which an outage is logged, a few seconds after it began.
 const OUTAGE_LOG_ATTEMPT: u32 = 3;
-/// The period after a chat message during which its customer may turn out to have left without reading it.
+/// How long a chat message is tracked in case its customer leaves without reading it, in milliseconds.
 const DEPARTURE_WINDOW_MS: Millis = 15_000;
-/// The minimum interval between checks for customers who have left.
+/// The minimum interval between checks for customers who have left a chat with unread messages.
 const DEPARTURE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// The maximum number of recent chat messages that are tracked for those checks.
+/// The maximum number of recent chat messages that are tracked in case their customers leave without reading them.
 const RECENT_MESSAGES_MAX: usize = 10_000;
 
 /// An event from a tenant's feed, serialized for delivery to a webhook or channel.
@@ -208,8 +208,8 @@ impl Destination for WebhookDestination {
     }
 }
 
-/// Recent chat messages whose customers still seemed to be present. They are not tracked across a failover, because the message
-/// itself is in the chat.
+/// Recent chat messages that are sent to the destination only if their customer leaves without reading them. The list
+/// is lost in a failover, but the messages remain in the chat.
 #[derive(Default)]
 struct RecentMessages {
     events: VecDeque<Arc<OutboundEvent>>,
@@ -217,7 +217,7 @@ struct RecentMessages {
 }
 
 impl RecentMessages {
-    /// Returns the time until the next check, if one is needed.
+    /// Returns the time until the next check for customers who have left, or `None` if no messages are tracked.
     fn next_check_delay(&self) -> Option<Duration> {
         let elapsed = self
             .checked

@@ -22,24 +22,25 @@ use routing::state::State;
 
 use crate::OutboundEvent;
 
-/// The number of events in a page. Each page starts after a multiple of this number.
+/// The number of events in a cached page of the feed. Pages are aligned, so the first holds events 1 to 64.
 const PAGE_SIZE: u64 = 64;
 /// The maximum number of cached pages per tenant.
 const PAGES_MAX: usize = 32;
 
 type CachedPage = Arc<[Arc<OutboundEvent>]>;
 
-/// The cached pages, which are valid only for as long as the tenant's keys stay the same.
+/// The cached pages of a tenant's event feed. They are valid only until the tenant's encryption keys change.
 #[derive(Default)]
 struct RecentPages {
-    /// The keys that the pages were read with. Every erasure or purge changes them with [`Arc::make_mut`], which detaches weak
-    /// pointers. A strong pointer would keep erased keys in memory.
+    /// The encryption keys with which the cached pages were decrypted. Every erasure or purge changes the keys with
+    /// [`Arc::make_mut`], which detaches this weak pointer. A strong pointer would keep erased keys in memory.
     keys: Weak<Keys>,
     pages: BTreeMap<u64, CachedPage>,
 }
 
 impl RecentPages {
-    /// Returns the page after the number `begin`. Drops all pages first if they were read with other keys.
+    /// Returns the cached page of events that follows event number `begin`. First clears the cache if it was filled
+    /// with encryption keys other than `keys`.
     fn get(&mut self, keys: &Weak<Keys>, begin: u64) -> Option<CachedPage> {
         if !self.keys.ptr_eq(keys) {
             self.keys = Weak::clone(keys);
@@ -48,7 +49,8 @@ impl RecentPages {
         self.pages.get(&begin).cloned()
     }
 
-    /// Caches a page, unless another reader has seen different keys in the meantime.
+    /// Caches a page of events, unless the cache has switched to encryption keys other than `keys` since the page was
+    /// read.
     fn insert(&mut self, keys: &Weak<Keys>, begin: u64, page: CachedPage) {
         if self.keys.ptr_eq(keys) {
             self.pages.insert(begin, page);
@@ -68,7 +70,8 @@ pub struct FeedCache {
     shard: ShardId,
     feed: Feed,
     recent: Mutex<RecentPages>,
-    /// For each destination, the time of its oldest undelivered event, and when it reported that.
+    /// For each destination, the time of its oldest undelivered event in Unix milliseconds, and the instant at which
+    /// the destination reported that time.
     undelivered: Mutex<BTreeMap<ResourceId, (Millis, Instant)>>,
 }
 
@@ -114,8 +117,8 @@ impl FeedCache {
         Ok(said.map(|said| serde_json::from_str(&said)).transpose()?)
     }
 
-    /// Records the time of a destination's oldest undelivered event, and returns the oldest that any destination of the tenant
-    /// has reported within `window`.
+    /// Records `at_ms` as the time of a destination's oldest undelivered event. Returns the earliest such time that any
+    /// of the tenant's destinations has reported within the last `window`.
     pub(crate) fn oldest_undelivered(&self, destination: &ResourceId, at_ms: Millis, window: Duration) -> Millis {
         let mut all = self.undelivered.lock();
         all.retain(|_, (_, reported)| reported.elapsed() < window);

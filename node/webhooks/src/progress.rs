@@ -17,7 +17,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{DeliveryOutcome, OutboundEvent};
 
-/// The delays between successive attempts. The last delay repeats.
+/// The delays between successive delivery attempts, in milliseconds. The last delay repeats.
 const BACKOFF_MS: [u64; 9] = [
     1_000, 5_000, 30_000, 120_000, 600_000, 1_800_000, 3_600_000, 7_200_000, 14_400_000,
 ];
@@ -40,7 +40,8 @@ pub struct DeliveryFailure {
     pub answer: String,
 }
 
-/// A record of when and why the delivery of an event, or to a whole destination, was abandoned. A replay resumes it.
+/// A record of when and why delivery was abandoned, either for one event or for a whole destination. An administrator
+/// can resume delivery by requesting a replay.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DeadLetter {
     /// The time at which delivery was abandoned, in Unix milliseconds.
@@ -53,13 +54,13 @@ pub struct DeadLetter {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct DeliveryProgress {
-    /// The number of the last event that was read from the feed. Events up to this number are done unless they are in
-    /// `open` or `parked`.
+    /// The sequence number of the last event that was read from the feed. Events up to this number need no further
+    /// delivery, unless they are listed as undelivered (`open`) or dead-lettered (`parked`).
     pub read: u64,
     /// The undelivered events by number, each with its retry state if an attempt has failed.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub open: BTreeMap<u64, Option<DeliveryFailure>>,
-    /// The dead-lettered events by number. The oldest are discarded when the limit is reached.
+    /// The dead-lettered (abandoned) events by sequence number. The oldest are discarded when there are too many.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub parked: BTreeMap<u64, DeadLetter>,
     /// The retry state of the receiver during an outage, or `None` if the receiver is available.
@@ -121,7 +122,8 @@ impl DeliveryProgress {
 pub struct DeliveryQueue {
     kept: DeliveryProgress,
     events: HashMap<u64, Arc<OutboundEvent>>,
-    /// The undelivered event numbers of each subject, in order. Only the first of each may be sent.
+    /// The sequence numbers of the undelivered events of each subject, such as a conversation, in order. Only a
+    /// subject's first event may be sent.
     lines: HashMap<String, VecDeque<u64>>,
     sending: BTreeSet<u64>,
     /// Whether the progress has changed since the last checkpoint was written.
@@ -184,7 +186,8 @@ impl DeliveryQueue {
         }
     }
 
-    /// Returns the due time and number of each subject's first event, unless that event is in flight.
+    /// Returns the time of the next attempt (Unix milliseconds) and the sequence number for the oldest undelivered
+    /// event of each subject, such as a conversation. Events in flight are omitted.
     fn heads(&self) -> impl Iterator<Item = (Millis, u64)> {
         let lines = self.lines.values().filter_map(|line| line.front().copied());
         let waiting = lines.filter(|number| !self.sending.contains(number));
@@ -313,8 +316,8 @@ impl DeliveryQueue {
         }
     }
 
-    /// Dead-letters the oldest failing events above the limit, so that they cannot fill the queue and block other
-    /// events.
+    /// Dead-letters the oldest failing events while more than [`WEBHOOK_HELD_MAX`] are failing, so that they cannot
+    /// fill the queue and block other events.
     fn make_room(&mut self, now_ms: Millis) {
         while self.kept.open.values().flatten().count() > WEBHOOK_HELD_MAX {
             // Skip events in flight. They may still succeed, and their outcome needs their queue entry.

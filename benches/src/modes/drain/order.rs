@@ -1,13 +1,14 @@
-//! Checks first-in, first-out assignment order using log timestamps.
+//! Checks that conversations were assigned in first-in, first-out order, using the timestamps that the cluster
+//! recorded.
 
 /// Statistics on conversations that were assigned out of arrival order.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, serde::Serialize)]
 pub(super) struct Overtaken {
     /// The number of conversations that were assigned after a newer one.
     pub all: u64,
-    /// The number of conversations that were overtaken by more than the tolerance.
+    /// The number of conversations that were assigned after a newer one, with a delay above the configured tolerance.
     pub too_long: u64,
-    /// The longest time by which a conversation was overtaken, in milliseconds.
+    /// The longest delay from the assignment of a newer conversation to that of an older one, in milliseconds.
     pub most_ms: u64,
 }
 

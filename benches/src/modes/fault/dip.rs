@@ -9,11 +9,12 @@ use super::InjectedFault;
 use crate::modes::pairs::MessageTiming;
 use crate::modes::series::{Span, longest_gap_us, median, normal_after_us, owed, quantile};
 
-/// The length of the intervals over which p99 latency is computed.
+/// The length of the intervals over which p99 latency is computed, in microseconds.
 const INTERVAL_US: u64 = 100_000;
-/// The minimum period over which a throughput dip is integrated, because a short dip may not affect p99 at all.
+/// The minimum period after a fault over which the message backlog is integrated, in microseconds. A short drop in
+/// throughput may not affect p99 latency at all.
 const DIP_LEAST_US: u64 = 1_000_000;
-/// The time before a fault at which the charts start.
+/// How long before a fault the charts start, in microseconds.
 const BEFORE_US: u64 = 2_000_000;
 const AFTER_US: u64 = 10_000_000;
 /// The multiple of the baseline p99 up to which latency counts as normal.

@@ -66,11 +66,13 @@ pub(crate) struct MessageTiming {
     /// The index of the agent who sent the message, or `None` if the customer sent it.
     pub agent: Option<u32>,
     pub due_us: u64,
-    /// The time at which the message was handed to the sending client.
+    /// The time at which the message was handed to the sending client, in microseconds since the traffic started.
     pub sent_us: u64,
-    /// The time at which the message was acknowledged.
+    /// The time at which the message was acknowledged, in microseconds since the traffic started. `u64::MAX` if it
+    /// never was.
     pub done_us: u64,
-    /// The time at which the other participant received the message.
+    /// The time at which the other participant received the message, in microseconds since the traffic started.
+    /// `u64::MAX` if it never arrived.
     pub seen_us: u64,
 }
 
@@ -267,7 +269,7 @@ impl TrafficGenerator {
         Ok(self.talked)
     }
 
-    /// Returns whether any listener has yet to receive a message.
+    /// Returns whether any listening supervisor is still missing a message of the conversation that they follow.
     fn unheard(&self) -> bool {
         let first = self.numbers.first().map_or(0, |sides| sides.iter().map(Vec::len).sum());
         self.talked

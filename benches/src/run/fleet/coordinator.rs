@@ -38,7 +38,8 @@ const STOP_AHEAD_US: u64 = 400_000;
 const ASK_EVERY: Duration = Duration::from_millis(500);
 /// How long generators may take to send their delivery ledgers or final results.
 const HANDED_OVER_WITHIN: Duration = Duration::from_secs(120);
-/// How long after the scenario's settling time the coordinator waits for generators to report that they have settled.
+/// The extra time that the coordinator allows, beyond the scenario's wait for outstanding responses, for generators to
+/// report that they have finished waiting.
 const GRACE: Duration = Duration::from_secs(30);
 
 /// The coordinator's state for one connected generator.
@@ -388,7 +389,7 @@ impl Coordinator {
         }
     }
 
-    /// Returns the comma-separated names of the generators for which `is` returns `false`.
+    /// Returns the comma-separated names of the generators whose index does not satisfy the predicate `is`.
     fn without(&self, is: impl Fn(usize) -> bool) -> String {
         let names = self.members.iter().enumerate().filter(|(number, _)| !is(*number));
         names

@@ -42,7 +42,8 @@ pub(super) struct Hello {
     pub scenario: Option<String>,
 }
 
-/// The coordinator's description of a run, which assigns the recipient share number `generator` out of `of`.
+/// The coordinator's description of a run, sent to each generator. The field `generator` is the recipient's index, and
+/// `of` is the total number of generators.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Welcome {
     pub generator: usize,

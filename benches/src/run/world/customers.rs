@@ -12,11 +12,12 @@ use crate::run::events::{ClientId, Purpose, Turn, customer_name, text_of};
 use crate::run::record::{Count, Measure};
 use crate::scenario::{ArrivalPattern, tenants::KIND};
 
-/// The delay between the starts of consecutive standing conversations, in microseconds.
+/// The delay between the starts of the long-lived conversations that are opened before a run, in microseconds.
 const STANDING_EVERY_US: u64 = 3_000;
 /// The delay between attempts to close the client of a finished conversation, in microseconds.
 const RETIRE_AFTER_US: u64 = 1_000_000;
-/// The number of attempts after which a finished conversation stops waiting for outstanding messages.
+/// The number of attempts to close a finished conversation's client, after which outstanding messages are no longer
+/// awaited.
 const RETIRE_TRIES: u32 = 20;
 
 /// Identifiers that give each kind of random decision its own stream of random numbers.
@@ -62,7 +63,7 @@ impl World {
         self.plan(self.record.interval_us(), Task::Tick);
     }
 
-    /// Schedules the start of the standing conversations, which are opened before the run. Returns the number whose
+    /// Schedules the start of the conversations that are opened before the run and stay open. Returns how many of their
     /// customers this generator simulates.
     pub(super) fn start_standing(&mut self) -> usize {
         let scenario = std::sync::Arc::clone(&self.scenario);
@@ -235,8 +236,8 @@ impl World {
         self.command(pending, ClientId::Customer(number), Purpose::Close(number));
     }
 
-    /// Marks a conversation as answered and records its wait time. Returns `true` for the first answer, except in
-    /// standing conversations.
+    /// Marks a conversation as answered. If this is its first answer and it was not opened before the run, records its
+    /// wait time and returns `true`.
     pub(super) fn answers(&mut self, number: u32, at_us: u64) -> bool {
         let target_us = self.scenario.service_level_ms * 1_000;
         let standing = self.standing(number);
@@ -317,8 +318,8 @@ impl World {
         }
     }
 
-    /// Sends a scheduled message from a random side of a random standing conversation in `class`, and schedules the
-    /// next one.
+    /// Sends a scheduled message from the customer or agent of a random long-lived conversation in the customer class
+    /// `class`, and schedules the next message.
     pub(super) fn talk(&mut self, class: usize, at_us: u64) {
         let turn = self.classes[class].talked;
         self.classes[class].talked += 1;

@@ -10,7 +10,8 @@ use super::schedule::Layout;
 /// A change in agent availability or queue length, or a customer's arrival.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Step {
-    /// A change in an agent group's free slots: the group index and the difference.
+    /// A change in the number of conversations that an agent group has capacity for: the group index and the
+    /// difference.
     Free(u32, i32),
     /// A change in a queue's length: the queue index and the difference.
     Wait(u32, i32),

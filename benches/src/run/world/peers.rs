@@ -25,7 +25,7 @@ pub(crate) enum WorldCommand {
 /// A message from a generator's simulation to the coordinator.
 #[derive(Debug)]
 pub(crate) enum WorldReply {
-    /// All of this generator's standing conversations are assigned.
+    /// All conversations that this generator opens before the run have been assigned.
     Ready,
     /// No responses or deliveries are outstanding, or the settling time has elapsed.
     Settled,
@@ -69,7 +69,7 @@ impl World {
         }
     }
 
-    /// Adds `change` to the number of free slots in an agent group.
+    /// Adds `change` to the number of further conversations that an agent group has capacity for.
     pub(super) fn frees(&mut self, group: usize, change: i64) {
         self.free[group] += change;
         self.step(Step::Free(group as u32, change as i32));

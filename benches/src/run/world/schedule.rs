@@ -45,7 +45,8 @@ pub(crate) struct ClassPlan {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Layout {
     pub classes: Vec<ClassPlan>,
-    /// The total slots of each agent group. A group consists of the agents with the same plan and tenant.
+    /// The number of conversations that each agent group can handle at once. A group consists of the agents with the
+    /// same tenant and the same definition in the scenario.
     pub places: Vec<i64>,
     /// The number of queue indexes across all tenants.
     pub queues: usize,
@@ -87,8 +88,8 @@ impl Layout {
 /// An iterator over event times in ascending order, in seconds since the start of the run.
 pub(crate) type Times = Box<dyn Iterator<Item = f64> + Send>;
 
-/// Returns the event times of each customer class. These are arrival times, or message times for a class of standing
-/// conversations.
+/// Returns the event times of each customer class. These are arrival times, or message times for a class whose
+/// conversations stay open for the whole run.
 pub(crate) fn schedules(scenario: &Scenario, layout: &Layout, seed: u64, scale: f64, until_us: u64) -> Vec<Times> {
     let times = |(class, plan): (usize, &ClassPlan)| -> Times {
         match &scenario.customers[plan.plan].comes {
@@ -115,7 +116,7 @@ pub(crate) struct Arrival {
 
 /// An iterator over the arrivals of all customer classes, in the order in which conversations are numbered.
 ///
-/// A class's next arrival becomes due when its previous customer connects.
+/// Arrivals are fetched one ahead: a class's next arrival is fetched at the time when its previous customer connects.
 pub(crate) struct Schedule {
     classes: Vec<(Times, u64)>,
     due: BinaryHeap<Reverse<(u64, u64, usize)>>,

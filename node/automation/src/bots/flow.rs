@@ -30,7 +30,7 @@ const STEPS_MAX: usize = 200;
 const LOOKUPS_MAX: usize = 8;
 /// The number of invalid answers to a question after which the bot hands off to a human agent.
 const ATTEMPTS_MAX: u8 = 3;
-/// The length to which an unanswered question is truncated before it is stored.
+/// The length in bytes to which a customer's unanswered question is truncated before it is stored.
 const QUESTION_MAX_BYTES: usize = 240;
 
 /// An error that aborts a flow run, caused either by the cluster or by the flow itself.
@@ -62,9 +62,10 @@ struct FlowRun<'a> {
 
 /// Runs one turn of `flow`, adds its actions to `talk`, and returns the state for the next turn.
 ///
-/// `people` is whether the handoff queue is open and whether it is staffed. `place` is the state after the previous
-/// turn, and `within` limits the time for HTTP requests. The outer error is a cluster failure, and the inner error is a
-/// flow failure.
+/// `people` holds two flags: whether the handoff queue is open, and whether it is staffed. `place` is the flow's state
+/// after the previous turn, and `within` limits the time for HTTP requests.
+///
+/// The outer `Result` reports a cluster failure, and the inner one reports a failure of the flow.
 pub(crate) async fn run(
     state: &AppState,
     flow: &Flow,

@@ -88,9 +88,9 @@ pub(crate) fn attribute(text: &str) -> AttributeValue {
     AttributeValue::Text(text[..text.floor_char_boundary(ATTRIBUTE_VALUE_MAX_BYTES)].to_owned())
 }
 
-/// Returns whether the customer wrote `entry`, and its text or file name.
+/// Returns `(from_customer, text)` for a message, or `(from_customer, file name)` for a file.
 ///
-/// Returns `None` for anything but messages and files, and for entries from the system or from external participants.
+/// Returns `None` for any other entry, and for entries from the system or from external participants.
 pub(crate) fn message_text(entry: &Entry) -> Option<(bool, String)> {
     let (author, text) = match &entry.kind {
         EntryKind::Message { author, body } => (

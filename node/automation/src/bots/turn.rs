@@ -73,7 +73,8 @@ pub(crate) async fn recent(
     Ok(all)
 }
 
-/// Returns the customer's messages that follow both entry `read` and the last reply, oldest first.
+/// Returns the customer's messages that come after both the sequence number `read` and the last reply to the customer,
+/// oldest first.
 fn unanswered(entries: &[Entry], read: Seq) -> Vec<String> {
     let new = entries
         .iter()

@@ -106,7 +106,8 @@ pub(super) async fn request_turn(
 
 /// The reason that one call of a bot failed.
 enum BotCallError {
-    /// The request timed out. The reason for an earlier failure is more informative, so it is not replaced.
+    /// The request timed out. If an earlier attempt failed for another reason, that more informative reason is reported
+    /// instead.
     TimedOut,
     Transient(String),
     Permanent(String),

@@ -92,7 +92,8 @@ impl LlmClient<'_> {
         ))
     }
 
-    /// Adds labels to the attributes of `start`.
+    /// Adds the detected labels (language, intent and sentiment) to the attributes of the conversation that `start`
+    /// opens.
     ///
     /// A message that continues an open conversation reuses that conversation's labels. This saves a model call, and
     /// the routing rules see the same labels as for the first message.

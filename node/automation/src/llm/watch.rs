@@ -36,10 +36,11 @@ const REQUEST: &str = "\n\nSummarize the conversation above.";
 const PAGE_SIZE: usize = 500;
 /// The maximum number of conversations per tenant that are processed concurrently.
 const CONCURRENT_CONVERSATIONS_MAX: usize = 4;
-/// The age after which an entry is skipped, so that a slow model can catch up.
+/// The age in milliseconds after which a transcript entry is no longer analyzed, so that a slow language model can
+/// catch up.
 const AGE_MAX_MS: Millis = 10 * 60_000;
-/// The maximum number of submissions to an unavailable conversation actor. All later conversations wait in the
-/// meantime.
+/// The maximum number of attempts to hand a conversation's model calls to its actor (the task that serializes its work)
+/// while the actor is unavailable. Later conversations wait during these attempts.
 const SUBMISSIONS_MAX: usize = 10;
 
 #[derive(Clone, Default)]
@@ -50,7 +51,8 @@ struct PendingWork {
     messages: Vec<Entry>,
 }
 
-/// The sink for assistants. Model calls for a conversation run in its actor.
+/// The event consumer that runs an assistant's background language model tasks: summaries, tags and sentiment analysis.
+/// The calls for a conversation run in that conversation's actor.
 pub(crate) struct AssistantSink {
     pub core: Arc<dyn CommandExecutor>,
 }

@@ -6,7 +6,8 @@ use routing::settings::{AgentSettings, BOT};
 use routing::view::Presence;
 use testing::{AIKO, BERT, OWN_TENANT};
 
-/// The in-memory node runs no subscriptions, like a leader whose event consumer is restarting.
+/// Checks that deleting a bot signs it out even if the bot's background task is not running, as when a leader's event
+/// consumer restarts. The in-memory node never runs that task.
 #[tokio::test]
 async fn a_deleted_bot_is_signed_out_without_a_subscription() {
     let rig = crate::tests::rig().await;

@@ -34,17 +34,19 @@ use super::token::SurveyToken;
 use crate::campaigns::{CampaignRecipient, send_to_recipient};
 use crate::integrations;
 
-/// The longest delay before an invitation is tried again, except outside the campaign's hours.
+/// The maximum delay before a failed survey invitation is retried. It does not apply while waiting for the campaign's
+/// sending hours.
 const RETRY_AFTER: Duration = Duration::from_secs(2);
 /// The number of feed items after which the checkpoint is written even though no conversation has ended.
 const CHECKPOINT_INTERVAL_ITEMS: u64 = 1_000;
-/// The number of feed items or versions that are read at once.
+/// The number of event feed items, or of versions of a survey's configuration, that are read at once.
 const PAGE_SIZE: usize = 100;
-/// The maximum number of retries after an internal error or while the conversation's actor is unavailable. All later
-/// invitations wait in the meantime.
+/// The maximum number of retries of a survey invitation after an internal error or while its conversation's actor is
+/// unavailable. Later invitations wait during these retries.
 const RETRIES_MAX: u32 = 10;
 
-/// The sink for surveys that are sent after a delay. Each invitation is sent by the actor of the surveyed conversation.
+/// The event consumer that sends survey invitations some time after a conversation ends. Each invitation is sent by the
+/// actor of the surveyed conversation.
 pub(crate) struct DelayedSurveys {
     pub state: AppState,
 }
@@ -105,8 +107,10 @@ async fn follow(state: &AppState, subscription: &mut Subscription) -> Result<(),
     Ok(())
 }
 
-/// Waits for the survey's delay after `end`, which is item `number` of the feed, and sends the invitation. Later invitations wait
-/// while the campaign cannot send. Returns `false` if the subscription stops first.
+/// Waits until the survey's delay has passed since the conversation ended, and sends the invitation. `end` is the event
+/// that ended it, and `number` is that event's position in the feed.
+///
+/// Later invitations wait while the campaign cannot send. Returns `false` if the subscription stops first.
 async fn invite_when_due(
     sender: &Arc<InvitationSender>,
     subscription: &Subscription,

@@ -405,19 +405,19 @@ fn text(
     let mut out = format!(
         "\n{what} the leader of all shards, {} times, at {} messages/s\n  \
          times in ms from the fault; next ack: first acknowledgment of a message sent after the fault, on the slowest shard\n  \
-         {:>3} {:>4} | {:>8}  {:<24} | {:>9} {:>9} | {:>8} | {:>9} {:>8} {:>8} | {:>10} | {:>7}\n",
+         {:>3} {:>4} | {:>8}  {:<24} | {:>10} {:>9} | {:>8} | {:>9} {:>8} {:>13} | {:>10} | {:>7}\n",
         args.times,
         args.rate,
         "#",
         "node",
         "next ack",
         "by shard",
-        "others",
+        "others ack",
         "own node",
         "gap",
         "p99",
         "normal",
-        "others",
+        "others normal",
         "dip, msg·s",
         "back s",
     );
@@ -425,7 +425,7 @@ fn text(
         let shards: Vec<String> = dip.shards.values().map(|shard| ms(shard.next_ack_ms)).collect();
         let _ = writeln!(
             out,
-            "  {:>3} {:>4} | {:>8}  {:<24} | {:>9} {:>9} | {:>8.0} | {:>9.1} {:>8} {:>8} | {:>10.1} | {:>7.1}",
+            "  {:>3} {:>4} | {:>8}  {:<24} | {:>10} {:>9} | {:>8.0} | {:>9.1} {:>8} {:>13} | {:>10.1} | {:>7.1}",
             number + 1,
             dip.node,
             ms(dip.next_ack_ms),
@@ -443,7 +443,7 @@ fn text(
     let median = |name: &str| medians.get(name).copied().flatten();
     let _ = writeln!(
         out,
-        "  median:    {:>8}  {:<24} | {:>9} {:>9} | {:>8} | {:>9.1} {:>8} {:>8} | {:>10.1} | {:>7.1}",
+        "  median:    {:>8}  {:<24} | {:>10} {:>9} | {:>8} | {:>9.1} {:>8} {:>13} | {:>10.1} | {:>7.1}",
         ms(median("next_ack_ms")),
         "",
         ms(median("others_next_ack_ms")),

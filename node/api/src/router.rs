@@ -61,7 +61,8 @@ async fn no_such_method(Extension(description): Extension<Arc<OpenApiSpec>>, met
     response
 }
 
-/// Labels a request with its route's pattern, because raw paths would make the number of series unbounded.
+/// Records a request's status and duration in the HTTP metrics. The label is the route's pattern, because raw paths
+/// would make the number of series unbounded.
 async fn record_metrics(request: Request, next: Next) -> Response {
     let started = Instant::now();
     let route = request.extensions().get::<MatchedPath>().cloned();

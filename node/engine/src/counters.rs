@@ -24,9 +24,9 @@ const BACKOFF: ExponentialBuilder = ExponentialBuilder::new()
     .with_max_delay(Duration::from_millis(25))
     .with_max_times(19)
     .with_jitter();
-/// Serializes updates within a node, which would otherwise conflict with each other.
+/// A lock per counter that serializes this node's updates, which would otherwise conflict with each other.
 static WRITING: KeyedMutex<(TenantId, ResourceId)> = KeyedMutex::new();
-/// The longest wait for earlier updates on this node.
+/// The longest time that an update waits for this node's earlier updates of the same counter.
 const WAIT_MAX: Duration = Duration::from_secs(5);
 const OVERLOADED: EngineError = EngineError::Overloaded { retry_after_ms: 1_000 };
 

@@ -57,14 +57,16 @@ use crate::subscriptions::Subscriptions;
 const RETRY_DELAY: Duration = Duration::from_millis(20);
 /// The minimum interval between metadata refreshes that are caused by failed lookups.
 const METADATA_READ_DELAY: Duration = Duration::from_millis(500);
-/// The delay between an applied entry and the wakeup of a feed reader.
+/// The delay between applying a log entry and waking a reader of the event feed, so that events are read in batches.
 const FEED_BATCHING: Duration = Duration::from_millis(50);
-/// The longest wait for the feed on behalf of another node. A call cannot be canceled, so it may outlive its reader.
+/// The longest time that this node waits for new feed events on behalf of another node. The RPC cannot be canceled, so
+/// the wait may continue after the client has left.
 const REMOTE_FEED_WAIT_MAX: Duration = Duration::from_secs(4);
 /// The timeout of one attempt of an idempotent command. The retry goes to the new leader if leadership has moved.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Encodes a command for a log in which log version `version` is enabled.
+/// Encodes a command for the Raft log. `version` is the enabled log version, which determines the commands that the log
+/// may contain.
 ///
 /// # Errors
 /// Returns [`EngineError::NotSwitchedOn`] if the command needs a newer version, and [`Rejection::TooLarge`] if it
@@ -219,11 +221,11 @@ impl Engine {
         attempt.retry(std::iter::repeat(RETRY_DELAY)).when(may_retry).await
     }
 
-    /// Checks that a command fits into the log, without proposing it.
+    /// Checks that a command fits into the Raft log, without proposing it.
     ///
     /// # Errors
-    /// Returns an error if the command is too large or needs a newer log version, the tenant is unknown, or the cluster
-    /// is unavailable.
+    /// Returns an error if the command is too large or needs a cluster upgrade that is not finalized, the tenant is
+    /// unknown, or the cluster is unavailable.
     pub async fn check_command_size(
         &self,
         tenant: TenantId,
@@ -235,8 +237,8 @@ impl Engine {
         encoded(tenant, key, command, version).map(drop)
     }
 
-    /// Returns the shard's enabled log version. If it is below `needs`, checks again after a read barrier, because the
-    /// local replica may lag.
+    /// Returns the shard's enabled log version, which determines the commands that the log may contain. If it is lower
+    /// than the required version `needs`, checks again after a read barrier, because the local replica may lag.
     async fn version_for(&self, shard: ShardId, needs: u16) -> Result<u16, EngineError> {
         let on = self.inner.shards.version(shard);
         if needs <= on || !self.inner.shards.is_here(shard) {

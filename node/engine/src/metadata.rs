@@ -164,7 +164,8 @@ impl MetadataCommand {
         codec::decode(bytes, REQUEST_MAX_BYTES)
     }
 
-    /// Returns the first log version that has this command, like [`routing::command::Command::since`].
+    /// Returns the log version that introduced this command. The cluster must have enabled that version before it can
+    /// use the command. See [`routing::command::Command::since`].
     pub fn since(&self) -> u16 {
         1
     }
@@ -315,8 +316,8 @@ impl ClusterMetadata {
 
 /// The Raft state machine of the metadata shard. It publishes a new immutable [`ClusterMetadata`] after each batch.
 pub struct MetadataStateMachine {
-    /// The state built from this replica's log. A reopened replica must not start from the state that its predecessor
-    /// published.
+    /// The metadata built from this replica's own log. It is kept apart from the published copy, because a reopened
+    /// replica must not start from metadata that was published before it was reopened.
     own: Arc<ClusterMetadata>,
     state: SharedMetadata,
     rights: RightsVersion,

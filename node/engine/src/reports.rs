@@ -134,7 +134,7 @@ struct ReportBuilder<'a> {
 }
 
 impl<'a> ReportBuilder<'a> {
-    /// Creates a builder that contains the rows still in the state.
+    /// Creates a builder that contains the tenant's recent report rows, which are still in memory.
     fn of(tenant: &Tenant, question: &'a ReportQuery) -> Result<Self, EngineError> {
         let mut sheet = Self {
             question,
@@ -168,7 +168,8 @@ impl<'a> ReportBuilder<'a> {
     }
 }
 
-/// Checks that the quantity `is` does not exceed `max`. `what` names the quantity in the error message.
+/// Checks a quantity against a limit. `is` holds the actual value, `max` the highest allowed value, and `what` the
+/// quantity's name for the error message.
 ///
 /// # Errors
 /// Returns [`Rejection::TooLarge`] if the limit is exceeded.
@@ -234,14 +235,6 @@ pub fn read(
     Ok(sheet.lines(&names))
 }
 
-/// Builds a KPI report from only the recent rows that are still in the tenant's state.
-///
-/// # Errors
-/// Returns an error if the report exceeds [`REPORT_LINES_MAX`] lines.
-pub fn from_state(tenant: &Tenant, question: &ReportQuery) -> Result<Vec<ReportLine>, EngineError> {
-    Ok(ReportBuilder::of(tenant, question)?.lines(&Names::of(tenant)))
-}
-
 /// The current names of a tenant's queues and agents.
 struct Names {
     queues: BTreeMap<QueueId, String>,
@@ -295,7 +288,7 @@ pub struct LiveQueue {
     pub figures: Metrics,
     /// Jain's fairness index of the member agents' occupancy, in thousandths. `None` without data.
     pub occupancy_jain_per_mille: Option<u64>,
-    /// The queue's observed statistics, such as mean handle time and customer patience.
+    /// The queue's measured statistics, such as mean handle time and how long customers wait before abandoning.
     pub rates: QueueRates,
     /// The backlog as `(priority, waiting conversations, longest wait in milliseconds)`, ordered by priority.
     pub waiting: Vec<(u8, u32, u64)>,

@@ -44,8 +44,8 @@ pub const WAIT_FOR_FEED: u16 = 1008;
 /// The one-way frame that carries a WebRTC [`SignalFrame`] to a shard's leader.
 pub const SIGNAL: u16 = 1010;
 
-/// The version of the agent permissions on a node, as `(process incarnation, change counter)`. A different value means
-/// that permissions may have changed.
+/// The version of the agent permissions on a node, as `(ID of the process's current run, change counter)`. A different
+/// value means that permissions may have changed.
 pub type PermissionsVersion = (u64, u64);
 
 /// A query that is forwarded to another node.

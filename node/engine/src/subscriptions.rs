@@ -153,10 +153,10 @@ impl Subscriptions {
         self.follow((tenant, Followed::Conversation(conversation)), listen_as, to)
     }
 
-    /// Subscribes the inbox `to` to an agent's stream and counts it as one of the agent's connections.
+    /// Subscribes the inbox `to` to an agent's notifications and counts it as one of the agent's connections.
     ///
-    /// When the agent's last connection in the cluster closes, the presence lease starts to run out. A new connection
-    /// before it expires cancels it.
+    /// When the agent's last connection in the cluster closes, a reconnection timeout (the presence lease) starts. A
+    /// new connection cancels the timeout.
     pub fn follow_agent(&self, tenant: TenantId, agent: AgentId, to: Inbox) -> Following {
         self.follow((tenant, Followed::Agent(agent)), ListenAs::Staff, to)
     }
@@ -383,7 +383,8 @@ impl Followers {
         self.of(&key).for_each(|follower| follower.to.put(push.clone()));
     }
 
-    /// Sends a resync to the followers of `key` whose numbers satisfy `is_meant`.
+    /// Tells sockets that follow `key` to read any updates that they missed. `is_meant` selects the sockets by
+    /// subscription number.
     fn resync(&self, key: &Key, is_meant: impl Fn(u64) -> bool) {
         for follower in self.of(key).filter(|follower| is_meant(follower.number)) {
             follower.to.put(match key.1 {

@@ -364,8 +364,8 @@ impl ListenerState {
         }
     }
 
-    /// Drives a connection until it closes or is upgraded to a WebSocket, which keeps the slot. Returns the drop reason
-    /// if the connection timed out or was evicted.
+    /// Drives a connection until it closes or is upgraded to a WebSocket, which still counts toward the connection
+    /// limits. Returns the reason, as a metric label, if the connection timed out or was evicted.
     async fn watch<S>(
         &self,
         connection: http1::UpgradeableConnection<TokioIo<Stream>, S>,

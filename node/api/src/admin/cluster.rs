@@ -379,7 +379,8 @@ pub async fn backup(
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct EnableVersionRequest {
-    /// The log version to enable. Defaults to the newest version supported by the node that receives the request.
+    /// The log version to enable, which determines the features that the cluster may use. Defaults to the newest
+    /// version supported by the node that receives the request.
     #[schema(maximum = 250)]
     pub to: Option<u16>,
 }
@@ -387,13 +388,14 @@ pub struct EnableVersionRequest {
 /// The result of finalizing a rolling upgrade.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct EnableVersionResponse {
-    /// The log version that is now enabled.
+    /// The log version that is now enabled. It determines the features that the cluster may use.
     pub version: u16,
 }
 
-/// Finalizes a rolling upgrade by enabling a log version in every shard.
+/// Finalizes a rolling upgrade, which enables the features of the new build.
 ///
-/// This cannot be undone. Until the version is enabled, any node can be rolled back to its previous build.
+/// This enables a log version (the set of commands that the replicated log may contain) in every shard, and cannot be
+/// undone. Until the version is enabled, any node can be rolled back to its previous build.
 ///
 /// # Errors
 /// Returns `build_too_old` if a node runs a build that does not support the version. Returns `not_finished` if the

@@ -28,10 +28,10 @@ use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-/// The delay before the next read after a wait has failed, for example during a failover.
+/// The delay before the feed is read again after waiting for new events has failed, for example during a failover.
 const RETRY_DELAY: Duration = Duration::from_millis(200);
-/// The longest wait between reads of the feed. A read fails on a partitioned node, which sends the client to another
-/// node.
+/// The longest wait between reads of the feed. On a node that is partitioned from the cluster, the next read fails, so
+/// that the client reconnects to another node.
 const LIVENESS_INTERVAL: Duration = Duration::from_secs(5);
 /// The longest time that a request can wait for new events, in seconds.
 const WAIT_MAX_S: u64 = 60;
@@ -257,7 +257,8 @@ async fn serve_socket(mut socket: WebSocket, reader: FeedReader, mut shutdown: S
     finish_close(&mut socket).await;
 }
 
-/// Sends events until the client leaves (`None`) or the node has to close the socket (the close code and reason).
+/// Sends feed events over the socket. Returns `None` when the client disconnects, or a close code and reason when the
+/// node has to close the socket.
 async fn send_events(socket: &mut WebSocket, mut reader: FeedReader) -> Option<(u16, &'static str)> {
     loop {
         let until = Instant::now() + Duration::from_secs(WAIT_MAX_S) / 4;

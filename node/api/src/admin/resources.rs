@@ -178,7 +178,7 @@ fn find_kind(kind: &str) -> Result<Kind, Problem> {
     known_of(kind, |_| true)
 }
 
-/// Looks up a resource kind among those that `is_theirs` accepts. Other kinds are reported as `unknown_kind`.
+/// Returns the resource kind named `kind`, or `unknown_kind` if it does not exist or the filter `is_theirs` rejects it.
 pub(crate) fn known_of(kind: &str, is_theirs: fn(&Kind) -> bool) -> Result<Kind, Problem> {
     Kind::named(kind).filter(is_theirs).ok_or_else(|| {
         let words: Vec<_> = KINDS

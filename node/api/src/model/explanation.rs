@@ -25,8 +25,8 @@ pub struct Decision {
     /// The number of conversations that were matched together in one batch, or 0 if this conversation was matched
     /// alone.
     pub batch: u8,
-    /// This decision's share of the score that batch matching gained over matching one conversation at a time. The
-    /// shares in a batch add up to its total gain.
+    /// This decision's share of the improvement in routing score from matching several conversations at once instead of
+    /// one at a time. The shares in a batch add up to its total improvement.
     pub batch_gain: u32,
 }
 

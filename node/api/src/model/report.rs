@@ -10,9 +10,6 @@ use utoipa::ToSchema;
 /// Ratios are fractions of 1, and a metric with no data is `null`. Queue metrics (service levels, waits, abandonment,
 /// and the fields from `arrived` to `within_p90`) count in the 15-minute interval in which the customer started to
 /// wait. All other metrics count in the interval in which the event occurred.
-///
-/// A leg is one agent's handling of a conversation, from assignment until wrap-up ends or the conversation leaves the
-/// agent.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, ToSchema)]
 pub struct ReportRow {
     /// The start of the row's interval, in Unix milliseconds. `null` if the row covers the whole time range.
@@ -152,9 +149,11 @@ pub struct ReportRow {
     pub offers_withdrawn: u64,
     /// The number of offers that ended because another agent accepted first.
     pub offers_taken: u64,
-    /// The number of offers and assignments that were decided by batch matching.
+    /// The number of offers and assignments that were decided by batch matching, which pairs several waiting
+    /// conversations with agents at once.
     pub batched: u64,
-    /// The total routing score that batch matching gained over matching one conversation at a time.
+    /// The total improvement in routing score from matching several conversations with agents at once, compared with
+    /// matching them one at a time.
     pub batch_gain: u64,
     /// The number of assignments to agents, through accepted offers, self-assignment, manual assignment or transfer.
     pub assignments: u64,
@@ -359,7 +358,7 @@ pub struct WaitingClassBody {
     pub priority: u8,
     /// The number of conversations that are waiting or being offered.
     pub waiting: u32,
-    /// How long the oldest of these conversations has waited, in milliseconds.
+    /// The longest current wait among the queue's conversations of this priority, in milliseconds.
     pub longest_wait_ms: u64,
 }
 

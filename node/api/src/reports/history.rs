@@ -62,8 +62,8 @@ impl<'a> HistoryRange<'a> {
         }
     }
 
-    /// Pages through a query and maps each conversation that started in the range with `wanted`. Returns `too_large` if
-    /// there are more than `most` results.
+    /// Pages through a query and returns the result of calling `wanted` on each conversation that started in the time
+    /// range, omitting `None`. Returns `too_large` if the number of results exceeds the limit `most`.
     pub(super) async fn conversations<Q: Query<Output = Vec<ConversationView>>, T>(
         &self,
         page_after: impl Fn(Option<ConversationId>) -> Q,

@@ -20,8 +20,8 @@ use crate::rpc::{WirePushKind, WirePushRef};
 /// The value of the `actor_type` metric label for agent actors.
 pub const ACTOR_TYPE: &str = "agent";
 
-/// The delay between the loss of an agent's last connection and the start of the presence lease. It covers a page
-/// reload.
+/// The delay between the loss of an agent's last connection and the start of the presence lease, the period in which
+/// the agent may still reconnect. The delay allows for a page reload.
 const CONNECTION_GRACE: Duration = Duration::from_secs(1);
 /// The time that nodes have to report an agent's connections after the actor starts, for example after a failover.
 const NEW_TERM_GRACE: Duration = Duration::from_secs(6);

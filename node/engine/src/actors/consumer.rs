@@ -28,9 +28,11 @@ use super::sink::{Changes, Sink, Sinks, Subscription};
 use super::supervisor_mailbox::SupervisorMessage;
 use crate::store::applied_events::EventBatch;
 
-/// The number of batches that can wait for the consumer. Beyond it, the consumer starts again from the state.
+/// The maximum number of event batches queued for the consumer. On overflow, the consumer restarts from the replicated
+/// state.
 const BATCHES_MAX: usize = 1_024;
-/// The number of notifications that can wait for a subscription. Beyond it, they are replaced by [`Changes::overflowed`].
+/// The maximum number of change notifications queued for a subscription. Dropped notifications are reported through
+/// [`Changes::overflowed`].
 const CHANGES_MAX: usize = 256;
 
 /// The consumer of a shard's events during one leadership term. It runs and wakes the subscriptions of all sinks.
@@ -42,7 +44,8 @@ pub struct Consumer {
     batches: broadcast::Sender<Arc<EventBatch>>,
     /// Tenants with a running subscription. Events of other tenants never reach the consumer, except changes to resources.
     subscribed: Mutex<BTreeSet<TenantId>>,
-    /// Makes a subscription wait for its predecessor, which may still be finishing a delivery.
+    /// A lock per resource that makes a new subscription wait for the previous one, which may still be finishing a
+    /// delivery.
     exclusive: KeyedMutex<(TenantId, ResourceId)>,
 }
 

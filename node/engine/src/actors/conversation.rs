@@ -40,11 +40,12 @@ pub enum ConversationMessage {
     Typing(Reader, bool),
     /// A WebRTC signaling message from the given participant, to be relayed to the other browser.
     Signal(Reader, Arc<str>),
-    /// The customer connected. Holds the presence change counter at that time, so the message is ignored if the
-    /// customer has since disconnected. Nodes report recently departed customers to a new leader as a connect followed
-    /// by a disconnect.
+    /// The customer connected. The value counts the customer's connects and disconnects so far, so that the message is
+    /// ignored if the customer has since disconnected. Nodes report recently departed customers to a new leader as a
+    /// connect followed by a disconnect.
     CustomerConnected(u64),
-    /// The grace period of a disconnected customer has expired. Holds the presence change counter from its start.
+    /// The time allowed for a disconnected customer to reconnect has expired. The value counts the customer's connects
+    /// and disconnects up to the start of that time, so that an outdated message can be ignored.
     CustomerGraceOver(u64),
     /// A side effect to run, such as an outbound delivery.
     Effect(Effect),
@@ -167,7 +168,8 @@ impl Conversation {
         }
     }
 
-    /// The task outlives a failure of the actor: canceling a delivery would leave its outcome unknown.
+    /// Runs a side effect in its own task and notifies the actor when it ends. The task continues if the actor fails,
+    /// because canceling a delivery would leave its outcome unknown.
     fn start_effect(effect: Effect, myself: &ActorRef<Envelope<ConversationMessage>>) {
         // A new `Mailbox` has its own count, so the report is never rejected as overflow.
         let mailbox = Mailbox::new(myself.clone(), ACTOR_TYPE);

@@ -18,14 +18,15 @@ use tokio_util::sync::CancellationToken;
 use super::mailbox::Mailbox;
 use super::supervisor_mailbox::{Effect, SupervisorMessage, post_when_ready};
 
-/// The delays before the retries. After the last one the sink applies its own schedule, so that a conversation that keeps
-/// failing does not occupy one of the sink's concurrency slots.
+/// The delay before each retry of a side effect, in milliseconds. After the last retry, the sink that submitted the
+/// effect applies its own schedule, so that a conversation that keeps failing does not use up the sink's concurrency
+/// limit.
 const RETRY_DELAYS_MS: [u64; 3] = [100, 200, 400];
 
 /// The reason that an effect has no result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum EffectError {
-    /// The actor kept failing or was full. The effect did not start.
+    /// The effect did not start, because the conversation's actor kept failing or its queue was full.
     #[error("internal error: the conversation's actor is unavailable")]
     Unavailable,
     /// Every attempt panicked. The effect may have happened in part.
@@ -123,7 +124,7 @@ async fn retry_panics<T: Send + 'static>(
     }
 }
 
-/// Counts an effect as pending until it is dropped.
+/// A guard that counts a side effect as pending until the guard is dropped.
 struct Pending {
     kind: &'static str,
 }

@@ -16,7 +16,7 @@ use parking_lot::Mutex;
 use crate::rpc::{PUSHES, PushHead, WirePush, WirePushRef};
 use crate::subscriptions::Subscriptions;
 
-/// The size at which a frame is sent without waiting for the rest of the batch.
+/// The size in bytes at which a frame of live updates is sent without waiting for the rest of the batch.
 const FRAME_FULL_BYTES: usize = 256 << 10;
 /// The number of pushes at which a batch for the local node is delivered early.
 const OWN_FULL: usize = 1_024;
@@ -79,7 +79,8 @@ impl FanOut {
         });
     }
 
-    /// Calls `leaves` with the next frame header, under the lock so that frames are sent in order.
+    /// Numbers the next frame for `node` and passes its header to the callback `leaves`, which sends the frame and
+    /// returns whether it succeeded. A lock is held throughout, so that frames are sent in order.
     fn numbered(&self, node: NodeId, leaves: impl FnOnce(PushHead) -> bool) {
         let mut rows = self.rows.lock();
         let row = rows.entry(node).or_default();

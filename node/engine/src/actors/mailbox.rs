@@ -8,7 +8,7 @@ use std::time::Instant;
 use ractor::ActorRef;
 use runtime::limits::MAILBOX_MAX;
 
-/// A slot in a mailbox, released on drop.
+/// A guard that counts one queued message toward a mailbox's capacity until the guard is dropped.
 #[derive(Debug)]
 struct MailboxSlot(Arc<AtomicUsize>);
 

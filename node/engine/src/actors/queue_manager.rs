@@ -25,13 +25,15 @@ use crate::store::applied_events::EventBatch;
 /// The value of the `actor_type` metric label for queue managers.
 pub const ACTOR_TYPE: &str = "queue_manager";
 
-/// How long a decision may take before its outcome counts as unknown.
+/// How long to wait for a proposed routing decision to be applied before its outcome counts as unknown.
 const DECISION_DEADLINE: Duration = Duration::from_secs(5);
-/// The timeout of one attempt at the read barrier that resolves unknown decisions.
+/// The timeout of one attempt to catch up with the log (a read barrier), which reveals whether routing decisions with
+/// an unknown outcome were applied.
 const BARRIER_DEADLINE: Duration = Duration::from_secs(2);
 /// The interval between updates of the queue metrics.
 const METRICS_INTERVAL: Duration = Duration::from_secs(2);
-/// KPIs are included in every nth metrics update, because they are more expensive to compute.
+/// The number of metrics updates per KPI update. KPIs are updated less often because they are more expensive to
+/// compute.
 const KPI_INTERVAL: u32 = 5;
 
 /// A message to a tenant's queue manager.
@@ -71,7 +73,8 @@ pub struct QueueManagerState {
     decider: Decider,
     started_at_index: u64,
     in_flight: usize,
-    /// Decisions whose outcome is unknown and for which no barrier has begun yet.
+    /// The routing decisions whose outcome is unknown, and for which no read barrier has been started yet to find it
+    /// out.
     unknown: Vec<DecisionId>,
     barrier_runs: bool,
     wake: Option<(u64, JoinHandle<()>)>,
@@ -173,8 +176,8 @@ impl QueueManager {
         }
     }
 
-    /// Starts a read barrier to resolve decisions with an unknown outcome. Its marker arrives through the feed after
-    /// all earlier events.
+    /// Starts a read barrier to find out whether routing decisions with an unknown outcome were applied. When the
+    /// barrier completes, this actor receives a marker in the event stream, after all earlier events.
     fn begin_barrier(&self, state: &mut QueueManagerState) {
         if state.barrier_runs || state.unknown.is_empty() {
             return;

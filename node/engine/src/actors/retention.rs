@@ -17,11 +17,11 @@ use crate::query::Replica;
 
 /// The delay before this worker initializes a tenant's keys. Tenant creation normally does so first.
 const KEYS_DELAY: Duration = Duration::from_secs(1);
-/// With [`KEYS_DELAY`], the retention rules are applied once a minute.
+/// The wait between passes over the retention rules. Together with [`KEYS_DELAY`], it adds up to one minute.
 const RULES_INTERVAL: Duration = Duration::from_secs(59);
 /// The timeout of one proposal. A failed proposal is retried on the next pass.
 const DEADLINE: Duration = Duration::from_secs(10);
-/// The granularity of purges: one hour.
+/// The granularity of the cutoff time for purging expired conversations, in milliseconds (one hour).
 const STEP_MS: Millis = 3_600_000;
 const DAY_MS: Millis = 24 * STEP_MS;
 

@@ -43,9 +43,9 @@ use crate::subscriptions::Subscriptions;
 
 /// The value of the `actor_type` metric label for shard supervisors.
 pub const ACTOR_TYPE: &str = "supervisor";
-/// The interval between checks for listening nodes that have timed out.
+/// The interval between checks for nodes that subscribe to live updates but have stopped sending heartbeats.
 const TICK: Duration = Duration::from_millis(500);
-/// The number of conversations per tenant that one invariant sample checks.
+/// The number of conversations per tenant that each periodic consistency check of the state examines.
 const INVARIANT_ROWS: usize = 64;
 
 /// The actor that starts, restarts and stops one shard's actors as leadership changes.
@@ -78,7 +78,7 @@ pub struct SupervisorState {
     myself: Mailbox<SupervisorMessage>,
     actors: Option<ShardActors>,
     restarts: Restarts,
-    /// The cursor of the invariant sampling.
+    /// The conversation ID at which the next periodic consistency check of the state continues.
     checked_until: ConversationId,
 }
 
@@ -356,7 +356,7 @@ impl ShardSupervisor {
         self.sample_invariants(state);
     }
 
-    /// Checks the state's invariants on a few conversations. Tests check all of them after every command.
+    /// Runs the state's consistency checks on the next few conversations, and logs and counts any violation.
     fn sample_invariants(&self, state: &mut SupervisorState) {
         let (checked, next) = invariants::check_some(&self.state.read(), state.checked_until, INVARIANT_ROWS);
         state.checked_until = next;

@@ -36,11 +36,12 @@ pub enum SupervisorMessage {
     ConversationIdle(TenantId, ConversationId),
     /// An agent has no connections, so the agent's actor can be stopped.
     AgentIdle(TenantId, AgentId),
-    /// The backoff of this failed agent actor is over.
+    /// The restart delay of the failed agent actor with this ID has passed.
     RestartAgent(TenantId, AgentId, ActorId),
     /// A request to forward to a tenant's queue manager.
     Ask(TenantId, QueueManagerMessage),
-    /// A periodic timer that expires unresponsive nodes, updates metrics and samples invariants.
+    /// A periodic timer that expires unresponsive nodes, updates metrics and checks a sample of the state for
+    /// consistency.
     Tick,
 }
 
@@ -48,7 +49,8 @@ pub enum SupervisorMessage {
 pub struct Effect {
     /// The resource that the effect belongs to. Effects of one conversation and destination run one at a time, in order.
     pub(super) destination: Arc<ResourceId>,
-    /// Performs the effect and sends the result to the sink. It catches the effect's panics.
+    /// The future that performs the side effect and sends the result to the sink that submitted it. It catches the
+    /// effect's panics.
     pub(super) work: BoxFuture<'static, ()>,
 }
 

@@ -106,7 +106,7 @@ fn answered(tenant: &str, queue: &QueueSettings, waited_ms: u64) {
     }
 }
 
-/// Sets one queue's gauges for depth, oldest wait, agents and slots.
+/// Sets one queue's gauges: waiting conversations, longest wait, agents by presence, and free and used agent capacity.
 pub fn report_queue(tenant: &str, queue: &str, figures: &QueueMetrics, now_ms: u64) {
     for (priority, depth) in (0u8..).zip(figures.depth) {
         metrics::queue_depth(tenant, queue, priority, u64::from(depth));

@@ -38,7 +38,7 @@ const BROADCAST_TIMEOUT: Duration = Duration::from_secs(2);
 /// The number of redaction rules and the version of the newest. Every change to the rules changes this pair.
 type RulesVersion = (usize, u64);
 
-/// The redaction rules that this node has loaded, including the empty sets.
+/// The redaction rules that this node has loaded, by tenant. Tenants without rules are cached too.
 #[derive(Default)]
 pub(super) struct RedactionCache(RwLock<HashMap<TenantId, Known>>);
 
@@ -46,7 +46,8 @@ struct Known {
     redaction_rules: Arc<Redactor>,
     mark: RulesVersion,
     asked: Instant,
-    /// The tenant's resources version at which `mark` was last confirmed against the local replica.
+    /// The version of the tenant's configuration resources at which the local replica last confirmed that these cached
+    /// rules are current.
     held_at: AtomicU64,
 }
 

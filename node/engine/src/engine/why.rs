@@ -9,8 +9,9 @@ use routing::state::Tenant;
 
 use crate::query::RoutingExplanation;
 
-/// Explains why a conversation is still waiting if `waiting` is set. Otherwise explains its assignment, and why `asked`
-/// was not chosen. `now_ms` is the log's time.
+/// Explains why a conversation is still waiting if `waiting` is set. Otherwise explains its assignment, and why the
+/// agent in `asked`, if any, was not chosen. `now_ms` is the current time according to the replicated log, in Unix
+/// milliseconds.
 pub(crate) fn explain_routing(
     tenant: &Tenant,
     now_ms: Millis,

@@ -141,7 +141,8 @@ pub struct AgentEvents {
 pub struct AgentStream {
     /// All items after the cursor. Empty if `gap` is set.
     pub items: Vec<AgentItem>,
-    /// Whether the cursor is outside the retained stream. The caller then starts over from `desk`.
+    /// Whether the requested cursor is outside the range of retained notifications. The caller then starts over from
+    /// the snapshot of conversations in `desk`.
     pub gap: bool,
     /// The sequence number of the last item in the stream.
     pub agent_seq: u64,

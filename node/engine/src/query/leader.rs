@@ -95,6 +95,6 @@ pub struct SpareCapacity {
     pub waiting: u32,
     /// The number of conversations that the available agents could still take.
     pub free: u32,
-    /// The average handle time in milliseconds, or 0 if none was observed.
+    /// The average handle time per conversation in milliseconds, or 0 if there is no data yet.
     pub handle_ms: u64,
 }

@@ -49,9 +49,9 @@ impl Wallboard {
 /// Returns a page of customer feedback, ordered by conversation.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Feedback {
-    /// The first position, inclusive.
+    /// The position of the first feedback row to return.
     pub from: Position,
-    /// The first conversation to exclude.
+    /// The conversation ID at which the range ends, exclusive.
     pub until: ConversationId,
 }
 

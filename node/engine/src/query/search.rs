@@ -17,8 +17,8 @@ use super::replica::Replica;
 /// Searches transcripts, newest first. The search stops after a time limit and returns a cursor for continuing.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Search {
-    /// The words that a conversation must all contain. Without words every conversation matches, with the customer's
-    /// closing comment as its excerpt.
+    /// The search words, all of which must occur in a conversation. If there are none, every conversation matches, with
+    /// the customer's closing comment as its excerpt.
     pub text: String,
     /// The cursor from the previous result. Only conversations that started before this one are searched.
     pub before: Option<ConversationId>,
@@ -41,7 +41,8 @@ impl Search {
     }
 }
 
-/// The conversations that an agent may read, in addition to those that the agent handled last.
+/// The conversations that an agent may search and read. Closed conversations whose last assignee was this agent are
+/// always included.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SearchScope {
     /// The agent who is searching.

@@ -23,8 +23,8 @@ pub struct Availability {
     /// Whether a new conversation would be queued, to wait for an agent or for the queue to open. Otherwise it would be
     /// rejected, or closed with `text`.
     pub can_wait: bool,
-    /// Whether the queue is open and an available agent, busy or not, has the channel and skills that the conversation
-    /// would need.
+    /// Whether the queue is open and at least one agent with the presence `available` has the channel and skills that
+    /// the conversation would need. Agents who are at capacity count too.
     pub staffed: bool,
     /// The estimated median wait, in milliseconds. Absent if there is no estimate.
     #[serde(skip_serializing_if = "Option::is_none")]

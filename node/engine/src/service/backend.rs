@@ -30,11 +30,11 @@ use crate::query::{AnyOutput, AnyQuery, Query};
 /// version.
 #[async_trait]
 pub trait Backend: CommandExecutor {
-    /// Checks that a command fits into the log, without proposing it.
+    /// Checks that a command fits into the Raft log, without proposing it.
     ///
     /// # Errors
-    /// Returns an error if the command is too large or needs a newer log version, the tenant is unknown, or the cluster
-    /// is unavailable.
+    /// Returns an error if the command is too large or needs a cluster upgrade that is not finalized, the tenant is
+    /// unknown, or the cluster is unavailable.
     async fn check_command_size(
         &self,
         tenant: TenantId,
@@ -102,8 +102,8 @@ pub trait Backend: CommandExecutor {
     /// # Errors
     /// Returns an error if `to` is not a voter or does not take over in time, or if the shard has no leader.
     async fn transfer_leader(&self, shard: ShardId, to: NodeId) -> Result<(), MembershipError>;
-    /// Finalizes a rolling upgrade by enabling log version `to`, or the newest supported version if `to` is `None`.
-    /// Returns the enabled version.
+    /// Finalizes a rolling upgrade by enabling a log version, which determines the commands that the log may contain.
+    /// `to` defaults to the newest supported version. Returns the enabled version.
     ///
     /// # Errors
     /// Returns an error if a node does not support the version or does not respond in time.

@@ -35,7 +35,8 @@ pub trait Labeler: Send + Sync {
         start: &mut Start,
     ) -> Result<(), Problem>;
 
-    /// Raises the priority that the rules chose, if the labels call for it.
+    /// Raises the priority that the routing rules chose, if the labels that [`Self::label`] added to the conversation
+    /// require escalation.
     fn escalate(
         &self,
         core: &dyn CommandExecutor,

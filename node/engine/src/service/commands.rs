@@ -32,7 +32,7 @@ use crate::query::{self, SearchScope, is_full};
 pub struct CommandRequest {
     /// The frame that describes the requested action.
     pub frame: ClientFrame,
-    /// The instance part of the idempotency key. The frame carries the number part.
+    /// The ID of the client instance. Together with the request number in the frame, it forms the idempotency key.
     pub instance: u64,
     /// The connection's cached view of the conversation, if any. It can save a query during authorization.
     pub known: Option<Arc<ConversationView>>,
@@ -416,7 +416,8 @@ async fn on_conversation(
     request.command(frame)
 }
 
-/// Returns the permission that a frame requires, and the epoch in the frame.
+/// Returns the permission that a client frame requires, and the epoch that identifies the assignment, if the frame has
+/// one.
 fn required_action(frame: &ClientFrame) -> (Action, Option<Epoch>) {
     match frame {
         ClientFrame::Message { epoch, .. } => (Action::PostMessage, *epoch),
@@ -448,7 +449,8 @@ fn required_action(frame: &ClientFrame) -> (Action, Option<Epoch>) {
     }
 }
 
-/// Returns whether the state checks this frame's agent and epoch against the assignment.
+/// Returns whether the state machine itself authorizes this frame, by comparing its sender and epoch with the
+/// conversation's current assignment.
 fn by_author(frame: &ClientFrame) -> bool {
     matches!(
         frame,
@@ -465,7 +467,8 @@ fn by_author(frame: &ClientFrame) -> bool {
     )
 }
 
-/// Returns whether the state checks this frame against the agent's role in the conversation.
+/// Returns whether the state machine itself authorizes this frame, based on the sending agent's role in the
+/// conversation.
 fn by_own_name(frame: &ClientFrame) -> bool {
     matches!(
         frame,

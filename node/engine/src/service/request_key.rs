@@ -14,8 +14,9 @@ pub struct RequestKey {
     pub number: u64,
 }
 
-/// The number of instances over which generated keys are spread. One is too few, because the state tolerates only
-/// limited reordering within an instance. One per command would use up the caller's instance slots.
+/// The number of client instance IDs over which this node spreads the idempotency keys that it generates. A single ID
+/// is not enough, because the state machine tolerates only limited reordering of one instance's requests. A new ID per
+/// command would exceed the number of instances that are tracked per caller.
 const OWN_INSTANCES: u64 = 4;
 
 static OWN_INSTANCE: LazyLock<u64> = LazyLock::new(rand::random);

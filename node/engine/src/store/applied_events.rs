@@ -16,8 +16,8 @@ pub struct EventBatch {
     pub index: u64,
     /// The events that applying the entry produced, in order.
     pub events: Vec<TenantEvent>,
-    /// The tenant whose queue manager requested this batch as a barrier marker. All earlier events are delivered before
-    /// it.
+    /// Set if this batch is only a marker that the given tenant's queue manager requested after a read barrier. All
+    /// earlier events are delivered before the marker.
     pub mark: Option<TenantId>,
 }
 
@@ -76,7 +76,7 @@ impl EventFeed {
         self.inner.come.notify_one();
     }
 
-    /// Queues a barrier marker for the tenant's queue manager, after all events published so far.
+    /// Queues a marker that tells the tenant's queue manager that it has received all events published so far.
     pub fn mark(&self, tenant: TenantId) {
         let mut pending = self.inner.pending.lock();
         if pending.open && !pending.start_again {
@@ -91,8 +91,9 @@ impl EventFeed {
         self.inner.come.notify_one();
     }
 
-    /// Records that a checkpoint of the tenant is being written. That produces no event, but its subscription must notice when an
-    /// operator rewinds it. Call this under the state's lock.
+    /// Records that one of the tenant's checkpoints, such as a webhook's position in the feed, is being written. The
+    /// write produces no event, but the checkpoint's subscription must notice when an operator rewinds it. Call this
+    /// under the state's lock.
     pub fn checkpointed(&self, tenant: TenantId) {
         let mut pending = self.inner.pending.lock();
         if pending.open {
@@ -101,7 +102,8 @@ impl EventFeed {
         }
     }
 
-    /// Waits for [`Self::checkpointed`] and returns the tenants since the previous call. This method is cancel safe.
+    /// Waits until [`Self::checkpointed`] is called, then returns the tenants whose checkpoints were written since this
+    /// method last returned. This method is cancel safe.
     pub async fn take_checkpointed(&self) -> BTreeSet<TenantId> {
         self.inner.checkpoint_written.notified().await;
         std::mem::take(&mut self.inner.pending.lock().checkpointed)

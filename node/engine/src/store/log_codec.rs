@@ -21,7 +21,8 @@ const JSON_COMMAND_SCHEMA: u16 = 3;
 /// The deflate level, from 0 to 10. It compresses half a megabyte of queue settings in milliseconds, and higher levels
 /// gain little.
 const COMPRESSION_LEVEL: u8 = 6;
-/// The initial buffer size, which fits most commands. Computing the exact size would cost half as much as encoding.
+/// The initial size of the encoding buffer in bytes, which fits most commands. Computing the exact size would cost half
+/// as much as encoding.
 const COMMAND_USUAL_BYTES: usize = 512;
 
 /// The log form of a settings command: schema, tenant, idempotency key and deflated JSON.

@@ -323,8 +323,8 @@ impl RowWriter<'_> {
         }
     }
 
-    /// Writes feed items, which take the last numbers that the state assigned. Customer IDs are removed, because these
-    /// rows are not encrypted.
+    /// Writes the event feed rows for `events`, numbered so that each tenant's last row has the tenant's latest event
+    /// number. Customer IDs are removed, because these rows are not encrypted.
     fn feed(&mut self, events: &[TenantEvent]) {
         let items = events.iter();
         let items: Vec<_> = items
@@ -388,7 +388,8 @@ mod tests {
         }
     }
 
-    /// An oversized row would terminate the process on every replica, and again after each restart.
+    /// Checks that the largest possible conversation fits in one storage row. An oversized row would terminate the
+    /// process on every replica, and again after each restart.
     #[test]
     fn largest_conversation_fits_in_a_row() {
         use routing::command::{Author, Body, Command, Value};

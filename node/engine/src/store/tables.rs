@@ -185,7 +185,7 @@ const PLAIN: [u8; 6] = [0, 2, 0, 0, 0, 0];
 /// The prefix of an encrypted row.
 const ENCRYPTED: [u8; 2] = [0, 3];
 const ENCRYPTED_HEADER_BYTES: usize = 18;
-/// The initial buffer size, which fits most encrypted rows.
+/// The initial size of the encryption buffer in bytes, which fits most rows.
 const ENCRYPTED_TYPICAL_BYTES: usize = 512;
 /// The size of the authentication tag that encryption appends, in bytes.
 pub const TAG_BYTES: usize = 16;
@@ -211,7 +211,8 @@ impl Cipher {
         bytes.into()
     }
 
-    /// Decrypts the ciphertext and tag from [`Self::encrypt`], without the unencrypted head.
+    /// Decrypts and authenticates data from [`Self::encrypt`]. `sealed` holds the ciphertext and tag, without any
+    /// unencrypted prefix, and `about` is the associated data.
     ///
     /// # Errors
     /// Returns `InvalidData` if the data is corrupt, or the key or associated data is wrong.

@@ -14,7 +14,7 @@ use tokio::sync::Notify;
 use super::{Key, ListenAs, Subscriptions};
 use crate::rpc::{LISTEN, ListenCall, ListenReply};
 
-/// The maximum number of subscription keys in one call to a leader.
+/// The maximum number of followed conversations and agents that one call reports to a shard's leader.
 const CHANGES_PER_CALL: usize = 2_000;
 /// The timeout of one call to a leader.
 const LISTEN_DEADLINE: Duration = Duration::from_millis(1_500);
@@ -26,7 +26,8 @@ const LISTEN_RETRY: Duration = Duration::from_millis(25);
 pub(super) struct ShardRegistration {
     pub(super) changed: BTreeSet<Key>,
     pub(super) all: BTreeSet<Key>,
-    /// The keys and numbers of the followers that the leader has not acknowledged yet.
+    /// The subscriptions that the leader has not acknowledged yet, as
+    /// `(followed conversation or agent, subscription number)`.
     pub(super) new: BTreeSet<(Key, u64)>,
     /// The conversations whose customer has connected since the last successful report.
     pub(super) came: BTreeSet<Key>,

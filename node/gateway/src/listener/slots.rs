@@ -41,7 +41,7 @@ struct SlotTable {
 /// The responses that clients have not yet read.
 #[derive(Default)]
 struct BufferedResponses {
-    /// The total unread size.
+    /// The total size of the responses that clients have not yet read, in bytes.
     bytes: usize,
     /// Each connection and its unread bytes, keyed by the order in which the responses stalled. A partial read keeps
     /// the position, so a client cannot hold memory indefinitely by reading slowly.
@@ -68,7 +68,8 @@ impl ConnectionSlots {
         })
     }
 
-    /// Acquires a slot, evicting an idle connection if the listener is full. The error names the exceeded limit.
+    /// Counts a new connection toward the listener's limits, evicting an idle connection if the listener is full. The
+    /// error names the exceeded limit.
     ///
     /// If `from` is `None`, the per-address limit applies only after a call to [`Self::count`].
     pub(super) fn take(self: &Arc<Self>, from: Option<IpAddr>) -> Result<ConnectionSlot, &'static str> {
@@ -106,8 +107,8 @@ impl ConnectionSlots {
         self.taken.lock().unlist(conn_state);
     }
 
-    /// Records the unread size of a connection's response. If the total exceeds the limit, evicts the connections whose
-    /// responses have waited longest.
+    /// Records how many bytes of a connection's response the client has not yet read. If the total over all connections
+    /// exceeds the limit, evicts the connections whose responses have waited longest.
     pub(super) fn set_buffered_bytes(&self, conn_state: &Arc<ConnectionState>, bytes: usize) {
         if conn_state.set_buffered_bytes(bytes) != bytes {
             let mut unread = self.unread.lock();
@@ -157,7 +158,7 @@ impl SlotTable {
         Ok(())
     }
 
-    /// Undoes [`Self::count`].
+    /// Stops counting a connection toward the connection limit of its address.
     fn release_address(&mut self, conn_state: &ConnectionState) {
         let Some(address) = conn_state.counted.lock().take() else {
             return;
@@ -207,7 +208,8 @@ impl ConnectionSlot {
         &self.conn_state
     }
 
-    /// Records the unread size of this connection's response. See [`ConnectionSlots::set_buffered_bytes`].
+    /// Records how many bytes of this connection's response the client has not yet read. See
+    /// [`ConnectionSlots::set_buffered_bytes`].
     pub(super) fn set_buffered_bytes(&self, bytes: usize) {
         self.slots.set_buffered_bytes(&self.conn_state, bytes);
     }

@@ -1,4 +1,5 @@
-//! A client stream that reports reads and stalled writes to its connection slot.
+//! A client stream that reports reads and stalled writes to the listener, which uses them for timeouts and buffer
+//! limits.
 
 use std::io::{self, IoSlice};
 use std::mem::MaybeUninit;
@@ -13,12 +14,12 @@ use tokio_util::either::Either;
 
 use super::slots::ConnectionSlot;
 
-/// A plain or TLS stream. Buffer accounting counts plaintext bytes.
+/// A client's TCP stream, with or without TLS. Limits on buffered responses count the bytes before encryption.
 pub(super) type Connection = Either<TcpStream, Box<TlsStream<TcpStream>>>;
 
-/// The maximum amount of outgoing data that rustls buffers.
+/// The maximum number of outgoing bytes that rustls buffers for one connection.
 const TLS_BUFFER_BYTES: usize = 64 << 10;
-/// The maximum size of one read from an authenticated WebSocket.
+/// The maximum size of one read from an authenticated WebSocket, in bytes.
 const READ_AHEAD_BYTES: usize = 16 << 10;
 
 pub(super) struct Stream {
@@ -51,7 +52,8 @@ impl Stream {
         Poll::Ready(Ok(()))
     }
 
-    /// Updates the connection's unread size from the result of writing `bytes` bytes.
+    /// Updates the number of response bytes that the client has not yet read, based on the result of a write of length
+    /// `bytes`.
     fn record_write(
         &self,
         context: &Context<'_>,

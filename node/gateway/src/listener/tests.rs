@@ -17,7 +17,7 @@ use super::*;
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 const ASK: &[u8] = b"GET /small HTTP/1.1\r\nhost: here\r\n\r\n";
-/// A response size that exceeds the kernel's socket buffers.
+/// A response size, in bytes, that exceeds the kernel's socket buffers.
 const LARGE: usize = 16 << 20;
 
 fn limits() -> ListenerLimits {

@@ -364,7 +364,7 @@ impl Connection {
                 id,
                 Problem::bad_request(
                     "not_following",
-                    "typing indicators require following the conversation and permission to type in it",
+                    "to send typing indicators, you must be subscribed to the conversation and allowed to write in it",
                 ),
                 out,
             ),

@@ -23,8 +23,9 @@ pub const HELD_MAX: usize = 64;
 #[derive(Debug)]
 pub struct EntryCursor {
     eyes: Viewer,
-    /// The last entry at which access was confirmed, or `None` if the reader cannot lose access. A later entry that
-    /// changes the assignee is held, with all that follow it, until the next access check.
+    /// The sequence number of the last entry at which the reader's access was confirmed, or `None` if the reader cannot
+    /// lose access. A later entry that changes the assignee is held, with all entries after it, until the next access
+    /// check.
     looked: Option<Seq>,
     /// Whether access may have been lost. No entries are emitted until the next access check.
     in_doubt: bool,

@@ -10,10 +10,11 @@ use runtime::limits::{PUSHES_PENDING_MAX, READ_BUFFER_BYTES};
 /// A queue of serialized frames waiting to be written to a WebSocket.
 #[derive(Debug)]
 pub struct OutboundQueue {
-    /// Each frame, and whether it is the result of a read.
+    /// The queued frames, each with whether it carries the result of a catch-up read, such as a page of a transcript.
     frames: VecDeque<(Utf8Bytes, bool)>,
     bytes: usize,
-    /// The number and total bytes of the frames that count toward the limits. Results of reads are excluded.
+    /// The number and total bytes of the frames that count toward the slow-consumer limits. Frames from catch-up reads,
+    /// such as transcript pages, are excluded.
     counted: (usize, usize),
     is_read: bool,
     bytes_max: usize,
@@ -45,10 +46,11 @@ impl OutboundQueue {
         self.frames.push_back((text, self.is_read));
     }
 
-    /// Exempts the frames queued by `write` from the slow-consumer limits.
+    /// Calls `write` to queue the results of a catch-up read, such as a transcript page, and exempts those frames from
+    /// the slow-consumer limits.
     ///
-    /// Reads are throttled by [`Self::has_room`] instead. A client disconnected for a large read would only reconnect
-    /// and repeat it.
+    /// Reads are throttled by [`Self::has_room`] instead. A client that was disconnected because of a large read would
+    /// only reconnect and repeat the read.
     pub(super) fn of_read(&mut self, write: impl FnOnce(&mut Self)) {
         self.is_read = true;
         write(self);

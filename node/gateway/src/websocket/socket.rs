@@ -27,7 +27,8 @@ use super::outbound::OutboundQueue;
 
 /// The transport label in connection metrics.
 const TRANSPORT: &str = "websocket";
-/// The period over which the clients of a draining node are asked to reconnect, to spread the load.
+/// The period over which the clients of a draining node are asked to reconnect, in milliseconds. It spreads the load on
+/// the other nodes.
 const DRAIN_SPREAD_MS: u64 = 2_000;
 /// The extra time that a client has to leave a draining node before it is disconnected.
 const DRAIN_GRACE: Duration = Duration::from_secs(3);
@@ -48,7 +49,7 @@ impl CloseReason {
     /// The node is draining or stopping.
     const DRAINING: Self = Self::graceful("draining", close::GOING_AWAY);
 
-    /// Sends the queued frames, then a close frame.
+    /// Creates a close reason for which the queued frames are sent, followed by a close frame.
     const fn graceful(reason: &'static str, code: u16) -> Self {
         Self {
             reason,
@@ -57,7 +58,7 @@ impl CloseReason {
         }
     }
 
-    /// Discards the queued frames and sends only a close frame.
+    /// Creates a close reason for which the queued frames are discarded and only a close frame is sent.
     const fn cut(reason: &'static str, code: u16) -> Self {
         Self {
             reason,
@@ -66,7 +67,7 @@ impl CloseReason {
         }
     }
 
-    /// Sends nothing, because the client has disconnected.
+    /// Creates a close reason for a client that has disconnected, to which nothing more is sent.
     const fn gone(reason: &'static str) -> Self {
         Self {
             reason,

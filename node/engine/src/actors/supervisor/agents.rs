@@ -36,7 +36,8 @@ impl ShardActors {
 }
 
 impl SupervisorState {
-    /// Schedules the restart of a failed agent actor. Its closed mailbox stays registered until then, so that nothing starts it earlier.
+    /// Schedules the restart of a failed agent actor. The actor's closed mailbox stays registered until the restart, so
+    /// that no replacement is started earlier.
     pub(super) fn agent_failed(&mut self, tenant: TenantId, agent: AgentId, failed: ActorId) {
         let Some(actors) = &mut self.actors else { return };
         let history = actors.agent_histories.entry((tenant, agent)).or_default();
@@ -50,7 +51,8 @@ impl SupervisorState {
 }
 
 impl ShardSupervisor {
-    /// Replaces the actor `failed`, unless it was removed or the leadership term ended in the meantime.
+    /// Replaces the failed actor of an agent, unless the actor was removed or the leadership term ended in the
+    /// meantime.
     pub(super) async fn restart_agent(
         &self,
         tenant: TenantId,

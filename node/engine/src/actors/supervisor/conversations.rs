@@ -40,7 +40,8 @@ impl ShardSupervisor {
         }
     }
 
-    /// Restarts a failed actor if it has presence to track. Effects activate it by themselves.
+    /// Restarts a conversation's failed actor if the conversation has subscribers or its customer still counts as
+    /// present. Otherwise, the next side effect starts the actor on demand.
     pub(super) async fn restart_conversation(&self, tenant: TenantId, id: ConversationId, state: &mut SupervisorState) {
         let followed = Followed::Conversation(id);
         let Some(actors) = &mut state.actors else { return };

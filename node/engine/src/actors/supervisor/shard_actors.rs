@@ -32,7 +32,8 @@ pub(super) enum Child {
 pub(super) struct ListeningNode {
     pub(super) incarnation: u64,
     pub(super) heard_at: Instant,
-    /// Whether a listener count or a push was lost, so that the node must register everything again.
+    /// Whether a subscriber count from this node or a live update to it was lost, so that the node must register all of
+    /// its subscriptions again.
     pub(super) stale: bool,
     pub(super) counts: HashMap<(TenantId, Followed), Listeners>,
 }

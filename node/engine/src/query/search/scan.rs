@@ -142,8 +142,8 @@ impl Search<'_> {
             .unwrap_or(ConversationId(u128::MAX)))
     }
 
-    /// Returns the start of a time span that ends at `before`, and the conversations in it. Adjusts `span_ms` to keep
-    /// their number moderate.
+    /// Returns the next batch of conversations to search, which started within `span_ms` milliseconds before the
+    /// conversation ID `before`, and the lowest ID of that range. Adjusts `span_ms` to keep batches at a moderate size.
     fn span(
         &self,
         before: ConversationId,

@@ -11,9 +11,10 @@ use runtime::problem::Problem;
 
 use super::not_a_command;
 
-/// Returns the epoch in the frame, or else the conversation's current epoch. The default is safe for agents other than
-/// the assignee, because the state also checks the agent. It also suits a retry of the action that ended the
-/// assignment.
+/// Returns the epoch (assignment number) for a command: `given` if the client sent one. Otherwise, agents and the
+/// assignee get the conversation's current epoch, and other callers get `None`.
+///
+/// This default is safe for an agent who is not the assignee, because the state machine also checks the agent's ID.
 pub(super) fn current_epoch(identity: &Identity, given: Option<Epoch>, view: &ConversationView) -> Option<Epoch> {
     let owns = identity.agent().is_some() && view.agent == identity.agent();
     given.or_else(|| (owns || matches!(identity.who, IdentityKind::Agent { .. })).then_some(view.epoch))
@@ -23,9 +24,9 @@ pub(super) fn current_epoch(identity: &Identity, given: Option<Epoch>, view: &Co
 pub(super) struct OnConversation<'a> {
     pub(super) identity: &'a Identity,
     pub(super) conversation: ConversationId,
-    /// The epoch in the frame, if any.
+    /// The epoch (assignment number) that the client sent in the frame, if any.
     pub(super) given: Option<Epoch>,
-    /// The epoch to use in the command.
+    /// The epoch (assignment number) to use in the command.
     pub(super) epoch: Option<Epoch>,
     pub(super) view: Option<Arc<ConversationView>>,
 }

@@ -12,7 +12,8 @@ use super::log_failed_rules;
 use crate::executor::CommandExecutor;
 use crate::query;
 
-/// How often a conversation is rerouted for one command. Each further attempt means that the new queue was deleted too.
+/// The maximum number of times that a conversation is rerouted for one command. Another attempt is needed only if the
+/// new queue was deleted too.
 const ATTEMPTS: usize = 3;
 
 /// Returns whether the command can reopen a closed conversation.

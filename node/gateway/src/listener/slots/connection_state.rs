@@ -48,10 +48,11 @@ pub(in crate::listener) struct ConnectionState {
     unread_since: AtomicU64,
     cut: AtomicBool,
     task: AtomicWaker,
-    /// The address whose limit this connection counts toward. Written only while the slot table is locked.
+    /// The client address whose connection limit this connection counts toward. Written only while the listener's
+    /// connection table is locked.
     pub(in crate::listener) counted: Mutex<Option<IpAddr>>,
-    /// The index in the list of evictable connections, or `usize::MAX` if unlisted. Written only while the slot table
-    /// is locked.
+    /// The index in the list of evictable connections, or `usize::MAX` if unlisted. Written only while the listener's
+    /// connection table is locked.
     pub(in crate::listener) listed_at: AtomicUsize,
     /// The connection's key in the map of unread responses. Written only while that map is locked.
     pub(in crate::listener) unread_at: AtomicU64,
@@ -122,7 +123,8 @@ impl ConnectionState {
         self.unread.load(Relaxed)
     }
 
-    /// Returns the current deadline and its drop reason, or `None` if no timeout applies.
+    /// Returns the connection's current deadline and the reason to report in metrics if it expires, or `None` if no
+    /// timeout applies.
     pub(in crate::listener) fn due(&self, deadlines: &ConnectionDeadlines) -> Option<(Instant, &'static str)> {
         let at = |since, most| self.began + Duration::from_millis(since) + most;
         let unread_since = self.unread_since.load(Relaxed);

@@ -1,4 +1,5 @@
-//! Sends an agent's notifications and workspace snapshot, and follows the conversations that they assign.
+//! Sends an agent's notifications and a snapshot of their workspace, and subscribes to the conversations assigned to
+//! the agent.
 
 use std::sync::Arc;
 
@@ -129,8 +130,8 @@ impl Connection {
     }
 }
 
-/// Splits a snapshot into parts that each fit in a frame. A part is closed once it reaches half the frame limit, and no
-/// single conversation is larger than that.
+/// Splits the conversations of an agent's snapshot into parts that each fit in a frame. A part ends once it reaches
+/// half the maximum frame size, because a single conversation never exceeds the other half.
 fn parts(conversations: impl Iterator<Item = Conversation>) -> Vec<Vec<Conversation>> {
     let mut parts: Vec<Vec<Conversation>> = Vec::new();
     let mut bytes = FRAME_MAX_BYTES;

@@ -39,8 +39,8 @@ pub(super) struct Followed {
     pub(super) by_assignment: bool,
     pub(super) ends_at: Option<Instant>,
     queued: bool,
-    /// Whether a view was pushed since the last read of the view began. The pushed view wins, because the read's may be
-    /// older.
+    /// Whether the engine has pushed the conversation's state since the last query for that state began. If so, the
+    /// query's result is ignored, because it may be older.
     pub(super) view_pushed: bool,
     pub(super) round: u64,
     pub(super) waiting: WaitStatusState,

@@ -72,8 +72,8 @@ impl Connection {
         out.push(&ServerFrame::FollowingEnded { conversation });
     }
 
-    /// Schedules a read for conversations whose entries are blocked on a view that never arrived. Called once per
-    /// second.
+    /// Schedules a read of each conversation whose entries are held for an access check, in case the state update
+    /// needed for the check was lost. Called once per second.
     pub(in crate::websocket) fn ask_lost_views(&mut self) {
         let waits = |followed: &Followed| followed.cursor.needs_visibility_check();
         let waiting: Vec<_> = (self.conversations.iter())
@@ -83,7 +83,7 @@ impl Connection {
         waiting.into_iter().for_each(|conversation| self.resync(conversation));
     }
 
-    /// Handles a pushed view of a conversation, ignoring it if a newer one has already arrived.
+    /// Handles a conversation state that the engine pushed, ignoring it if a newer state has already arrived.
     pub(super) fn view_pushed(&mut self, view: Arc<ConversationView>, out: &mut OutboundQueue) {
         let Some(followed) = self.conversations.get_mut(&view.conversation) else {
             return;
@@ -102,8 +102,8 @@ impl Connection {
         self.view_changed(view, out);
     }
 
-    /// Sends a new view of a conversation and the entries that were waiting for it. The caller must be allowed to see
-    /// the view.
+    /// Sends the client a conversation's new state and the transcript entries that were held until it arrived. The user
+    /// must be allowed to see the conversation in that state.
     pub(super) fn view_changed(&mut self, view: Arc<ConversationView>, out: &mut OutboundQueue) {
         let Some(followed) = self.conversations.get_mut(&view.conversation) else {
             return;

@@ -619,7 +619,8 @@ async fn targets_are_paginated_and_searchable_by_name() {
     assert_eq!(code, "invalid_frame");
 }
 
-/// Browsers answer WebSocket pings even when a page is frozen or in the back/forward cache.
+/// Checks that WebSocket pongs no longer keep a connection alive once the client has sent a protocol-level `pong`
+/// frame. Browsers answer WebSocket pings even when a page is frozen or in the back/forward cache.
 #[tokio::test]
 async fn websocket_pongs_are_ignored_after_a_pong_frame() {
     let world = World::new(1);

@@ -6,24 +6,24 @@ pub const BODY_MAX_BYTES: usize = 32 << 10;
 pub const CUSTOMER_MAX_BYTES: usize = 128;
 /// The maximum length of a name or short label (queue, agent, skill, channel, reason or rule), in bytes.
 pub const NAME_MAX_BYTES: usize = 64;
-/// The maximum number of open conversations, including snoozed ones, that a customer can have by starting new ones. If
-/// the tenant's `open_per_channel` setting is higher, it applies instead.
+/// A customer who has this many open conversations, including snoozed ones, cannot start another. If the tenant's
+/// `open_per_channel` setting is higher, it applies instead.
 pub const OPEN_PER_CUSTOMER_MAX: usize = 20;
 /// The maximum number of attributes that a customer may set on one conversation, including those from their token.
 pub const ATTRIBUTES_MAX: usize = 64;
 /// The maximum combined size of the keys and text values of the attributes that a customer sets, in bytes.
 pub const CUSTOMER_ATTRIBUTES_MAX_BYTES: usize = ATTRIBUTES_MAX * (ATTRIBUTE_KEY_MAX_BYTES + ATTRIBUTE_VALUE_MAX_BYTES);
-/// The maximum total number of attributes on one conversation. Only staff, bots and the platform can exceed
-/// [`ATTRIBUTES_MAX`].
+/// The maximum number of attributes on one conversation, from all sources. Customers are limited to [`ATTRIBUTES_MAX`],
+/// which leaves room for attributes set by staff, bots and the platform.
 pub const ALL_ATTRIBUTES_MAX: usize = ATTRIBUTES_MAX + 64;
-/// The maximum combined size of the keys and text values of a conversation's attributes, in bytes. A conversation must
-/// fit in one frame and one stored row.
+/// The maximum combined size of the keys and text values of a conversation's attributes, in bytes. The limit keeps a
+/// conversation small enough for one network frame and one storage row.
 pub const ALL_ATTRIBUTES_MAX_BYTES: usize = CUSTOMER_ATTRIBUTES_MAX_BYTES + (24 << 10);
 /// The maximum length of an attribute's key, in bytes.
 pub const ATTRIBUTE_KEY_MAX_BYTES: usize = 64;
 /// The maximum length of an attribute's text value, in bytes.
 pub const ATTRIBUTE_VALUE_MAX_BYTES: usize = 1024;
-/// The maximum number of decimal places in a number. Further digits are rounded.
+/// The maximum number of decimal places in a numeric attribute value. A value with more places is rounded.
 pub const DECIMAL_PLACES_MAX: u8 = 18;
 /// The maximum number of required and preferred skills, combined, for one conversation.
 pub const REQUIREMENTS_MAX: usize = 16;
@@ -31,7 +31,8 @@ pub const REQUIREMENTS_MAX: usize = 16;
 pub const AGENT_SKILLS_MAX: usize = 64;
 /// The maximum number of attributes that one agent can have.
 pub const AGENT_ATTRIBUTES_MAX: usize = 32;
-/// The maximum number of conditions on agent attributes for one conversation, and of values in one condition.
+/// The maximum number of conditions that a conversation can place on agent attributes. It also limits the number of
+/// values in one condition.
 pub const SELECTORS_MAX: usize = 16;
 /// The maximum number of queues that one agent can be a member of.
 pub const AGENT_QUEUES_MAX: usize = 64;
@@ -43,24 +44,26 @@ pub const PRIORITY_MAX: u8 = 9;
 pub const PRIORITIES: usize = PRIORITY_MAX as usize + 1;
 /// The priority of a conversation for which no routing rule sets one.
 pub const PRIORITY_DEFAULT: u8 = 5;
-/// The maximum number of candidate queues that a new conversation can list.
+/// The maximum number of candidate queues that routing can select for a new conversation. The conversation joins the
+/// first one that admits it.
 pub const ADMISSION_QUEUES_MAX: usize = 8;
 /// The maximum number of channels that one agent's capacity settings can list.
 pub const CHANNELS_MAX: usize = 16;
 /// The maximum number of escalation steps per queue.
 pub const ESCALATIONS_MAX: usize = 8;
-/// The maximum number of skill relaxation steps per queue.
+/// The maximum number of relaxation steps per queue. Each step lowers the skill requirements of a conversation that is
+/// still waiting.
 pub const RELAXATIONS_MAX: usize = 8;
 /// The maximum number of overflow rings (groups of backup agents) per queue, not counting the primary agents in tier 0.
 pub const RINGS_MAX: usize = 7;
-/// The maximum number of waiting conversations, oldest first, whose timers are reset when their queue's escalations,
-/// relaxations or rings change.
+/// The maximum number of waiting conversations that are rescheduled when a queue's escalation, skill relaxation or
+/// overflow settings change. The oldest are rescheduled, and the rest keep their existing deadlines.
 pub const REARM_MAX: usize = 10_000;
-/// The minimum time for which an overflow ring's backup agents stay eligible for a queue, even if the load condition
-/// that activated them no longer holds, in milliseconds.
+/// The minimum time that backup agents keep serving an overloaded queue, in milliseconds. It prevents them from being
+/// added and removed repeatedly as the load fluctuates.
 pub const RING_SHARED_AT_LEAST_MS: u64 = 60_000;
-/// The minimum number of recent conversations that a queue needs before a low service level can make its backup agents
-/// eligible.
+/// The minimum sample size for a queue's service level, in recent conversations. With fewer, a low service level does
+/// not bring in backup agents.
 pub const SERVICE_LEVEL_SAMPLE_MIN: u32 = 5;
 /// The maximum number of wait estimates that the queue manager retains for offered conversations, in case they return
 /// to the queue.
@@ -77,7 +80,8 @@ pub const PARTICIPANTS_MAX: usize = 8;
 pub const INVITATION_MS: u64 = 20_000;
 /// The maximum number of assignments per time window that an agent's rate limit can allow.
 pub const RATE_MAX: u8 = 32;
-/// The maximum number of conversations, and of agents, that are matched in one batch.
+/// The upper limit of the `batch_max` setting, which controls how many conversations and agents are matched in one
+/// batch.
 pub const BATCH_MAX: u8 = 64;
 /// The maximum number of business hours calendars per tenant.
 pub const CALENDARS_MAX: usize = 256;
@@ -98,13 +102,15 @@ pub const SURVEY_COMMENTS_MAX: usize = 16;
 pub const SURVEY_COMMENT_MAX_BYTES: usize = 2_000;
 /// The longest time for which a conversation can be snoozed, in milliseconds (one year).
 pub const SCHEDULE_MAX_MS: u64 = 366 * 24 * 3_600_000;
-/// How long a conversation that was snoozed until an agent's return is then reserved for that agent, in milliseconds.
+/// How long a conversation that was snoozed until an agent returns stays reserved for that agent once they are back, in
+/// milliseconds.
 pub const RETURNED_AGENT_WAIT_MS: u64 = 60_000;
 /// The highest customer satisfaction (CSAT) rating. Ratings of 4 and 5 count as satisfied.
 pub const RATING_MAX: u8 = 5;
 /// The number of past 15-minute metric intervals that the state retains in addition to the current one.
 pub const RETAINED_REPORT_INTERVALS: u64 = 4;
-/// The maximum number of metric rows that the state retains per tenant. Beyond it, the oldest rows are flushed early.
+/// The maximum number of metric rows kept in memory per tenant. Above this limit, the oldest rows are emitted as events
+/// and removed early.
 pub const REPORT_ROWS_MAX: usize = 100_000;
 /// The maximum number of resolved conversations per tenant that are tracked to detect repeat contacts. Beyond this
 /// limit, the oldest are dropped and count as having had no repeat contact.
@@ -112,12 +118,12 @@ pub const RESOLUTIONS_MAX: usize = 200_000;
 /// The default first contact resolution (FCR) window, in milliseconds (seven days). A customer who returns within it
 /// counts as a repeat contact.
 pub const FCR_WINDOW_MS: u64 = 7 * 24 * 3_600_000;
-/// The longest span of an agent's time that is added to the metrics in one step, in milliseconds (one day). Longer gaps
-/// are truncated.
+/// The maximum time credited to an agent's metrics in a single update, in milliseconds (one day). The cap keeps a long
+/// outage from being counted in full as working time.
 pub const REPORT_SPAN_MAX_MS: u64 = 24 * 3_600_000;
 /// The maximum number of routing rules per tenant.
 pub const RULES_MAX: usize = 256;
-/// The maximum number of weighted branches in one routing rule.
+/// The maximum number of weighted outcomes that one routing rule can split its traffic across.
 pub const RULE_PARTS_MAX: usize = 16;
 /// The maximum length of a routing rule's expression, in bytes.
 pub const RULE_MAX_BYTES: usize = 2048;
@@ -129,12 +135,14 @@ pub const AGENTS_MAX: usize = 100_000;
 pub const SKILLS_MAX: usize = 4_096;
 /// The minimum retention period of a tenant's event feed, in milliseconds (seven days).
 pub const FEED_RETENTION_MS: u64 = 7 * 24 * 3_600_000;
-/// The granularity with which old items are dropped from the event feed, in milliseconds (one hour).
+/// The length of one time segment of the event feed, in milliseconds (one hour). Expired items are deleted a whole
+/// segment at a time.
 pub const FEED_PART_MS: u64 = 3_600_000;
 /// The minimum retention period of a tenant's audit log, in milliseconds (two years). An annual audit can then also see
 /// the previous year.
 pub const AUDIT_RETENTION_MS: u64 = 2 * 366 * 24 * 3_600_000;
-/// The granularity with which old records are dropped from the audit log, in milliseconds (30 days).
+/// The length of one time segment of the audit log, in milliseconds (30 days). Expired records are deleted a whole
+/// segment at a time.
 pub const AUDIT_PART_MS: u64 = 30 * 24 * 3_600_000;
 /// The maximum number of configuration resources per tenant.
 pub const RESOURCES_MAX: usize = 10_000;
@@ -144,9 +152,9 @@ pub const RESOURCE_BODY_MAX_BYTES: usize = 64 << 10;
 pub const RESOURCE_NEEDS_MAX: usize = 64;
 /// The maximum number of configuration resources that one command can change.
 pub const RESOURCE_CHANGES_MAX: usize = 1_000;
-/// The maximum size of a feed consumer's checkpoint, in bytes.
+/// The maximum size of the progress record (checkpoint) that an event feed consumer can save, in bytes.
 pub const CHECKPOINT_MAX_BYTES: usize = 64 << 10;
-/// The maximum number of conversations, and of customers, that one command can erase.
+/// The maximum number of conversations that one command can erase. The same limit applies separately to customers.
 pub const ERASE_BATCH_MAX: usize = 1_000;
 /// The maximum number of contact updates in one command.
 pub const CONTACT_UPDATES_MAX: usize = 1_000;
@@ -156,8 +164,8 @@ pub const CUSTOMER_FIELDS_MAX: usize = 64;
 pub const ADDRESS_MAX_BYTES: usize = 254;
 /// The maximum size of one file attachment, in bytes (10 MiB).
 pub const FILE_MAX_BYTES: u64 = 10 << 20;
-/// The size of the parts in which a file is replicated, in bytes. Parts are small so that they do not noticeably delay
-/// chat messages.
+/// The size of the chunks that a file is split into for replication, in bytes. Chunks are small to avoid delaying chat
+/// messages.
 pub const FILE_PART_MAX_BYTES: usize = 64 << 10;
 /// The maximum number of unfinished uploads per tenant.
 pub const UPLOADS_MAX: usize = 1_000;
@@ -169,8 +177,8 @@ pub const FILES_MAX_BYTES: u64 = 64 << 30;
 pub const CONVERSATIONS_MAX: usize = 2_000_000;
 /// The number of recent command results that are retained per client instance to answer retries.
 pub const IDEMPOTENCY_WINDOW: usize = 64;
-/// The maximum number of client instances per principal whose command results are retained. The least recently used
-/// instance is evicted first.
+/// The maximum number of client instances per user or API key that have their command results cached for retries. The
+/// least recently used instance is evicted first.
 pub const WINDOWS_PER_PRINCIPAL_MAX: usize = 64;
 /// How long an inactive client instance's command results are retained to answer retries, in milliseconds (one day).
 pub const IDEMPOTENCY_TTL_MS: u64 = 24 * 3_600_000;
@@ -180,7 +188,8 @@ pub const AGENT_STREAM_WINDOW: usize = 256;
 pub const EXPLAINED_CANDIDATES: usize = 5;
 /// The maximum number of agents who can be temporarily excluded from one conversation, for example after declining it.
 pub const DECLINES_MAX: usize = 32;
-/// The maximum number of external participants per conversation. Every message is sent to each of them.
+/// The maximum number of third parties who can take part in one conversation through an external channel. Every message
+/// is sent to each of them.
 pub const EXTERNAL_PARTICIPANTS_MAX: usize = 8;
 /// The maximum number of tags per conversation.
 pub const TAGS_MAX: usize = 64;
@@ -194,19 +203,19 @@ pub const PUSH_KEY_MAX_BYTES: usize = 128;
 pub const MENTIONED_MAX: usize = 16;
 /// The maximum number of unseen mentions that are retained per agent. The oldest are dropped first.
 pub const UNSEEN_MENTIONS_MAX: usize = 100;
-/// The number of recent provider message IDs that are retained per conversation and direction, to detect redeliveries
-/// and match delivery reports.
+/// The number of recent message IDs from a channel provider that each conversation retains per direction. They are used
+/// to detect duplicate deliveries and to match delivery reports to messages.
 pub const INBOUND_DEDUP_WINDOW: usize = 64;
 /// How long delivery of an outbound message is attempted, in milliseconds (three days). A conversation on an
 /// asynchronous channel is not archived until this long after its last message.
 pub const REACHABLE_FOR_MS: u64 = 3 * 24 * 3_600_000;
-/// The maximum number of messages per conversation that can wait for a channel provider. Further messages fail
-/// immediately.
+/// The maximum number of outbound messages per conversation that can be queued for delivery to a channel provider.
+/// Further messages fail immediately.
 pub const UNSENT_MAX: usize = 1_000;
 /// The minimum time before an ended call is archived, in milliseconds (one hour). It allows the recording and
 /// transcript to be attached.
 pub const CALL_RETENTION_MS: u64 = 3_600_000;
-/// The maximum number of read cursors per conversation.
+/// The maximum number of users whose read position is tracked in one conversation.
 pub const READERS_MAX: usize = 64;
 /// How long a reopened or resumed conversation is reserved for its last agent, in milliseconds.
 pub const LAST_AGENT_WAIT_MS: u64 = 30_000;

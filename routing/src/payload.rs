@@ -41,8 +41,8 @@ pub enum ScheduleUntil {
     AgentReturns {
         /// The agent whose return ends the snooze.
         agent: AgentId,
-        /// The time at which the conversation is queued for any agent if the awaited agent has not returned, in Unix
-        /// milliseconds.
+        /// The deadline for the agent's return, in Unix milliseconds. After it, the conversation is queued for any
+        /// agent.
         latest_ms: Millis,
     },
 }

@@ -75,8 +75,8 @@ pub enum DecisionOutcome {
     /// The command never reached the log and never will, for example because the proposer was overloaded. The queue
     /// manager retries after a backoff.
     NotProposed,
-    /// The command may or may not have been committed. The decision stays pending until its events arrive or
-    /// [`QueueManager::barrier_passed`] is called.
+    /// The command may or may not have been committed. The decision stays pending until the queue manager observes the
+    /// resulting events or [`QueueManager::barrier_passed`] is called.
     Unknown,
 }
 
@@ -102,8 +102,8 @@ pub struct WaitDiagnosis {
     pub considered: u32,
     /// The number of agents who could take the conversation now.
     pub eligible: u32,
-    /// The ineligible members as `(predicate code, number of agents)`. Each agent counts toward the first predicate
-    /// that they fail.
+    /// The number of ineligible queue members per reason, as `(reason code, count)`. Each agent is counted only under
+    /// the first eligibility check that they fail.
     pub removed: Vec<(String, u32)>,
     /// The eligibility of the agent passed to [`QueueManager::explain`], if any.
     pub agent: Option<AgentEligibility>,
@@ -113,7 +113,7 @@ pub struct WaitDiagnosis {
     pub awaited: Option<AgentId>,
     /// The time at which the reservation for the preferred agent ends, in Unix milliseconds.
     pub awaited_until_ms: Option<Millis>,
-    /// The next scheduled change that widens the set of eligible agents, if any.
+    /// The next scheduled change that can make more agents eligible, such as relaxing the skill requirements, if any.
     pub next_step: Option<NextStep>,
     /// The estimated remaining wait, or `None` if it cannot be estimated.
     pub estimate: Option<WaitEstimate>,
@@ -128,8 +128,8 @@ pub struct NextStep {
     /// The number of the ring (tier of agents) that becomes eligible, or `None` if the change relaxes the skill
     /// requirements instead.
     pub ring: Option<u8>,
-    /// The number of additional agents who could then take the conversation, assuming that presence and load stay the
-    /// same.
+    /// The number of additional agents who become eligible with this change, assuming that agent presence and load stay
+    /// the same.
     pub more_eligible: u32,
 }
 
@@ -162,9 +162,9 @@ pub enum FailedPredicate {
         /// The agent's skill level, or 0 if the agent does not have the skill.
         has: u8,
     },
-    /// The agent's attributes do not match one of the conversation's selectors.
+    /// The agent's attributes do not meet one of the conversation's conditions (selectors).
     Attribute {
-        /// The name of the attribute that the selector tests.
+        /// The name of the agent attribute that does not meet the conversation's condition.
         attribute: String,
     },
     /// The agent does not handle the conversation's channel.
@@ -183,7 +183,8 @@ pub enum FailedPredicate {
         /// The agent's maximum number of concurrent conversations on the channel.
         most: u16,
     },
-    /// The agent's offer rate limit or warm-up period prevents another offer for now.
+    /// The agent cannot receive another offer yet, because of their rate limit or their warm-up period after signing
+    /// in.
     Pace {
         /// The time from which the agent can receive offers again, in Unix milliseconds.
         until_ms: Millis,
@@ -200,7 +201,7 @@ pub enum FailedPredicate {
 }
 
 impl FailedPredicate {
-    /// Returns the predicate's stable code, such as `presence` or `skill:billing`, as listed in
+    /// Returns the stable code for this reason, such as `presence` or `skill:billing`, as listed in
     /// [`AgentEligibility::failed`].
     pub fn code(&self) -> String {
         match self {
@@ -228,7 +229,8 @@ pub struct AgentEligibility {
     /// The codes are `unknown`, `presence`, `queue`, `ring`, `attribute:NAME`, `skill:NAME`, `channel`, `capacity`,
     /// `excluded` and `preference`.
     pub failed: Vec<String>,
-    /// The failed predicates with the values that were compared, for use in readable explanations.
+    /// The eligibility checks that the agent fails, with details such as the required and actual skill level. Used to
+    /// build readable explanations.
     pub reasons: Vec<FailedPredicate>,
 }
 
@@ -248,8 +250,8 @@ pub struct QueueMetrics {
     pub slots: u32,
     /// The number of additional conversations that the available members could take now.
     pub free_slots: u32,
-    /// The number of additional conversations that the available members could take now, counting only members who are
-    /// eligible for at least one conversation waiting in this queue.
+    /// The number of additional conversations that the queue's available agents could take now. Agents who are not
+    /// eligible for any of its waiting conversations are excluded.
     pub eligible_free_slots: u32,
 }
 
@@ -418,8 +420,8 @@ impl QueueManager {
         }
     }
 
-    /// Returns up to `limit` commands to propose at `now_ms`: expired timers first, then offers, then commands that
-    /// open or close a ring (tier of agents) for a whole queue.
+    /// Returns up to `limit` commands to propose at `now_ms`. Expired timers come first, then offers, then commands
+    /// that add or remove a queue's backup agents.
     ///
     /// Each decision stays pending until its events are passed to [`Self::observe`] or its failure is reported to
     /// [`Self::settle`]. A pending offer reserves its conversation and the agents' capacity. If `now_ms` is earlier
@@ -504,7 +506,7 @@ impl QueueManager {
         Some(Decision { id, command })
     }
 
-    /// Returns the next decision to open or close a ring (tier of agents) for a whole queue. Called only when no more
+    /// Returns the next decision to add or remove a tier of backup agents for a whole queue. Called only when no more
     /// offers can be made.
     fn next_share(&mut self, id: DecisionId) -> Option<Decision> {
         let share = self.sharing.next(&mut self.index, self.now_ms)?;
@@ -578,8 +580,8 @@ impl QueueManager {
         self.pending.remove(id);
     }
 
-    /// Ends the pending decisions whose outcome was reported as applied or unknown, and releases the conversations and
-    /// agent capacity that they reserved.
+    /// Discards pending decisions that were reported as applied or unknown but have produced no events. Releases the
+    /// conversations and agent capacity that they reserved.
     ///
     /// Call this after a read barrier on the replicated log, once every event up to the barrier has been passed to
     /// [`Self::observe`].
@@ -662,8 +664,8 @@ impl QueueManager {
         self.outlook(queue, None).1
     }
 
-    /// Predicts the service for a conversation that joins `queue` now. Returns whether an agent with the status
-    /// `available` could serve it, regardless of current load, and its estimated wait (see [`Self::estimate`]).
+    /// Returns whether `queue` has an agent who could serve a new conversation, and the estimated wait (see
+    /// [`Self::estimate`]). Any agent with the status `available` counts, regardless of current load.
     ///
     /// `asked` optionally gives the conversation's channel and requirements. Only agents who match both are then
     /// considered.

@@ -58,9 +58,9 @@ pub enum Rejection {
     /// The command refers to an assignment that is not the conversation's current one, for example after a transfer.
     #[error("the conversation's assignment has changed: the command has epoch {}, but the current epoch is {}", given.0, current.0)]
     StaleEpoch {
-        /// The epoch that the command carried.
+        /// The epoch (assignment counter) that the command supplied.
         given: Epoch,
-        /// The conversation's current epoch.
+        /// The conversation's current epoch, a counter that increases with each offer and assignment.
         current: Epoch,
     },
     /// The offer can no longer be answered, because the conversation is assigned to another agent.
@@ -90,7 +90,8 @@ pub enum Rejection {
         /// A description of the missing role or permission.
         why: String,
     },
-    /// The command came too early, because a timer is not due yet or outbound messages are being paced.
+    /// The command arrived too early and can be retried later. For example, a timer has not expired yet, or outbound
+    /// messages are rate limited.
     #[error("the action is not due until {due_ms}, and the time is {at_ms} (Unix milliseconds)")]
     NotDue {
         /// The earliest time at which to retry, in Unix milliseconds.
@@ -128,13 +129,15 @@ pub enum Rejection {
         /// The end of the reopening window, in Unix milliseconds.
         until_ms: u64,
     },
-    /// The idempotency key is older than the retained results, so it is unknown whether the command was already applied.
+    /// The command's idempotency key is too old to check against the cached results. The command may or may not have
+    /// been applied earlier.
     #[error("command number {number} is too old to retry: its result is no longer stored")]
     TooOld {
         /// The sequence number in the command's idempotency key.
         number: u64,
     },
-    /// The envelope's schema number, given here, differs from [`crate::command::COMMAND_SCHEMA`].
+    /// The command uses an unsupported schema version. Contains that version, which differs from
+    /// [`crate::command::COMMAND_SCHEMA`].
     #[error("command schema version {0} is not supported by this build")]
     UnsupportedVersion(u16),
     /// The queue is outside its business hours, either now or at the time that a snooze would end.
@@ -183,10 +186,12 @@ pub enum Rejection {
     /// No upload is in progress for this file. It was never started, has finished or was discarded.
     #[error("no upload is in progress for file {0}")]
     UnknownFile(FileId),
-    /// A file part does not start where the upload left off, or the upload was finished before all parts arrived.
+    /// A chunk of a file does not start where the upload left off, or the upload was finished before all chunks
+    /// arrived.
     #[error("upload offset mismatch: {received} bytes have been received, but the request assumes {given}")]
     WrongOffset {
-        /// The offset of the part, or the file's declared size when finishing, in bytes.
+        /// The byte offset of the rejected chunk. If the command tried to finish the upload, this is the declared file
+        /// size instead.
         given: u64,
         /// The number of bytes received so far, which is the offset at which to resume.
         received: u64,

@@ -46,37 +46,37 @@ pub fn quarter_hour_of(at_ms: Millis) -> Millis {
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Subject {
-    /// The work done in one queue on one channel. [`Metrics::time`] is empty, and waits are in the [`Subject::Visits`]
-    /// and [`Subject::Customers`] rows.
+    /// The work done in one queue on one channel. [`Metrics::time`] is empty. Customer wait times are reported
+    /// separately, under [`Subject::Visits`] and [`Subject::Customers`].
     Queue {
         /// The queue, or `None` for conversations that no queue admitted.
         queue: Option<QueueId>,
         /// The channel of the counted conversations.
         channel: Arc<Channel>,
     },
-    /// The work done by one agent on one channel. [`Metrics::visits`] counts only the waits that the agent answered, in
-    /// the interval of the answer.
+    /// The work done by one agent on one channel. [`Metrics::visits`] covers only the customers that this agent
+    /// answered, counted in the interval of the first reply.
     Agent {
         /// The agent who did the work.
         agent: AgentId,
         /// The channel of the counted conversations.
         channel: Arc<Channel>,
     },
-    /// One agent's time across all channels. Only [`Metrics::time`] is filled in.
+    /// How one agent spent their time, across all channels. Only [`Metrics::time`] is filled in.
     Time {
         /// The agent whose time is measured.
         agent: AgentId,
     },
-    /// The waits for a first reply in one queue on one channel. Each stay in the queue counts separately. The queue's
-    /// other metrics are in [`Subject::Queue`].
+    /// How long customers waited for an agent's first reply in one queue on one channel. Each stay in the queue counts
+    /// separately. The queue's other metrics are in [`Subject::Queue`].
     Visits {
         /// The queue, or `None` for conversations that no queue admitted.
         queue: Option<QueueId>,
         /// The channel of the counted conversations.
         channel: Arc<Channel>,
     },
-    /// The waits for a first reply across the whole tenant on one channel. Each wait counts once, however many queues
-    /// it passed through.
+    /// How long customers waited for an agent's first reply on one channel, across the whole tenant. A customer who is
+    /// moved between queues while waiting counts only once.
     Customers {
         /// The channel of the counted conversations.
         channel: Arc<Channel>,

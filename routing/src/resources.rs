@@ -65,12 +65,14 @@ pub struct ResourceChange {
 /// configuration resource.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Checkpoint {
-    /// The number of times that the checkpoint was written. A writer must supply the current revision.
+    /// The number of times that the checkpoint has been written. An update must supply the current value, which guards
+    /// against concurrent writes.
     pub revision: u64,
     /// The consumer's progress, in a format of its own choice. It is empty until the first write, and at most
     /// [`crate::limits::CHECKPOINT_MAX_BYTES`] bytes.
     pub content: Arc<str>,
-    /// The number of the last feed item before the resource was created. The consumer starts with the next item.
+    /// The sequence number of the last event feed item before the consumer was created. The consumer starts reading at
+    /// the next item.
     pub begins_after: u64,
 }
 

@@ -44,7 +44,8 @@ impl From<&Presence> for PresenceKind {
     }
 }
 
-/// Counts of the conversations that use an agent's capacity, either held or reserved by pending offers.
+/// An agent's workload, in conversations and capacity units. Used both for the current load and for the load reserved
+/// by pending offers.
 #[derive(Debug, Default)]
 pub(super) struct AgentLoad {
     /// The number of conversations on each channel, indexed by the channel's position in the agent's profile. The extra
@@ -84,7 +85,8 @@ pub(super) struct Agent {
     pub(super) speeds: Arc<HandleTimes>,
     /// Whether offers to the agent are delayed because one was rejected and the agent has not been updated since.
     pub(super) in_backoff: bool,
-    /// The queue manager's event count at the agent's last update.
+    /// The queue manager's event count when this agent was last updated. Used to tell whether the agent changed after
+    /// an offer was decided.
     pub(super) changed: u64,
     /// The channels on which the agent can receive an offer now, as one bit per channel of the agent's profile.
     pub(super) free: u32,
@@ -96,7 +98,7 @@ pub(super) struct Agent {
     pub(super) recent: Vec<Millis>,
     /// The time until which the rate limit or warm-up blocks automatic offers.
     pub(super) paced_until_ms: Option<Millis>,
-    /// The agent's sort key among free agents. Only up to date while the agent is in a pool of free agents.
+    /// The values used to rank this agent against other free agents. They may be stale while the agent is not free.
     pub(super) key: FreeKey,
 }
 
@@ -105,7 +107,7 @@ impl Agent {
         self.held.units.saturating_add(self.reserved.units)
     }
 
-    /// Returns the number of held and reserved conversations on all channels.
+    /// Returns the agent's number of concurrent conversations across all channels, including pending offers.
     pub(super) fn at_once(&self) -> u32 {
         self.held.conversations().saturating_add(self.reserved.conversations())
     }
@@ -114,8 +116,8 @@ impl Agent {
         self.held.by_channel[slot].saturating_add(self.reserved.by_channel[slot])
     }
 
-    /// Returns the capacity limit, if any, that prevents another conversation on the profile's channel at index `slot`.
-    /// Like `Supply::no_capacity_for`, but also counts capacity reserved by pending offers.
+    /// Returns the capacity limit, if any, that stops the agent from taking another conversation on a channel. `slot`
+    /// is the channel's index in `profile`. Unlike `Supply::no_capacity_for`, this also counts pending offers.
     pub(super) fn no_capacity_for(&self, profile: &Profile, slot: usize) -> Option<NoCapacity> {
         let shape = &profile.channels()[slot];
         if self.count(slot) >= shape.concurrent_max {
@@ -137,8 +139,8 @@ impl Agent {
             .then_some(NoCapacity::ExclusiveHeld)
     }
 
-    /// Returns a bit mask of the channels on which the agent has spare capacity, and the time until which the rate
-    /// limit or warm-up blocks offers, if any.
+    /// Returns a bit mask of the channels where the agent has spare capacity. If the rate limit or warm-up currently
+    /// blocks offers, also returns the time when the block ends.
     pub(super) fn capacity_and_pace(&self, profile: &Profile, now_ms: Millis) -> (u32, Option<Millis>) {
         let mut room = 0u32;
         if self.presence == PresenceKind::Available && !self.in_backoff {
@@ -149,7 +151,8 @@ impl Agent {
         (room, if room == 0 { None } else { self.closed_until(now_ms) })
     }
 
-    /// Returns the agent's sort key among free agents, for the day that began at `today_ms`.
+    /// Returns the values used to rank this agent against other free agents. `today_ms` is the start of the current
+    /// day, for the daily conversation count.
     pub(super) fn free_key(&self, today_ms: Millis) -> FreeKey {
         let handled = if self.today_since_ms >= today_ms {
             self.handled_today
@@ -164,8 +167,8 @@ impl Agent {
         }
     }
 
-    /// Returns the capacity units that the agent is using: those of interruptible work if the channel is interruptible,
-    /// and those of all other work if it is not.
+    /// Returns how many units the agent is using of the capacity that the channel `shape` draws on. Interruptible and
+    /// non-interruptible channels have separate capacities.
     pub(super) fn used_like(&self, shape: &ChannelShape) -> u32 {
         match shape.interruptible {
             true => self.held.interruptible.saturating_add(self.reserved.interruptible),
@@ -192,8 +195,8 @@ impl Agent {
         self.paced_until_ms
     }
 
-    /// Predicts up to `most` times at which the rate limit allows the next offers, starting at `until_ms`. Assumes that
-    /// each window repeats the pattern of the last one.
+    /// Predicts when the agent's rate limit will allow further offers. Returns up to `most` times, starting at
+    /// `until_ms`, and assumes that each rate limit window repeats the last one.
     pub(super) fn openings_ms(&self, until_ms: Millis, most: usize) -> impl Iterator<Item = Millis> {
         let window_ms = self.settings.rate.map(|rate| rate.window_ms);
         let out_ms = self

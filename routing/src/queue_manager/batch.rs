@@ -37,8 +37,8 @@ use crate::command::Explanation;
 use crate::ids::Millis;
 use crate::settings::AssignmentMethod;
 
-/// The score that one level of a requested skill adds to a match. It outweighs the queue's own ranking of agents, which
-/// adds 1 point per place for at most 64 places.
+/// The points that each level of a requested skill adds to a match score. The agent's rank adds only 1 to 64 points, so
+/// skill level always takes precedence.
 const LEVEL_POINTS: i64 = 64;
 /// The score of matching a conversation with an ineligible agent, lower than any total of valid scores.
 const IMPOSSIBLE: i64 = -(1 << 40);
@@ -54,7 +54,7 @@ struct Row {
     best: Vec<Rank>,
 }
 
-/// An agent who is a candidate in a batch, with the data that determines how many of its conversations they can take.
+/// A candidate agent in a batch, with the data needed to compute how many of the batch's conversations they can take.
 #[derive(Debug)]
 struct AgentCapacity<'a> {
     agent: u32,
@@ -87,8 +87,8 @@ fn matched(matching: &Matching) -> usize {
     matching.iter().flatten().count()
 }
 
-/// Splits `gain`, a batch's score improvement over greedy matching, into `count` nearly equal parts. Each offer carries
-/// one part, so reports count only the gain of offers that are applied.
+/// Splits `gain`, a batch's score improvement over greedy matching, into `count` nearly equal shares, one per offer.
+/// Reports then count only the shares of offers that succeed.
 fn parts(gain: u32, count: u32) -> impl Iterator<Item = u32> {
     (0..count).map(move |place| gain / count + u32::from(place < gain % count))
 }
@@ -157,7 +157,8 @@ impl Index {
         ids.next().is_some_and(|first| ids.any(|id| id != first))
     }
 
-    /// Returns whether at least two waiting conversations may have a free agent.
+    /// Returns whether there are at least two waiting conversations that a free agent might be able to take. This is a
+    /// cheap precheck for batch matching.
     fn two_wait(&self) -> bool {
         let mut found = 0;
         (0..self.nonempty.word_count()).any(|word| {
@@ -171,7 +172,8 @@ impl Index {
         })
     }
 
-    /// Removes up to `wanted` conversations that have a free agent from their queues, in routing order.
+    /// Collects up to `wanted` conversations for a batch, in routing order, and removes them from their queues.
+    /// Conversations that no free agent can take are skipped.
     fn take_rows(&mut self, now_ms: Millis, wanted: usize) -> Vec<Row> {
         let mut rows = Vec::new();
         while rows.len() < wanted {
@@ -253,9 +255,9 @@ impl Index {
         slot.is_some_and(|slot| agent.is_free(slot))
     }
 
-    /// Returns the columns of the assignment matrix that belong to each candidate agent, indexed by conversation and
-    /// then by the agent's rank. A column stands for capacity for one conversation. Agents get their columns in order
-    /// of first appearance.
+    /// Allocates columns of the assignment matrix to the candidate agents, in order of first appearance. Each column
+    /// represents an agent's capacity for one conversation. Returns each agent's column range, indexed by conversation
+    /// and then by candidate rank.
     fn columns(&mut self, rows: &[Row]) -> Vec<Vec<Range<usize>>> {
         let most = rows.iter().map(|row| row.best.len()).sum();
         let mut rooms = Vec::with_capacity(most);
@@ -317,8 +319,8 @@ fn match_together(rows: &[Row], edges: &[Vec<Range<usize>>], wanted: usize) -> M
     matching
 }
 
-/// Searches for an augmenting path that gives `row` a column, and returns whether one exists. Matched rows may move to
-/// other columns but stay matched.
+/// Tries to match `row` to a column by finding an augmenting path in the bipartite graph `edges`. Returns whether it
+/// succeeded. Rows that are already matched may move to other columns but stay matched.
 fn augment(row: usize, edges: &[Vec<Range<usize>>], row_of: &mut [Option<usize>], seen: &mut [bool]) -> bool {
     for column in edges[row].iter().cloned().flatten() {
         if std::mem::replace(&mut seen[column], true) {

@@ -19,7 +19,7 @@ const SCORE_MAX: u64 = 1 << 20;
 pub(super) struct Rank {
     pub(super) part: u64,
     pub(super) whole: u64,
-    /// The secondary key, compared before the idle time.
+    /// The tie-breaker for agents with equal primary keys. Remaining ties are broken by idle time.
     pub(super) then: u32,
     pub(super) idle_since_ms: Millis,
     pub(super) id: AgentId,
@@ -122,8 +122,8 @@ impl TopCandidates {
 }
 
 impl Index {
-    /// Collects into `best` the best free agents for a class (conversations with identical requirements). Reads only
-    /// the first entries of each eligible pool of free agents.
+    /// Finds the best free agents for `class`, a group of conversations with identical requirements, and adds them to
+    /// `best`. Free agents are kept presorted, so only the top few of each eligible group are examined.
     pub(super) fn best_agents(&self, class: u32, best: &mut TopCandidates) {
         let class = &self.classes[class];
         let spec = &self.specs[class.key.spec];
@@ -157,8 +157,8 @@ impl Index {
         }
     }
 
-    /// Returns the rank of the preferred agent `only` if they can take a conversation that is reserved for them. The
-    /// agent must be available, have capacity and not be excluded, but needs no skills or queue membership.
+    /// Returns the rank of the preferred agent `only`, or `None` if they cannot take the conversation reserved for
+    /// them. The agent must be available, have capacity and not be excluded, but needs no skills or queue membership.
     pub(super) fn only_agent(&self, class: &Class, spec: &Spec, only: AgentId) -> Option<Rank> {
         let &handle = self.agent_of.get(&only)?;
         let agent = &self.agents[handle];
@@ -175,8 +175,8 @@ impl Index {
         })
     }
 
-    /// Ranks free agents by the key that `part` returns for their pool (group of interchangeable agents), and then by
-    /// longest idle time.
+    /// Ranks free agents by a caller-supplied key, breaking ties by longest idle time. `part` computes the key once for
+    /// each pool (group of interchangeable agents).
     fn by_idle(&self, class: &Class, spec: &Spec, best: &mut TopCandidates, part: impl Fn(u32) -> u64) {
         let mut last = (u64::MAX, Millis::MAX);
         spec.row.iter_both(&self.free_pools).for_each(|pool| {

@@ -27,8 +27,8 @@ pub(super) struct Choice {
     pub(super) explanation: Explanation,
 }
 
-/// The number of failed searches for a free agent after which the set of conversations that may be matchable is
-/// recomputed.
+/// The number of failed searches for a free agent that triggers a recomputation of which conversations can still be
+/// matched.
 const MISSES: u32 = 16;
 
 impl Index {
@@ -79,8 +79,8 @@ impl Index {
         }
     }
 
-    /// Returns the nonempty conversation classes for which an agent may be free, among the 64 class handles that start
-    /// at `64 * word`.
+    /// Returns the conversation classes (groups with identical requirements) that a free agent might be able to serve.
+    /// Covers only the 64 class handles in bit set word `word`, and skips empty classes.
     pub(super) fn candidate_classes(&self, word: usize) -> Members {
         let may_have = self.reach.word(word) | self.fresh_classes.word(word);
         Members {
@@ -89,7 +89,8 @@ impl Index {
         }
     }
 
-    /// Reserves the first conversation of the class `handle`, and the capacity of each agent who will be offered it.
+    /// Builds an offer for the first conversation in the class (group with identical requirements) identified by
+    /// `handle`. Reserves the conversation and the capacity of each agent who will receive the offer.
     fn take(&mut self, handle: u32, best: &TopCandidates, explained: bool, now_ms: Millis) -> Option<Choice> {
         let class = &self.classes[handle];
         let spec = &self.specs[class.key.spec];
@@ -174,8 +175,7 @@ impl Index {
         all
     }
 
-    /// Recomputes which conversation classes may be matchable, dropping those for which no eligible agent is free any
-    /// longer.
+    /// Narrows the search for matches by dropping groups of conversations that no longer have an eligible free agent.
     fn drop_unreachable(&mut self) {
         self.misses = 0;
         self.queue_heads.review_all();

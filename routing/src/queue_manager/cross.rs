@@ -42,8 +42,8 @@ pub(super) struct Totals {
     handle_ms: Millis,
 }
 
-/// The precedence of a queue's first conversation under the cross-queue policy. The greatest `gain / per` is served
-/// first.
+/// A queue's score under the cross-queue policy, stored as the fraction `gain / per`. When queues compete for an agent,
+/// the highest score wins.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct QueueClaim {
     expedited: bool,
@@ -54,7 +54,7 @@ pub(super) struct QueueClaim {
 }
 
 impl QueueClaim {
-    /// Returns whether the queue with this claim takes precedence over the queue with `other`.
+    /// Returns whether this queue should be served before the queue whose score is `other`.
     pub(super) fn is_before(&self, other: &Self) -> bool {
         if self.expedited || other.expedited || (self.gain, self.per) == (other.gain, other.per) {
             return self.across < other.across;
@@ -138,8 +138,8 @@ impl Index {
         }
     }
 
-    /// Returns the virtual time (the pass, in stride scheduling) at which the queue's turn would start if it were
-    /// served now.
+    /// Returns the virtual start time of the queue's next turn under weighted (stride) scheduling. It is never earlier
+    /// than the tenant-wide virtual time, so an idle queue cannot accumulate credit.
     fn start_pass(&self, queue: &Queue) -> u128 {
         queue.pass.max(self.pass)
     }

@@ -32,7 +32,8 @@ struct WeightGroup<'a> {
     to: usize,
 }
 
-/// The candidates of a random draw: all agents in `parts`, except the excluded or already drawn agents in `gone`.
+/// The candidate agents for a weighted random draw. `parts` holds the agents grouped by weight, and `gone` lists those
+/// to skip because they are excluded or already drawn.
 struct Urn<'a> {
     parts: Vec<WeightGroup<'a>>,
     gone: Vec<(AgentId, u64)>,
@@ -84,8 +85,8 @@ impl Urn<'_> {
 }
 
 impl Index {
-    /// Draws agents at random, by weight, for the conversation with the handle `slot`, until `best` is full or no
-    /// candidates remain.
+    /// Fills `best` with agents drawn at random in proportion to their weights, stopping early if no candidates remain.
+    /// `slot` is the handle of the conversation to be offered.
     pub(super) fn by_draw(&self, class: &Class, spec: &Spec, queue: &Queue, slot: u32, best: &mut TopCandidates) {
         let weight_in = |profile: u32| {
             let membership = self.profiles[profile].membership(queue.id);

@@ -150,8 +150,8 @@ impl Index {
         queue.lanes.ahead(&queue.order, &waiting.place(), now_ms)
     }
 
-    /// Returns the next scheduled change that relaxes the conversation's skill requirements or adds a tier of agents,
-    /// and the number of agents that it makes eligible.
+    /// Returns the next scheduled change that relaxes the conversation's skill requirements or adds a tier of agents.
+    /// The result includes how many more agents become eligible.
     fn next_step(&self, conversation: ConversationId, spec: &Spec, timers: &Timers) -> Option<NextStep> {
         let settings = &self.queues[spec.key.queue as usize].settings;
         let steps = (0..).zip(&settings.relaxations).filter_map(|(step, relaxation)| {

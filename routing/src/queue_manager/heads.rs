@@ -19,10 +19,10 @@ use super::slab::NONE;
 use crate::ids::Millis;
 use crate::settings::CrossQueue;
 
-/// The index of the heap (line) shared by all queues whose sort keys are comparable. Every other queue has its own
-/// heap, at its handle plus one.
+/// The index of the heap shared by all queues whose conversations can be compared directly. Every other queue has its
+/// own heap, at index `queue handle + 1`.
 const COMMON: u32 = 0;
-/// The number of consecutive stale entries popped from a heap after which the whole heap is filtered at once.
+/// The number of consecutive stale entries to pop from a heap before switching to filtering the whole heap in one pass.
 const DROPS: u32 = 8;
 
 #[derive(Debug, Default)]
@@ -34,29 +34,31 @@ struct ClassLine {
     claim: Option<QueueClaim>,
 }
 
-/// An entry in the ranking that decides which line (heap of conversation classes) is served next.
+/// An entry in the ranking of heaps of waiting conversations. The ranking determines which heap is served next.
 #[derive(Clone, Copy, Debug)]
 struct RankedLine {
     line: u32,
-    /// A pool of free agents that can serve this entry's first conversation, or [`NONE`] if all pools must be checked.
-    /// It is valid until the pool becomes empty.
+    /// The handle of a pool (group of free agents) that can serve the heap's first conversation, cached until that pool
+    /// empties. [`NONE`] means that all pools must be checked.
     pool: u32,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct QueueHeads {
     lines: Vec<ClassLine>,
-    /// The lines (heaps of conversation classes) that have had an entry since the cache was last cleared.
+    /// The indexes of the heaps in `lines` that were used since the last reset. Only these need to be cleared.
     used: BitSet,
-    /// The conversation classes whose heap entry is up to date with their first conversation.
+    /// The conversation classes (groups with identical requirements) that have an up-to-date heap entry. An entry goes
+    /// stale when the class's first conversation changes.
     in_line: BitSet,
-    /// The lines (heaps of conversation classes) whose top entry may have changed.
+    /// The indexes of the heaps in `lines` whose top entry may have changed.
     dirty_lines: BitSet,
-    /// The nonempty lines (heaps of conversation classes) that are not in `ranking` yet.
+    /// The indexes of the nonempty heaps in `lines` that have not been added to `ranking` yet.
     unranked: Vec<u32>,
-    /// The lines (heaps of conversation classes) in order of precedence. The last one is served next.
+    /// The heaps of waiting conversations, in ascending order of precedence. The last one is served next.
     ranking: Vec<RankedLine>,
-    /// The pools of free agents that entries in `ranking` have referred to.
+    /// The groups of free agents (pools) that `ranking` depends on. If one of them empties, the ranking must be
+    /// rechecked.
     relied_on: BitSet,
     /// Whether `ranking` must be rechecked, because an agent pool in `relied_on` became empty or an entry refers to no
     /// pool.
@@ -68,31 +70,34 @@ pub(super) struct QueueHeads {
 }
 
 impl QueueHeads {
-    /// Records that a different conversation is now first in `class`.
+    /// Marks the heap entry of `class`, a group of conversations with identical requirements, as stale because its
+    /// first conversation changed.
     pub(super) fn moved(&mut self, class: u32) {
         self.in_line.remove(class);
         self.review(class);
     }
 
-    /// Marks `class` for a new check of whether an agent is free for its conversations.
+    /// Schedules a recheck of whether any free agent can serve `class`, a group of conversations with identical
+    /// requirements.
     pub(super) fn review(&mut self, class: u32) {
         if self.current {
             self.changed.push(class);
         }
     }
 
-    /// Marks every conversation class for a new check of whether an agent is free for it.
+    /// Schedules a recheck of which waiting conversations a free agent can serve, across all queues.
     pub(super) fn review_all(&mut self) {
         self.current = false;
         self.changed.clear();
     }
 
-    /// Records that the pool has no free agents left.
+    /// Records that `pool`, a group of interchangeable agents, has no free agents left. If the cached ranking depends
+    /// on it, the ranking is marked for a recheck.
     pub(super) fn pool_emptied(&mut self, pool: u32) {
         self.needs_review |= self.relied_on.contains(pool);
     }
 
-    /// Clears the cache at the end of a burst of decisions.
+    /// Clears the cached serving order, which is valid for only one call to `decide`.
     pub(super) fn invalidate(&mut self) {
         for line in self.used.iter() {
             let line = &mut self.lines[line as usize];
@@ -145,12 +150,12 @@ impl QueueHeads {
 }
 
 impl Index {
-    /// Returns the class (conversations with identical requirements) to serve next, among those for which an agent may
-    /// be free.
+    /// Returns the class (group of conversations with identical requirements) to serve next. Only classes that a free
+    /// agent might be able to serve are considered.
     ///
-    /// If no agent turns out to be free, the caller marks the class as unmatchable and calls again. In a queue that has
-    /// its own heap, a top class without a free agent is returned first, so that it does not block the rest of the
-    /// queue.
+    /// If no agent turns out to be free, the caller marks the class as unmatchable and calls again. When a queue has
+    /// its own heap and no agent is free for its top class, that class is returned first. The caller then discards it,
+    /// which unblocks the rest of the queue.
     pub(super) fn first_class(&mut self, now_ms: Millis) -> Option<u32> {
         self.line_up_changes(now_ms);
         while let Some(line) = self.queue_heads.dirty_lines.pop_first() {
@@ -217,7 +222,8 @@ impl Index {
         self.candidate_classes(class as usize / 64).bits & (1 << (class % 64)) != 0
     }
 
-    /// Returns the lowest handle among a queue's conversation classes for which an agent may be free.
+    /// Returns the queue's lowest-numbered conversation class (group with identical requirements) that a free agent
+    /// might be able to serve.
     fn first_candidate(&self, queue: u32) -> Option<u32> {
         let classes = &self.queues[queue as usize].classes;
         (0..classes.word_count()).find_map(|word| {
@@ -258,8 +264,8 @@ impl Index {
         self.queue_heads.lines[line as usize].classes = classes;
     }
 
-    /// Updates the ranking of lines (heaps of conversation classes). A line stays unranked only if no agent is free for
-    /// its first conversation.
+    /// Updates the order in which the heaps of waiting conversations are served. A heap is left out only if no agent is
+    /// free for its first conversation.
     fn rank_lines(&mut self, now_ms: Millis) {
         let mut end = match std::mem::take(&mut self.queue_heads.needs_review) {
             true => self.queue_heads.ranking.len(),
@@ -290,8 +296,8 @@ impl Index {
         }
     }
 
-    /// Returns the line (heap of conversation classes) to serve next, by recomputing the precedence of every line. Used
-    /// for cross-queue policies under which each decision can reorder the lines.
+    /// Recomputes the precedence of every ranked heap of waiting conversations, and returns the heap to serve next.
+    /// Needed for cross-queue policies where serving one queue can reorder the others.
     fn strongest_now(&self, now_ms: Millis) -> Option<u32> {
         let totals = self.totals();
         let lines = self.queue_heads.ranking.iter().map(|front| front.line);

@@ -47,7 +47,8 @@ pub(super) struct Queue {
     pub(super) id: QueueId,
     /// Whether the queue exists, meaning that its settings were received and it has not been deleted.
     pub(super) known: bool,
-    /// The queue's order, with default deadline targets filled in.
+    /// The rule for ordering the queue's conversations. Unset deadline targets are replaced by the queue's SLA
+    /// threshold.
     pub(super) order: Order,
     pub(super) choice: AssignmentMethod,
     pub(super) terms: CrossQueueTerms,
@@ -59,16 +60,17 @@ pub(super) struct Queue {
     pub(super) at_once: usize,
     /// The agent who had the last round-robin turn.
     pub(super) last_turn: Option<AgentId>,
-    /// The virtual time (the pass, in stride scheduling) at which the queue's next turn starts.
+    /// The virtual start time of the queue's next turn under weighted (stride) scheduling. The queue with the lowest
+    /// value is served first.
     pub(super) pass: u128,
     /// The number of conversations that can be offered now.
     pub(super) listed: u32,
     /// The rings (tiers of agents) that may serve every conversation in the queue.
     pub(super) rings: Rings,
-    /// The rings (tiers of agents) that may serve every conversation in the queue, excluding those that are open only
-    /// because of a sharing rule.
+    /// The tiers of agents that may serve every conversation in the queue, not counting backup tiers that were added
+    /// because of high load.
     pub(super) rings_unshared: Rings,
-    /// A bit mask of the rings (tiers of agents) that a sharing rule has currently opened for the whole queue.
+    /// A bit mask of the tiers of backup agents that currently serve the whole queue because of high load.
     pub(super) shared_rings: u8,
     /// The conditions under which additional tiers of agents serve the whole queue, as `(tier, rule)`.
     pub(super) share_rules: Vec<(u8, ShareRule)>,
@@ -95,14 +97,14 @@ pub(super) struct Index {
     pub(super) queues: Vec<Queue>,
     pub(super) queue_of: BTreeMap<QueueId, u32>,
 
-    /// The queues whose rules for borrowing additional tiers of agents must be evaluated again.
+    /// The handles of queues that need a new check of whether to add or remove backup agents.
     pub(super) touched: BTreeSet<u32>,
 
     pub(super) waiting: Slab<Waiting>,
     /// Conversations that began to wait since the last call to `decide`.
     pub(super) newcomers: Vec<ConversationId>,
-    /// The conversations assigned since the last call to `decide`, each with the time at which its offer was accepted,
-    /// if it had one. Used to measure how quickly agents accept.
+    /// The conversations assigned since the last call to `decide`, each with its acceptance time if it was assigned
+    /// through an offer. Used to measure how quickly agents accept.
     pub(super) answered: Vec<(ConversationId, Option<Millis>)>,
     /// The timestamp of the most recent agent event.
     pub(super) observed_at_ms: Millis,
@@ -118,9 +120,10 @@ pub(super) struct Index {
     pub(super) only_classes: BTreeMap<AgentId, Vec<u32>>,
     /// The conversation classes that are empty and will be removed by the next cleanup.
     pub(super) empty_classes: BTreeSet<u32>,
-    /// The sort key of each class's first conversation, indexed by class handle.
+    /// The sort key of the first conversation in each class (group with identical requirements), indexed by class
+    /// handle.
     pub(super) heads: Vec<OrderKey>,
-    /// The queue handle of each class, indexed by class handle.
+    /// Maps each conversation class (group with identical requirements) to the handle of its queue.
     pub(super) queue_of_class: Vec<u32>,
     /// The conversation classes with at least one conversation that can be offered.
     pub(super) nonempty: BitSet,
@@ -134,7 +137,7 @@ pub(super) struct Index {
     pub(super) batch: VecDeque<Choice>,
     /// The start of the tenant's current day.
     pub(super) today_ms: Millis,
-    /// The virtual time (the pass, in stride scheduling) at which the most recent turn of any queue started.
+    /// The tenant-wide virtual time for weighted (stride) scheduling: the start of the most recent turn of any queue.
     pub(super) pass: u128,
 
     pub(super) agents: Slab<Agent>,
@@ -144,7 +147,8 @@ pub(super) struct Index {
     /// The agent profiles that have no agents and will be removed by the next cleanup.
     pub(super) empty_profiles: BTreeSet<u32>,
     pub(super) pools: Slab<Pool>,
-    /// The idle start time of each pool's longest-idle agent, indexed by pool handle.
+    /// For each pool (group of interchangeable free agents), the time when its longest-idle agent became idle. Lets a
+    /// search skip pools without loading them.
     pub(super) idlest_ms: Vec<Millis>,
 
     /// Agents who are blocked by their rate limit or warm-up, sorted by the time at which the block ends.
@@ -153,13 +157,15 @@ pub(super) struct Index {
 
     /// The agent pools that contain at least one free agent.
     pub(super) free_pools: BitSet,
-    /// The agent pools that gained a free agent since matching last ran to completion.
+    /// The pools (groups of interchangeable agents) that gained a free agent since matching last ran to completion.
     pub(super) fresh_pools: BitSet,
-    /// The conversation classes that gained a conversation since matching last ran to completion.
+    /// The classes (groups of conversations with identical requirements) that gained a conversation since matching last
+    /// ran to completion.
     pub(super) fresh_classes: BitSet,
-    /// A superset of the conversation classes that the agents in `fresh_pools` can serve.
+    /// The conversation classes that newly free agents (`fresh_pools`) might be able to serve. It may include false
+    /// positives, but never omits a class.
     pub(super) reach: BitSet,
-    /// The agent pools for which `reach` already contains every conversation class that they can serve.
+    /// The agent pools that are already accounted for in `reach`. Avoids adding a pool's conversation classes twice.
     pub(super) reached: BitSet,
     /// The conversation classes for which no free agent was found. Reset when an agent pool gains a free agent.
     pub(super) unmatchable: BitSet,
@@ -167,8 +173,8 @@ pub(super) struct Index {
     pub(super) misses: u32,
     /// The cached order in which to serve conversation classes, valid during one call to `decide`.
     pub(super) queue_heads: QueueHeads,
-    /// A cache of the conversation classes that groups of agent pools can serve. It is used to recompute `reach`, and
-    /// is valid during one call to `decide`.
+    /// Caches which conversation classes each group of agent pools can serve, to speed up recomputing `reach`. Valid
+    /// during one call to `decide`.
     pub(super) unions: Unions,
 }
 
@@ -262,15 +268,16 @@ impl Index {
         }
     }
 
-    /// Schedules an evaluation of the queue's rules for borrowing additional tiers of agents, if it has any.
+    /// Schedules a check of whether the queue should gain or lose backup agents. Does nothing if the queue has no rules
+    /// for that.
     pub(super) fn touch(&mut self, queue: u32) {
         if !self.queues[queue as usize].share_rules.is_empty() {
             self.touched.insert(queue);
         }
     }
 
-    /// Recomputes which agents can serve which of a queue's conversations, after its open rings (tiers of agents)
-    /// changed.
+    /// Recomputes which agents are eligible for each of a queue's conversations. Called when the tiers of agents that
+    /// serve the queue change.
     fn rebuild_relations(&mut self, queue: u32) {
         let specs: Vec<u32> = self.queues[queue as usize].specs.iter().copied().collect();
         for handle in specs {
@@ -349,8 +356,8 @@ impl Index {
         }
     }
 
-    /// Returns a canonical dump of the index. Tests use it to compare an index updated by events with one built from
-    /// views.
+    /// Returns a canonical dump of the index. Tests use it to check that an incrementally updated index equals one
+    /// rebuilt from a snapshot.
     pub(super) fn canonical_state(&self) -> String {
         use std::fmt::Write as _;
         let mut lines = Vec::new();
@@ -441,7 +448,7 @@ impl Index {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Relation {
     pub(super) profile: u32,
-    /// The handle of the pool that holds the profile's free agents for the conversation's channel.
+    /// The handle of the pool (group of free agents) for this agent profile on the conversation's channel.
     pub(super) pool: u32,
     pub(super) fails: Mismatch,
     /// The sum of the agent profile's levels in the conversation's required and preferred skills.

@@ -18,7 +18,8 @@ const CHUNK: usize = 256;
 /// The time at which a conversation began to wait, and its arrival number as a tie-breaker.
 type Entry = (Millis, u64);
 
-/// The conversations that count toward positions in one queue, grouped by priority and sorted by age.
+/// An index for looking up a conversation's position in one queue. Conversations are grouped by priority and sorted by
+/// age.
 #[derive(Debug, Default)]
 pub(super) struct Lanes {
     by_priority: [Lane; PRIORITIES],
@@ -45,8 +46,8 @@ impl Lanes {
             .min()
     }
 
-    /// Returns the number of conversations that are ahead of the conversation described by `place`, under `order` at
-    /// `now_ms`.
+    /// Counts the conversations ahead of a given one at `now_ms`, when the queue is sorted by `order`. `place` holds
+    /// that conversation's priority and age.
     pub(super) fn ahead(&self, order: &Order, place: &OrderInput, now_ms: Millis) -> u64 {
         let standing = |place: &OrderInput| OrderKey::within(order, place).standing(order, now_ms);
         let mine = standing(place);

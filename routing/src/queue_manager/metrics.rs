@@ -67,8 +67,8 @@ impl Index {
         known
     }
 
-    /// Returns the agent pools that can serve a waiting conversation with one of the requirement sets in `specs`.
-    /// Ignores conversations reserved for a preferred agent.
+    /// Returns the pools (groups of interchangeable agents) that are eligible for at least one waiting conversation.
+    /// Considers only the requirement sets in `specs`, and ignores conversations reserved for a preferred agent.
     fn pools_in_demand(&self, specs: &std::collections::BTreeSet<u32>) -> BitSet {
         let mut wanted = BitSet::default();
         for &spec in specs {
@@ -88,8 +88,7 @@ pub(super) fn slots(profile: &Profile) -> u32 {
     most.max().unwrap_or(0)
 }
 
-/// Returns the number of conversations that an idle agent with this profile could take on the profile's channel at
-/// index `slot`.
+/// Returns how many conversations an idle agent could take on one channel. `slot` is the channel's index in `profile`.
 pub(super) fn slots_of(profile: &Profile, slot: usize) -> u32 {
     let shape = &profile.channels()[slot];
     let by_total = profile.pool_of(shape).checked_div(shape.cost).unwrap_or(u32::MAX);
@@ -97,8 +96,8 @@ pub(super) fn slots_of(profile: &Profile, slot: usize) -> u32 {
     if shape.exclusive { most.min(1) } else { most }
 }
 
-/// Returns the largest number of additional conversations that an agent could take on any one channel selected by
-/// `asked`.
+/// Returns how many more conversations the agent could take on the channel where they have the most spare capacity.
+/// `asked` filters the channels by index.
 fn free_slots(agent: &Agent, profile: &Profile, asked: impl Fn(usize) -> bool) -> u32 {
     let free = (profile.channels().iter().enumerate())
         .filter(|(slot, _)| agent.is_free(*slot) && asked(*slot))

@@ -108,7 +108,8 @@ pub(super) struct QueueRank {
     arrival: u64,
 }
 
-/// Returns the queue's order, with unset deadline targets replaced by the queue's SLA threshold.
+/// Returns the rule for ordering the queue's conversations, with unset deadline targets replaced by the queue's SLA
+/// threshold.
 pub(super) fn resolved(settings: &QueueSettings) -> Order {
     match &settings.order {
         Order::EarliestDeadline { targets_ms } => {

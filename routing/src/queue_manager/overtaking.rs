@@ -9,7 +9,8 @@ use crate::limits::{PRIORITIES, PRIORITY_MAX};
 use crate::settings::Order;
 
 const WINDOW_MS: u64 = 5 * 60_000;
-/// The number of points in a wait at which to test whether a new arrival would overtake the conversation.
+/// The number of evenly spaced times in a conversation's remaining wait that are sampled to estimate how many new
+/// arrivals will overtake it.
 const PARTS: u64 = 4;
 
 /// The number of arrivals in one queue by priority, for the current and the previous time window.
@@ -37,8 +38,8 @@ impl RecentArrivals {
         *count = count.saturating_add(1);
     }
 
-    /// Returns the mean time in milliseconds between arrivals that would overtake the conversation described by
-    /// `place`, if it waits another `wait_ms`. Returns 0 if none are expected.
+    /// Estimates how often new arrivals will move ahead of a waiting conversation (`place`) during the next `wait_ms`.
+    /// Returns the mean interval between them in milliseconds, or 0 if none are expected.
     pub(super) fn overtaken_ms(&self, order: &Order, place: &OrderInput, wait_ms: u64, now_ms: Millis) -> u64 {
         let lasted_ms = now_ms.saturating_sub(self.since_ms);
         if place.expedited || lasted_ms >= 2 * WINDOW_MS {

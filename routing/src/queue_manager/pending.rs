@@ -28,7 +28,7 @@ pub(super) struct PendingOffer {
     pub(super) channel: SharedChannel,
     /// Whether the offer counts toward the agents' rate limits.
     pub(super) paced: bool,
-    /// The queue manager's event count at the time of the decision.
+    /// The queue manager's event count when it decided on this offer. Used to tell whether an agent changed afterward.
     pub(super) decided: u64,
     /// Whether the queue manager has received an event that may affect the conversation since it decided on the offer.
     pub(super) heard: bool,
@@ -62,8 +62,8 @@ pub(super) struct PendingDecisions {
     all: Slab<PendingDecision>,
     handle_of: IdMap<DecisionId, u32>,
     offers: IdMap<ConversationId, DecisionId>,
-    /// The offers whose committed events have arrived. Their reserved capacity is released just before the next
-    /// decision, by which time the agents' updated load has arrived too.
+    /// The offers that are known to be applied but still hold reserved capacity. It is released just before the next
+    /// decision, once the agents' recorded load includes these offers.
     applied_ids: Vec<DecisionId>,
     /// The decisions whose outcome was reported as applied or unknown. They stay pending until their events arrive or
     /// the next read barrier passes.
@@ -118,8 +118,8 @@ impl PendingDecisions {
         }
     }
 
-    /// Records that the conversation was offered or assigned to the agent. One agent's event confirms a parallel offer,
-    /// because it is applied in a single log entry.
+    /// Records that the pending offer of a conversation to an agent was applied. An offer to several agents is applied
+    /// atomically, so an event for any one of them confirms it.
     pub(super) fn mark_applied(&mut self, conversation: ConversationId, agent: AgentId) {
         if let Some(id) = self.offers.get(&conversation)
             && let Some(PendingDecision::Offer(offer)) = self.get(*id)
@@ -187,8 +187,8 @@ impl PendingDecisions {
     }
 }
 
-/// Returns the conversation or agents that must back off after an offer failed. If the result is empty, matching can
-/// retry immediately.
+/// Decides what to delay after a failed offer: the conversation, some of its agents, or nothing. If the result is
+/// empty, matching can retry immediately.
 ///
 /// `unheard` lists the offer's agents that have not been updated since the decision.
 pub(super) fn backs_off_after(

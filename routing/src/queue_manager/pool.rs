@@ -8,8 +8,8 @@ use super::slab::Slab;
 use super::slowdown::Slowdown;
 use crate::ids::{AgentId, Millis};
 
-/// The agents with the same profile (routing settings) who are free on one channel, sorted once for each assignment
-/// method that their queues need.
+/// A group of agents who have identical routing settings and are free on one channel. It keeps a separate sort order
+/// for each assignment method that their queues use.
 #[derive(Debug, Default)]
 pub(super) struct Pool {
     pub(super) profile: u32,
@@ -64,7 +64,8 @@ impl Pool {
         }
     }
 
-    /// Returns whether both keys sort identically in all of the pool's orders.
+    /// Returns whether changing a free agent's sort key from `a` to `b` leaves their position unchanged in every sort
+    /// order of this pool.
     pub(super) fn same_place(&self, a: FreeKey, b: FreeKey) -> bool {
         a.idle_since_ms == b.idle_since_ms
             && (a.used == b.used || self.by_load.is_none())
@@ -80,8 +81,8 @@ const GROUP: usize = 16;
 /// same pools repeatedly.
 #[derive(Debug, Default)]
 pub(super) struct Unions {
-    /// For each group of agent pools, a bit mask of the pools included, and the conversation classes that any of them
-    /// can serve.
+    /// One cache entry per group of agent pools, as `(pools, classes)`. `pools` is a bit mask within the group, and
+    /// `classes` holds the conversation classes that those pools can serve.
     groups: Vec<(u64, BitSet)>,
 }
 
@@ -91,8 +92,8 @@ impl Unions {
         self.groups.clear();
     }
 
-    /// Adds to `classes` every conversation class that can be served by one of the agent pools whose handles are in
-    /// `these`.
+    /// Adds to `classes` all conversation classes that the given agent pools can serve. `these` holds the handles of
+    /// the pools.
     pub(super) fn add_rows(&mut self, these: &BitSet, pools: &Slab<Pool>, classes: &mut BitSet) {
         self.groups
             .resize_with(these.word_count() * 64 / GROUP, Default::default);
@@ -107,7 +108,7 @@ impl Unions {
     }
 }
 
-/// The values by which a free agent is sorted in a pool.
+/// The values used to rank a free agent, such as current load and idle time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct FreeKey {
     pub(super) used: u32,

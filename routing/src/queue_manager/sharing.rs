@@ -13,7 +13,7 @@ use crate::ids::{Millis, QueueId};
 use crate::limits::{RING_SHARED_AT_LEAST_MS, SERVICE_LEVEL_SAMPLE_MIN};
 use crate::settings::{QueueSettings, RingOpens, ShareRule};
 
-/// The delay before a failed command to open or close a ring (tier of agents) is proposed again.
+/// The delay before retrying a failed command to add or remove a queue's backup agents, in milliseconds.
 const REJECTION_BACKOFF_MS: u64 = 1_000;
 
 /// Identifies a ring (tier of agents) as `(queue handle, tier)`.
@@ -154,8 +154,8 @@ impl Sharing {
         settled
     }
 
-    /// Discards a pending proposal so that the ring's sharing rule is evaluated again, after a backoff if `refused` is
-    /// true.
+    /// Discards a pending proposal to add or remove a queue's backup agents, and allows the decision to be made again.
+    /// If `refused` is true, the retry is delayed.
     pub(super) fn invalidate(&mut self, key: RingKey, id: DecisionId, refused: bool, now_ms: Millis) {
         if let Some(known) = self.rings.get_mut(&key)
             && known.proposed.is_some_and(|(proposed, _)| proposed == id)
@@ -169,8 +169,8 @@ impl Sharing {
 }
 
 impl Index {
-    /// Evaluates a rule for lending additional agents to a queue. Returns whether it holds, a readable reason, and the
-    /// time at which it will start to hold if nothing else changes.
+    /// Checks whether a queue meets the load condition `rule` for adding backup agents. Returns the result, a readable
+    /// reason, and the time when the condition will be met if nothing else changes.
     fn holds(&self, handle: u32, rule: ShareRule, now_ms: Millis) -> (bool, String, Option<Millis>) {
         let queue = &self.queues[handle as usize];
         let length = queue.lanes.len();

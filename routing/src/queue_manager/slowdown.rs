@@ -11,8 +11,8 @@
 use crate::ids::Millis;
 use crate::view::{HandleTimes, SPEED_LEVELS};
 
-/// The key that represents zero added time. Keys are unsigned, but the added time can be negative because observations
-/// vary.
+/// The offset added to a signed time difference so that it can be stored as an unsigned sort key. With noisy
+/// measurements, an extra conversation can appear to reduce the total handle time.
 const ZERO: u64 = 1 << 62;
 
 /// An agent's sort key for the least-slowdown assignment method, where smaller is better.
@@ -20,8 +20,8 @@ const ZERO: u64 = 1 << 62;
 pub(super) struct Slowdown {
     /// Whether any handle times have been observed for the agent.
     pub(super) observed: bool,
-    /// The customer time that one more conversation would add, in milliseconds and offset by [`ZERO`]. It is 0 if the
-    /// agent has no measured handle times.
+    /// The increase in total handle time if the agent takes one more conversation, in milliseconds plus [`ZERO`]. It is
+    /// 0 if the agent has no measured handle times.
     pub(super) part: u64,
     /// The agent's number of concurrent conversations.
     pub(super) held: u32,
@@ -54,8 +54,8 @@ pub(super) fn unobserved(queue_handle_ms: Millis) -> u64 {
     key(i128::from(queue_handle_ms))
 }
 
-/// Converts a sort key back to the customer time that one more conversation would add, in milliseconds. Returns 0 for
-/// the key 0, which stands for an agent without measured handle times.
+/// Decodes a sort key into the increase in total handle time from one more conversation, in milliseconds. Returns 0 for
+/// the key 0, which marks an agent without measured handle times.
 pub(super) fn added_ms(part: u64) -> i64 {
     if part == 0 {
         return 0;

@@ -14,8 +14,8 @@ use crate::known_bugs;
 use crate::settings::{AgentSettings, AssignmentMethod};
 use crate::view::Supply;
 
-/// The number of unused agent profiles to tolerate. A cleanup runs once there are more than this number plus half of
-/// all profiles.
+/// The number of unused agent profiles that are always allowed to stay cached. They are cleaned up once their count
+/// exceeds this number plus half of all profiles.
 const RETAINED_EMPTY_PROFILES: usize = 64;
 
 impl Index {
@@ -167,8 +167,8 @@ impl Index {
         }
     }
 
-    /// Returns whether `settings` map to the agent's current profile, and stores them if so. Unchanged settings are
-    /// detected by pointer equality.
+    /// Returns whether the agent stays in the same profile (group of interchangeable agents) under the new `settings`,
+    /// and stores the settings if so. Unchanged settings are detected by pointer equality.
     fn same_profile(&mut self, handle: u32, settings: &Arc<AgentSettings>) -> bool {
         let agent = &mut self.agents[handle];
         if Arc::ptr_eq(&agent.settings, settings) {
@@ -390,8 +390,8 @@ impl Index {
         handle
     }
 
-    /// Rebuilds the sorted sets of a profile's free agents, keeping only the sort orders that its queues' assignment
-    /// methods need.
+    /// Rebuilds the sorted lists of free agents for the agent profile `handle`. Keeps only the sort orders that are
+    /// needed by the queues those agents serve.
     pub(super) fn reorder_pools(&mut self, handle: u32) {
         let profile = &self.profiles[handle];
         let needs = |choice| {
@@ -432,7 +432,7 @@ impl Index {
         }
     }
 
-    /// Removes all profiles that have no agents.
+    /// Frees every profile (group of interchangeable agents) that no longer has any agents.
     pub(super) fn sweep_profiles(&mut self) {
         for handle in std::mem::take(&mut self.empty_profiles) {
             let Some(profile) = self.profiles.remove(handle) else {

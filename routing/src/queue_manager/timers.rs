@@ -1,4 +1,4 @@
-//! Tracks the timers in the replicated state, and which of them have been proposed for firing.
+//! Tracks a tenant's timers on the leader, including which expired timers already have a pending command to fire them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,14 +6,14 @@ use super::DecisionId;
 use crate::command::{Due, Timer};
 use crate::ids::Millis;
 
-/// The delay before a timer is proposed again after an unexpected failure.
+/// The delay before retrying a command to fire a timer after it failed unexpectedly, in milliseconds.
 const REJECTION_BACKOFF_MS: u64 = 1_000;
 
 #[derive(Clone, Copy, Debug)]
 struct Entry {
     /// The due time recorded in the replicated state.
     due_ms: Millis,
-    /// The time at which to propose the timer. Equals `due_ms` unless an earlier proposal failed.
+    /// The time of the next attempt to fire the timer. Equals `due_ms` unless an earlier attempt failed.
     next_ms: Millis,
     proposed: Option<DecisionId>,
 }
@@ -22,7 +22,7 @@ struct Entry {
 #[derive(Debug, Default)]
 pub(super) struct Timers {
     entries: BTreeMap<Timer, Entry>,
-    /// The timers without a pending proposal.
+    /// The timers in firing order, excluding those that already have a pending command to fire them.
     ready: BTreeSet<FiringOrder>,
 }
 
@@ -35,7 +35,8 @@ fn turn(at_ms: Millis, timer: Timer) -> FiringOrder {
 }
 
 impl Timers {
-    /// Sets or reschedules a timer. The outcome of any pending proposal for its previous due time is ignored.
+    /// Sets or reschedules a timer. If a command to fire it at its previous due time is still pending, that command's
+    /// outcome is ignored.
     pub(super) fn set(&mut self, due: Due) {
         self.clear(due.timer);
         self.entries.insert(
@@ -55,7 +56,7 @@ impl Timers {
         }
     }
 
-    /// Returns the earliest due timer that has no pending proposal, and marks it as proposed by decision `id`.
+    /// Returns the earliest expired timer that is not already being fired, and records that decision `id` will fire it.
     pub(super) fn propose_due(&mut self, now_ms: Millis, id: DecisionId) -> Option<Timer> {
         self.ready.first().filter(|(next_ms, ..)| *next_ms <= now_ms)?;
         let (.., timer) = self.ready.pop_first()?;
@@ -76,7 +77,8 @@ impl Timers {
         }
     }
 
-    /// Schedules a timer to be proposed again at `at_ms`, unless it was rescheduled after decision `id`.
+    /// Schedules another attempt to fire the timer at `at_ms`. Does nothing if the timer was rescheduled after the
+    /// previous attempt, decision `id`.
     pub(super) fn again(&mut self, timer: Timer, id: DecisionId, at_ms: Millis) {
         if let Some(entry) = self.entries.get_mut(&timer).filter(|entry| entry.proposed == Some(id)) {
             entry.proposed = None;

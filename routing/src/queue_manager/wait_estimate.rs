@@ -37,25 +37,25 @@ use crate::ids::{AgentId, Channel, ConversationId, Millis};
 use crate::limits::{self, PRIORITY_MAX};
 use crate::settings::{Classification, Rings};
 
-/// The number of fractional bits in the fixed-point mean time that a conversation takes to advance one queue position.
+/// The number of fractional bits in fixed-point durations, such as the mean time to advance one queue position.
 const STAGE_BITS: u32 = 20;
 /// The number of fractional bits in a ratio.
 const RATIO_BITS: u32 = 32;
 /// The 0.9 quantile of the standard normal distribution, 1.2815515655, in units of 2⁻³².
 const Z90: u128 = 5_504_222_062;
-/// The number of queue positions whose waits are summed individually. Further positions are summed in growing blocks by
-/// the midpoint rule, with an error below 10⁻⁴.
+/// The number of queue positions that a wait estimate sums one by one. Later positions are approximated in growing
+/// blocks by the midpoint rule, with an error below 10⁻⁴.
 const BLOCK_FROM: u64 = 64;
-/// The number of distinct requirement sets in a queue above which all conversations are assumed to compete for the same
-/// agents.
+/// The maximum number of distinct requirement sets per queue that a wait estimate compares. With more, it assumes that
+/// all conversations compete for the same agents.
 const SPECS_MAX: usize = 64;
 /// The number of fractional bits in a rate per millisecond.
 const RATE_BITS: u32 = 64;
-/// The cap on variance divided by squared mean, for the time to advance one queue position. Above it, the quantile
-/// approximation would be inaccurate.
+/// The maximum ratio of variance to squared mean for the time to advance one queue position. Higher ratios are capped,
+/// because they would make the quantile approximation inaccurate.
 const SPREAD_MAX: u128 = 3;
-/// The maximum number of upcoming offer times to consider for rate-limited agents. Positions further back are
-/// extrapolated.
+/// The maximum number of future offers to rate-limited agents that a wait estimate predicts individually. Waits further
+/// back in the queue are extrapolated.
 const OPENINGS_MAX: usize = 64;
 /// The cap on the mean time to advance one queue position, in fixed-point milliseconds.
 const STAGE_MAX: u128 = (limits::DURATION_MAX_MS as u128) << STAGE_BITS;
@@ -63,7 +63,7 @@ const STAGE_MAX: u128 = (limits::DURATION_MAX_MS as u128) << STAGE_BITS;
 /// The inputs of the wait estimate for one position in a queue.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct EstimateInput {
-    /// The number of conversations ahead that compete for the same agents.
+    /// The number of conversations that are ahead in the queue and compete for the same agents.
     pub(super) ahead: u64,
     /// The number of conversations that the eligible agents can handle at once, in thousandths. Capacity shared with
     /// other queues counts partially.
@@ -105,8 +105,8 @@ pub(super) fn wait(facts: &EstimateInput) -> Option<WaitEstimate> {
     Some(quantiles(mean, variance))
 }
 
-/// Returns the mean and variance of the time to advance one queue position, at the midpoint of `block` consecutive
-/// positions. The first of these positions has `from` conversations ahead.
+/// Returns the mean and variance of the time to advance one queue position. The result approximates `block` consecutive
+/// positions by their midpoint, starting at the position with `from` conversations ahead.
 fn stage(facts: &EstimateInput, from: u64, block: u64) -> (u128, u128) {
     let per_ms = |times: u128, ms: u128| (times << RATE_BITS).checked_div(ms).unwrap_or(0);
     let served = per_ms(facts.slots_milli.into(), 1_000 * u128::from(facts.handle_ms));
@@ -127,8 +127,9 @@ fn is_plausible(estimate: &WaitEstimate) -> bool {
     estimate.p90_ms <= limits::ESTIMATE_MAX_MS
 }
 
-/// Combines the wait estimate `first`, which applies for the next `for_ms` milliseconds, with `later`, which applies
-/// afterward. A quantile of `first` that exceeds `for_ms` is replaced by `for_ms` plus the same quantile of `later`.
+/// Combines two wait estimates when the set of eligible agents will change in `for_ms` milliseconds. `first` applies
+/// before the change and `later` after it. Any quantile of `first` that exceeds `for_ms` is replaced by `for_ms` plus
+/// the same quantile of `later`.
 fn first_or_later(
     first: Option<WaitEstimate>,
     for_ms: Option<u64>,
@@ -176,8 +177,8 @@ struct Staffing {
     /// by a rate limit or warm-up.
     slots_milli: u64,
     free: u64,
-    /// The times at which agents blocked by a rate limit or warm-up can receive further offers, in ascending order. At
-    /// most [`OPENINGS_MAX`] entries.
+    /// The predicted times of the next offers to agents who are now blocked by a rate limit or warm-up, in ascending
+    /// order. At most [`OPENINGS_MAX`] entries.
     openings_ms: Vec<Millis>,
 }
 
@@ -226,8 +227,9 @@ impl Index {
         estimate.filter(is_plausible)
     }
 
-    /// Returns whether any available agent could serve a conversation that joined the end of the queue now, and its estimated wait.
-    /// Without `asked`, the conversation has no requirements and any channel counts.
+    /// Returns whether any available agent could serve a new conversation in the queue, and its estimated wait. `asked`
+    /// gives the conversation's channel and requirements. If it is `None`, agents on any channel and with any skills
+    /// count.
     pub(super) fn outlook(
         &self,
         queue: u32,
@@ -270,8 +272,8 @@ impl Index {
         queue.profiles.iter().filter_map(able).collect()
     }
 
-    /// Returns the estimate inputs for a new conversation at the end of the queue, ignoring overtaking and the time to
-    /// accept an offer.
+    /// Collects the inputs for estimating the wait of a conversation that joins the end of the queue. Ignores later
+    /// arrivals that could move ahead of it, and the time that agents take to accept an offer.
     pub(super) fn facts_for_newcomer(&self, handle: u32, rings: Rings) -> EstimateInput {
         let staff = self.staff(handle, &self.serving_newcomers(handle, rings), &[]);
         let queue = &self.queues[handle as usize];
@@ -352,8 +354,8 @@ impl Index {
         })
     }
 
-    /// Sums the capacity of the available agents in `served`, a list of `(profile, channel position)`, except for the
-    /// agents in `without`.
+    /// Sums the capacity of the available agents in the given agent profiles, skipping the agents in `without`.
+    /// `served` lists `(profile handle, channel index)` pairs.
     fn staff(&self, queue: u32, served: &[(u32, usize)], without: &[AgentId]) -> Staffing {
         let mut staff = Staffing::default();
         for &(handle, slot) in served {
@@ -411,8 +413,8 @@ impl Index {
         all * here / (here + others)
     }
 
-    /// Estimates how many of the conversations ahead in the queue compete for the same agents as a conversation with
-    /// the requirements `spec`. `ahead` is the total number ahead.
+    /// Estimates how many of the `ahead` conversations in front of a waiting conversation compete with it for the same
+    /// agents. `spec` holds that conversation's requirements.
     fn rivals(&self, spec: &Spec, ahead: u64) -> u64 {
         let specs = &self.queues[spec.key.queue as usize].specs;
         if specs.len() == 1 || specs.len() > SPECS_MAX || ahead == 0 {

@@ -15,8 +15,8 @@ use crate::limits::RETAINED_ESTIMATES_MAX;
 use crate::settings::{Order, Requirement, Selector};
 use crate::view::Demand;
 
-/// The number of empty conversation classes to tolerate. A cleanup runs once there are more than this number plus half
-/// of all classes. Retaining them avoids rebuilding classes that soon fill again.
+/// The number of empty conversation classes that are always allowed to stay cached, since they often fill again. They
+/// are cleaned up once their count exceeds this number plus half of all classes.
 const RETAINED_EMPTY_CLASSES: usize = 256;
 
 /// A waiting conversation. The struct is compact because there can be a million of them.
@@ -26,7 +26,8 @@ pub(super) struct Waiting {
     pub(super) since_ms: Millis,
     pub(super) arrival: u64,
     pub(super) class: u32,
-    /// The conversation's epoch (fencing token), which seeds weighted random assignment.
+    /// The conversation's epoch, a counter that increases with each offer and assignment. It seeds weighted random
+    /// assignment.
     pub(super) offers: u32,
     pub(super) priority: u8,
     pub(super) expedited: bool,
@@ -41,7 +42,7 @@ pub(super) struct Waiting {
     pub(super) proposed: bool,
     /// Whether offers are delayed because one failed and the conversation has not been updated since.
     pub(super) in_backoff: bool,
-    /// The estimate made when the conversation began to wait.
+    /// The wait estimate made when the conversation entered the queue, kept for comparison with its actual wait.
     pub(super) remembered: RecordedEstimate,
 }
 
@@ -137,7 +138,8 @@ impl Waiting {
     }
 }
 
-/// The requirements that a conversation places on an agent. Conversations with equal keys share a spec.
+/// The requirements that an agent must meet to take a conversation. Conversations with equal keys share one cached
+/// eligibility result (`Spec`).
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct SpecKey {
     pub(super) queue: u32,
@@ -146,8 +148,8 @@ pub(super) struct SpecKey {
     pub(super) preferred: Arc<[Requirement]>,
     /// The conditions on the agent's attributes, sorted.
     pub(super) selectors: Arc<[Selector]>,
-    /// A bit mask of the rings (tiers of agents) opened for this conversation. Excludes rings that are open to the
-    /// whole queue.
+    /// A bit mask of the tiers of backup agents that have become eligible for this particular conversation. Excludes
+    /// tiers that serve the whole queue.
     pub(super) rings: u8,
 }
 
@@ -157,7 +159,7 @@ pub(super) struct Spec {
     pub(super) classes: Vec<u32>,
     /// The compatibility of these requirements with every agent profile in the queue, sorted by profile handle.
     pub(super) relations: Vec<Relation>,
-    /// The agent pools that meet these requirements.
+    /// The handles of the pools (groups of interchangeable agents) that meet these requirements.
     pub(super) row: BitSet,
 }
 
@@ -259,7 +261,8 @@ impl Index {
         slots
     }
 
-    /// Regroups the conversations with the handles `slots` into classes, after their queue's order changed.
+    /// Regroups conversations into classes (groups with identical requirements) after their queue's ordering rule
+    /// changed. `slots` holds the conversations' handles.
     pub(super) fn join_bands(&mut self, slots: Vec<u32>) {
         for slot in slots {
             let waiting = &self.waiting[slot];
@@ -311,8 +314,8 @@ impl Index {
         &self.queues[self.queue_of_class[class as usize] as usize].order
     }
 
-    /// Gives the conversation with the handle `slot` a position in its queue and, if it can be offered, makes it
-    /// available for matching.
+    /// Adds a conversation to its queue's position index and, if it can be offered now, makes it available for
+    /// matching. `slot` is the conversation's handle.
     pub(super) fn enlist(&mut self, slot: u32) {
         let waiting = &self.waiting[slot];
         if waiting.has_place() {
@@ -335,8 +338,8 @@ impl Index {
         self.fresh_classes.insert(class);
     }
 
-    /// Adds the conversation with the handle `slot` to its queue's length and position index if `on` is true, and
-    /// removes it otherwise.
+    /// Adds a conversation to its queue's position index if `on` is true, and removes it otherwise. Also updates the
+    /// queue's length. `slot` is the conversation's handle.
     fn list(&mut self, slot: u32, on: bool) {
         let waiting = &self.waiting[slot];
         let handle = self.queue_of_class[waiting.class as usize];
@@ -352,8 +355,8 @@ impl Index {
         self.touch(handle);
     }
 
-    /// Removes the conversation with the handle `slot` from its queue's position index and from matching, if it is
-    /// there.
+    /// Removes a conversation from its queue's position index and makes it unavailable for matching. `slot` is the
+    /// conversation's handle.
     pub(super) fn delist(&mut self, slot: u32) {
         let waiting = &self.waiting[slot];
         if waiting.has_place() {
@@ -369,7 +372,8 @@ impl Index {
         self.renew_head(handle);
     }
 
-    /// Removes the first conversation of the class `handle` from those available for matching.
+    /// Removes the first conversation of a class (group with identical requirements) from the queue, so that it is not
+    /// matched again.
     pub(super) fn pop_head(&mut self, handle: u32) {
         if let Some((_, slot)) = self.classes[handle].order.pop_first() {
             self.list(slot, false);
@@ -387,7 +391,7 @@ impl Index {
         }
     }
 
-    /// Sorts the conversations of the class `handle` again after their queue's order changed.
+    /// Re-sorts a class (group of conversations with identical requirements) after its queue's ordering rule changed.
     pub(super) fn reorder_class(&mut self, handle: u32) {
         let order = self.order_of(handle).clone();
         if order::is_common(&order) {

@@ -39,8 +39,8 @@ impl Ratio {
 }
 
 impl Metrics {
-    /// Returns the offered volume: conversations that arrived or were moved in, minus those that were moved out or
-    /// snoozed.
+    /// Returns the number of conversations that needed an answer (the offered volume). It counts those that arrived or
+    /// were moved into the queue, minus those that were moved out or snoozed.
     pub fn offered(&self) -> u64 {
         let v = &self.visits;
         v.arrived
@@ -121,23 +121,23 @@ impl Metrics {
         Ratio::new(t.handling_ms, u128::from(t.handling_ms) + u128::from(t.idle_ms))
     }
 
-    /// Returns capacity utilization: capacity in use / capacity offered, both integrated over time.
+    /// Returns the share of the agents' capacity that was in use, weighted by time.
     pub fn utilization(&self) -> Ratio {
         Ratio::new(self.time.used_unit_ms, self.time.offered_unit_ms)
     }
 
-    /// Returns the mean number of simultaneous conversations per agent, over the time in which the agent had at least
-    /// one.
+    /// Returns the mean number of simultaneous conversations per agent. Time without any conversation is excluded.
     pub fn concurrency(&self) -> Ratio {
         Ratio::new(self.time.concurrency_ms, self.time.handling_ms)
     }
 
-    /// Returns the abandonment rate: abandoned / offered conversations.
+    /// Returns the abandonment rate, the share of incoming conversations whose customer left before an agent replied.
     pub fn abandonment(&self) -> Ratio {
         Ratio::new(self.visits.abandoned, self.offered())
     }
 
-    /// Returns the abandonment rate with short abandons removed from both the abandoned and the offered count.
+    /// Returns the abandonment rate, ignoring customers who left sooner than the queue's `short_abandon_ms`. They are
+    /// excluded from both the numerator and the denominator.
     pub fn abandonment_without_short(&self) -> Ratio {
         let short = self.visits.short_abandoned;
         Ratio::new(
@@ -201,14 +201,14 @@ impl Metrics {
         Ratio::new(self.work.levels_met, self.work.levels_asked)
     }
 
-    /// Returns the share of estimated waits that were answered within the median (P50) estimate. Accurate estimates
-    /// give 50%.
+    /// Returns the share of answered conversations that waited no longer than their median (P50) estimate, among those
+    /// that had one. Accurate estimates give 50%.
     pub fn coverage_p50(&self) -> Ratio {
         Ratio::new(self.visits.within_p50, self.visits.estimated)
     }
 
-    /// Returns the share of estimated waits that were answered within the 90th percentile (P90) estimate. Accurate
-    /// estimates give 90%.
+    /// Returns the share of answered conversations that waited no longer than their 90th percentile (P90) estimate,
+    /// among those that had one. Accurate estimates give 90%.
     pub fn coverage_p90(&self) -> Ratio {
         Ratio::new(self.visits.within_p90, self.visits.estimated)
     }
@@ -245,8 +245,8 @@ mod tests {
     use super::*;
     use crate::report::Visits;
 
-    /// Of 100 conversations, 70 are answered within the threshold, 20 are answered late, and 10 are abandoned within
-    /// the threshold.
+    /// Checks each service level formula against the same 100 conversations: 70 answered within the SLA threshold, 20
+    /// answered late and 10 abandoned within the threshold. Only the treatment of abandoned conversations differs.
     #[test]
     fn service_level_variants_treat_abandonment_differently() {
         let figures = Metrics {

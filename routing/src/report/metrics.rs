@@ -4,8 +4,8 @@ use serde::{Deserialize, Serialize};
 
 use super::Histogram;
 
-/// Defines a struct of `u64` sums with methods to add and list them. Generating all three from one field list keeps
-/// them consistent.
+/// Defines a struct of `u64` counters, along with its `add` and `list` methods. Generating them from one field list
+/// ensures that neither method misses a field.
 macro_rules! sums {
     ($(#[$doc:meta])* $name:ident { $($(#[$field_doc:meta])* $field:ident,)+ }) => {
         $(#[$doc])*
@@ -43,8 +43,8 @@ sums! {
         put_off,
         /// The number of conversations that received a first reply from an agent.
         answered,
-        /// The number of answered conversations that were assigned to the replying agent within the queue's
-        /// `sla_threshold_ms`.
+        /// The number of conversations that were answered within the queue's `sla_threshold_ms`. The wait is measured
+        /// until assignment to the agent who replied.
         answered_within,
         /// The number of conversations whose customer left before an agent replied.
         abandoned,
@@ -57,11 +57,12 @@ sums! {
         /// in `answered`.
         silent_abandoned,
         /// The number of conversations that were closed as offline messages because the queue was full or closed. They
-        /// do not count as offered.
+        /// are excluded from the queue's incoming (offered) volume.
         offline,
         /// The number of conversations that an agent, a supervisor or an escalation closed before they were answered.
         canceled,
-        /// The total wait of answered conversations until they were assigned to the replying agent, in milliseconds.
+        /// The total time that answered conversations waited, in milliseconds. Each wait is measured until assignment
+        /// to the agent who replied.
         answered_wait_ms,
         /// The total wait of abandoned conversations until the customer left, in milliseconds.
         abandoned_wait_ms,
@@ -75,8 +76,8 @@ sums! {
 }
 
 sums! {
-    /// Counters for offers, assignments and resolutions. Each counts in the 15-minute interval in which it happened or
-    /// ended.
+    /// Counters for offers, assignments and resolutions. Each is counted in the 15-minute interval in which it happened
+    /// or ended.
     Work {
         /// The number of offers made to agents. A conversation that is offered to several agents counts once for each.
         offers_made,
@@ -99,7 +100,8 @@ sums! {
         assignments,
         /// The sum of the required and preferred skill levels of the assigned conversations.
         levels_asked,
-        /// The sum of the assignees' levels in the requested skills, each capped at the requested level.
+        /// The sum of the assigned agents' levels in the skills that their conversations requested. Each level is
+        /// capped at the requested one.
         levels_met,
         /// The number of assignments that were completed, either by a transfer or by closing the conversation and
         /// finishing any wrap-up.
@@ -110,8 +112,8 @@ sums! {
         hold_ms,
         /// The total time that finished assignments spent in wrap-up, in milliseconds.
         wrap_ms,
-        /// The total talk and wrap-up time, divided at each moment by the agent's number of concurrent conversations.
-        /// The unit is 1/[`super::ATTENTION_ONE`] ms.
+        /// The total talk and wrap-up time, adjusted for concurrency: while an agent has k conversations, each accrues
+        /// 1/k of the elapsed time. The unit is 1/[`super::ATTENTION_ONE`] ms.
         attention,
         /// The number of assignments that were requeued because the agent did not reply, disconnected, signed out or
         /// had no capacity to resume.
@@ -122,11 +124,12 @@ sums! {
         transferred_cold,
         /// The number of warm transfers, in which an agent who had already joined the conversation took it over.
         transferred_warm,
-        /// The number of skill relaxation steps that were applied to waiting conversations.
+        /// The number of times that a waiting conversation's skill requirements were relaxed.
         relaxed,
-        /// The number of times that an overflow ring of backup agents opened for a waiting conversation.
+        /// The number of times that a tier of backup agents (overflow ring) became eligible for a waiting conversation.
         rings_opened,
-        /// The number of first replies by agents.
+        /// The number of first replies that agents sent to customers. Divide `first_reply_ms` by it to get the mean
+        /// first reply time.
         replied,
         /// The total time from a customer's arrival to the first agent reply, in milliseconds. Time spent snoozed or
         /// waiting outside business hours is excluded.
@@ -168,10 +171,11 @@ sums! {
         /// The number of concurrent conversations integrated over time, in milliseconds. Two conversations for one
         /// second add 2,000.
         concurrency_ms,
-        /// The capacity in use, including outstanding offers, integrated over time in capacity units × milliseconds.
+        /// The capacity units in use, multiplied by the milliseconds for which they were used. Includes capacity
+        /// reserved by outstanding offers.
         used_unit_ms,
-        /// The capacity offered, integrated over time in capacity units × milliseconds. An agent offers their full
-        /// capacity while available, and otherwise only the part in use.
+        /// The capacity units that agents provided, multiplied by the milliseconds for which they provided them. An
+        /// available agent provides their full capacity, and any other agent only the capacity in use.
         offered_unit_ms,
     }
 }
@@ -179,7 +183,7 @@ sums! {
 /// One row of metrics: all counters and histograms for one queue, agent or tenant over one time span.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Metrics {
-    /// Counters for the customer waits that began in this time span.
+    /// Counters for the customers who began to wait for an agent's first reply in this time span.
     pub visits: Visits,
     /// Counters for the offers, assignments and resolutions in this time span.
     pub work: Work,

@@ -30,19 +30,19 @@ pub struct ChannelCapacity {
     /// can stay assigned during it.
     #[serde(default)]
     pub exclusive: bool,
-    /// Whether exclusive work can interrupt conversations on this channel. They use the `interruptible` capacity
-    /// instead of `total`.
+    /// Whether conversations on this channel can be interrupted by work that needs the agent's full attention, such as
+    /// a call. If so, they use the agent's `interruptible` capacity instead of `total`.
     #[serde(default)]
     pub interruptible: bool,
 }
 
-/// The limits of a channel that an agent handles through [`Capacity::other_channels`]. Only the agent's total capacity
-/// limits the number of conversations on it.
+/// The default limits for channels that an agent's settings do not list, used if [`Capacity::other_channels`] is set.
+/// Such a channel is limited only by the agent's total capacity.
 pub(crate) const OTHER_CHANNEL: ChannelCapacity = ChannelCapacity::shared(u16::MAX);
 
 impl ChannelCapacity {
-    /// Returns limits for a channel whose conversations each use one unit of the agent's total capacity and can run
-    /// alongside other conversations.
+    /// Returns the limits for an ordinary channel that allows up to `concurrent_max` conversations. Each uses one unit
+    /// of the agent's total capacity and can run alongside other work.
     const fn shared(concurrent_max: u16) -> Self {
         Self {
             concurrent_max,
@@ -64,8 +64,8 @@ pub struct Capacity {
     pub interruptible: u32,
     /// The limits for each channel that the agent handles, by channel name.
     pub channels: BTreeMap<Channel, ChannelCapacity>,
-    /// Whether the agent also takes every text channel that `channels` does not list, including channels added later. Each such
-    /// conversation costs one unit of `total`. `voice` must be listed.
+    /// Whether the agent also handles text channels that are not listed in `channels`, including channels added later.
+    /// Each such conversation uses one unit of `total`. The `voice` channel must always be listed explicitly.
     #[serde(default, skip_serializing_if = "json_encoding::is_default")]
     pub other_channels: bool,
 }
@@ -74,7 +74,8 @@ impl Capacity {
     /// The default number of simultaneous conversations for a new agent.
     pub const DEFAULT_TOTAL: u32 = 3;
 
-    /// Returns the capacity of a new agent: `total` conversations on any text channels, or one call.
+    /// Returns the default capacity for a new agent: up to `total` simultaneous conversations across all text channels,
+    /// or one voice call.
     pub fn every_channel(total: u32) -> Self {
         let chat = ChannelCapacity::shared(total.clamp(1, 1_000) as u16);
         let call = ChannelCapacity {
@@ -115,9 +116,9 @@ impl Capacity {
         })
     }
 
-    /// Returns the number of simultaneous conversations that the agent ramps up to after signing in. It is the sum,
-    /// over all channels, of the conversations that would fit on that channel alone. With `other_channels`, it is
-    /// capped at the agent's capacity units.
+    /// Returns the agent's number of simultaneous conversations at the end of the warm-up period after sign-in. It is
+    /// the sum of each channel's individual maximum. If `other_channels` is set, the sum is capped at the agent's
+    /// capacity units.
     pub fn slots(&self) -> u32 {
         let of = |limits: &ChannelCapacity| {
             let pool = if limits.interruptible {
@@ -209,11 +210,11 @@ pub struct AgentSettings {
     /// The rate limit for automatic offers, or `None` for no limit. Self-assignments and conversations that are
     /// directed to this agent do not count.
     pub rate: Option<AssignmentRate>,
-    /// The time after sign-in over which the agent's capacity for offers ramps up from one conversation to the maximum,
-    /// in milliseconds. 0 disables warm-up.
+    /// The length of the warm-up period after sign-in, in milliseconds. During it, the agent's limit for offers rises
+    /// from one conversation to their full capacity. 0 disables warm-up.
     pub warm_up_ms: u64,
-    /// The attributes that routing selectors test. Agents with equal attributes are indexed together, so prefer shared
-    /// values such as a site to unique ones such as an employee number.
+    /// Custom attributes that routing conditions (selectors) can test. Agents with equal attributes are indexed
+    /// together, so routing is faster with shared values, such as a site, than with unique ones.
     pub attributes: BTreeMap<String, Value>,
 }
 

@@ -11,7 +11,7 @@ use crate::ids::{AgentId, QueueId, SkillName};
 use crate::json_encoding::Duration;
 use crate::payload::Value;
 
-/// A skill, at a minimum level, that a conversation requires or prefers in an agent.
+/// A skill that a conversation requires or prefers in an agent, together with the minimum level.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, ToSchema)]
 pub struct Requirement {
     /// The name of a skill that the tenant has defined.
@@ -52,7 +52,7 @@ pub enum SelectorTest {
     In(Vec<Value>),
     /// The attribute is missing or equals none of these values.
     NotIn(Vec<Value>),
-    /// The attribute is a number that satisfies the comparison with this decimal limit.
+    /// Compares a numeric attribute with a decimal limit, using the given operator.
     Limit(Comparison, Decimal),
 }
 
@@ -94,7 +94,7 @@ impl Comparison {
 }
 
 impl Selector {
-    /// Returns the selector that only human agents pass.
+    /// Returns a condition on agent attributes that excludes bots and matches only human agents.
     pub fn not_a_bot() -> Self {
         Self {
             attribute: super::BOT.to_owned(),
@@ -139,8 +139,8 @@ fn default_wait() -> u64 {
     crate::limits::LAST_AGENT_WAIT_MS
 }
 
-/// The queues, priority and agent requirements that the routing rules select for a conversation. The node evaluates the
-/// rules and includes the result in the command.
+/// The result of evaluating the routing rules for a conversation: its queues, priority and agent requirements. The
+/// server evaluates the rules before it submits a command, and includes the result in that command.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Classification {
     /// The candidate queues, in order of preference. The conversation joins the first that admits it. Must not be
@@ -160,16 +160,16 @@ pub struct Classification {
     pub selectors: Vec<Selector>,
 }
 
-/// A routing rule, which classifies the new conversations that match its condition. The state stores rules, and the
-/// node evaluates them.
+/// A routing rule, which sets the queues, priority and agent requirements of new conversations that match its
+/// condition. The state machine only stores rules. The server evaluates them before it submits a command.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Rule {
     /// The rule's name, unique within the tenant.
     pub name: String,
     /// The rule's condition, a boolean CEL expression over the conversation's attributes.
     pub when: String,
-    /// The rule's results, as (weight, classification). Most rules have one. Several split the traffic by weight, based
-    /// on the conversation's ID.
+    /// The rule's possible outcomes, as (weight, classification). Most rules have only one. If there are several,
+    /// traffic is split between them by weight, based on the conversation's ID.
     pub parts: Vec<(u32, Classification)>,
 }
 

@@ -1,5 +1,5 @@
-//! The routing policy: all of a tenant's routing configuration except its agents. A policy changes atomically at one
-//! log index.
+//! The routing policy: all of a tenant's routing configuration except its agents. Changes to a policy take effect
+//! atomically.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use crate::ids::{CalendarId, Millis, QueueId, SkillName};
 use crate::json_encoding;
 use crate::payload::Principal;
 
-/// A tenant's routing rules and fallback classification, which are replaced together.
+/// A tenant's routing rules, and the fallback that applies when no rule matches. They are always replaced together.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Rules {
     pub rules: Vec<Rule>,
@@ -33,8 +33,8 @@ pub enum CrossQueue {
     Weighted,
     /// Serves the queue whose first conversation has waited longest, regardless of priority.
     LongestWait,
-    /// Serves the queue whose first conversation has the earliest SLA deadline, which is its wait start plus the
-    /// queue's `sla_threshold_ms`.
+    /// Serves the queue whose first conversation has the earliest SLA deadline. The deadline is the time when the
+    /// conversation began to wait plus the queue's `sla_threshold_ms`.
     EarliestDeadline,
     /// Serves the queue that most exceeds its target share (`ratio`) of all waiting conversations (Gurvich and Whitt,
     /// 2009).

@@ -42,13 +42,14 @@ use visit::{PlannedAction, Visit};
 const TENANT: TenantId = TenantId(1);
 /// The maximum number of decisions to request from the queue manager in one round.
 const DECISIONS_MAX: usize = 256;
-/// The number of decision rounds at one instant after which the queue manager is considered livelocked.
+/// The maximum number of routing rounds without the virtual clock advancing. Beyond this, the simulation assumes that
+/// the queue manager is livelocked and fails.
 const ROUNDS_MAX: u32 = 1_000_000;
 
-/// An error that stops a simulation.
+/// An error that stops a contact center simulation.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SimulationError {
-    /// The state rejected a setup command.
+    /// The state machine rejected a command that was setting up the simulation.
     #[error("a simulation setup command was rejected: {rejection} ({command})")]
     SetUp {
         /// The command, in its `Debug` format.
@@ -59,7 +60,7 @@ pub enum SimulationError {
     /// The workload's inputs are not in chronological order.
     #[error("the workload is not in chronological order: an input at {at_ms} ms follows one at {now_ms} ms")]
     Backwards {
-        /// The time of the out-of-order input.
+        /// The virtual time of the workload input that was out of order, in milliseconds.
         at_ms: Millis,
         /// The virtual time that the simulation had already reached.
         now_ms: Millis,
@@ -86,7 +87,7 @@ pub struct World {
     /// planned.
     planned: BinaryHeap<Reverse<(Millis, u64, ConversationId, PlannedAction)>>,
     intentions: u64,
-    /// The number of simulation steps so far.
+    /// The number of workload inputs, planned actions and timer wakeups processed so far.
     happened: u64,
     visits: BTreeMap<ConversationId, Visit>,
     counts: Counts,

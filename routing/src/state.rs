@@ -200,7 +200,7 @@ impl State {
         Ok(receipt)
     }
 
-    /// Creates a tenant from its first `PutTenant` command.
+    /// Creates a new tenant by applying its first `PutTenant` command to an empty tenant.
     fn found(&mut self, envelope: &Envelope, events: &mut Vec<TenantEvent>) -> Result<Receipt, Rejection> {
         let mut tenant = Tenant::default();
         let (receipt, changes) = decide(&tenant, self.moment(), envelope, Vec::new())?;
@@ -253,8 +253,8 @@ impl State {
         hash.0.digest()
     }
 
-    /// Returns a hash of the state without its clock, applied index and digest. A rejected command does not change this
-    /// hash.
+    /// Returns a hash of the tenants' data, excluding the state machine's clock, applied log index and running digest.
+    /// A rejected command does not change this hash.
     pub fn rows_hash(&self) -> u64 {
         let mut hash = digest::HashWriter(xxhash_rust::xxh3::Xxh3::new());
         let _ = CapturedState {
@@ -337,8 +337,8 @@ impl State {
     }
 }
 
-/// Records the receipt under the idempotency key, updates the event feed and the audit log, and moves the command's
-/// events to `events`. Returns the emptied event buffer for reuse.
+/// Completes a committed command: stores its receipt for idempotent retries, and updates the event feed and the audit
+/// log. Moves the command's events to `events`, and returns the emptied buffer for reuse.
 fn finish(
     envelope: &Envelope,
     tenant: &mut Tenant,
@@ -740,9 +740,9 @@ impl Tenant {
         }
     }
 
-    /// Evicts the principal's least recently used idempotency window (one client instance's stored results) if the
-    /// principal has the maximum number of them. A client that keeps creating instances therefore cannot evict the
-    /// windows of other principals.
+    /// Makes room for a new client instance's idempotency records by evicting those of the principal's least recently
+    /// used instance. Does nothing if the principal is below its instance limit. The limit is per principal, so one
+    /// client cannot evict the records of others.
     fn evict_windows_of(&mut self, principal: &Principal) {
         let theirs = self.stored.windows_of(principal);
         let theirs: Vec<_> = theirs.map(|(key, window)| (window.last_used_ms, key.1)).collect();

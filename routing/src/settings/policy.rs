@@ -39,8 +39,8 @@ pub enum CrossQueue {
     /// Serves the queue that most exceeds its target share (`ratio`) of all waiting conversations (Gurvich and Whitt,
     /// 2009).
     FixedQueueRatio,
-    /// Serves the queue with the highest product of marginal waiting cost and observed service rate (the generalized cμ
-    /// rule; Mandelbaum and Stolyar, 2004).
+    /// Serves the queue where one more assignment reduces the cost of waiting fastest. Each queue's score is its
+    /// marginal waiting cost times its observed service rate (the generalized cμ rule; Mandelbaum and Stolyar, 2004).
     GeneralizedCmu,
 }
 
@@ -50,13 +50,13 @@ pub struct RoutingSettings {
     /// The strategy that decides which queue an agent serves next when several of their queues have waiting
     /// conversations.
     pub cross_queue: CrossQueue,
-    /// The maximum number of conversations and free agents that are matched in one batch. 0 or 1 disables batch
-    /// matching.
+    /// The maximum batch size for batch matching, which pairs several waiting conversations with free agents at once
+    /// instead of one by one. 0 or 1 disables batch matching.
     pub batch_max: u8,
     /// The IANA time zone that defines the tenant's day, such as `Asia/Tokyo`. Empty means UTC.
     pub time_zone: String,
-    /// The start of each of the tenant's local days in Unix milliseconds, ascending. The node computes them from
-    /// `time_zone`. Days beyond the end of the list are assumed to be 24 hours long.
+    /// The start times of the tenant's local days, in Unix milliseconds and in ascending order. The server computes
+    /// them from `time_zone`. Days beyond the end of the list are assumed to be 24 hours long.
     pub day_starts_ms: Vec<Millis>,
     /// The first contact resolution (FCR) window, in milliseconds. A customer who returns within it counts as a repeat
     /// contact. A value of 0 selects the default of seven days.
@@ -92,8 +92,8 @@ const DAY_MS: Millis = 24 * 3_600_000;
 pub struct Calendar {
     /// The weekly hours and exceptions, as configured.
     pub settings: CalendarSettings,
-    /// The opening intervals, ascending and disjoint. The node computes them before proposing the command, so that all
-    /// replicas agree.
+    /// The intervals during which the calendar is open, in ascending order and without overlaps. One node computes them
+    /// and replicates the result, so replicas agree even if their time zone databases differ.
     pub hours: Vec<OpenHours>,
     /// The end of the period that `hours` covers, in Unix milliseconds. The calendar counts as open after this time.
     pub covered_until_ms: Millis,
@@ -158,7 +158,7 @@ pub struct Policy {
     pub queues: BTreeMap<QueueId, QueueSettings>,
     /// The routing rules, in evaluation order.
     pub rules: Vec<Rule>,
-    /// The classification of conversations that match no rule.
+    /// The default classification (queue, priority and skills) for conversations that match no routing rule.
     pub fallback: Option<Classification>,
     /// The business hours calendars that queues can refer to.
     pub calendars: BTreeMap<CalendarId, Calendar>,
@@ -166,15 +166,15 @@ pub struct Policy {
     pub routing: RoutingSettings,
 }
 
-/// One version in the history of a tenant's routing policy. Every full or partial change creates a version.
+/// One version in the history of a tenant's routing policy. Every change to the policy creates a version.
 ///
-/// A version stores only the parts that it replaced. Use [`crate::state::Tenant::policy_of`] to reconstruct the
-/// complete policy.
+/// A version stores only the previous values of the settings that it changed. Use [`crate::state::Tenant::policy_of`]
+/// to reconstruct the complete policy.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PolicyVersion {
     /// The version number. It starts at 1 and increases by one with each change.
     pub version: u64,
-    /// The log index at which the version took effect.
+    /// The index of the Raft log entry that created this policy version.
     pub index: u64,
     /// The time at which the version took effect, in Unix milliseconds.
     pub at_ms: Millis,
@@ -193,7 +193,7 @@ pub struct ChangedParts {
     pub skills: Vec<SkillName>,
     /// The queues that were added, changed or removed.
     pub queues: Vec<QueueId>,
-    /// Whether the routing rules or the fallback changed.
+    /// Whether the routing rules changed, or the default classification for conversations that match no rule.
     pub rules: bool,
     /// The calendars that were added, changed or removed.
     pub calendars: Vec<CalendarId>,
@@ -215,8 +215,8 @@ impl PolicyVersion {
     }
 }
 
-/// The previous values of the parts that a policy change replaced. In the maps, `None` means that the item did not
-/// exist.
+/// The previous values of the settings that a routing policy change overwrote. In the maps, `None` means that the item
+/// did not exist before the change.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Replaced {
     pub skills: BTreeMap<SkillName, Option<String>>,

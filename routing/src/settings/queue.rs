@@ -14,22 +14,26 @@ use crate::limits::{LAST_AGENT_WAIT_MS, PRIORITIES, RINGS_MAX, SKILL_LEVELS};
 pub enum Order {
     /// Serves higher priorities first, regardless of wait time. Lower priorities can starve under sustained load.
     StrictPriority,
-    /// Serves by wait time, giving each priority level a fixed head start.
+    /// Serves the longest-waiting conversation first, after adding a fixed bonus to its wait time for each priority
+    /// level.
     LinearAging {
         /// The extra wait time credited to a conversation for each priority level, in milliseconds.
         #[schema(value_type = Duration)]
         step_ms: u64,
     },
-    /// Serves the conversation with the most credit, which each priority earns at its own rate while waiting
-    /// (Kleinrock, 1964; Stanford, Taylor and Ziedins, 2014). A conversation that waits for W is never overtaken by one
-    /// that arrives more than W × (1 − its rate / the highest rate) after it.
+    /// Serves the conversation with the most credit. Waiting conversations earn credit at a rate that depends on their
+    /// priority (Kleinrock, 1964; Stanford, Taylor and Ziedins, 2014).
+    ///
+    /// A conversation that waits for a time W is never overtaken by one that arrives more than W × (1 − its rate / the
+    /// highest rate) after it.
     AccumulatingPriority {
         /// The credit earned per millisecond of waiting, for priorities 0 to 9. At least one rate must be above 0, and
         /// rates must not decrease as the priority rises.
         #[schema(min_items = 10, max_items = 10)]
         rates: [u32; PRIORITIES],
     },
-    /// Serves the conversation with the earliest deadline, which is its wait start plus the target for its priority.
+    /// Serves the conversation with the earliest deadline. The deadline is the time that it started waiting plus the
+    /// target wait for its priority.
     EarliestDeadline {
         /// The target wait in milliseconds, for priorities 0 to 9. An entry of 0 selects the queue's
         /// `sla_threshold_ms`.
@@ -39,7 +43,8 @@ pub enum Order {
 }
 
 impl Default for Order {
-    /// Returns linear aging with a head start of one minute per priority level, so that no priority starves.
+    /// Returns the default order: longest wait first, with one extra minute credited per priority level. This keeps low
+    /// priorities from starving.
     fn default() -> Self {
         Self::LinearAging { step_ms: 60_000 }
     }
@@ -52,26 +57,28 @@ pub enum AssignmentMethod {
     /// Selects the agent who has gone longest without a new conversation.
     #[default]
     LongestIdle,
-    /// Selects the agent with the lowest ratio of used to total capacity. Ties go to the longest idle.
+    /// Selects the agent who is using the smallest fraction of their capacity. Ties go to the agent who has been idle
+    /// longest.
     LeastLoaded,
-    /// Selects the agent with the highest total level in the required and preferred skills. Ties go to the longest
-    /// idle.
+    /// Selects the agent with the highest sum of levels in the conversation's required and preferred skills. Ties go to
+    /// the agent who has been idle longest.
     MostSkilled,
     /// Selects agents in rotation, in order of their IDs.
     RoundRobin,
-    /// Selects the agent with the lowest `tier`, and then the lowest `position`, in the queue. Ties go to the longest
-    /// idle.
+    /// Selects agents in the order configured for the queue's members: lowest `tier` first, then lowest `position`.
+    /// Ties go to the agent who has been idle longest.
     FixedOrder,
-    /// Selects an agent at random, in proportion to their `weight` in the queue. The choice is reproducible from the
-    /// conversation's ID and epoch.
+    /// Selects an agent at random, in proportion to their `weight` in the queue. The choice is deterministic, because
+    /// it is seeded with the conversation's ID and its `epoch` counter.
     WeightedRandom,
-    /// Selects the agent with the fewest assignments today, in the tenant's time zone. Ties go to the longest idle.
+    /// Selects the agent with the fewest assignments today, in the tenant's time zone. Ties go to the agent who has
+    /// been idle longest.
     FewestHandledToday,
     /// Selects the agent whose other conversations would be slowed least, based on observed handle times. Ties go to
-    /// the fewest concurrent conversations, and then to the longest idle.
+    /// the agent with the fewest concurrent conversations, and then to the one who has been idle longest.
     LeastSlowdown,
-    /// Selects the agent with the lowest total level in the requested skills, which keeps specialists free. Ties go to
-    /// the longest idle.
+    /// Selects the least skilled agent who qualifies, to keep specialists free. Agents are compared by the sum of their
+    /// levels in the requested skills. Ties go to the agent who has been idle longest.
     LeastSkilled,
 }
 
@@ -104,8 +111,8 @@ pub enum WrapUp {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum WhenFull {
-    /// The conversation goes to its next candidate queue, or is rejected with `queue_full` if there is none. Email and
-    /// other asynchronous messages are never rejected and wait in their first queue instead.
+    /// The conversation tries the next queue that its routing rule lists, or is rejected with `queue_full` if there is
+    /// none. Email and other asynchronous messages are never rejected. They wait in the first listed queue instead.
     #[default]
     Reject,
     /// The customer receives an offline message. The conversation is queued once there is space, or is closed if
@@ -166,8 +173,8 @@ pub enum EscalateAction {
 /// does not change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct Relaxation {
-    /// The wait time in this queue after which the skill requirement is relaxed, in milliseconds. Steps must be listed
-    /// in ascending order of this time.
+    /// How long a conversation must wait in this queue before the skill requirement is relaxed, in milliseconds.
+    /// Relaxation steps must be listed in ascending order of this value.
     #[schema(value_type = Duration)]
     pub after_ms: u64,
     /// The required skill to relax. If omitted, all required skills are relaxed.
@@ -213,25 +220,25 @@ pub struct Ring {
     pub opens: RingOpens,
 }
 
-/// A set of open overflow rings (groups of backup agents), stored as a bit mask in which bit n stands for the agents in
-/// tier n. Tier 0, the primary agents, is always included.
+/// The set of agent tiers that may currently serve a conversation, stored as a bit mask with bit n for tier n. Tier 0
+/// holds the primary agents and is always included. Higher tiers hold backup agents (overflow rings).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Rings(u8);
 
 impl Rings {
-    /// Returns the union of this set of overflow rings and the rings in the bit mask `bits`.
+    /// Returns this set of eligible agent tiers with the tiers in `bits` added. Bit n stands for tier n.
     pub fn and(self, bits: u8) -> Self {
         Self(self.0 | bits)
     }
 
-    /// Returns whether agents in `tier` are eligible, which is the case for tier 0 and for tiers whose overflow ring is
-    /// in this set.
+    /// Returns whether this set allows agents in `tier` to serve a conversation. The primary agents (tier 0) are always
+    /// allowed.
     pub fn serve(self, tier: u8) -> bool {
         tier == 0 || tier >= u8::BITS as u8 || self.0 & (1 << tier) != 0
     }
 }
 
-/// The condition under which the backup agents of an overflow ring become eligible.
+/// The condition that makes a group of backup agents (an overflow ring) eligible for a queue's conversations.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum RingOpens {
@@ -242,7 +249,8 @@ pub enum RingOpens {
     While(ShareRule),
 }
 
-/// A condition on a queue's load under which an overflow ring's agents help with all of its conversations.
+/// A condition that indicates that a queue is overloaded. While it holds, a group of backup agents can serve any of the
+/// queue's conversations.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum ShareRule {
@@ -250,8 +258,9 @@ pub enum ShareRule {
     LongestWaitAboveMs(u64),
     /// More than this many conversations are waiting.
     LengthAbove(u32),
-    /// The service level over the current and previous 15-minute intervals is below this percentage. Abandonments
-    /// within the SLA threshold are ignored.
+    /// The queue's service level (the percentage of conversations answered within the SLA threshold) is below this
+    /// value. It is measured over the current and previous 15-minute intervals, ignoring customers who left within the
+    /// threshold.
     ServiceLevelBelow(u8),
     /// The median estimated wait for a new conversation exceeds this many milliseconds.
     EstimatedWaitAboveMs(u64),
@@ -274,8 +283,9 @@ pub enum ReturnWhenFull {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum WhenClosed {
-    /// The conversation goes to its next candidate queue, or is rejected with `queue_closed` if there is none. Email
-    /// and other asynchronous messages are never rejected and wait for their first queue to open instead.
+    /// The conversation tries the next queue that its routing rule lists, or is rejected with `queue_closed` if there
+    /// is none. Email and other asynchronous messages are never rejected. They wait for the first listed queue to open
+    /// instead.
     #[default]
     Reject,
     /// The customer receives an offline message. The conversation is queued when the queue opens, or is closed if
@@ -312,7 +322,7 @@ pub enum ClosingAction {
     Serve,
     /// The conversations are snoozed until the queue opens. Customers need not stay connected.
     Snooze,
-    /// The conversations move to another queue as soon as it admits them.
+    /// The waiting conversations move to the given queue as soon as it can accept them.
     MoveQueue(QueueId),
 }
 
@@ -326,8 +336,8 @@ pub struct CrossQueueTerms {
     /// The queue's rank under the `strict_rank` strategy. Lower ranks are served first.
     #[schema(maximum = 255)]
     pub rank: u8,
-    /// The queue's relative target share of all waiting conversations under the `fixed_queue_ratio` strategy. At least
-    /// one queue must have a ratio above 0.
+    /// The queue's target share of all waiting conversations, relative to the `ratio` of other queues. It applies to
+    /// the `fixed_queue_ratio` strategy. At least one queue must have a ratio above 0.
     pub ratio: u32,
     /// The queue's waiting cost factor under the `generalized_cmu` strategy. The cost of a waiting conversation is this
     /// factor times the square of its wait time.
@@ -352,7 +362,7 @@ pub struct NoReply {
     /// How long the assignee has to reply to a customer's message, in milliseconds.
     #[schema(value_type = PositiveDuration)]
     pub after_ms: u64,
-    /// How long an agent who failed to reply is excluded from offers of the requeued conversation, in milliseconds.
+    /// How long to avoid offering the requeued conversation to the agent who failed to reply, in milliseconds.
     #[serde(default)]
     #[schema(value_type = Duration)]
     pub exclude_ms: u64,
@@ -374,14 +384,14 @@ pub struct QueueSettings {
     pub offer_timeout_ms: u64,
     /// Whether conversations are assigned immediately, without an offer for the agent to accept.
     pub auto_accept: bool,
-    /// How long an agent who declined or missed an offer is excluded from further offers of that conversation, in
-    /// milliseconds.
+    /// The delay before a conversation can be offered again to an agent who declined or missed it, in milliseconds.
     #[schema(value_type = Duration)]
     pub reoffer_delay_ms: u64,
     /// The number of consecutive missed offers after which an agent is set to away. 0 disables this.
     #[schema(maximum = 255)]
     pub auto_away_after_timeouts: u8,
-    /// The number of waiting and offered conversations at which the queue is full. 0 means no limit.
+    /// The queue's maximum length, counting both waiting and offered conversations. The queue is full when it reaches
+    /// this length. 0 means no limit.
     pub length_max: u32,
     /// The queue counts as full while its oldest conversation has waited longer than this many milliseconds. 0 means no
     /// limit.
@@ -400,7 +410,8 @@ pub struct QueueSettings {
     /// milliseconds. A conversation with an unanswered message stays queued regardless.
     #[schema(value_type = Duration)]
     pub abandon_hold_ms: u64,
-    /// A customer who leaves after waiting less than this many milliseconds counts as a short abandon in reports.
+    /// The threshold for short abandons, in milliseconds. Reports count a conversation as a short abandon if its
+    /// customer left after waiting less than this.
     #[schema(value_type = Duration)]
     pub short_abandon_ms: u64,
     /// How long a closed conversation can be reopened, in milliseconds.
@@ -410,20 +421,20 @@ pub struct QueueSettings {
     /// ordering.
     #[schema(value_type = Duration)]
     pub sla_threshold_ms: u64,
-    /// The number of agents to whom a conversation is offered at once. The first to accept is assigned.
+    /// How many agents receive an offer for the same conversation at once. The first agent to accept is assigned.
     #[schema(minimum = 1, maximum = 8)]
     pub parallel_offers: u8,
     /// The steps that relax a conversation's skill requirements as it waits, in order of time.
     #[schema(max_items = 8)]
     pub relaxations: Vec<Relaxation>,
-    /// The overflow rings, which are groups of backup agents. The first ring consists of the members in tier 1, the
-    /// second of those in tier 2, and so on.
+    /// The groups of backup agents (overflow rings), each with the condition that makes it eligible. The first entry
+    /// applies to the queue's members with `tier` 1, the second to those with `tier` 2, and so on.
     #[schema(max_items = 7)]
     pub rings: Vec<Ring>,
     /// The handling of a paused conversation that resumes while its assignee is at capacity or disconnected.
     pub return_when_full: ReturnWhenFull,
-    /// The time without messages after which an assigned conversation is paused automatically, in milliseconds. 0
-    /// disables this.
+    /// How long an assigned conversation can go without messages before it is paused automatically, in milliseconds. 0
+    /// disables automatic pausing.
     #[schema(value_type = Duration)]
     pub idle_pause_ms: u64,
     /// How long a customer has to answer the agent's first message before the conversation is closed as silently
@@ -435,7 +446,8 @@ pub struct QueueSettings {
     pub calendar: Option<CalendarId>,
     /// The handling of conversations that arrive outside business hours.
     pub when_closed: WhenClosed,
-    /// The queue's parameters for the tenant's strategy for choosing between queues.
+    /// This queue's weight, rank, ratio and cost. The tenant's `cross_queue` strategy uses them to decide which queue
+    /// an agent serves next.
     pub cross_queue: CrossQueueTerms,
     /// A message to send to the customer when a new conversation starts waiting in this queue. Empty means no greeting.
     #[serde(default, skip_serializing_if = "json_encoding::is_default")]
@@ -448,8 +460,8 @@ pub struct QueueSettings {
     /// the queue is open and has space.
     #[serde(default, skip_serializing_if = "json_encoding::is_default")]
     pub close_when_offline: bool,
-    /// The queue that a conversation moves to when its customer asks for a human agent instead of a bot. If omitted, it
-    /// stays in this queue.
+    /// The destination queue when a customer who is talking to a bot asks for a human agent. If omitted, the
+    /// conversation stays in this queue.
     #[serde(default, skip_serializing_if = "json_encoding::is_default")]
     pub handoff_queue: Option<QueueId>,
 }
@@ -498,8 +510,8 @@ impl QueueSettings {
         }
     }
 
-    /// Returns the agent tiers that are eligible for every conversation in the queue: the tiers in the bit mask
-    /// `shared_rings`, and the tiers that are not configured as overflow rings of backup agents.
+    /// Returns the agent tiers that can serve any conversation in the queue, however briefly it has waited. These are
+    /// the tiers that have no entry in `rings`, plus the backup tiers in the bit mask `shared_rings`.
     pub fn rings_always(&self, shared_rings: u8) -> Rings {
         let ringed = (1..)
             .take(self.rings.len().min(RINGS_MAX))

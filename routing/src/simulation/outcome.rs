@@ -16,7 +16,7 @@ pub trait Sink {
     /// averages.
     fn stood(&mut self, _from_ms: Millis, _until_ms: Millis, _tenant: &Tenant) {}
 
-    /// Receives each event that the state emits, with its virtual time.
+    /// Receives each event that the simulated state machine emits, along with the virtual time of the event.
     fn event(&mut self, _at_ms: Millis, _event: &Event) {}
 
     /// Returns whether to abort the run with [`super::SimulationError::GivenUp`]. It is called before each step.
@@ -32,11 +32,13 @@ pub struct Outcome {
     pub conversation: ConversationId,
     /// The virtual time at which the customer arrived.
     pub arrived_at_ms: Millis,
-    /// The queue in which the conversation was first assigned or, if it never was, the queue in which it closed.
+    /// The queue that the conversation was in when it was first assigned to an agent. If it was never assigned, this is
+    /// the queue that it was in when it closed.
     pub queue: Option<QueueId>,
     /// The virtual time in milliseconds of the first offer or auto-accepted assignment, or `None` if there was neither.
     pub offered_at_ms: Option<Millis>,
-    /// The number of offers made. An auto-accepted first assignment counts as one.
+    /// The number of times that the conversation was offered to an agent. If its first assignment was accepted
+    /// automatically, that counts as one offer.
     pub offers: u32,
     /// The virtual time in milliseconds of the first assignment, or `None` if no agent was assigned.
     pub answered_at_ms: Option<Millis>,
@@ -44,18 +46,18 @@ pub struct Outcome {
     pub offered_at_once: bool,
     /// The last agent to be assigned, or `None` if no agent was.
     pub agent: Option<AgentId>,
-    /// The wait in milliseconds until the first assignment, or until the conversation was abandoned or closed without
-    /// one.
+    /// How long the customer waited for the first agent, in milliseconds. If no agent was assigned, the wait ends when
+    /// the conversation was abandoned or closed.
     pub waited_ms: u64,
-    /// The total time assigned to agents, in milliseconds, excluding wrap-up.
+    /// The total time that the conversation was assigned to agents, in milliseconds, excluding wrap-up.
     pub served_ms: u64,
     /// The virtual time in milliseconds at which the conversation ended. For a conversation that was still open, this
     /// is the end of the simulation.
     pub ended_at_ms: Millis,
     /// Whether the conversation was closed, rejected or left open.
     pub end: End,
-    /// Whether the simulated wait was longer than the customer is known to have been willing to wait. See
-    /// [`super::Patience::AtLeast`].
+    /// Whether the simulated customer waited longer than the real customer did before being served. If so, the real
+    /// customer might have left, and this outcome is uncertain. See [`super::Patience::AtLeast`].
     pub beyond_known_patience: bool,
 }
 
@@ -70,7 +72,7 @@ pub enum End {
     LeftOver,
 }
 
-/// Counters for a simulation run.
+/// The totals of arrivals, commands, offers and rejections in one simulation run.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Counts {
     /// The number of conversations that arrived, including rejected ones.
@@ -79,8 +81,8 @@ pub struct Counts {
     pub commands: u64,
     /// The number of offers that the queue manager proposed. These are included in `commands`.
     pub offers: u64,
-    /// The number of queue manager decisions that the state rejected, by error code. This should be empty, because a
-    /// simulation has no concurrent commands.
+    /// The number of routing decisions that the state machine rejected, by error code. This should be empty, because
+    /// nothing in a simulation can race with a decision.
     pub refused_decisions: BTreeMap<&'static str, u64>,
     /// The number of customer, agent and workload commands that the state rejected, by error code.
     pub rejected_actions: BTreeMap<&'static str, u64>,

@@ -1,4 +1,4 @@
-//! Small simulations whose results are known to the millisecond.
+//! Tests that run small simulations and compare the results with exact, known timings.
 
 use std::collections::BTreeMap;
 
@@ -35,8 +35,8 @@ fn chat() -> Channel {
     Channel("chat".to_owned())
 }
 
-/// Creates a world with one auto-accept queue, adjusted by `change`, and signed-in agents with a capacity of one chat
-/// each.
+/// Creates a simulation with one queue that auto-accepts offers, and signs in `agents` with a capacity of one chat
+/// each. `change` can adjust the queue's settings.
 fn world(agents: &[AgentId], change: impl FnOnce(&mut QueueSettings)) -> World {
     let mut world = World::new(1_000).expect("an empty world");
     let mut settings = QueueSettings::named("all");

@@ -9,16 +9,18 @@ use crate::ids::{AgentId, ConversationId, Epoch, Millis, QueueId};
 pub(super) enum PlannedAction {
     /// The customer runs out of patience and leaves.
     Leaves,
-    /// The scripted step at index `step` is due. It is ignored if the step's delay has been interrupted or restarted
-    /// since it was planned, which the generation counter `begun` detects.
+    /// The conversation's scripted step at index `step` is due. `begun` is a copy of the conversation's generation
+    /// counter. If that counter has since changed, this action is stale and is ignored.
     NextStep { step: usize, begun: u32 },
     /// The agent sends a greeting. Reports count a conversation as answered only after an agent's message.
     Greets { agent: AgentId, epoch: Epoch },
-    /// The agent closes the conversation, unless it has been reassigned under another epoch.
+    /// The agent finishes handling the conversation and closes it. This is ignored if the conversation has been
+    /// reassigned in the meantime.
     EndsService { agent: AgentId, epoch: Epoch },
-    /// The agent responds to the offer with the zero-based index `number`.
+    /// The agent accepts or declines an offer. `number` identifies which of the conversation's offers it is, counting
+    /// from 0.
     Replies { agent: AgentId, epoch: Epoch, number: u32 },
-    /// The agent finishes the wrap-up.
+    /// The agent finishes their after-contact work (wrap-up) for the conversation.
     FinishesWrapUp { agent: AgentId, epoch: Epoch },
 }
 
@@ -27,7 +29,8 @@ pub(super) enum PlannedAction {
 pub(super) struct Visit {
     pub arrival: Arrival,
     pub arrived_at_ms: Millis,
-    /// The simulation step in which the conversation arrived.
+    /// The value of the simulator's step counter when the conversation arrived. It is used to detect offers made
+    /// immediately on arrival.
     pub came: u64,
     pub waits: bool,
     pub queue: Option<QueueId>,
@@ -37,17 +40,20 @@ pub(super) struct Visit {
     pub offered_at_once: bool,
     pub waited_ms: u64,
     pub agent: Option<(AgentId, Epoch)>,
-    /// The start of the service time that is not yet included in `served_ms`, or `None` while the conversation is
-    /// unassigned.
+    /// The time from which to measure further service time to add to `served_ms`. It is `None` while no agent is
+    /// assigned.
     pub serving_since_ms: Option<Millis>,
     pub served_ms: u64,
     /// The index of the next scripted step.
     pub step: usize,
-    /// The part of the delay before the next scripted step that has already elapsed, in milliseconds.
+    /// How much of the next scripted step's delay has already elapsed, in milliseconds. After a reassignment, only the
+    /// remainder is waited out.
     pub step_over_ms: u64,
-    /// A generation counter that invalidates planned steps when their delay is interrupted or restarted.
+    /// A generation counter for detecting stale scheduled steps. It increases whenever the delay before a scripted step
+    /// starts, ends or is interrupted.
     pub begun: u32,
-    /// Whether the outcome has already been reported, as it has for a reopened conversation.
+    /// Whether the conversation's outcome has been reported. This prevents a second report when a reopened conversation
+    /// closes again.
     pub told: bool,
 }
 
@@ -105,7 +111,8 @@ impl Visit {
         self.arrival.service.ms(agent).saturating_sub(self.served_ms)
     }
 
-    /// Records the end of the current assignment, if there is one.
+    /// Adds the duration of the current assignment to the service time, and cancels the scheduled scripted step. Does
+    /// nothing if no agent is assigned.
     pub(super) fn unassigned(&mut self, at_ms: Millis) {
         if let Some(since_ms) = self.serving_since_ms.take() {
             let lasted_ms = at_ms.saturating_sub(since_ms);

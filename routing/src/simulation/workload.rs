@@ -29,9 +29,9 @@ pub enum InputKind {
     Nothing,
 }
 
-/// A simulated customer's arrival and behavior.
+/// A simulated customer's arrival and subsequent behavior.
 ///
-/// These values do not depend on the routing policy, so different policies can be compared on the same customers.
+/// Nothing here depends on the routing policy, so the same arrivals can be replayed to compare different policies.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Arrival {
     /// The ID of the new conversation, which must be unique within the workload.
@@ -40,7 +40,7 @@ pub struct Arrival {
     pub channel: Channel,
     /// The ID of the customer who starts the conversation.
     pub customer: CustomerId,
-    /// The conversation's attributes, as the routing rules saw them.
+    /// The conversation's attributes, which were the input to the routing rules.
     pub attributes: BTreeMap<String, Value>,
     /// The queues, priority and skill requirements that the routing rules selected.
     pub classification: Classification,
@@ -55,11 +55,12 @@ pub struct Arrival {
     /// The scripted steps to perform after assignment, in order. If empty, the agent closes the conversation after the
     /// service time.
     pub story: Vec<Step>,
-    /// The time that the customer will wait for an agent before abandoning.
+    /// How long the customer will wait for an agent before giving up.
     pub patience: Patience,
     /// The agents' responses to successive offers. Offers beyond the end of the list are accepted immediately.
     pub replies: Vec<Reply>,
-    /// The delay in milliseconds before the agent finishes the wrap-up, or `None` to let it run until its deadline.
+    /// How long the agent spends on after-contact work (wrap-up), in milliseconds. `None` means that wrap-up lasts
+    /// until the queue's time limit.
     pub wrap_up_ms: Option<u64>,
 }
 
@@ -86,7 +87,7 @@ impl Arrival {
 
 /// A scripted action on a simulated conversation, such as a pause or a transfer.
 ///
-/// A step is skipped if the state rejects it, for example because the agent that it names is unavailable. If the
+/// A step is skipped if its command is rejected, for example because the target agent is unavailable. If the
 /// conversation is reassigned, the next agent performs the remaining steps.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Step {
@@ -110,7 +111,8 @@ pub enum StepAction {
     Snoozes {
         /// The duration of the snooze, in milliseconds.
         for_ms: u64,
-        /// Whether the conversation keeps its original age, and therefore its position in the queue.
+        /// Whether the conversation keeps its accumulated wait time after the snooze, and therefore its position in the
+        /// queue.
         keep_age: bool,
     },
     /// The assignee invites another agent, who accepts immediately.
@@ -168,8 +170,8 @@ pub enum Patience {
     /// The customer disconnects after this many milliseconds. The conversation is abandoned once the queue's
     /// `abandon_hold_ms` has passed.
     Disconnects(u64),
-    /// The customer's patience is unknown, but is at least this many milliseconds, because they waited that long and
-    /// were then served.
+    /// The customer is willing to wait at least this many milliseconds. This models a real customer who was served
+    /// after that wait, so their actual limit is unknown.
     ///
     /// The simulated customer never abandons. [`super::Outcome::beyond_known_patience`] marks the results that depend
     /// on this assumption.

@@ -223,10 +223,11 @@ impl Tenant {
     }
 }
 
-/// The events that update the queue manager's view. Changes are emitted first, then removals, then timers.
+/// The events that keep the queue manager's copy of the routing data up to date after a command. Updates are emitted
+/// first, then removals, then timer changes.
 #[derive(Default)]
 struct ViewEvents {
-    /// Changes in commit order: queues, routing settings, conversations, then agents.
+    /// The events for added or updated items, in this order: queues, routing settings, conversations, agents.
     changed: Vec<Event>,
     ended: Vec<Event>,
     timers: Vec<Event>,

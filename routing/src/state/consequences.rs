@@ -1,4 +1,5 @@
-//! Follow-up changes that run once after every successful command, based on the rows that it changed.
+//! Follow-up changes that run once after every successful command, such as resuming a paused conversation when its
+//! agent has capacity again.
 
 use std::sync::Arc;
 
@@ -12,7 +13,8 @@ use crate::ids::{AgentId, QueueId};
 use crate::rejection::Rejection;
 use crate::view::Presence;
 
-/// Applies the follow-up changes to a successful command's draft, and returns all changes to commit.
+/// Adds a successful command's indirect effects to its uncommitted changes, such as resumed conversations and a new
+/// policy version. Returns the complete set of changes to commit.
 pub(crate) fn follow(mut draft: Draft<'_>) -> Result<Changes, Rejection> {
     let d = &mut draft;
     queues(d)?;
@@ -48,7 +50,8 @@ fn queues(d: &mut Draft<'_>) -> Result<(), Rejection> {
     Ok(())
 }
 
-/// Updates an agent's `over_capacity` flag, and sets a draining agent to away once they have no work left.
+/// Updates an agent's `over_capacity` flag. If the agent is draining (taking no new work) and has finished their last
+/// conversation, also sets them to away.
 fn check_capacity(d: &mut Draft<'_>, id: AgentId) -> Result<(), Rejection> {
     let before = d.stored().agents.get(&id);
     let Some(row) = d.changes.agents.get_mut(&id).and_then(Option::as_mut) else {

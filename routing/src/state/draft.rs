@@ -277,7 +277,8 @@ impl<'a> Draft<'a> {
         self.changes.admit_deferred = true;
     }
 
-    /// Records an offer's position in round-robin or weighted scheduling, for later routing decisions.
+    /// Records whose turn an offer used under round-robin assignment or weighted queue selection, so that later routing
+    /// decisions continue the rotation.
     pub(super) fn record_offer_turn(&mut self, turn: OfferTurn) {
         self.changes.turn = Some(turn);
     }
@@ -289,8 +290,10 @@ impl<'a> Draft<'a> {
 
     // ---- deadlines
 
-    /// Returns the deadline if it has been reached. Rejects with `NotDue` if it is in the future, and with
-    /// `NothingOutstanding` if it is `None`.
+    /// Checks that a timer's deadline has been reached, and returns the deadline.
+    ///
+    /// # Errors
+    /// Returns `NotDue` if the deadline is in the future, or `NothingOutstanding` if it is `None`.
     pub(super) fn must_be_due(&self, due_ms: Option<Millis>) -> Result<Millis, Rejection> {
         match due_ms {
             None => Err(Rejection::NothingOutstanding),
@@ -304,8 +307,8 @@ impl<'a> Draft<'a> {
         }
     }
 
-    /// Returns the deadline of a conversation's timer if it has been reached. If `epoch` is given, it must match the
-    /// conversation's current epoch (fencing token).
+    /// Checks that one of a conversation's timers is due, and returns its deadline. If `epoch` is given, it must match
+    /// the conversation's current epoch (fencing token).
     pub(super) fn must_be_alarm_due(
         &self,
         id: ConversationId,
@@ -388,7 +391,8 @@ impl<'a> Draft<'a> {
         self.conversation_mut(id)
     }
 
-    /// Applies `change` to a conversation, and updates the load of the agents whose capacity it starts or stops using.
+    /// Applies `change` to a conversation and keeps agents' loads in sync. Use this for changes that affect which
+    /// agents are working on the conversation.
     pub(super) fn occupying(
         &mut self,
         id: ConversationId,
@@ -416,8 +420,8 @@ impl<'a> Draft<'a> {
     }
 }
 
-/// Updates the time that a conversation has spent snoozed as it enters the lifecycle stage `next`, and clears the state
-/// that only a waiting conversation has.
+/// Updates a conversation's snooze time accounting before it enters the lifecycle stage `next`. If the conversation is
+/// leaving the queue, also clears its queue-related state, such as a pending move.
 fn track_snoozed_time(row: &mut Conversation, next: &Stage, at_ms: Millis) {
     let (was, is) = (row.stage == Stage::Scheduled, *next == Stage::Scheduled);
     let waits = matches!(next, Stage::Waiting | Stage::Offered { .. } | Stage::Scheduled);

@@ -20,15 +20,17 @@ pub(crate) type WindowKey = (Principal, u64);
 
 /// The maximum encoded size of an [`Answer`] in bytes, which is the sum of the maximum sizes of its six fields.
 const ANSWER_MAX_BYTES: usize = 62;
-/// The combined size in bytes of the length prefix and length suffix of each encoded [`Answer`].
+/// The framing overhead of each encoded [`Answer`]: one length byte before it and one after it.
 const LENGTHS_BYTES: usize = 2;
 
-/// The recent command results of one client instance, by command number.
+/// An idempotency window: the results of one client instance's recent commands, kept so that a retry gets the original
+/// result.
 ///
 /// Results are stored for a day and rarely read, so they are packed into about a tenth of their unpacked size.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Window {
-    /// The encoded [`Answer`]s in ascending order of number. Each is preceded and followed by its length in one byte.
+    /// The stored command results, as encoded [`Answer`]s in ascending order of command number. Each has a one-byte
+    /// length before and after it, which allows scanning in both directions.
     packed: Vec<u8>,
     count: usize,
     /// The highest command number that has a stored result.
@@ -36,14 +38,16 @@ pub(crate) struct Window {
     /// The command number of the last evicted result. Results with this or a lower number may be missing.
     floor: Option<u64>,
     pub last_used_ms: Millis,
-    /// The time and conversation of the first result. All results are encoded relative to it.
+    /// The timestamp and conversation ID of the first stored command result. The other results are encoded relative to
+    /// these values to save space.
     first: (Millis, Option<ConversationId>),
 }
 
 #[derive(Serialize, Deserialize)]
 struct Answer {
     number: u64,
-    /// The milliseconds since the first result in the idempotency window, in wrapping arithmetic.
+    /// The time of this command result, in milliseconds after the client's first stored result. The subtraction wraps
+    /// on overflow.
     after_ms: Millis,
     conversation: ConversationRef,
     seq: Option<Seq>,
@@ -59,7 +63,7 @@ enum ConversationRef {
     Other(Option<ConversationId>),
 }
 
-/// The representation of an idempotency window in snapshots.
+/// One client instance's stored command results in decoded form, which is how snapshots serialize them.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct Unpacked {
     answers: Vec<(u64, Receipt, CommandFingerprint)>,
@@ -94,7 +98,8 @@ impl CommandFingerprint {
     }
 }
 
-/// Clears the fields that a node fills in, because they can differ between a command and its retry.
+/// Clears the command's server-generated fields before it is fingerprinted, because they can differ between a command
+/// and its retry.
 ///
 /// These include generated IDs, the output of routing rules and LLMs, token attributes, times derived from settings,
 /// and the author's role and epoch.
@@ -301,7 +306,7 @@ fn take(packed: &mut &[u8]) -> Option<Answer> {
     bincode::options().deserialize(&bytes[1..=length]).ok()
 }
 
-/// Returns the tenant's timer for removing unused idempotency windows, if a sweep is scheduled.
+/// Returns the timer that deletes the tenant's expired idempotency records, or `None` if no cleanup is scheduled.
 pub(crate) fn expiry_timer(expire_at_ms: Option<Millis>) -> Option<Due> {
     expire_at_ms.map(|at_ms| Due {
         at_ms,
@@ -309,7 +314,8 @@ pub(crate) fn expiry_timer(expire_at_ms: Option<Millis>) -> Option<Due> {
     })
 }
 
-/// Returns the time of the sweep that removes an idempotency window last used at `last_used_ms`.
+/// Returns when to delete the idempotency records of a client instance that was last active at `last_used_ms`. This is
+/// an hour after they expire, so that one cleanup covers many clients.
 pub(crate) fn expire_at_ms(last_used_ms: Millis) -> Millis {
     // The extra hour lets one sweep remove many windows, instead of scanning all of them for each expiry.
     last_used_ms

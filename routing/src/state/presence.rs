@@ -11,7 +11,8 @@ use crate::ids::{AgentId, ConversationId, Millis};
 use crate::rejection::Rejection;
 use crate::view::Presence;
 
-/// The away reason for a draining agent who has finished all their conversations.
+/// The away reason that is set automatically when a draining agent (one who takes no new work) finishes their last
+/// conversation.
 pub(crate) const DRAINED: &str = "drained";
 /// The away reason for an agent who let too many consecutive offers time out.
 pub(crate) const OFFER_TIMEOUTS: &str = "offer_timeouts";
@@ -166,9 +167,9 @@ fn lose(d: &mut Draft<'_>, id: ConversationId, reason: &UnassignReason) -> Resul
 
 /// Takes an agent offline and releases their work.
 ///
-/// Each assigned conversation goes to a conference participant or to the front of its queue, keeping its age. The
-/// agent's wrap-ups, invitations and participant roles end. Paused conversations keep their assignee, unless they are
-/// waiting to resume.
+/// Each assigned conversation is handed to another agent in its conference, or else returns to the front of its queue.
+/// The agent's wrap-ups, invitations and participant roles end. Paused conversations keep their assignee, unless they
+/// are waiting to resume.
 fn go_offline(d: &mut Draft<'_>, agent: AgentId, reason: UnassignReason) -> Result<(), Rejection> {
     set(d, agent, Presence::Offline)?;
     resume::without_owner(d, agent, &reason)?;

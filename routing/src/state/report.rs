@@ -36,18 +36,20 @@ use crate::rejection::Rejection;
 use crate::report::{Metrics, QUARTER_HOUR_MS, RowKey, Subject, quarter_hour_of};
 use crate::settings::RoutingSettings;
 
-/// A tenant's reporting state.
+/// A tenant's recent KPI metrics, and the running measurements needed to keep them up to date.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Report {
-    /// The end of the current 15-minute interval, or `None` if there is nothing to report.
+    /// The time at which the current 15-minute reporting interval ends, or `None` if there is nothing to report.
     pub due_ms: Option<Millis>,
-    /// The metrics of the current and recent intervals, and late updates to older ones.
+    /// The metrics by 15-minute interval and subject, such as a queue or an agent. This holds the current and recent
+    /// intervals, plus late updates to older ones.
     pub rows: ChunkedMap<RowKey, Metrics>,
     /// The time-tracking state of each agent who is signed in or still handling conversations.
     pub meters: ChunkedMap<AgentId, Meter>,
     /// The recently resolved conversations by customer, used to detect repeat contacts.
     pub resolutions: Resolutions,
-    /// The total waiting time in each queue since its last abandonment, in milliseconds.
+    /// For each queue, the sum of its customers' wait times since a customer last abandoned, in milliseconds. It is
+    /// used to estimate customer patience.
     pub waited_ms: BTreeMap<QueueId, u64>,
 }
 
@@ -85,16 +87,16 @@ struct ReportFold<'a> {
     events: &'a [Event],
     /// The outcomes of the conversations that this command closed.
     outcomes: BTreeMap<ConversationId, CloseOutcome>,
-    /// The agents whose time has already been recorded up to `at_ms`.
+    /// The agents whose time metrics have already been brought up to date for this command.
     met: BTreeSet<AgentId>,
-    /// The events to emit, in addition to those for evicted report rows.
+    /// The events that updating the metrics has produced. Events for evicted metrics are added separately.
     told: Vec<Event>,
 }
 
-/// Adds a command's changes to the report.
+/// Updates the tenant's KPI metrics to reflect a command's changes.
 ///
-/// This may also update the statistics of queues and agents and the legs of conversations in `changes`. It appends an
-/// event to `events` for each report row that it evicts.
+/// This may also modify `changes`, by updating queue and agent statistics and each conversation's assignment
+/// measurements. Old metrics that are evicted from memory are appended to `events`.
 pub(crate) fn fold(stored: &mut TenantRows, changes: &mut Changes, events: &mut Vec<Event>) {
     let TenantRows {
         report,
@@ -207,12 +209,14 @@ pub(crate) fn working(row: Option<&Conversation>) -> Vec<AgentId> {
 }
 
 impl ReportFold<'_> {
-    /// Updates a report row, creating it if necessary.
+    /// Applies `add` to the metrics of `subject` for the 15-minute interval that starts at `quarter_ms`. The metrics
+    /// are created if they do not exist.
     fn book(&mut self, quarter_ms: Millis, subject: Subject, add: impl FnOnce(&mut Metrics)) {
         self.report.rows.change(RowKey { quarter_ms, subject }, add);
     }
 
-    /// Updates the current interval's rows for the conversation's queue and, if given, for `agent`.
+    /// Applies `add` to the current 15-minute interval's metrics for the conversation's queue and, if given, for
+    /// `agent`.
     fn book_work(&mut self, row: &Conversation, agent: Option<AgentId>, add: impl Fn(&mut Metrics)) {
         let quarter_ms = quarter_hour_of(self.at_ms);
         self.book_both(quarter_ms, row, agent, add);
@@ -270,8 +274,9 @@ impl ReportFold<'_> {
         queue.map_or(0, |queue| queue.settings.sla_threshold_ms)
     }
 
-    /// Ends a reporting interval. Records all agents' time, drops resolved conversations that are too old to have a
-    /// repeat contact, resets daily counts on a new day, and refreshes each queue's recent service level.
+    /// Ends a 15-minute reporting interval. Brings agents' time metrics and queues' service levels up to date, and
+    /// resets daily counts if a new day has begun. Also forgets resolved conversations that are too old to matter for
+    /// first contact resolution.
     fn end_interval(&mut self) {
         let everybody: Vec<AgentId> = self.report.meters.iter().map(|(id, _)| *id).collect();
         everybody.into_iter().for_each(|agent| self.meet(agent));

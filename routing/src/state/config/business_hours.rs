@@ -1,12 +1,14 @@
-//! The effects of opening and closing on waiting conversations.
+//! What happens to waiting conversations when a queue's business hours start or end.
 //!
-//! Time outside business hours does not count as waiting. When a queue opens, its conversations have the age that they had at closing.
-//! Those that arrived in between have age zero and keep their order of arrival. Timed steps, caps, estimates and reports therefore need no
-//! calendar. Timed steps are suspended while the queue is closed ([`must_be_open`]).
+//! Time outside business hours does not count as waiting. When a queue opens, each conversation's wait time resumes
+//! from its value at closing. Conversations that arrived in between start from zero and keep their order of arrival.
+//! Escalations, wait limits, estimates and reports therefore need no calendar. Timed actions such as escalations are
+//! suspended while the queue is closed ([`must_be_open`]).
 //!
-//! At closing time, waiting conversations are still served, notified, snoozed or moved, as [`crate::settings::AtClosing`] specifies. A
-//! conversation that arrives at a closed queue is not served before it opens, even if agents are available for another queue. Customers need
-//! not stay connected while the queue is closed.
+//! At closing time, [`crate::settings::AtClosing`] decides whether waiting conversations are still served, snoozed or
+//! moved, and whether their customers are notified. A conversation that arrives at a closed queue is not served before
+//! it opens, even if agents are available for another queue. Customers need not stay connected while the queue is
+//! closed.
 
 use super::calendar;
 use crate::ids::{ConversationId, Millis, QueueId};
@@ -17,8 +19,8 @@ use crate::state::draft::Draft;
 use crate::state::rows::conversation::{Alarm, Conversation, Stage};
 use crate::state::rows::queue::Queue;
 
-/// Updates a changed queue's conversations if the queue has just opened or closed. `before` is the queue before the
-/// command.
+/// Applies the effects of a queue opening or closing to the conversations in it. `before` is the queue before the
+/// current command. Does nothing if the queue has neither opened nor closed.
 pub(crate) fn follow(d: &mut Draft<'_>, id: QueueId, before: &Queue) -> Result<(), Rejection> {
     let open = d.queue(id)?.open;
     if before.open == open {
@@ -42,8 +44,8 @@ pub(crate) fn follow(d: &mut Draft<'_>, id: QueueId, before: &Queue) -> Result<(
     Ok(())
 }
 
-/// Restarts a conversation's wait when its queue opens. Its timestamps are shifted so that the closed period does not
-/// count toward its age.
+/// Resumes counting a conversation's wait time when its queue opens. Its timestamps are shifted forward to exclude the
+/// time that the queue was closed.
 fn begins_to_count(
     d: &mut Draft<'_>,
     id: ConversationId,
@@ -111,8 +113,10 @@ pub(crate) fn is_served_when_absent(d: &mut Draft<'_>, id: ConversationId) -> Re
     Ok(())
 }
 
-/// Checks that the queue is open before a timed step, such as an escalation, runs. Otherwise returns `NotDue` with the
-/// queue's next opening time, but at least one second from now.
+/// Checks that the queue is open before a timed action, such as an escalation, runs.
+///
+/// # Errors
+/// Returns `NotDue` if the queue is closed. The error's due time is the next opening, but at least one second from now.
 pub(crate) fn must_be_open(d: &Draft<'_>, queue: QueueId) -> Result<(), Rejection> {
     let row = d.queue(queue)?;
     if row.open {

@@ -1,8 +1,8 @@
 //! Business hours calendars, and the timers that fire when they open or close.
 //!
-//! Open intervals are computed before they enter the log. A calendar's row records whether it is open as of its last
-//! transition (edge), and each queue copies that flag. The flag changes only through commands in the log, so all
-//! replicas agree on which commands found a queue open.
+//! A calendar's opening hours are converted to timestamps before they enter the replicated log. Each calendar stores a
+//! flag that says whether it is currently open, and each queue copies that flag. Only commands in the log change the
+//! flag, so all replicas agree on whether a queue was open for any given command.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -42,7 +42,7 @@ impl CalendarRow {
     }
 }
 
-/// Returns the first open interval that ends after `at_ms`.
+/// Returns the calendar's period of business hours that contains `at_ms`, or else the next one, if any.
 fn not_ended(given: &Calendar, at_ms: Millis) -> Option<&OpenHours> {
     given
         .hours
@@ -84,10 +84,10 @@ pub(crate) fn closed_since_ms(d: &Draft<'_>, calendar: Option<CalendarId>) -> Op
     d.calendar(calendar?).ok()?.closed_since_ms
 }
 
-/// Creates or replaces a calendar.
+/// Creates or replaces a business hours calendar.
 ///
-/// A non-empty `zones_release` marks a recomputation of the open intervals with that release of the time zone database.
-/// In that case the calendar must exist and its settings must be unchanged.
+/// A non-empty `zones_release` means that the opening times were only recomputed, using that release of the time zone
+/// database. In that case the calendar must exist and its settings must be unchanged.
 pub(crate) fn put(d: &mut Draft<'_>, id: CalendarId, given: &Calendar) -> Result<Receipt, Rejection> {
     if !given.zones_release.is_empty() && d.calendar(id)?.given.settings != given.settings {
         return Err(changed_concurrently("calendar"));
@@ -146,7 +146,7 @@ pub(crate) fn remove(d: &mut Draft<'_>, id: CalendarId) -> Result<Receipt, Rejec
     Ok(d.receipt())
 }
 
-/// Appends future open intervals to a calendar and drops those that have ended.
+/// Appends future periods of business hours to a calendar, and drops the periods that have ended.
 pub(crate) fn extend(
     d: &mut Draft<'_>,
     id: CalendarId,
@@ -199,7 +199,7 @@ pub(crate) fn edge(d: &mut Draft<'_>, id: CalendarId) -> Result<Receipt, Rejecti
     Ok(d.receipt())
 }
 
-/// Stores a calendar and copies its open flag to the queues that use it.
+/// Stores a calendar, and marks the queues that use it as open or closed to match.
 fn put_row(d: &mut Draft<'_>, id: CalendarId, mut row: CalendarRow) {
     if !row.open {
         let before = d.calendar(id).ok().and_then(|before| before.closed_since_ms);
@@ -314,7 +314,7 @@ mod tests {
         }
     }
 
-    /// Compares `next_edge` with a brute-force scan of every millisecond.
+    /// Checks that `next_edge` finds the same opening or closing time as a scan of every millisecond.
     #[test]
     fn next_edge_matches_a_brute_force_scan() {
         let some = [

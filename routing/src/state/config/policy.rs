@@ -1,7 +1,7 @@
 //! Versioned routing policies. A policy changes atomically at one log index.
 //!
-//! A version stores what it replaced. The current rows are the newest version, and an older one is rebuilt by undoing later changes in
-//! reverse order. The cost of a version is therefore proportional to its changes.
+//! Only the current policy is stored in full. Each version records the values that it overwrote, and an older policy is
+//! rebuilt by undoing later changes in reverse order. The size of a version is therefore proportional to its changes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -19,9 +19,9 @@ use crate::state::validate;
 
 /// Replaces the tenant's whole routing policy.
 ///
-/// Each part is validated as in its own command, and may refer only to queues, skills and calendars in the new policy.
-/// Calendars with unchanged settings keep their computed open intervals. The computed day boundaries can be omitted if
-/// the time zone is unchanged.
+/// Each skill, calendar, queue and rule is validated as if it were saved individually. References must point to items
+/// in the new policy. Calendars with unchanged settings keep their computed opening times. `day_starts_ms` can be
+/// omitted if the time zone is unchanged.
 pub(crate) fn activate(
     d: &mut Draft<'_>,
     policy: &Policy,
@@ -150,9 +150,9 @@ fn days(starts_ms: &[Millis]) -> Result<(), Rejection> {
     Ok(())
 }
 
-/// Appends future day boundaries and drops the days that have ended.
+/// Extends the list of start times of the tenant's local days, and drops the days that have ended.
 ///
-/// `starts_ms` must begin with the last stored boundary. This detects boundaries that were computed for a different
+/// `starts_ms` must begin with the last stored start time. This check detects a list that was computed for a different
 /// time zone.
 pub(crate) fn extend_days(d: &mut Draft<'_>, starts_ms: &[Millis]) -> Result<Receipt, Rejection> {
     days(starts_ms)?;
@@ -206,8 +206,8 @@ pub(crate) fn note_version(d: &mut Draft<'_>) {
     d.emit(Event::PolicyActivated { version });
 }
 
-/// Returns the previous values of the policy parts that `changes` modifies. The result is empty if the policy is
-/// unchanged.
+/// Returns the previous values of the routing policy settings that `changes` overwrites. The result is empty if the
+/// policy is unchanged.
 fn replaced(stored: &TenantRows, changes: &Changes) -> Replaced {
     let mut replaced = Replaced::default();
     if let Some(after) = &changes.skills {
@@ -281,7 +281,7 @@ impl Tenant {
     }
 }
 
-/// Assembles the active policy from the stored rows.
+/// Assembles the tenant's active routing policy from its stored skills, queues, rules, calendars and settings.
 fn in_force(stored: &TenantRows) -> Policy {
     Policy {
         skills: BTreeMap::clone(&stored.skills),

@@ -92,7 +92,8 @@ fn queue_in_use(id: QueueId, by: &str) -> Rejection {
     }
 }
 
-/// Checks that a queue has no open conversations, no member agents and no resources that refer to it.
+/// Checks that a queue can be removed. It must have no open conversations or member agents, and no stored resource may
+/// refer to it.
 pub(crate) fn queue_is_empty(d: &Draft<'_>, id: QueueId) -> Result<(), Rejection> {
     if d.base().queue_counts(id).open() > 0 {
         return Err(queue_in_use(id, "conversations"));

@@ -81,7 +81,7 @@ pub(crate) fn leads_to(s: &QueueSettings) -> impl Iterator<Item = QueueId> {
     escalations.chain(closed).chain(closing).chain(s.handoff_queue)
 }
 
-/// Returns the skills that the queue's relaxation and escalation steps refer to.
+/// Returns the skills named in the queue's `relaxations` and `escalations` settings.
 pub(crate) fn skills(s: &QueueSettings) -> impl Iterator<Item = &SkillName> {
     let relaxed = s.relaxations.iter().filter_map(|step| step.skill.as_ref());
     let asked = s.escalations.iter().filter_map(|step| match &step.action {

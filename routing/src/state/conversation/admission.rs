@@ -1,11 +1,13 @@
-//! Admission to queues by length cap and business hours. It is exact, because the state counts each queue and the log orders arrivals.
+//! Decides whether a conversation may join a queue, based on the queue's limits and business hours. The limits are
+//! exact, because the replicated log processes arrivals one at a time.
 //!
-//! A queue that is closed or full admits no new conversation. The first of a command's queues that is neither takes it. If there is none,
-//! the first queue whose setting is not a rejection decides: `when_closed` for a closed queue, `when_full` for a full one. A conversation that
-//! is moved because its queue is closed is checked against the next queue in the same way, at most [`limits::ADMISSION_QUEUES_MAX`] times.
+//! A new conversation joins the first of its candidate queues that is open and not full. If there is none, each
+//! candidate's `when_closed` or `when_full` setting is checked in order, and the first that does not reject the
+//! conversation applies. A closed queue can redirect the conversation to another queue, which is checked in the same
+//! way. At most [`limits::ADMISSION_QUEUES_MAX`] redirects are followed.
 //!
-//! A message from an asynchronous channel is never rejected, because its sender is not connected. If no queue admits it, it waits in the
-//! first one, regardless of that queue's hours and cap.
+//! A message from an asynchronous channel is never rejected, because its sender is not connected. If no queue admits
+//! it, it waits in the first one, regardless of that queue's hours and limits.
 
 use crate::ids::QueueId;
 use crate::limits;
@@ -14,7 +16,7 @@ use crate::settings::{WhenClosed, WhenFull};
 use crate::state::config::calendar;
 use crate::state::draft::Draft;
 
-/// The outcome of admitting a conversation.
+/// The decision on whether an arriving conversation joins a queue now or receives an offline message.
 pub(crate) enum Admission {
     /// The conversation waits in this queue.
     Queue(QueueId),
@@ -24,7 +26,7 @@ pub(crate) enum Admission {
     Offline { queue: QueueId, text: String, kept_ms: u64 },
 }
 
-/// Returns whether the queue is open and within its admission limits.
+/// Returns whether the queue can accept another conversation, which requires it to be open and not full.
 pub(crate) fn admits(d: &Draft<'_>, queue: QueueId) -> bool {
     d.queue(queue).is_ok_and(|row| row.open) && has_capacity(d, queue)
 }
@@ -58,7 +60,8 @@ pub(crate) fn admit(d: &Draft<'_>, queues: &[QueueId]) -> Result<Admission, Reje
     }
 }
 
-/// Returns the queue that receives a transfer to `queue`: that queue itself, or its overflow queue while it is closed.
+/// Returns the actual destination of a transfer to `queue`. This is `queue` itself, unless it is closed and redirects
+/// conversations to another queue.
 pub(crate) fn substitute_queue(d: &Draft<'_>, queue: QueueId) -> Result<QueueId, Rejection> {
     match at(d, queue, limits::ADMISSION_QUEUES_MAX)? {
         Some(Admission::Queue(queue)) => Ok(queue),
@@ -78,8 +81,8 @@ pub(crate) fn again(d: &Draft<'_>, queue: QueueId) -> Result<Admission, Rejectio
     }
 }
 
-/// Handles a conversation that no queue admits. One from an asynchronous channel, such as email, waits in `queue`
-/// anyway. Any other is rejected.
+/// Handles a conversation that no queue can accept. Conversations from asynchronous channels, such as email, wait in
+/// `queue` anyway. All others are rejected.
 fn not_admitted(d: &Draft<'_>, queue: QueueId) -> Result<Admission, Rejection> {
     match d.asynchronous {
         true => Ok(Admission::Queue(queue)),
@@ -87,8 +90,8 @@ fn not_admitted(d: &Draft<'_>, queue: QueueId) -> Result<Admission, Rejection> {
     }
 }
 
-/// Applies one queue's admission settings, following at most `hops` moves to other queues. Returns `None` if the
-/// conversation is rejected or the hops run out.
+/// Decides what happens to a conversation that arrives at `queue`. If closed queues redirect it, at most `hops`
+/// redirects are followed. Returns `None` if the conversation is rejected or needs more redirects.
 fn at(d: &Draft<'_>, queue: QueueId, hops: usize) -> Result<Option<Admission>, Rejection> {
     let row = d.queue(queue)?;
     let offline = |text: &str| {

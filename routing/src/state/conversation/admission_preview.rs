@@ -1,4 +1,4 @@
-//! A read-only preview of how a conversation that started now would be admitted.
+//! Predicts, without changing any state, which queue a new conversation would join or whether it would be turned away.
 
 use serde::{Deserialize, Serialize};
 
@@ -23,10 +23,11 @@ pub struct AdmissionPreview {
 }
 
 impl State {
-    /// Predicts how a conversation with the given candidate queues would be admitted at `at_ms`, without changing the
-    /// state.
+    /// Predicts which of `queues` a new conversation would join at `at_ms`, or whether it would be turned away. The
+    /// state is not changed.
     ///
-    /// `at_ms` is raised to the state's own clock if that is later. Returns `None` if the tenant does not exist.
+    /// If `at_ms` is earlier than the last applied command, that command's time is used instead. Returns `None` if the
+    /// tenant does not exist.
     pub fn preview_admission(&self, tenant: TenantId, queues: &[QueueId], at_ms: Millis) -> Option<AdmissionPreview> {
         let moment = LogPosition {
             index: self.index(),

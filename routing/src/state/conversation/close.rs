@@ -47,11 +47,11 @@ pub(crate) fn close(
     })
 }
 
-/// Returns a closing conversation's outcome and whether it counts as resolved. `said` is the resolution that the
-/// command specified.
+/// Returns a closing conversation's outcome and whether it counts as resolved. `said` is the `resolved` flag of the
+/// close command, if it had one.
 ///
-/// Without an agent's reply, the conversation is not answered and an agent cannot mark it as resolved. It is abandoned
-/// if the customer leaves while waiting for the first reply.
+/// If no agent has replied, the conversation cannot count as answered, and an agent cannot mark it as resolved. It
+/// counts as abandoned if the customer leaves while waiting for the first reply.
 fn classify_outcome(
     d: &Draft<'_>,
     id: ConversationId,
@@ -81,8 +81,9 @@ fn note_disposition(d: &mut Draft<'_>, id: ConversationId, text: Option<&str>) -
     Ok(())
 }
 
-/// Returns the outcome of a conversation whose customer stopped waiting. It is answered if no first reply is
-/// outstanding. Otherwise it is abandoned, or short-abandoned if the wait was below the queue's `short_abandon_ms`.
+/// Returns the outcome of a conversation whose customer stopped waiting. If the customer was still waiting for a first
+/// reply, the outcome is `Abandoned`, or `ShortAbandoned` for a wait below the queue's `short_abandon_ms`. Otherwise it
+/// is `Answered`.
 pub(crate) fn outcome_without_answer(d: &Draft<'_>, id: ConversationId) -> Result<CloseOutcome, Rejection> {
     let row = d.conversation(id)?;
     let waited_ms = unserved_wait_ms(d, row)?;

@@ -1,4 +1,4 @@
-//! Tests that a customer who starts a second conversation continues the open one.
+//! Tests that a customer's existing open conversation is reused when they try to start another one.
 
 use std::collections::BTreeMap;
 
@@ -134,7 +134,7 @@ fn second_start_continues_the_open_conversation() {
     );
 }
 
-/// A new chat must not wake a conversation that is scheduled for later.
+/// Checks that a customer's new chat starts a separate conversation when their existing one is scheduled for later.
 #[test]
 fn scheduled_conversation_is_not_continued() {
     let mut world = World::new();

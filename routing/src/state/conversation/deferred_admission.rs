@@ -1,8 +1,9 @@
 //! Admits conversations that a queue could not take earlier.
 //!
-//! Two kinds of conversation wait for admission: those that were snoozed because the queue was closed or full, and those in another queue
-//! whose move failed because this one was full. As soon as the queue is open and has space, its [`crate::command::Timer::AdmitDeferred`] timer is
-//! due. It admits all that fit, oldest first, and at most [`ADMIT_BATCH_MAX`] at a time.
+//! A conversation waits for admission if it was snoozed because the queue was closed or full. It also does so if it
+//! could not be moved from another queue because this one was full. As soon as the queue is open and has space, its
+//! [`crate::command::Timer::AdmitDeferred`] timer fires. The timer admits as many conversations as fit, oldest first,
+//! up to [`ADMIT_BATCH_MAX`] at a time.
 
 use super::{snooze, start};
 use crate::command::{Due, Schedule, ScheduleUntil, Timer};
@@ -15,11 +16,11 @@ use crate::state::rows::index::WaitingKey;
 use crate::state::rows::queue::Queue;
 use crate::state::rows::tenant::Tenant;
 
-/// The delay before admission is retried when a queue admits no conversations because its longest wait exceeds
-/// `wait_max_ms`.
+/// How long to wait before trying again to move conversations into a queue that is over its `wait_max_ms` limit.
 const RETRY_MS: u64 = 1_000;
 
-/// The maximum number of conversations admitted by one command. If more remain, the timer fires again immediately.
+/// The maximum number of deferred conversations that one command moves into a queue. If more remain, the admission
+/// timer fires again immediately.
 const ADMIT_BATCH_MAX: usize = 1_000;
 
 impl Conversation {
@@ -44,8 +45,8 @@ impl Tenant {
             && (length_max == 0 || self.queue_counts(id).in_queue() < length_max)
     }
 
-    /// Returns an immediately due timer for each queue that now has space for conversations that it could not admit
-    /// earlier.
+    /// Returns timers that trigger the admission of deferred conversations. There is one, due immediately, for each
+    /// open queue that has both free space and conversations waiting to enter.
     pub(crate) fn admission_timers(&self) -> Vec<Due> {
         let wanted = self.index.deferred.keys();
         let rows = wanted.filter_map(|id| Some((*id, self.stored.queues.get(id)?)));
@@ -77,7 +78,7 @@ pub(crate) fn defer(d: &mut Draft<'_>, id: ConversationId, queue: QueueId) -> Re
     Ok(())
 }
 
-/// Admits the conversations that are waiting to enter `queue`, oldest first, as far as it has space.
+/// Admits as many of the conversations that are waiting to enter `queue` as it has space for, oldest first.
 pub(crate) fn admit_deferred(d: &mut Draft<'_>, queue: QueueId) -> Result<Receipt, Rejection> {
     let row = d.queue(queue).map_err(|_| Rejection::NothingOutstanding)?;
     if !d.base().can_admit(queue, &row) {

@@ -1,12 +1,14 @@
-//! Escalation steps for conversations that wait too long or join a long queue. Their age and position are kept.
+//! Escalation steps for conversations that wait too long or join a long queue. An escalated conversation keeps its wait
+//! time and order of arrival.
 //!
-//! - A step uses the settings in force when it runs, not those from when its deadline was set.
-//! - A closing step sends its message to the customer. The conversation counts as answered if it had an agent before, and as canceled
-//!   otherwise.
-//! - A step's skills replace the requested ones. Relaxation restarts with them, measured from the same entry into the queue.
-//! - When a queue's steps change, its conversations restart with the new steps, and overdue steps run at once. The same holds for
-//!   relaxations and rings. To keep the command short, this applies only to the oldest [`limits::REARM_MAX`] conversations. The others keep
-//!   their deadlines until they are queued again.
+//! - A step uses the queue's settings at the time that it runs, not at the time that its timer was set.
+//! - A step that closes the conversation sends its message to the customer. The conversation counts as answered if an
+//!   agent has replied, and as canceled otherwise.
+//! - A step that specifies skills replaces the conversation's skill requirements. The queue's skill relaxation steps
+//!   then apply again, still timed from when the conversation entered the queue.
+//! - When a queue's `escalations`, `relaxations` or `rings` change, its conversations restart with the new steps, and
+//!   overdue steps run at once. To keep the command fast, this applies only to the oldest [`limits::REARM_MAX`]
+//!   conversations. The others keep their deadlines until they are queued again.
 
 use std::sync::Arc;
 
@@ -114,7 +116,8 @@ fn close(d: &mut Draft<'_>, id: ConversationId, text: &str) -> Result<(), Reject
     close::end(d, id, outcome)
 }
 
-/// Replaces a conversation's required and preferred skills, and restarts its relaxation steps.
+/// Replaces a conversation's required and preferred skills, and restarts the timed steps that relax those requirements
+/// as it waits.
 pub(crate) fn change_requirements(
     d: &mut Draft<'_>,
     id: ConversationId,
@@ -158,7 +161,8 @@ pub(crate) fn set_alarms(row: &mut crate::state::rows::conversation::Conversatio
     }
 }
 
-/// Restarts escalation or relaxation for a queue's conversations if the corresponding settings differ from `before`.
+/// Restarts the escalation, skill relaxation and backup agent timers of a queue's conversations after a settings
+/// change. Only the steps whose settings differ from `before` are restarted.
 pub(crate) fn rearm(d: &mut Draft<'_>, queue: QueueId, before: &QueueSettings) -> Result<(), Rejection> {
     let settings = d.queue(queue)?.settings.clone();
     let escalates = settings.escalations != before.escalations;

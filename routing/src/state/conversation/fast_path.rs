@@ -1,8 +1,9 @@
 //! The fast path for the most frequent command: a message in an active chat.
 //!
-//! Such a message changes only the sequence number and timestamps of one conversation, so it needs no draft, no copy of the row and no
-//! comparison afterward. Every other case, including every rejection, goes through [`super::message`], which defines the behavior. The
-//! tests check that both paths give the same results, events and bytes.
+//! Such a message changes only one conversation's sequence number and timestamps. The fast path updates them in place,
+//! which avoids copying the conversation and comparing it afterward. Every other case, including every rejection, goes
+//! through [`super::message`], which defines the behavior. The tests check that both paths produce the same results,
+//! events and serialized state.
 
 use crate::command::{Author, Command};
 use crate::event::{EntryKind, Event, Receipt};

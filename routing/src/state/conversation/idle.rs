@@ -36,8 +36,8 @@ pub(crate) fn broken(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Reject
     Ok(())
 }
 
-/// Starts the silent abandonment timer after an agent's message, unless it is already running or the customer has
-/// written since the assignment.
+/// Starts the timer that closes a conversation if the customer never answers the agent's message. Does nothing if the
+/// timer is already running or the customer has written since the assignment.
 pub(crate) fn start_silence_timer(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
     let row = d.conversation(id)?;
     let (Stage::Assigned { .. }, Some(queue)) = (row.stage, row.queue) else {
@@ -62,8 +62,8 @@ pub(crate) fn answered(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Reje
     Ok(())
 }
 
-/// Pauses a conversation when its idle timer fires. The timer restarts instead during a call, or if a disconnected
-/// assignee still owes a reply.
+/// Pauses a conversation when its idle timer fires. If a call is in progress, or the customer is waiting for a reply
+/// from a disconnected assignee, restarts the timer instead.
 pub(crate) fn idle(d: &mut Draft<'_>, id: ConversationId, epoch: Epoch) -> Result<Receipt, Rejection> {
     d.must_be_alarm_due(id, Some(epoch), Alarm::IdlePause)?;
     let speak = d.conversation(id)?.attributes.get(IN_CALL) == Some(&Value::Number(epoch.0.cast_signed()));

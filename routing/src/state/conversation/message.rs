@@ -222,8 +222,8 @@ pub(crate) fn attributes(
 /// The origin of a change to a conversation's attributes, which determines the size limits that apply.
 #[derive(Clone, Copy)]
 pub(crate) enum AttributeSource {
-    /// A client or an inbound message. Attributes without the staff prefix count toward the size limits for
-    /// customer-supplied attributes.
+    /// The change comes from a client or an inbound message. The size limits for customer-supplied attributes apply,
+    /// except to attributes whose names mark them as staff-only.
     Client,
     /// A bot or an LLM. The size limits for customer-supplied attributes do not apply.
     Automation,

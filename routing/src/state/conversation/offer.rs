@@ -150,8 +150,8 @@ fn make(
     Ok(receipt)
 }
 
-/// Records the round-robin and weighted scheduling position, so that a new leader can continue from it. `last` is the
-/// last agent who received the offer.
+/// Records whose turn an offer used under round-robin assignment or weighted queue selection. This lets a new leader
+/// continue the rotation after a failover. `last` is the last agent who received the offer.
 fn record_offer_turn(
     d: &mut Draft<'_>,
     id: ConversationId,
@@ -214,8 +214,8 @@ fn may_be_assigned(
     }
 }
 
-/// Checks that the agent is a member of the queue, is in an open ring (tier of agents), and has the attributes and
-/// skills that the conversation requires.
+/// Checks that the agent is qualified for the conversation. They must be a member of its queue, belong to a tier that
+/// may currently serve it, and have the required attributes and skills.
 pub(crate) fn must_qualify(who: &Agent, row: &Conversation, queue: &Queue) -> Result<(), Rejection> {
     let no = |why: &str| Err(Rejection::NotEligible { why: why.to_owned() });
     let Some(membership) = row.queue.and_then(|queue| who.settings.queues.get(&queue)) else {
@@ -271,7 +271,8 @@ fn no_capacity(why: Option<NoCapacity>) -> Result<(), Rejection> {
     Err(Rejection::NoCapacity { why: why.to_owned() })
 }
 
-/// Records the routing explanation for an assignment that the queue manager did not decide.
+/// Records why `agent` was assigned when automatic routing did not choose them, as in a manual assignment. `how` is the
+/// reason to show in the conversation's routing explanation.
 pub(crate) fn explain(d: &mut Draft<'_>, id: ConversationId, agent: AgentId, how: String) -> Result<(), Rejection> {
     let policy_version = d.base().policy_version();
     let row = d.conversation_mut(id)?;
@@ -428,7 +429,8 @@ fn announce_end(d: &mut Draft<'_>, id: ConversationId, agent: AgentId, outcome: 
     Ok(())
 }
 
-/// Checks that the agent has a pending offer for the conversation under `epoch`.
+/// Checks that the agent has a pending offer for the conversation, and that `epoch` (its fencing token) identifies that
+/// offer.
 fn outstanding(d: &Draft<'_>, id: ConversationId, agent: AgentId, epoch: Epoch) -> Result<(), Rejection> {
     d.agent(agent)?;
     let row = d.conversation(id)?;

@@ -1,16 +1,20 @@
-//! Participants other than the customer and the assignee: consult, conference, monitor, whisper, barge and warm transfer.
+//! Participants other than the customer and the assignee: consult, conference, monitor, whisper, barge and warm
+//! transfer.
 //!
-//! - Consulted and conferring agents are the assignee's guests. They take part while the conversation is assigned or paused. They leave when
-//!   it is requeued, cold-transferred, manually reassigned, snoozed or closed. Supervisors stay until it is closed.
-//! - An invitation ends with the assignment of the agent who sent it. Like an offer, it can be answered until its timer has expired it.
-//! - The assignee changes a guest's role by inviting them again. This needs no answer, because the guest's capacity is already taken.
-//! - A warm transfer passes on everything except invitations. The other participants stay.
-//! - When the assignee's lease ends or they sign out, the present agent who has conferred longest becomes the assignee, because the
-//!   customer is already talking to them. If there is none, the conversation is requeued.
-//! - An agent whom the customer already sees becomes the assignee without leaving and joining. The transcript records
+//! - Agents invited to a consultation or conference take part while the conversation is assigned or paused. They leave
+//!   when it is requeued, cold-transferred, manually reassigned, snoozed or closed. Supervisors stay until it is
+//!   closed.
+//! - An invitation is withdrawn when its sender stops being the assignee. Like an offer, it can be answered until its
+//!   expiry timer is applied.
+//! - The assignee changes an invited participant's role by inviting them again. This needs no answer, because the
+//!   conversation already counts toward that participant's capacity.
+//! - A warm transfer withdraws pending invitations. The other participants stay.
+//! - When the assignee's lease ends or they sign out, the connected agent who has been in the conference longest takes
+//!   over. The customer is already talking to that agent. If there is none, the conversation is requeued.
+//! - If the customer can already see the new assignee, no leave and join entries are shown. The transcript records
 //!   [`EntryKind::TookOver`] instead, which only staff see.
 //! - A disconnected agent remains a participant until their lease ends.
-//! - A conferring agent's message counts as a first reply. A supervisor's message does not.
+//! - A conference participant's message counts as a first reply. A supervisor's message does not.
 
 use super::{offer, start};
 use crate::command::{Body, Principal, Role};
@@ -211,7 +215,7 @@ pub(crate) fn remove(
 }
 
 /// Completes a warm transfer by assigning the conversation to an invited participant. The conversation gets a new epoch
-/// (fencing token) and keeps its age.
+/// (fencing token), and its original start time is kept for queue ordering.
 pub(crate) fn complete_transfer(
     d: &mut Draft<'_>,
     id: ConversationId,
@@ -470,8 +474,8 @@ fn add_participant(d: &mut Draft<'_>, id: ConversationId, agent: AgentId, role: 
     announce(d, id, agent, role)
 }
 
-/// Changes a participant's role and moves them to the end of the list, which determines who takes over from a departed
-/// assignee.
+/// Changes a participant's role and treats them as the most recent to join. The order of joining decides who takes over
+/// if the assignee leaves.
 fn change_role(d: &mut Draft<'_>, id: ConversationId, agent: AgentId, role: Role) -> Result<(), Rejection> {
     let before = d.conversation(id)?.role_of(agent);
     d.occupying(id, |row| {
@@ -572,8 +576,8 @@ fn reason_name(reason: &UnassignReason) -> &'static str {
     }
 }
 
-/// Validates a command that records in the audit log that a staff member viewed a conversation. The conversation may
-/// already be archived.
+/// Validates a command that adds a "conversation viewed" record to the audit log. The viewer must be an agent or an
+/// administrator, and the conversation may already be archived.
 pub(crate) fn record_view(
     d: &mut Draft<'_>,
     conversation: ConversationId,

@@ -1,8 +1,8 @@
-//! Lowers a conversation's skill requirements and opens further rings (tiers of agents) as it waits. Its age, priority
-//! and order do not change.
+//! Widens the set of agents who can serve a conversation as it waits, by lowering its skill requirements and adding
+//! tiers of backup agents. Its wait time, priority and queue position do not change.
 //!
-//! This progress is kept when an offer fails. After a move to another queue, or when it waits again after an
-//! assignment, the conversation restarts with its original requirements and only the first tier of agents.
+//! These changes persist when an offer is declined or missed. They are reset when the conversation moves to another
+//! queue or is requeued after an assignment.
 
 use std::sync::Arc;
 
@@ -25,8 +25,8 @@ struct SkillRequest {
 }
 
 impl SkillRequest {
-    /// Applies one relaxation step. A step can drop a required skill that an earlier step made preferred, but never a
-    /// skill that was preferred from the start (`asked_preferred`).
+    /// Relaxes the skill requirements by one `step`. Dropping a skill also removes it from the preferred skills, unless
+    /// it was originally requested as preferred (`asked_preferred`).
     fn take(&mut self, step: &Relaxation, asked_preferred: &[Requirement]) {
         let concerns = |one: &Requirement| step.skill.as_ref().is_none_or(|skill| *skill == one.skill);
         match step.change {
@@ -108,8 +108,8 @@ fn rings(settings: &QueueSettings) -> impl Iterator<Item = (u8, RingOpens)> + '_
     numbered.map(|(ring, tier)| (tier, ring.opens))
 }
 
-/// Runs a relaxation step when its timer fires. Earlier steps that are also due run first, so the result does not
-/// depend on the order in which timers fire.
+/// Lowers a waiting conversation's skill requirements when the timer for `step` fires. Earlier steps that are also due
+/// run first, so the result does not depend on the order in which timers fire.
 pub(crate) fn relax(d: &mut Draft<'_>, id: ConversationId, step: u8) -> Result<Receipt, Rejection> {
     d.must_be_alarm_due(id, None, Alarm::Relaxation(step))?;
     let at_ms = d.at_ms;
@@ -146,7 +146,8 @@ pub(crate) fn relax(d: &mut Draft<'_>, id: ConversationId, step: u8) -> Result<R
     Ok(d.receipt_for(id))
 }
 
-/// Makes the agents of another tier eligible for a conversation when the ring's timer fires.
+/// Makes the backup agents in tier `ring` eligible for a conversation once it has waited for that tier's configured
+/// delay.
 pub(crate) fn ring_opens(d: &mut Draft<'_>, id: ConversationId, ring: u8) -> Result<Receipt, Rejection> {
     d.must_be_alarm_due(id, None, Alarm::RingOpens(ring))?;
     let queue = d.conversation(id)?.queue.ok_or(Rejection::NothingOutstanding)?;
@@ -164,8 +165,8 @@ pub(crate) fn ring_opens(d: &mut Draft<'_>, id: ConversationId, ring: u8) -> Res
     Ok(d.receipt_for(id))
 }
 
-/// Opens or closes a ring (tier of agents) for a whole queue, after the queue manager has found that the ring's
-/// condition changed.
+/// Makes the backup agents in tier `ring` eligible for all of a queue's conversations, or ineligible if `shared` is
+/// false. The queue manager requests this when the tier's load condition starts or stops holding.
 pub(crate) fn share_ring(
     d: &mut Draft<'_>,
     id: QueueId,
@@ -213,8 +214,8 @@ pub(crate) fn share_ring(
     Ok(d.receipt())
 }
 
-/// Returns `shared`, a bit mask of the rings (tiers of agents) lent to a queue, without the rings that no longer have a
-/// sharing rule in `settings`.
+/// Updates a queue's active tiers of backup agents after a settings change. Returns the bit mask `shared` without the
+/// tiers that no longer have a load condition in `settings`.
 pub(crate) fn still_shared(settings: &QueueSettings, shared: u8) -> u8 {
     let may_be = rings(settings).filter(|(_, opens)| matches!(opens, RingOpens::While(_)));
     may_be.fold(0, |bits, (tier, _)| bits | 1 << tier) & shared

@@ -1,9 +1,9 @@
-//! Routing a closed conversation again after its queue was deleted.
+//! Finds a new queue for a closed conversation that is reopened after its queue was deleted.
 //!
-//! A queue can be deleted while its closed conversations are still within their reopening window. The state cannot evaluate routing
-//! rules, so reopening such a conversation takes three steps:
+//! A queue can be deleted while its closed conversations can still be reopened. The state machine cannot evaluate
+//! routing rules, so reopening such a conversation takes three steps:
 //!
-//! 1. The state rejects the command with [`Rejection::QueueDeleted`].
+//! 1. The state machine rejects the command with [`Rejection::QueueDeleted`].
 //! 2. The node evaluates the rules and proposes [`crate::command::Command::Reroute`].
 //! 3. The node proposes the original command again.
 
@@ -18,7 +18,8 @@ use crate::state::draft::Draft;
 use crate::state::rows::conversation::{Conversation, RoutingRequirements};
 use crate::state::validate;
 
-/// Returns whether the conversation refers to a queue that no longer exists. Only a closed conversation can.
+/// Returns whether the conversation must be rerouted because its queue has been deleted. This can happen only to a
+/// closed conversation.
 pub(crate) fn is_needed(d: &Draft<'_>, row: &Conversation) -> bool {
     row.queue.is_some_and(|queue| d.queue(queue).is_err())
 }

@@ -1,11 +1,12 @@
 //! Resuming a paused conversation, after a customer message or on request.
 //!
-//! - If the assignee is available and has capacity, they get it back under the same epoch.
-//! - If the assignee is at capacity, the queue's `return_when_full` decides. The conversation either waits at its old position (for a while
-//!   only for the assignee, or for any agent) or stays paused. Paused conversations resume, oldest first, in the very command that frees the
-//!   capacity, so nothing else can take it.
-//! - If the assignee is offline, away or no longer serves the channel, the conversation waits at its old position for any agent.
-//! - In that last case, a colleague in the conference takes over instead, if there is one.
+//! - If the assignee is available and has capacity, they get it back, and its epoch (fencing token) does not change.
+//! - If the assignee is at capacity, the queue's `return_when_full` setting applies. The conversation either stays
+//!   paused or is requeued at its old position, optionally reserved for the assignee for a while.
+//! - Conversations that stay paused resume, oldest first, in the same command that frees the capacity. No other
+//!   conversation can take that capacity first.
+//! - If the assignee is offline, away or no longer serves the channel, another agent in the conference takes over. If
+//!   there is none, the conversation is requeued at its old position for any agent.
 
 use super::{idle, offer, participants, snooze, start};
 use crate::event::{AgentItemKind, EntryKind, UnassignReason};
@@ -48,7 +49,8 @@ pub(crate) fn continue_conversation(d: &mut Draft<'_>, id: ConversationId) -> Re
     start::requeue(d, id)
 }
 
-/// Returns whether the agent is available or draining. A disconnected agent's previous presence is used.
+/// Returns whether the agent is working, meaning available or draining (finishing their current conversations). For a
+/// disconnected agent, checks their presence before the disconnection.
 fn at_work(owner: &Agent) -> bool {
     matches!(
         snooze::behind(&owner.presence),
@@ -60,8 +62,8 @@ fn can_ever_fit(owner: &Agent, channel: &Channel) -> bool {
     at_work(owner) && owner.serves(channel)
 }
 
-/// Reassigns or requeues paused conversations that are waiting for this agent's capacity, if the agent is no longer
-/// working or no longer handles their channel.
+/// Reassigns or requeues paused conversations that this agent can no longer resume, because the agent stopped working
+/// or no longer handles the channel. Only conversations that are waiting for the agent to have capacity are affected.
 pub(crate) fn abandon_futile_return(d: &mut Draft<'_>, agent: AgentId) -> Result<(), Rejection> {
     for id in returning(d, agent) {
         let row = d.conversation(id)?;
@@ -108,8 +110,8 @@ fn return_to_owner(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejectio
     )
 }
 
-/// Resumes the paused conversations that are waiting for this agent's capacity, oldest first, as far as capacity
-/// allows.
+/// Resumes paused conversations that could not resume earlier because this agent was at capacity. Resumes as many as
+/// now fit, oldest first.
 pub(crate) fn resume_when_capacity_frees(d: &mut Draft<'_>, agent: AgentId) -> Result<(), Rejection> {
     for id in returning(d, agent) {
         let row = d.conversation(id)?;

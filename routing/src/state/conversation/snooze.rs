@@ -1,9 +1,13 @@
-//! Snoozing until a time or an agent's return, and callbacks that keep the position in the queue.
+//! Snoozing a conversation until a given time or until an agent returns, and callback requests, which keep the
+//! customer's place in the queue.
 //!
-//! - A snoozed conversation is guaranteed service. When it wakes, admission is not checked again and the customer need not be connected.
-//! - An agent returns by becoming available. A reconnection does not count. If the agent is already available, a snooze lasts until their
-//!   next return, but a conversation that starts with such a schedule begins at once.
-//! - After the return, the conversation waits only for that agent for [`limits::RETURNED_AGENT_WAIT_MS`], and never past its latest time.
+//! - A snoozed conversation is guaranteed service. When it wakes, the queue's limits are not checked again and the
+//!   customer need not be connected.
+//! - An agent returns by becoming available. A reconnection does not count. If the agent is already available, the
+//!   snooze lasts until their next return. However, a new conversation that is scheduled for that agent's return is
+//!   queued at once.
+//! - After the agent returns, the conversation is reserved for them for [`limits::RETURNED_AGENT_WAIT_MS`], or until
+//!   the schedule's `latest_ms` if that is sooner.
 //! - Snoozing again replaces the previous schedule.
 //! - A customer can snooze only a waiting conversation. An assigned one can be snoozed by its assignee or a supervisor.
 
@@ -22,7 +26,8 @@ use crate::state::validate;
 use crate::view::Presence;
 
 impl Conversation {
-    /// Returns whether the conversation is served even if the customer is absent.
+    /// Returns whether the conversation can be offered to agents even while its customer is disconnected, as is the
+    /// case after a snooze.
     pub(crate) fn promised(&self) -> bool {
         self.extras.as_ref().is_some_and(|extras| extras.promised)
     }
@@ -48,7 +53,8 @@ impl Schedule {
     }
 }
 
-/// Checks that a schedule ends in the future and within the maximum snooze duration, and that its agent exists.
+/// Checks that a snooze ends in the future and does not exceed the maximum duration. If it waits for an agent to
+/// return, that agent must exist.
 pub(crate) fn valid(d: &Draft<'_>, schedule: &Schedule) -> Result<(), Rejection> {
     let (latest_ms, at_ms) = (schedule.latest_ms(), d.at_ms);
     if latest_ms <= at_ms {
@@ -68,8 +74,8 @@ pub(crate) fn valid(d: &Draft<'_>, schedule: &Schedule) -> Result<(), Rejection>
     }
 }
 
-/// Returns the agent that the schedule waits for, if they are already available, and how long to reserve the
-/// conversation for them in milliseconds.
+/// Checks whether `schedule` waits for an agent who is already available. If so, returns that agent and how long to
+/// reserve the conversation for them, in milliseconds.
 pub(crate) fn already_available(d: &Draft<'_>, schedule: &Schedule) -> Option<(AgentId, u64)> {
     let ScheduleUntil::AgentReturns { agent, latest_ms } = schedule.until else {
         return None;
@@ -171,7 +177,8 @@ pub(crate) fn due(d: &mut Draft<'_>, id: ConversationId) -> Result<Receipt, Reje
     Ok(d.receipt_for(id))
 }
 
-/// Wakes a snoozed conversation when its customer writes. It keeps its age and is briefly reserved for its last agent.
+/// Wakes a snoozed conversation when its customer sends a message. It keeps its accumulated wait time and is briefly
+/// reserved for its last agent.
 ///
 /// A conversation that was snoozed because its queue was closed or full is not woken.
 pub(crate) fn wake_on_message(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
@@ -186,8 +193,8 @@ pub(crate) fn wake_on_message(d: &mut Draft<'_>, id: ConversationId) -> Result<(
     begin(d, id, first)
 }
 
-/// Wakes the conversations that were snoozed until this agent's return, if the agent has just become available. They
-/// are reserved for the agent first.
+/// Wakes conversations that were snoozed until this agent's return, if the agent has just become available. Each is
+/// briefly reserved for the agent.
 pub(crate) fn presence_changed(
     d: &mut Draft<'_>,
     agent: AgentId,
@@ -211,7 +218,8 @@ pub(crate) fn presence_changed(
     Ok(())
 }
 
-/// Returns a disconnected agent's previous presence, or any other presence unchanged.
+/// Returns an agent's presence, ignoring disconnection. For `Disconnected`, this is the presence that the agent had
+/// before the connection was lost.
 pub(crate) fn behind(presence: &Presence) -> &Presence {
     match presence {
         Presence::Disconnected { was, .. } => was,
@@ -219,8 +227,8 @@ pub(crate) fn behind(presence: &Presence) -> &Presence {
     }
 }
 
-/// Returns a snoozed conversation to its queue. `first` optionally reserves it for an agent for a number of
-/// milliseconds.
+/// Wakes a snoozed conversation and returns it to its queue. If `first` is `Some((agent, ms))`, only that agent can be
+/// offered the conversation for the first `ms` milliseconds.
 pub(crate) fn begin(d: &mut Draft<'_>, id: ConversationId, first: Option<(AgentId, u64)>) -> Result<(), Rejection> {
     let (at_ms, row) = (d.at_ms, d.conversation(id)?);
     let (Some(queue), Some(schedule)) = (row.queue, row.schedule()) else {

@@ -34,7 +34,8 @@ pub(crate) struct NewConversation<'a> {
     pub classification: &'a Classification,
     pub schedule: Option<&'a Schedule>,
     pub callback: Option<&'a str>,
-    /// The customer's address, if staff write first through a channel account.
+    /// The customer's address on an external channel, such as email. It is set only for outbound conversations, which
+    /// staff start.
     pub recipient: Option<&'a ChannelAddress>,
 }
 
@@ -164,8 +165,8 @@ pub(crate) fn begin(d: &mut Draft<'_>, who: NewConversation<'_>, message: Option
     })
 }
 
-/// Returns the customer's newest open conversation on the channel if they have reached the tenant's `open_per_channel`
-/// limit.
+/// Returns an existing conversation for the customer to continue instead of starting a new one. This is their newest
+/// open conversation on the channel, if they have reached the tenant's `open_per_channel` limit.
 ///
 /// Two browser tabs that start a chat at once therefore share a conversation. Conversations that are started by staff
 /// or with a schedule are always new.
@@ -187,8 +188,8 @@ fn is_customer_initiated(d: &Draft<'_>, who: &NewConversation<'_>) -> bool {
     matches!(d.by(), Some(Principal::Customer(customer)) if customer == who.customer)
 }
 
-/// Checks the channel name and the number of open conversations, so that one customer cannot exhaust queues, reports or
-/// memory.
+/// Checks that a customer who starts a conversation uses an allowed channel and does not have too many open
+/// conversations. This keeps one customer from flooding queues and reports or exhausting memory.
 pub(crate) fn check_customer_limits(d: &Draft<'_>, who: &NewConversation<'_>) -> Result<(), Rejection> {
     if !is_customer_initiated(d, who) {
         return Ok(());
@@ -331,7 +332,8 @@ pub(crate) fn new_conversation_row(d: &mut Draft<'_>, who: &NewConversation<'_>)
     }
 }
 
-/// Reserves the conversation for one agent for the given time, as long as that agent could take it ([`can_become_available`]).
+/// Reserves the conversation for the agent and the number of milliseconds in `preference`. Clears any reservation
+/// instead if `preference` is `None` or the agent fails [`can_become_available`].
 pub(crate) fn prefer(
     d: &mut Draft<'_>,
     id: ConversationId,
@@ -359,8 +361,8 @@ fn can_become_available(d: &Draft<'_>, agent: AgentId, channel: &Channel) -> boo
     who.is_ok_and(|who| snooze::behind(&who.presence) == &Presence::Available && who.serves(channel))
 }
 
-/// Releases the conversations that are reserved for `agent` but that the agent can no longer take, so that they can be
-/// offered to other agents.
+/// Cancels reservations for `agent` that the agent can no longer honor, for example after going away. The conversations
+/// can then be offered to other agents.
 pub(crate) fn release_futile_waits(d: &mut Draft<'_>, agent: AgentId) -> Result<(), Rejection> {
     // Only presence and settings matter, so skip the scan for the common changes, which are offers and assignments.
     let before = d.stored().agents.get(&agent);
@@ -386,7 +388,8 @@ pub(crate) fn release_futile_waits(d: &mut Draft<'_>, agent: AgentId) -> Result<
 
 /// Moves a conversation to `queue` and ends any reservation for an agent.
 ///
-/// If it is already in that queue, its timed steps restart, but it is not treated as an arrival outside business hours.
+/// If the conversation is already in that queue, its escalation and skill relaxation timers restart. It is not treated
+/// as a new arrival, even if the queue is closed.
 pub(crate) fn move_to(d: &mut Draft<'_>, id: ConversationId, queue: QueueId) -> Result<(), Rejection> {
     d.entry(id, EntryKind::Moved { queue })?;
     prefer(d, id, None)?;
@@ -420,8 +423,8 @@ pub(crate) fn reset_priority(d: &mut Draft<'_>, id: ConversationId) -> Result<()
     Ok(())
 }
 
-/// Adds a conversation to a queue, keeping its age. Resets its escalation and relaxation, and runs the escalation steps
-/// that depend on queue length.
+/// Adds a conversation to a queue without resetting its accumulated wait time. Restarts its escalation and skill
+/// relaxation steps, and runs any escalations that the queue's length triggers.
 pub(crate) fn join(d: &mut Draft<'_>, id: ConversationId, queue: QueueId) -> Result<(), Rejection> {
     let at_ms = d.at_ms;
     let mut next = Some(queue);
@@ -471,8 +474,8 @@ pub(crate) fn wait(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejectio
     Ok(())
 }
 
-/// Returns a previously assigned conversation to its queue. It keeps its age, but its waiting time and timed steps
-/// restart.
+/// Returns a previously assigned conversation to its original position in its queue. Its current wait restarts from
+/// zero, as do its escalation and skill relaxation timers.
 pub(crate) fn requeue(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
     reset_priority(d, id)?;
     d.conversation_mut(id)?.waiting_since_ms = d.at_ms;
@@ -480,7 +483,8 @@ pub(crate) fn requeue(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejec
     wait(d, id)
 }
 
-/// Resets a conversation's time in its queue and its escalation and relaxation progress.
+/// Treats a conversation as having just entered its queue, so escalation and skill relaxation start again from their
+/// first steps.
 fn restart_queue_segment(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
     let at_ms = d.at_ms;
     let row = d.conversation_mut(id)?;
@@ -544,7 +548,8 @@ pub(crate) fn preference_end(d: &mut Draft<'_>, id: ConversationId) -> Result<Re
     Ok(d.receipt_for(id))
 }
 
-/// Removes a conversation's expired agent exclusions when the timer fires.
+/// Handles the timer that ends an agent's temporary exclusion from a conversation, such as after a declined offer.
+/// Agents whose exclusions have expired can be offered it again.
 pub(crate) fn exclusion_end(d: &mut Draft<'_>, id: ConversationId) -> Result<Receipt, Rejection> {
     d.must_be_alarm_due(id, None, Alarm::ExclusionEnd)?;
     let at_ms = d.at_ms;
@@ -600,7 +605,8 @@ pub(crate) fn customer_returned(d: &mut Draft<'_>, id: ConversationId) -> Result
     Ok(d.receipt_for(id))
 }
 
-/// Marks the customer as present, after a reconnection or any action of theirs, and cancels the abandonment timer.
+/// Marks the customer as present and cancels the abandonment timer. This is called when the customer reconnects or is
+/// otherwise active in the conversation.
 pub(crate) fn is_present(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
     let row = d.conversation_mut(id)?;
     if !row.customer_present() && row.open() {
@@ -610,8 +616,8 @@ pub(crate) fn is_present(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Re
     Ok(())
 }
 
-/// Closes a conversation whose customer did not return before the abandonment timer fired, unless it is no longer on
-/// hold.
+/// Closes a conversation when its disconnected customer has not returned in time. It stays open if it can now be served
+/// without the customer, for example because it has an unanswered message.
 pub(crate) fn abandon(d: &mut Draft<'_>, id: ConversationId) -> Result<Receipt, Rejection> {
     d.must_be_alarm_due(id, None, Alarm::AbandonHold)?;
     // The customer or the last agent may have changed since the hold started.
@@ -625,7 +631,8 @@ pub(crate) fn abandon(d: &mut Draft<'_>, id: ConversationId) -> Result<Receipt, 
     Ok(d.receipt_for(id))
 }
 
-/// Returns whether a conversation can be reserved for the agent, who must exist and not be offline.
+/// Returns whether a conversation can be reserved for the agent. This requires that the agent exists and is not
+/// offline.
 pub(crate) fn may_be_awaited(d: &Draft<'_>, agent: AgentId) -> bool {
     d.agent(agent).is_ok_and(|row| row.presence != Presence::Offline)
 }

@@ -1,10 +1,11 @@
-//! When the agent who transferred a conversation can be offered it again.
+//! Keeps a transferred conversation from being offered straight back to the agent who transferred it.
 //!
-//! A transfer excludes its sender for `reoffer_delay_ms`, so that colleagues get the conversation first. The exclusion ends early as
-//! soon as no other agent is eligible, whether that is so at the transfer or becomes so later.
+//! The transferring agent is excluded for `reoffer_delay_ms`, so that colleagues get the conversation first. The
+//! exclusion ends early if, at any point, no other agent is eligible.
 //!
-//! An agent is eligible here if they are available and meet the conversation's queue, ring, channel, skill and attribute requirements.
-//! Their current load does not matter. Otherwise every transfer into a busy queue would return to its sender, who has just freed a slot.
+//! An agent is eligible here if they are available and meet the conversation's queue, tier, channel, skill and
+//! attribute requirements. Their current load does not matter. Otherwise, every transfer into a busy queue would go
+//! back to the transferring agent, who has just freed some capacity.
 //!
 //! The exclusion of a bot never ends early, because the bot would transfer the conversation again in a loop.
 
@@ -20,7 +21,8 @@ use crate::state::rows::conversation::{Conversation, Stage};
 use crate::view::Presence;
 
 impl Conversation {
-    /// Returns the agents who are excluded because they transferred the conversation, earliest first.
+    /// Returns the agents who recently transferred this conversation and cannot yet be offered it again, earliest
+    /// first.
     pub(crate) fn transferred_by(&self) -> &[AgentId] {
         &self.queueing().transferred_by
     }
@@ -36,8 +38,8 @@ pub(crate) fn begin(d: &mut Draft<'_>, id: ConversationId, sender: AgentId, for_
     Ok(())
 }
 
-/// Lets agents be offered a conversation that they transferred, if no other agent is eligible for it after the current
-/// command.
+/// Allows a transferred conversation to be offered back to the agent who transferred it, if no other agent is eligible.
+/// This runs after every command.
 pub(crate) fn review(d: &mut Draft<'_>) -> Result<(), Rejection> {
     let changed = d.changes.conversations.values().flatten();
     let mut affected: BTreeSet<ConversationId> = changed
@@ -76,8 +78,8 @@ fn eligibility_changed(d: &Draft<'_>) -> bool {
     !d.changes.queues.is_empty() || d.changes.agents.iter().any(agent_changed)
 }
 
-/// Returns the agent whose exclusion should end early: the first eligible agent who transferred the conversation.
-/// Returns `None` unless the conversation is waiting and no other agent is eligible.
+/// Returns an agent who transferred this waiting conversation and should be offered it again because no other agent is
+/// eligible. If several qualify, returns the earliest to transfer it.
 fn sender_to_readmit(d: &Draft<'_>, row: &Conversation) -> Option<AgentId> {
     if row.stage != Stage::Waiting || row.offers.only.is_some() {
         return None;

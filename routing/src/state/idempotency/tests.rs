@@ -55,7 +55,8 @@ fn out_of_order_numbers_are_accepted() {
     );
 }
 
-/// Checks that stored results are small and decode correctly. Their size matters with a million customers a day.
+/// Checks that the command results kept for retries take at most 20 bytes each and decode correctly. The size matters
+/// because results are kept for up to a million customers a day.
 #[test]
 fn packed_results_are_compact_and_round_trip() {
     let mut window = Window::default();
@@ -221,8 +222,8 @@ fn reusing_a_number_for_another_command_is_rejected() {
     }
 }
 
-/// Checks that a retry has the same fingerprint even if another node applies different rules, generates a new ID, sees
-/// a different assignee or computes different opening hours.
+/// Checks that a retry through another node is recognized as the same command. That node may apply different rules,
+/// generate a new ID, see a different assignee or compute different opening hours.
 #[test]
 fn retry_through_another_node_has_the_same_fingerprint() {
     let participant = Author::Participant { agent: MIA };

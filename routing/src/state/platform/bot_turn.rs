@@ -1,4 +1,5 @@
-//! Applies a bot's turn. See [`crate::turn`].
+//! Applies a bot's response to a conversation as one atomic command, including its messages, tags and attribute
+//! changes. See [`crate::turn`].
 
 use super::features;
 use crate::command::Author;

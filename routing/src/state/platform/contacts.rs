@@ -1,4 +1,5 @@
-//! Contact updates. They only emit events and are not stored in the state.
+//! Commands that update a customer's contact data. The updates are emitted as events and are not stored in the
+//! replicated state.
 
 use std::sync::Arc;
 

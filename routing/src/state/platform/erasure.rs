@@ -32,11 +32,12 @@ pub(crate) fn initialize_keys(d: &mut Draft<'_>, seed: Seed) -> Result<Receipt, 
     Ok(d.receipt())
 }
 
-/// Erases the listed conversations and customers, including those customers' conversations and idempotency windows.
+/// Permanently erases the listed conversations and customers. Erasing a customer also erases their conversations and
+/// the command results stored for their retries.
 ///
 /// # Errors
-/// Rejects the command if the caller is not permitted to erase, the tenant has no keys, a list is invalid, or an
-/// affected conversation is not closed.
+/// Rejects the command if the caller is not permitted to erase, the tenant has no encryption keys, a list is invalid,
+/// or an affected conversation is not closed.
 pub(crate) fn erase_listed(
     d: &mut Draft<'_>,
     conversations: &[ConversationId],
@@ -76,8 +77,8 @@ pub(crate) fn erase_listed(
     Ok(d.receipt())
 }
 
-/// Purges the conversations under retention rule `rule` that started before `before_ms`. Those that are open or can
-/// still be reopened are purged once they are archived.
+/// Permanently erases conversations that fall under the retention rule `rule` and started before `before_ms`.
+/// Conversations that are open or can still be reopened are erased later, when they are archived.
 pub(crate) fn purge_older_than(d: &mut Draft<'_>, rule: RuleNumber, before_ms: Millis) -> Result<Receipt, Rejection> {
     has_keys(d)?;
     if before_ms > d.at_ms {

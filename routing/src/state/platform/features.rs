@@ -1,4 +1,4 @@
-//! Commands that change a conversation's [`FeatureState`].
+//! Commands that change a conversation's tags, mentions, external participants and other data in [`FeatureState`].
 
 use std::collections::BTreeSet;
 
@@ -101,7 +101,7 @@ pub(crate) fn set_push_subscription(
     Ok(d.receipt_for(id))
 }
 
-/// Checks every part of a conversation's feature state against its limits.
+/// Checks that a conversation's tags, mentions and other non-routing data are within their size limits.
 pub(crate) fn check(state: &FeatureState) -> Result<(), Rejection> {
     check_tags(&state.tags)?;
     let (mentioned, external) = (state.mentioned.len(), state.external_participants.len());

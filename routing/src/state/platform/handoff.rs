@@ -1,8 +1,8 @@
 //! Handoff from a bot to a human agent at the customer's request.
 //!
-//! A bot is an agent whose attribute `bot` is true. After the request, only human agents are eligible. A bot that has the conversation or an
-//! offer for it gives it up. The conversation keeps its age and waits in the handoff queue, or in its current queue if there is none. A
-//! conversation that already has a human agent keeps them.
+//! A bot is an agent whose attribute `bot` is true. After the request, only human agents are eligible, and any
+//! assignment or offer to a bot ends. The conversation keeps its accumulated wait time and moves to the queue's
+//! `handoff_queue`, if one is set. A conversation that is already assigned to a human agent stays with that agent.
 
 use std::sync::Arc;
 

@@ -154,7 +154,7 @@ fn record_inbound(
     Ok(())
 }
 
-/// Returns the most recently active open conversation of the sender at `from`, whether they are its customer or an
+/// Returns the most recently active open conversation that involves the address `from`, either as the customer or as an
 /// external participant.
 fn last_addressed(
     d: &Draft<'_>,

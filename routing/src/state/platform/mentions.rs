@@ -18,7 +18,7 @@ use crate::view::Mention;
 pub(crate) enum Change {
     /// Adds a mention to the list.
     Add(AgentId, Mention),
-    /// Removes the mentions up to and including this position in the agent's event stream.
+    /// Removes the agent's unread mentions up to and including the given position in their event stream.
     Seen(AgentId, u64),
 }
 
@@ -47,8 +47,8 @@ pub(crate) fn mention(
     Ok(receipt)
 }
 
-/// Notifies an agent of a delivery failure through their list of unread mentions. Like a mention, this lets the agent
-/// read the conversation after it is closed.
+/// Adds a message delivery failure to an agent's list of unread mentions. Like a mention, this lets the agent read the
+/// conversation after it is closed.
 ///
 /// The list holds at most one unread failure per conversation, so that a flood of bounces cannot evict other items.
 pub(crate) fn notify(d: &mut Draft<'_>, id: ConversationId, seq: Seq, agent: AgentId) -> Result<(), Rejection> {

@@ -15,16 +15,16 @@ use crate::state::draft::Draft;
 use crate::state::rows::conversation::{Alarm, Stage};
 use crate::state::validate;
 
-/// The first message of an outbound conversation, and its pacing.
+/// The message that starts an outbound conversation, with its destination and sending rate limit.
 pub(crate) struct Outbound<'a> {
     pub to: &'a ChannelAddress,
     /// The queue that receives the customer's reply.
     pub queue: QueueId,
     pub body: &'a Body,
-    /// The time in milliseconds during which a reply reopens this conversation.
+    /// How long the customer can reply and reopen the outbound conversation, in milliseconds.
     pub reply_window_ms: u64,
-    /// The minimum delay in milliseconds before the next paced message for the same queue. Zero exempts this message
-    /// from pacing.
+    /// The minimum interval between this message and the next campaign message for the same queue, in milliseconds.
+    /// Zero exempts this message from the rate limit.
     pub pace_ms: u64,
 }
 
@@ -68,7 +68,8 @@ pub(crate) fn begin(d: &mut Draft<'_>, who: NewConversation<'_>, said: &Outbound
     })
 }
 
-/// Starts a queued conversation whose messages are sent through a channel account.
+/// Starts a conversation that staff initiate on an external channel, such as email. It is queued for an agent like any
+/// other, but is accepted even if the queue is closed or full.
 pub(crate) fn start(d: &mut Draft<'_>, start: &OutboundStart) -> Result<Receipt, Rejection> {
     let who = NewConversation {
         id: start.conversation,

@@ -1,8 +1,8 @@
 //! The outbox of a conversation: messages that the customer's channel provider has not accepted yet.
 //!
-//! A message enters the outbox in the command that writes it, together with its destination. It leaves in one of two ways: the provider
-//! accepts it, or the transcript gets an [`EntryKind::Undelivered`] entry. The state machine enforces this, so it also holds when no
-//! sender reads the feed, for example because the channel account is paused, deleted or too far behind.
+//! The command that posts a message also adds it to the outbox, along with its destination. The message stays there
+//! until the provider accepts it or an [`EntryKind::Undelivered`] transcript entry reports the failure. The state
+//! machine enforces this, so no message is lost silently even if its channel account is paused, deleted or far behind.
 
 use serde::{Deserialize, Serialize};
 
@@ -32,13 +32,15 @@ pub(crate) struct Outbox {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Unsent {
     pub seq: Seq,
-    /// The destination address, fixed when the message is written. Redirecting the message later could lose it, because
-    /// the delivery task of another channel account may already be past it in the event feed.
+    /// The destination address, which is fixed when the message is posted. Changing it later could lose the message.
+    /// Each channel account reads the event feed independently, and the new account may already have passed this
+    /// message.
     to: ChannelAddress,
     deadline_ms: Millis,
 }
 
-/// Updates the outboxes for the messages that a command wrote and the channel accounts that it deleted.
+/// Adds a command's new messages to their conversations' outboxes. If the command deleted a channel account, marks that
+/// account's unsent messages as failed.
 pub(crate) fn update(d: &mut Draft<'_>) -> Result<(), Rejection> {
     let written = d.changes.events.iter().filter_map(|event| {
         let Event::Entry(entry) = event else { return None };
@@ -120,7 +122,7 @@ pub(crate) fn remove(d: &mut Draft<'_>, id: ConversationId, seq: Seq) -> Result<
     Ok(())
 }
 
-/// Fails the messages whose delivery deadline has passed.
+/// Marks a conversation's unsent messages as undelivered if their delivery deadline has passed.
 pub(crate) fn expire(d: &mut Draft<'_>, id: ConversationId) -> Result<Receipt, Rejection> {
     d.must_be_alarm_due(id, None, Alarm::DeliveryDeadline)?;
     let now_ms = d.at_ms;
@@ -128,7 +130,7 @@ pub(crate) fn expire(d: &mut Draft<'_>, id: ConversationId) -> Result<Receipt, R
     Ok(d.receipt_for(id))
 }
 
-/// Fails all unsent messages of a conversation that is about to be archived.
+/// Marks all of a conversation's unsent messages as undelivered before it is archived.
 pub(crate) fn expire_all(d: &mut Draft<'_>, id: ConversationId) -> Result<(), Rejection> {
     fail_unsent(d, id, |_| true, DELIVERY_TIMED_OUT)
 }
@@ -211,7 +213,8 @@ fn no_such_account(reach: &ChannelAddress) -> String {
 }
 
 impl Tenant {
-    /// Returns whether, and where, entry `seq` of a conversation must still be sent to the customer.
+    /// Returns the delivery state of transcript entry `seq`. If the entry must still be sent to the customer, the
+    /// result includes the destination address.
     pub fn route(&self, conversation: ConversationId, seq: Seq) -> DeliveryState<'_> {
         let Some(row) = self.stored.conversations.get(&conversation) else {
             return DeliveryState::Settled;

@@ -12,8 +12,8 @@ use crate::resources::{BOT_KIND, Checkpoint, Needed, ResourceChange, ResourceCon
 use crate::state::draft::Draft;
 use crate::state::{presence, validate};
 
-/// The metadata of a configuration resource. The resource's body is not stored in the state, and is only emitted in the
-/// event that announces each version.
+/// The metadata of a configuration resource, such as a bot or a channel account. The resource's content is not kept in
+/// the state machine. It appears only in the event emitted for each new version.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Resource {
     pub version: u64,
@@ -107,8 +107,8 @@ fn sign_out_deleted_bots(d: &mut Draft<'_>, changes: &[ResourceChange]) -> Resul
     Ok(())
 }
 
-/// Replaces a resource's checkpoint (its saved progress in the event feed) if the current revision equals `expected`.
-/// This emits no event and does not change the resource's version.
+/// Saves how far a resource has processed the event feed, provided that its checkpoint's revision equals `expected`
+/// (compare-and-swap). This emits no event and does not change the resource's version.
 pub(crate) fn checkpoint(
     d: &mut Draft<'_>,
     resource: &ResourceId,
@@ -157,7 +157,7 @@ fn within_limits(resource: &ResourceId, content: &ResourceContent) -> Result<(),
     validate::at_most("number of references", content.needs.len(), limits::RESOURCE_NEEDS_MAX)
 }
 
-/// Checks that all queues and resources that are referenced by a resource still exist after the changes.
+/// Checks that `changes` leaves no configuration resource referring to a missing queue or resource.
 fn check_dependencies(d: &Draft<'_>, changes: &[ResourceChange]) -> Result<(), Rejection> {
     for needed in changes
         .iter()

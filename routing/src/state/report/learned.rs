@@ -9,18 +9,20 @@ use crate::state::rows::conversation::Conversation;
 use crate::view::{HandleTimes, QueueRates, SPEED_LEVELS};
 use std::sync::Arc;
 
-/// Returns an exponential moving average after a new sample with weight `1 / weight`, rounded to the nearest integer.
+/// Updates the exponential moving average `mean` with `sample`, which gets a weight of `1 / weight`. The result is
+/// rounded to the nearest integer.
 fn smoothed(mean: u64, sample: u64, weight: u64) -> u64 {
     let sum = u128::from(mean) * u128::from(weight - 1) + u128::from(sample) + u128::from(weight / 2);
     u64::try_from(sum / u128::from(weight)).unwrap_or(u64::MAX)
 }
 
-/// Returns the start of the tenant's day that contains `at_ms`. Days outside the configured range last 24 hours.
+/// Returns the start of the tenant's local day that contains `at_ms`, in Unix milliseconds.
 pub(super) fn day_of(routing: &RoutingSettings, at_ms: Millis) -> Millis {
     routing.day_start_ms(at_ms)
 }
 
-/// Adds a handle time to the moving average for agents who handle `at_once` conversations at the same time.
+/// Adds a sample of `took_ms` to an agent's average handle time. A separate moving average is kept for each number of
+/// concurrent conversations, and `at_once` selects which one to update.
 fn observe(speeds: &mut HandleTimes, at_once: u64, took_ms: u64) {
     let level = usize::try_from(at_once.max(1) - 1).map_or(SPEED_LEVELS - 1, |level| level.min(SPEED_LEVELS - 1));
     speeds.handle_ms[level] = match speeds.seen[level] {
@@ -46,8 +48,8 @@ impl ReportFold<'_> {
         }
     }
 
-    /// Updates the queue's average handle time with the time for which a completed assignment (`leg`) used the agent's
-    /// capacity. Pauses do not count.
+    /// Updates the queue's average handle time with a completed assignment (`leg`). The handle time includes wrap-up
+    /// but not pauses.
     pub(super) fn learn_slot(&mut self, row: &Conversation, leg: &Leg) {
         let took_ms = leg.talk_ms + leg.wrap_ms;
         let Some(queue) = row.queue else { return };
@@ -60,7 +62,8 @@ impl ReportFold<'_> {
         });
     }
 
-    /// Updates the queue's patience estimate and recent service level when a wait ends.
+    /// Updates a queue's estimate of customer patience and its recent service level when a customer is answered or
+    /// abandons.
     ///
     /// Mean patience is estimated as the total waiting time per abandonment. This assumes exponentially distributed
     /// patience, with answered waits as censored observations (Brown et al. 2005, §5). The sum of all waits between two

@@ -10,10 +10,10 @@ use crate::state::rows::conversation::{Conversation, Stage};
 /// The measurements of the current agent's assignment (a leg), stored with the conversation.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Leg {
-    /// The time up to which the totals have been accumulated.
+    /// The time when this assignment's measurements were last updated, in Unix milliseconds.
     pub at_ms: Millis,
-    /// The value of the agent's cumulative `attention` counter at `at_ms`. The counter grows with elapsed time divided
-    /// by the number of concurrent conversations.
+    /// The agent's cumulative `attention` counter as of `at_ms`. The counter's growth since then is this conversation's
+    /// share of the agent's time.
     pub attention_then: u64,
     pub crowd_then_ms: u64,
     pub talk_ms: u64,
@@ -21,8 +21,8 @@ pub(crate) struct Leg {
     pub wrap_ms: u64,
     /// The conversation's share of the agent's time, in units of 1/[`crate::report::ATTENTION_ONE`] ms.
     pub attention: u64,
-    /// The agent's number of concurrent conversations, integrated over the milliseconds during which this conversation
-    /// was not paused.
+    /// The time integral of the agent's number of concurrent conversations, excluding periods when this conversation
+    /// was paused. Dividing it by the unpaused time in milliseconds gives the average concurrency.
     pub crowd_ms: u64,
 }
 

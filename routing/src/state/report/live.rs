@@ -18,19 +18,20 @@ pub struct WaitingClass {
 }
 
 impl Tenant {
-    /// Returns the KPI rows that are still in memory, ordered by 15-minute interval.
+    /// Returns the recent KPI metrics that are still in memory, ordered by 15-minute interval.
     ///
     /// They cover the current interval, the previous [`crate::limits::RETAINED_REPORT_INTERVALS`] intervals, and late
-    /// updates to older ones. An agent's time is included only up to their last change or the start of the current
-    /// interval, whichever is later.
+    /// updates to older ones. Agents' time metrics can lag, because they are updated only when the agent's status or
+    /// load changes or an interval ends.
     pub fn report(&self) -> impl Iterator<Item = (&RowKey, &Metrics)> {
         self.stored.report.rows.iter().map(|(key, row)| (key, &**row))
     }
 
-    /// Returns each agent's time totals from `from_ms` to the current time `at_ms`.
+    /// Returns how long each agent was signed in, available, busy and idle between `from_ms` and the current time
+    /// `at_ms`.
     ///
-    /// The totals cover the 15-minute intervals that are still in memory, and the time that has not been recorded in a
-    /// row yet.
+    /// The totals include the interval in progress, but not older 15-minute intervals that have been evicted from
+    /// memory.
     pub fn agents_time(&self, from_ms: Millis, at_ms: Millis) -> BTreeMap<AgentId, AgentTime> {
         let Report { rows, meters, .. } = &self.stored.report;
         let mut times: BTreeMap<AgentId, AgentTime> = BTreeMap::new();

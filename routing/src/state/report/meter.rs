@@ -12,31 +12,31 @@ use crate::state::rows::agent::Agent;
 use crate::state::rows::conversation::Conversation;
 use crate::view::Presence;
 
-/// An agent's status and load since `at_ms`, with cumulative counters from which each conversation's share of the
-/// agent's time is computed.
+/// Tracks how one agent spends their time. It holds the agent's status and load since `at_ms`, and running counters for
+/// dividing their time among concurrent conversations.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Meter {
-    /// The time up to which the agent's time has been recorded.
+    /// The time when the agent's time metrics were last updated, in Unix milliseconds.
     pub at_ms: Millis,
     pub signed_in: bool,
     pub available: bool,
     /// The number of conversations that the agent is working on.
     pub held: u32,
-    /// The capacity units in use.
+    /// The number of the agent's capacity units that their conversations occupy.
     pub used: u32,
-    /// The capacity units that the agent provides for work: all usable units while the agent is available, otherwise
-    /// only those in use.
+    /// The agent's capacity for utilization metrics, in capacity units. It is their full usable capacity while they are
+    /// available, and only the units in use otherwise.
     pub offered: u32,
-    /// The cumulative time that each of the agent's conversations has received: elapsed time divided by the number of
-    /// concurrent conversations, in units of 1/[`ATTENTION_ONE`] ms.
+    /// A running total of the agent's time per conversation, in units of 1/[`ATTENTION_ONE`] ms. Each period adds its
+    /// duration divided by the number of concurrent conversations.
     pub attention: u64,
     /// The agent's number of concurrent conversations integrated over time, in conversation-milliseconds.
     pub crowd_ms: u64,
 }
 
 impl Meter {
-    /// Returns a closure that copies the agent's status and capacity into a meter. It leaves `held` and the counters
-    /// unchanged.
+    /// Returns a closure that updates the time-tracking state with the agent's current status and capacity. The closure
+    /// does not change the conversation count or the running totals.
     fn reading(row: &Agent) -> impl FnOnce(&mut Self) + use<> {
         let (signed_in, available) = (row.presence != Presence::Offline, row.presence == Presence::Available);
         let used = row.used();
@@ -81,7 +81,8 @@ impl ReportFold<'_> {
         changed.into_iter().for_each(|agent| self.meet(agent));
     }
 
-    /// Records an agent's time up to now, split into 15-minute intervals.
+    /// Adds the time since the last update to an agent's time metrics, split across the 15-minute reporting intervals
+    /// that it spans.
     pub(super) fn meet(&mut self, agent: AgentId) {
         if !self.met.insert(agent) {
             return;
@@ -119,8 +120,8 @@ impl ReportFold<'_> {
         });
     }
 
-    /// Returns the cumulative counters `(attention, crowd_ms)` of an agent's [`Meter`], or zeros if the agent's time is
-    /// not being tracked.
+    /// Returns an agent's running totals `(attention, crowd_ms)`, which measure time per conversation and concurrency
+    /// over time (see [`Meter`]). Returns zeros if the agent's time is not being tracked.
     pub(super) fn clocks(&self, agent: AgentId) -> (u64, u64) {
         let meter = self.report.meters.get(&agent);
         meter.map_or((0, 0), |meter| (meter.attention, meter.crowd_ms))

@@ -1,5 +1,5 @@
-//! Measures first contact resolution (FCR). A resolution does not count if the customer returns within the tenant's FCR
-//! window.
+//! Measures first contact resolution (FCR). A resolved conversation does not count toward FCR if its customer makes
+//! contact again within the tenant's configured window.
 
 use std::sync::Arc;
 
@@ -117,8 +117,9 @@ impl ReportFold<'_> {
         self.report.resolutions.put(key_of(&row.customer), last);
     }
 
-    /// Counts a repeat contact if one of the customer's conversations was resolved within the first contact resolution
-    /// (FCR) window. It is counted once, in the reporting interval in which that conversation was resolved.
+    /// Counts a repeat contact if the customer had a conversation resolved within the first contact resolution (FCR)
+    /// window. The repeat is attributed to the reporting interval of that resolution, and each resolution is counted at
+    /// most once.
     pub(super) fn record_repeat_contact(&mut self, customer: &CustomerId) {
         let Some(last) = self.report.resolutions.take(key_of(customer)) else {
             return;

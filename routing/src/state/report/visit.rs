@@ -23,8 +23,8 @@ impl ReportFold<'_> {
         self.waits(before, after);
     }
 
-    /// If the conversation's agent was just chosen by batch matching, records the conversation's share of the score
-    /// improvement over greedy matching.
+    /// Updates the batch matching metrics if this conversation was just matched as part of a batch. They record how
+    /// much the batch improved the match score over matching conversations one at a time.
     fn batch(&mut self, before: Option<&Conversation>, after: &Conversation) {
         let (Some(why), chosen) = (&after.notes.explanation, !matches!(after.stage, Stage::Waiting)) else {
             return;

@@ -1,14 +1,13 @@
 //! Measures how long customers wait for an agent's first reply.
 //!
-//! A wait is answered when the assignee or a conferencing agent first writes to the customer. Its duration is measured
-//! only up to the assignment in which that message was sent, so wait time and first response time are separate metrics.
-//! For example, a customer who is assigned immediately and gets a reply a minute later has a wait of zero and a first
-//! response time of one minute. If the assignee never writes, the wait continues until another agent does or the
-//! customer abandons.
+//! A wait counts as answered when the assignee or a conferencing agent first writes to the customer. The recorded wait
+//! time ends earlier, at the start of that assignment, so it differs from first response time. For example, a customer
+//! who is assigned immediately and gets a reply a minute later has a wait of zero and a first response time of one
+//! minute. If the assignee never writes, the wait continues until another agent does or the customer abandons.
 //!
-//! Each conversation has two waits. The queue wait restarts in each queue that the conversation enters, even after a
-//! reply. The customer wait starts when the customer arrives or returns, and ends with the first reply from any agent.
-//! Both exclude time that the conversation spent snoozed, closed or outside business hours.
+//! Two waits are measured for each conversation. The queue wait restarts in each queue that the conversation enters,
+//! even after a reply. The customer wait starts when the customer arrives or returns, and ends with the first reply
+//! from any agent. Both exclude time that the conversation spent snoozed, closed or outside business hours.
 
 use serde::{Deserialize, Serialize};
 
@@ -18,7 +17,8 @@ use crate::ids::{Millis, QueueId};
 use crate::report::{Metrics, Subject, quarter_hour_of};
 use crate::state::rows::conversation::{Conversation, Stage};
 
-/// A timestamp, together with the conversation's total non-waiting time (such as snoozes) up to that moment.
+/// A starting point for measuring a customer's wait. Besides the timestamp, it stores the conversation's total excluded
+/// time so far, so that later snoozes and closed hours can be subtracted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct WaitMark {
     at_ms: Millis,
@@ -40,8 +40,8 @@ pub(crate) struct Wait {
 pub(crate) struct Waits {
     customer: Option<Wait>,
     queue: Option<Wait>,
-    /// Whether the current command added an agent's message to the customer. It is reset when the report is updated at
-    /// the end of the command, so it is never persisted.
+    /// Whether an agent wrote to the customer in the current command. The flag is cleared at the end of the command, so
+    /// it is never persisted.
     spoken: bool,
 }
 
@@ -68,7 +68,8 @@ impl PackedWaits {
         }
     }
 
-    /// Records that an agent has written to the customer, which ends the waits.
+    /// Records that an agent has written to the customer. The customer's wait for a first reply is then counted as
+    /// answered when the command completes.
     pub(crate) fn end(&mut self) {
         let spoken = true;
         *self = Waits { spoken, ..self.get() }.into();
@@ -91,7 +92,7 @@ impl From<PackedWaits> for Waits {
     }
 }
 
-/// Rounds a wait estimate as it is shown to customers: up to whole seconds, and to at least one second.
+/// Rounds a wait estimate up to whole seconds, with a minimum of one second, to match what customers are shown.
 fn rounded_estimate(estimate_ms: u64) -> u64 {
     estimate_ms.div_ceil(1_000).max(1).saturating_mul(1_000)
 }
@@ -106,7 +107,8 @@ impl Wait {
 }
 
 impl WaitMark {
-    /// Returns the milliseconds from this mark to `until_ms`, minus the time that does not count as waiting.
+    /// Returns the wait time from this starting point to `until_ms`, in milliseconds. Time spent snoozed, closed or
+    /// outside business hours is excluded.
     fn until(self, row: &Conversation, until_ms: Millis) -> u64 {
         let rested_ms = row.queueing().excluded_ms.saturating_sub(self.rested_ms);
         until_ms.saturating_sub(self.at_ms).saturating_sub(rested_ms)
@@ -135,7 +137,8 @@ impl Conversation {
         self.waits().get().queue.and_then(|wait| wait.began)
     }
 
-    /// Returns the queue wait in milliseconds if the customer abandons at `at_ms`, or 0 if they are not waiting.
+    /// Returns how long the customer will have waited in this queue if they abandon at `at_ms`, in milliseconds.
+    /// Returns 0 if they are not waiting for a first reply.
     ///
     /// `closed_since_ms` is the time at which the queue closed, or `None` if it is open.
     pub(crate) fn unserved_wait_ms(&self, at_ms: Millis, closed_since_ms: Option<Millis>) -> u64 {
@@ -143,9 +146,8 @@ impl Conversation {
         began.map_or(0, |began| self.wait_until_abandoned_ms(began, at_ms, closed_since_ms))
     }
 
-    /// Returns how long the customer waited before abandoning, in milliseconds. The wait ends when they disconnected,
-    /// if the conversation is on hold for their return, and otherwise at `at_ms`. Time after the queue closed is
-    /// excluded.
+    /// Returns how long the customer waited before abandoning, in milliseconds. The wait normally ends at `at_ms`. It
+    /// ends earlier if the queue closed, or if the customer disconnected and the conversation was put on hold.
     fn wait_until_abandoned_ms(&self, began: WaitMark, at_ms: Millis, closed_since_ms: Option<Millis>) -> u64 {
         let gave_up_ms = self.left_at_ms.filter(|_| self.held()).unwrap_or(at_ms);
         let closed_ms = closed_since_ms.filter(|_| self.in_queue()).unwrap_or(at_ms);
@@ -174,7 +176,7 @@ impl Conversation {
     }
 }
 
-/// The report rows in which a wait is recorded: one queue's rows, or the tenant-wide customer rows.
+/// Selects whether a customer's wait is recorded in one queue's metrics or in the tenant-wide customer metrics.
 #[derive(Clone, Copy)]
 enum RowScope {
     Queue(Option<QueueId>),
@@ -207,7 +209,8 @@ impl ReportFold<'_> {
         }
     }
 
-    /// Starts new waits if the conversation has just entered a queue, either from outside or from another queue.
+    /// Starts measuring the wait for a first reply if the conversation has just entered a queue or moved to a different
+    /// one.
     fn begin(&mut self, before: Option<&Conversation>, row: &Conversation, waits: &mut Waits) {
         let now = WaitMark {
             at_ms: self.at_ms,
@@ -239,7 +242,8 @@ impl ReportFold<'_> {
         }
     }
 
-    /// Records the waits as answered. `spoken` is whether the agent wrote a message, as opposed to answering a call.
+    /// Records in the metrics that the customer's wait ended with an answer. `spoken` is true if the agent wrote a
+    /// message, and false if they answered a call.
     fn end_answered(&mut self, row: &Conversation, waits: &Waits, spoken: bool) {
         let (met_ms, target_ms) = (
             row.stage.assigned_at_ms().unwrap_or(self.at_ms),

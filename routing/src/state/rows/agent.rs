@@ -1,4 +1,4 @@
-//! An agent's row and the agent's event stream.
+//! The stored state of an agent, and the stream of events that is sent to them.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -24,7 +24,8 @@ pub struct AgentView {
     /// The number of conversations that use the agent's capacity, by channel. It includes pending offers, assignments
     /// and wrap-ups.
     pub load: BTreeMap<Channel, u16>,
-    /// The number of capacity units in use, excluding interruptible channels.
+    /// The number of the agent's capacity units in use. Conversations on interruptible channels are excluded, because
+    /// they have a separate capacity limit.
     pub used: u32,
     /// The time at which the agent last received a conversation or signed in.
     pub idle_since_ms: Millis,
@@ -54,13 +55,14 @@ pub(crate) struct Agent {
     pub agent_seq: u64,
     /// The number of offers that have timed out since the agent last responded to one.
     pub timeouts_in_a_row: u8,
-    /// Whether the load exceeds the capacity because the capacity was lowered. The agent gets no new work until the
-    /// load fits.
+    /// Whether the agent's capacity was lowered below their current load. The agent gets no new work until their load
+    /// is within capacity again.
     pub over_capacity: bool,
-    /// The sign-in time, from which the agent's capacity ramps up.
+    /// The time when the agent signed in. It starts the warm-up period, during which their capacity increases
+    /// gradually.
     pub signed_in_at_ms: Millis,
-    /// The times of the automatic offers within the rate limit's window, ascending. Empty if the agent has no rate
-    /// limit.
+    /// The times of the agent's recent automatic offers, oldest first, used to enforce their offer rate limit. Empty if
+    /// the agent has no rate limit.
     pub recent: Vec<Millis>,
     /// The number of conversations assigned to the agent today.
     pub handled_today: u32,

@@ -1,4 +1,5 @@
-//! Applies random chat histories to two tenants. One uses the fast path wherever it can, and the other never does.
+//! Checks that the fast path for chat messages behaves exactly like the general path. Random chat histories are applied
+//! once with the fast path and once without it, and the results are compared.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -41,7 +42,8 @@ fn classification() -> Classification {
     }
 }
 
-/// Builds a `PutQueue` command. Bit 0 selects the queue, and bits 1 to 3 enable its timeouts.
+/// Builds a `PutQueue` command from the random byte `bits`. Bit 0 is the queue ID. Bits 1, 2 and 3 enable the no-reply,
+/// idle pause and silent abandonment timeouts.
 fn queue(bits: u8) -> Command {
     let if_set = |bit: u8, ms| u64::from(bits >> bit & 1) * ms;
     let settings = QueueSettings {

@@ -48,7 +48,8 @@ impl std::fmt::Display for NodeId {
     }
 }
 
-/// The class of traffic that a link to a peer carries. Each purpose has its own connection.
+/// The kind of traffic on a connection between two nodes. Each kind has its own connection, so bulk transfers never
+/// delay Raft messages.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[repr(u8)]
 pub enum Purpose {
@@ -56,7 +57,7 @@ pub enum Purpose {
     Raft = 0,
     /// Commands and queries forwarded to a leader, and cluster management requests.
     Commands = 1,
-    /// Updates pushed to the nodes that deliver them to subscribed clients.
+    /// Updates for subscribed clients, sent to the nodes that those clients are connected to.
     FanOut = 2,
     /// Bulk transfers of snapshots and stored rows.
     Snapshots = 3,
@@ -104,12 +105,12 @@ pub enum CallError {
 /// A change in the state of a link to a peer. Failover uses these events to detect a dead leader early.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LinkEvent {
-    /// An outbound link connected, or a probe reached the peer. A probe reports [`Purpose::Raft`] and is not followed
-    /// by a `Down` event.
+    /// An outbound link connected, or a probe (a short-lived test connection) reached the peer. For a probe, the
+    /// purpose is [`Purpose::Raft`], and no `Down` event follows.
     Up {
         /// The peer that accepted the connection.
         peer: NodeId,
-        /// The class of traffic that the link carries.
+        /// The kind of traffic on the connection, such as Raft messages or snapshots.
         purpose: Purpose,
         /// A number that changes each time the peer's process starts.
         incarnation: u64,
@@ -118,7 +119,7 @@ pub enum LinkEvent {
     Down {
         /// The peer that was disconnected.
         peer: NodeId,
-        /// The class of traffic that the link carried.
+        /// The kind of traffic that the connection carried, such as Raft messages or snapshots.
         purpose: Purpose,
         /// Whether the peer announced a graceful shutdown.
         goodbye: bool,
@@ -127,7 +128,7 @@ pub enum LinkEvent {
     ///
     /// Each link emits this once for a series of refused attempts. Every refused probe also emits it.
     Refused {
-        /// The peer that was expected at the address.
+        /// The node that should have been listening at the address that refused the connection.
         peer: NodeId,
     },
 }

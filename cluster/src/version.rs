@@ -22,7 +22,7 @@ pub(crate) const UNRECORDED: u16 = 1;
 /// The version of the log format at which every new cluster starts.
 pub const FIRST: u16 = 1;
 
-/// The inclusive range of log format versions that a build supports.
+/// The inclusive range of Raft log format versions that a build can read and write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Versions {
     /// The oldest supported version of the log format.
@@ -67,7 +67,8 @@ impl std::fmt::Display for Versions {
     }
 }
 
-/// The part of a log or a snapshot that this build cannot read. The replica stops before it and keeps its data.
+/// An error for a log entry or snapshot that this build cannot read. The replica stops without applying it and keeps
+/// its data.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Unreadable {
     /// An entry or a snapshot has a version that this build does not support.
@@ -86,9 +87,9 @@ pub enum Unreadable {
          run the build that wrote it or a newer one"
     )]
     Entry {
-        /// The log index of the entry.
+        /// The log index of the entry that could not be decoded.
         index: u64,
-        /// The decoder's error.
+        /// The error message from decoding the command.
         reason: String,
     },
     /// An intact snapshot has a supported version, but its state does not decode.
@@ -99,7 +100,7 @@ pub enum Unreadable {
     Snapshot {
         /// The last log index that the snapshot covers.
         index: u64,
-        /// The decoder's error.
+        /// The error message from decoding the snapshot's state.
         reason: String,
     },
 }

@@ -9,7 +9,7 @@ mod harness;
 
 use harness::run::{Settings, run_all};
 
-/// The maximum number of simulation runs, each with its own seed, that may be needed to detect a bug.
+/// The number of random seeds to try for each injected bug. The test fails if none of them detects the bug.
 const SEEDS: u64 = 300;
 
 /// A bug that can be injected into the simulation.
@@ -77,7 +77,8 @@ const BUGS: [Bug; 10] = [
 /// The name of the one bug that is injected through an openraft setting instead of a failpoint.
 const LEADER_RESTORE: &str = "enable_leader_restore";
 
-/// Injects `bug` and returns the first seed that detects it, with the violation that it reported.
+/// Injects `bug` and runs the simulation with successive seeds. Returns the first seed that violates an invariant, and
+/// a description of the violation.
 fn first_that_finds(bug: &Bug) -> Option<(u64, String)> {
     let is_setting = bug.name == LEADER_RESTORE;
     let _switched =

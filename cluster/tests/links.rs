@@ -30,7 +30,7 @@ use self::truth::{Seen, Truth};
 const NODES: [u64; 3] = [1, 2, 3];
 const SEEDS: u64 = 8;
 const FAULTS_FOR: Duration = Duration::from_secs(12);
-/// The fault-free period within which broken links must reconnect.
+/// How long the nodes have to reconnect after fault injection stops.
 const QUIET: Duration = Duration::from_secs(6);
 
 fn host(node: u64) -> String {
@@ -143,8 +143,8 @@ impl Driver<'_, '_> {
         }
     }
 
-    /// Crashes and restarts a node. A process crash closes its connections, while a power loss leaves its peers
-    /// unaware.
+    /// Crashes and restarts a node. Some crashes simulate a power loss, in which peers do not see the connections
+    /// close.
     fn crash(&mut self, node: u64) {
         let name = host(node);
         let loses_power = self.random.random_bool(0.3);

@@ -77,7 +77,8 @@ fn cut_the_power(what: &str, seed: u64) {
     );
 }
 
-/// The latest acknowledged number for each kind of write, such as `("entries", 17)`.
+/// The highest sequence number that the writer process has acknowledged for each kind of write, such as
+/// `("entries", 17)`. These writes must survive a power failure.
 type Promises = Vec<(String, u64)>;
 
 /// A child process that writes continuously and prints a line for each acknowledged write.
@@ -108,7 +109,8 @@ impl Writer {
         Self { child, lines }
     }
 
-    /// Reads `count + 1` acknowledgments from the writer and returns the latest of each kind.
+    /// Waits until the writer process has acknowledged `count + 1` writes. Returns the latest acknowledgment for each
+    /// kind of write.
     fn run_until(&mut self, count: u64) -> Promises {
         let deadline = Instant::now() + DEADLINE;
         let mut promises = Promises::new();
@@ -122,7 +124,8 @@ impl Writer {
         promises
     }
 
-    /// Suspends the writer with SIGSTOP and adds its remaining acknowledgments to `promises`.
+    /// Suspends the writer process with SIGSTOP. Returns `promises`, updated with the acknowledgments that were printed
+    /// but not yet read.
     fn stop(&mut self, mut promises: Promises) -> Promises {
         signal(&self.child, rustix::process::Signal::STOP);
         while let Ok(promise) = self.lines.recv_timeout(Duration::from_millis(30)) {
@@ -139,7 +142,7 @@ impl Drop for Writer {
     }
 }
 
-/// Records an acknowledgment, replacing any earlier one of the same kind.
+/// Records an acknowledged write in `promises`, replacing the previous entry for the same kind of write.
 fn keep(promises: &mut Promises, promise: (String, u64)) {
     promises.retain(|(kind, _)| *kind != promise.0);
     promises.push(promise);

@@ -23,7 +23,7 @@ use self::harness::faults::FAULTS;
 use self::harness::run::{Report, Settings, run, run_all};
 use self::harness::stillness::Stillness;
 
-/// The default number of seeds, which is enough for each pair of faults to overlap a few times.
+/// The default number of simulation runs. It is enough for every pair of fault types to overlap a few times.
 const SEEDS: u64 = 16;
 
 /// Sends the nodes' logs to stderr if `RUST_LOG` is set. This is most useful with a single seed.

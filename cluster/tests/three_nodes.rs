@@ -318,7 +318,8 @@ async fn throughput() {
     }
 }
 
-/// Starts a cluster led by node 3, whose disk can be made to fail with errors of the given `kind`.
+/// Starts a cluster with node 3 as the leader. Also returns a handle that makes the log writes of node 3 fail with
+/// errors of the given `kind`.
 async fn with_a_disk(kind: std::io::ErrorKind) -> (Cluster, Disk) {
     let mut cluster = Cluster::start(1, 1_000).await;
     let disk = Disk::failing_with(kind);

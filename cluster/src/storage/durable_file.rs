@@ -77,7 +77,7 @@ impl FailStop {
         io::Error::new(*kind, text.clone())
     }
 
-    /// Fails with the first error, if one was recorded.
+    /// Returns the storage engine's first error, or `Ok` if the engine has not failed.
     pub(super) fn check(&self) -> io::Result<()> {
         match &*self.0.lock() {
             Some((kind, text)) => Err(io::Error::new(*kind, text.clone())),

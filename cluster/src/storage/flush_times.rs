@@ -10,10 +10,10 @@ use tokio::time::Instant;
 use super::OnFlushed;
 use crate::limits::{FLUSH_SECONDS, FLUSH_SECONDS_MIN, FLUSH_WINDOW};
 
-/// The duration that one sample covers.
+/// The length of a sample. Flushes that complete within one sample are averaged.
 const SECOND: Duration = Duration::from_secs(1);
 
-/// Latencies from log writes to their flush callbacks. Clones share the same samples.
+/// Tracks how long recent log writes took to reach the disk. Clones share the same samples.
 #[derive(Clone, Default)]
 pub(crate) struct FlushTimes(Arc<Mutex<Times>>);
 
@@ -32,7 +32,7 @@ struct Second {
     took: Duration,
 }
 
-/// A write in progress. It is dropped when the write is flushed or fails.
+/// Tracks one log write that is waiting to be flushed. Dropped when the write is flushed or fails.
 struct Call {
     times: FlushTimes,
     number: u64,

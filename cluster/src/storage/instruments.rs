@@ -8,17 +8,17 @@ pub(super) fn record_fsync(kind: &'static str, took: Duration) {
     metrics::histogram!("kaiwa_storage_fsync_duration_seconds", "kind" => kind).record(took.as_secs_f64());
 }
 
-/// Records the time from a call to `append` until its callback.
+/// Records the latency of a log append, from the call until the entries are on disk.
 pub(super) fn record_append(took: Duration) {
     metrics::histogram!("kaiwa_storage_append_duration_seconds").record(took.as_secs_f64());
 }
 
-/// Counts a failed operation, labeled with its I/O error kind.
+/// Increments the storage error counter, labeled with the operation and the I/O error kind.
 pub(super) fn failed(op: &'static str, error: &io::Error) {
     metrics::counter!("kaiwa_storage_errors_total", "op" => op, "kind" => error.kind().to_string()).increment(1);
 }
 
-/// Counts detected corruption. `file` is `log`, `kv` or `snapshot`.
+/// Increments the counter of detected data corruption. `file` is `log`, `kv` or `snapshot`.
 pub(super) fn corruption(file: &'static str) {
     metrics::counter!("kaiwa_storage_corruptions_total", "file" => file).increment(1);
 }

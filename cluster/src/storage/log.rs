@@ -100,7 +100,8 @@ impl Drop for FlushDone {
 }
 
 impl Shared {
-    /// Wakes blocked appends and runs the waiters' callbacks.
+    /// Reports the result of a flush to the callback of each write in `waiters`. Also wakes appends that are blocked by
+    /// the limit on unflushed bytes.
     fn settle(&self, waiters: Vec<Waiter>, result: Result<(), &io::Error>) {
         let bytes: usize = waiters.iter().map(|waiter| waiter.bytes).sum();
         *self.unflushed_bytes.lock() -= bytes;
@@ -113,7 +114,7 @@ impl Shared {
         }
     }
 
-    /// Stops the log permanently and fails all waiters. May be called with `inner` locked.
+    /// Marks the log as failed and reports the error to all pending writes. May be called with `inner` locked.
     fn fail(&self, waiters: Vec<Waiter>, error: &io::Error) {
         instruments::failed("log_flush", error);
         tracing::error!(%error, "the Raft log failed and rejects writes until it is reopened");
@@ -133,7 +134,7 @@ impl Shared {
         }
     }
 
-    /// Submits the buffered records to the writer thread, along with the callbacks of all waiters.
+    /// Asks the writer thread to flush the buffered records, and to call back every pending write when it finishes.
     fn flush(self: &Arc<Self>, inner: &mut Inner) -> io::Result<()> {
         let waiters = std::mem::take(&mut *self.waiting.lock());
         let done = FlushDone {
@@ -254,8 +255,8 @@ impl WalLog {
         Ok(())
     }
 
-    /// Stops the log unless the error is `InvalidInput`. A rejected change has no effect, but any other error leaves
-    /// the log's state unknown.
+    /// Marks the log as failed unless the error is `InvalidInput`. A rejected change has no effect, but any other error
+    /// leaves the log's state unknown.
     fn stop_unless_refused(&self, error: &io::Error) {
         if error.kind() != io::ErrorKind::InvalidInput {
             self.shared.fail(Vec::new(), error);
@@ -401,8 +402,8 @@ impl LogEngine for WalLog {
         })
     }
 
-    /// Saves the commit position with the next flush. A position that is not in this log is ignored, so the saved
-    /// position never exceeds the readable entries.
+    /// Saves the position of the last committed entry with the next flush. Ignores a position that is not in this log,
+    /// so the saved position never points past the end of the log.
     fn save_committed(&self, position: Option<LogPosition>) -> io::Result<()> {
         let Some(position) = position else { return Ok(()) };
         let mut inner = self.shared.inner.write();
@@ -439,8 +440,8 @@ impl LogEngine for WalLog {
         })
     }
 
-    /// Pads the current file with state records, because `raft-log` only rotates a full file. The padding is written in
-    /// small steps, since appends wait behind it.
+    /// Forces the log to start a new file by padding the current one, because `raft-log` only rotates a full file. The
+    /// padding is written in small steps to avoid delaying appends.
     fn begin_file(&self) -> io::Result<()> {
         let newest = || self.with_log(|log| Ok(log.stat().open_chunk.chunk_id));
         let before = newest()?;

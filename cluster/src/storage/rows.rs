@@ -49,8 +49,8 @@ pub struct SledRows {
 
 /// The result of opening the row store.
 ///
-/// The caller must also compare [`RowStore::durable_index`] with each shard's newest snapshot. A lower index means that
-/// the node stopped before a rebuild finished, and that the snapshot must be quarantined too.
+/// The caller must also compare [`RowStore::durable_index`] with the index of each shard's newest snapshot. If the
+/// store is behind, the node stopped while rebuilding its rows, and the snapshot must be quarantined too.
 pub enum RowsOpened {
     /// The store is intact or newly created.
     Ready(SledRows),
@@ -74,7 +74,7 @@ struct Shared {
     queue: Mutex<Queue>,
     /// Signals that the writer has work or should stop.
     work: Condvar,
-    /// Signals that the writer should stop waiting for more rows.
+    /// Tells the writer thread to write the current batch now instead of waiting for more rows.
     hurry: Condvar,
     /// Signals that the writer finished a batch or failed.
     written: Condvar,
@@ -86,7 +86,7 @@ struct Shared {
 
 #[derive(Default)]
 struct Queue {
-    /// The batch that receives the next write.
+    /// The batch that is being filled with new writes.
     open: WriteBatch,
     /// Complete batches, oldest first. Each remains here until it is written to sled.
     closed: VecDeque<Arc<WriteBatch>>,
@@ -138,8 +138,8 @@ impl Found<'_> {
         Ok(())
     }
 
-    /// Returns a function that merges the sorted rows of one source and returns whether more are needed. Sources must
-    /// be visited newest first.
+    /// Returns a callback that adds rows from one source (a pending batch or sled) in key order. The callback returns
+    /// `false` once it has enough rows. Visit the newest source first, because the first value for a key wins.
     fn taker(&mut self) -> impl FnMut(&[u8], &[u8]) -> io::Result<bool> {
         let mut present = 0;
         move |key, stored| {
@@ -163,7 +163,8 @@ struct SyncState {
 }
 
 impl Shared {
-    /// Stops the store, wakes all waiters, and returns the first error.
+    /// Marks the store as failed and wakes all blocked callers. Returns the store's first error, which may be older
+    /// than `error`.
     fn fail(&self, op: &'static str, error: &io::Error) -> io::Error {
         instruments::failed(op, error);
         if error.kind() == io::ErrorKind::InvalidData {
@@ -179,15 +180,15 @@ impl Shared {
         first
     }
 
-    /// Runs a sled operation. An error or a panic stops the store.
+    /// Runs a sled operation. If it fails or panics, the store rejects all further requests.
     fn with_sled<T>(&self, op: &'static str, act: impl FnOnce(&sled::Db) -> sled::Result<T>) -> io::Result<T> {
         self.fail_stop.check()?;
         let result = run_sled(|| act(&self.db));
         result.map_err(|error| self.fail(op, &error))
     }
 
-    /// Queues a write, blocking while the queue is full. A write whose index is already queued is skipped. Imported
-    /// rows have no index.
+    /// Queues a write for the writer thread, blocking while the queue is full. Skips the write if the shard has already
+    /// queued the log index `index` or a later one. Pass `None` for imported rows.
     fn enqueue(&self, shard: ShardId, index: Option<u64>, put: impl FnOnce(&mut WriteBatch)) -> io::Result<()> {
         let mut queue = self.queue.lock();
         self.fail_stop.check()?;
@@ -288,8 +289,8 @@ impl Shared {
         Ok(found.rows.into_values().next())
     }
 
-    /// Scans the pending batches. Call this before reading sled, because a batch is released only after it is stored
-    /// there.
+    /// Scans the write batches that are still queued in memory. Call this before reading sled, or a batch that moves to
+    /// sled in between could be missed.
     fn scan_pending<'a>(&self, from: &'a [u8], until: &'a [u8], limit: usize) -> io::Result<Found<'a>> {
         let rows = BTreeMap::new();
         let mut found = Found {
@@ -307,7 +308,7 @@ impl Shared {
         Ok(found)
     }
 
-    /// Adds the matching rows from sled to `found`.
+    /// Reads the key range of `found` from sled and merges those rows into it.
     fn add_written(&self, op: &'static str, found: &mut Found<'_>) -> io::Result<()> {
         let (from, until) = (found.from, found.until);
         let mut take = found.taker();

@@ -37,7 +37,7 @@ pub(super) fn row_key(shard: ShardId, table: u8, key: &[u8]) -> Vec<u8> {
     row_key
 }
 
-/// Replaces the content of the buffer `room` with a row's full key: shard, table and `key`.
+/// Writes a row's full key (shard, table and `key`) into the buffer `room`, replacing its content.
 pub(super) fn put_row_key(room: &mut Vec<u8>, shard: ShardId, table: u8, key: &[u8]) {
     room.clear();
     room.extend_from_slice(&applied_key(shard));
@@ -45,7 +45,7 @@ pub(super) fn put_row_key(room: &mut Vec<u8>, shard: ShardId, table: u8, key: &[
     room.extend_from_slice(key);
 }
 
-/// Returns the first key after those of `shard`, or `None` for the highest shard ID.
+/// Returns the exclusive upper bound of the keys in `shard`, or `None` for the highest shard ID.
 pub(super) fn shard_end(shard: ShardId) -> Option<[u8; 4]> {
     shard.0.checked_add(1).map(u32::to_be_bytes)
 }
@@ -126,7 +126,8 @@ pub(super) fn stored_row(shard: ShardId, index: u64, row: &Row) -> io::Result<(V
     Ok((row_key(shard, row.table, &row.key), [&head, value].concat()))
 }
 
-/// Returns a row's stored value as the encoded log index and the payload.
+/// Returns the two parts of a row's stored value: the encoded log index and the payload. A deleted row has a flag in
+/// the index and an empty payload.
 pub(super) fn stored_parts(index: u64, row: &Row) -> ([u8; 8], &[u8]) {
     match &row.value {
         Some(value) => (index.to_be_bytes(), value),
@@ -134,8 +135,8 @@ pub(super) fn stored_parts(index: u64, row: &Row) -> ([u8; 8], &[u8]) {
     }
 }
 
-/// Checks a row against the size limits and, if its table packs consecutive rows into one value, against that table's
-/// restrictions.
+/// Checks that a row is within the size limits. A row in an append-only table must also have a value and a sequence
+/// number.
 pub(super) fn check(row: &Row) -> io::Result<()> {
     let value_len = row.value.as_ref().map_or(0, |value| value.len());
     if value_len > limits::ROW_VALUE_MAX_BYTES || row.key.len() > limits::ROW_KEY_MAX_BYTES {
@@ -204,7 +205,8 @@ impl ExportPage {
         self.bytes.len()
     }
 
-    /// Adds a row, given its full key, if it was written within the page's range of log indexes.
+    /// Adds a row to the export page if the log index that wrote it is in the exported range. `key` includes the shard
+    /// and table.
     pub(super) fn offer(&mut self, key: &[u8], stored: &[u8]) -> io::Result<()> {
         let (index, value) = read_row(stored)?;
         // A full export needs no tombstones.
@@ -228,7 +230,8 @@ impl ExportPage {
     }
 }
 
-/// Filters an [`ExportPage`], keeping the rows for whose table and key `is_wanted` returns `true`.
+/// Returns a copy of an encoded [`ExportPage`] with only the rows that `is_wanted` accepts. The predicate receives each
+/// row's table and key.
 pub(crate) fn rows_that(shard: ShardId, exported: &[u8], is_wanted: impl Fn(u8, &[u8]) -> bool) -> io::Result<Vec<u8>> {
     let mut page = ExportPage::new(0, u64::MAX);
     for (key, stored) in read_export(shard, exported)? {
@@ -239,7 +242,7 @@ pub(crate) fn rows_that(shard: ShardId, exported: &[u8], is_wanted: impl Fn(u8, 
     Ok(page.finish())
 }
 
-/// Verifies an [`ExportPage`] and returns its rows as full keys for `shard` and stored values.
+/// Verifies and decodes an [`ExportPage`]. Returns each row's key, prefixed with `shard`, and its stored value.
 pub(super) fn read_export(shard: ShardId, exported: &[u8]) -> io::Result<Vec<(Vec<u8>, Vec<u8>)>> {
     let (body, checksum) = exported
         .split_last_chunk::<8>()

@@ -57,7 +57,7 @@ struct Disk {
     random: SmallRng,
     /// The number of crashes so far. A log or row store that was opened before the latest crash is invalid.
     lives: u64,
-    /// Whether flushes fail. A failed flush stops the log or row store that requested it.
+    /// Whether flushes fail. After a failed flush, the affected log or row store rejects further writes.
     fail_flushes: bool,
     /// Whether the disk is full.
     full: bool,
@@ -110,8 +110,8 @@ impl SimulatedDisk {
         SimulatedRows::open(self.disk.clone())
     }
 
-    /// Simulates a power failure that loses all unflushed data. Engines opened earlier return errors and never run
-    /// their pending callbacks.
+    /// Simulates a power failure that loses all unflushed data. Logs and row stores that were opened earlier return
+    /// errors and never run their pending callbacks.
     pub fn crash(&self) {
         self.crash_keeping(|_, _| 0);
     }
@@ -138,12 +138,12 @@ impl SimulatedDisk {
         rows.crash(|waiting| kept(random, waiting));
     }
 
-    /// Sets whether flushes fail. A log whose flush failed stays stopped until the next crash.
+    /// Sets whether flushes fail. After a failed flush, a log rejects writes until the next simulated crash.
     pub fn fail_flushes(&self, fail: bool) {
         self.disk.lock().fail_flushes = fail;
     }
 
-    /// Sets whether the disk is full. A log that hits a full disk stays stopped until the next crash.
+    /// Sets whether the disk is full. After running out of space, a log rejects writes until the next simulated crash.
     pub fn fill(&self, full: bool) {
         self.disk.lock().full = full;
     }

@@ -99,17 +99,18 @@ impl SnapshotStore {
         Ok(Self { inner: Arc::new(inner) })
     }
 
-    /// Returns the newest published snapshot, if any.
+    /// Returns the newest complete snapshot on disk, if any.
     pub fn latest(&self) -> Option<SnapshotInfo> {
         self.inner.published.lock().last().cloned()
     }
 
-    /// Writes a snapshot and blocks until it is durable. The rows up to its position must already be durable.
+    /// Writes a snapshot and blocks until it is durable. The row store must already be durable up to the snapshot's log
+    /// position.
     ///
     /// # Errors
     ///
-    /// Returns an error if `state` or an I/O operation fails. Once the final sync or rename has failed, every later
-    /// call fails too.
+    /// Returns an error if the `state` callback or an I/O operation fails. Once the final sync or rename has failed,
+    /// every later call fails too.
     pub fn publish(&self, meta: SnapshotMeta, state: SnapshotWriter) -> io::Result<SnapshotInfo> {
         self.inner.fail_stop.check()?;
         let result = self.write(meta, state);
@@ -199,8 +200,8 @@ impl SnapshotStore {
         }
     }
 
-    /// Renames every snapshot so that it is no longer used. Call this when the rows that the snapshots depend on are
-    /// lost.
+    /// Renames every snapshot file so that it is no longer used. Call this when the row store is lost, because a
+    /// snapshot is incomplete without its rows.
     ///
     /// # Errors
     ///
@@ -329,7 +330,7 @@ impl SnapshotReceiver {
     }
 }
 
-/// An unpublished snapshot file, which is deleted on drop.
+/// A temporary snapshot file that is still being written or received. It is deleted on drop unless it was completed.
 struct Partial {
     inner: Arc<Inner>,
     file: File,
@@ -392,7 +393,8 @@ fn quarantine(path: &Path, error: &io::Error) -> io::Result<()> {
     sync_dir(path.parent().unwrap_or(Path::new(".")))
 }
 
-/// Deletes partial files and reads the headers of the published snapshots. Files with damaged headers are quarantined.
+/// Lists the complete snapshots in `dir` by reading their headers. Deletes leftover temporary files and quarantines
+/// snapshots with a damaged header.
 fn find_published(dir: &Path, shard: ShardId) -> io::Result<Vec<SnapshotInfo>> {
     let mut published = Vec::new();
     for entry in fs::read_dir(dir)? {

@@ -20,7 +20,8 @@ use crate::transport::NodeId;
 
 const AUTHORITY_DAYS: i64 = 3_650;
 const NODE_DAYS: i64 = 730;
-/// How far the start of a certificate's validity is moved back, to tolerate nodes whose clocks are behind.
+/// How far to backdate the start of a certificate's validity period. This lets nodes with a slow clock accept a new
+/// certificate.
 const BACKDATED: Duration = Duration::DAY;
 const KEY_MODE: u32 = 0o600;
 const CERTIFICATE_MODE: u32 = 0o644;

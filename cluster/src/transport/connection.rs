@@ -17,8 +17,8 @@ use super::tls::TlsContext;
 use crate::transport::{NodeId, PeerAddress, Purpose};
 use crate::version::UNRECORDED;
 
-/// The prefix of the message with which old builds (data format [`UNRECORDED`]) reject a handshake from a build with a
-/// different format.
+/// The start of the error message that old builds send when they reject a handshake because of a data format mismatch.
+/// These builds use format [`UNRECORDED`].
 const UNRECORDED_REFUSAL: &[u8] = b"the peer speaks protocols";
 
 /// The timeouts and retry intervals of a link to a peer.
@@ -28,16 +28,16 @@ pub(super) struct LinkTimeouts {
     pub handshake: Duration,
     /// The interval between liveness checks. The connecting side sends a ping on every other check.
     pub tick: Duration,
-    /// The number of liveness checks without data from the peer after which the connection is closed.
+    /// The connection is closed after this many consecutive liveness checks without data from the peer.
     ///
-    /// Checks are counted instead of elapsed time so that a process that was suspended does not consider its peers
-    /// dead.
+    /// Counting checks instead of elapsed time prevents a suspended process from declaring its peers dead when it
+    /// resumes.
     pub silent_ticks: u32,
     /// The initial delay between connection attempts.
     pub backoff_min: Duration,
     /// The maximum delay between connection attempts.
     pub backoff_max: Duration,
-    /// How long a closing connection waits for its last frames to be exchanged.
+    /// How long a graceful close waits to send the remaining frames and for the peer to disconnect.
     pub farewell: Duration,
 }
 
@@ -61,8 +61,8 @@ impl Default for LinkTimeouts {
     }
 }
 
-/// The local node's identity as presented in handshakes, with its admission list, TLS settings and socket
-/// implementation.
+/// What the local node needs to perform handshakes: its IDs, the nodes allowed to connect, its TLS settings and the
+/// socket implementation.
 pub(super) struct Identity {
     pub node: NodeId,
     pub format: u16,
@@ -111,8 +111,7 @@ impl Identity {
         }
     }
 
-    /// Returns whether a peer's cluster ID is compatible with the local one, which means that they are equal or either
-    /// is unset.
+    /// Returns `true` if the peer's cluster ID equals the local one, or if either ID is not set yet.
     pub(super) fn same_cluster(&self, theirs: Option<[u8; 16]>) -> bool {
         match (*self.cluster.read(), theirs) {
             (Some(ours), Some(theirs)) => ours == theirs,
@@ -121,7 +120,7 @@ impl Identity {
     }
 }
 
-/// A connection on which both sides have exchanged hello frames.
+/// A connection to a peer that has completed the handshake.
 pub(super) struct Connection {
     pub reader: FrameReader<ReadHalf>,
     pub writer: WriteHalf,
@@ -221,7 +220,7 @@ async fn connect(sockets: &dyn Sockets, to: &PeerAddress) -> std::io::Result<Box
     Err(last)
 }
 
-/// Performs the handshake on an inbound connection. A peer whose hello is rejected is sent the reason.
+/// Performs the handshake on an inbound connection. If the peer is rejected, sends it the reason before closing.
 pub(super) async fn accept(
     identity: &Identity,
     times: &LinkTimeouts,
@@ -342,7 +341,7 @@ fn split(stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static) -> (ReadH
     (Box::new(reader), Box::new(writer))
 }
 
-/// Returns the counter of bytes transferred on links of this purpose. `direction` is `in` or `out`.
+/// Returns the metric that counts the bytes transferred for one kind of traffic. `direction` is `in` or `out`.
 pub(super) fn byte_counter(purpose: Purpose, direction: &'static str) -> Counter {
     counter!("kaiwa_link_bytes_total", "purpose" => purpose.name(), "direction" => direction)
 }

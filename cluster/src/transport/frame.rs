@@ -21,14 +21,15 @@ pub(super) const SCHEMA: u16 = 1;
 /// The size of a frame header in bytes, including the length prefix.
 pub(super) const HEADER_BYTES: usize = 18;
 const MAGIC: [u8; 8] = *b"kaiwalnk";
-/// The purpose value of a probe connection, which is closed right after the handshake.
+/// The value of the handshake's `purpose` field for a probe. A probe only tests that the peer is reachable, and
+/// disconnects after the handshake.
 pub(super) const PURPOSE_PROBE: u8 = 255;
-/// The number of bytes reserved when the read buffer grows after the handshake.
+/// The number of bytes to reserve each time the read buffer grows. Applies only after the handshake.
 const READ_BYTES: usize = 64 << 10;
 /// The read buffer grows when its spare capacity falls below this many bytes.
 const READ_SPARE_MIN: usize = 4 << 10;
-/// The size in bytes of the largest frame body that is copied out of the read buffer. Larger bodies share the buffer's
-/// allocation.
+/// Frame bodies up to this size in bytes are copied, so that keeping one does not keep the whole read buffer allocated.
+/// Larger bodies share the buffer.
 const COPY_MAX_BYTES: usize = 16 << 10;
 
 /// The type of a frame. The numeric values are part of the wire format and must never change.
@@ -102,7 +103,8 @@ pub(super) struct Frame {
 }
 
 impl Frame {
-    /// Creates a frame with `kind` 0, for replies and the transport's own control messages.
+    /// Creates a reply or a transport control frame, such as a ping. These frames have no application message type, so
+    /// `kind` is 0.
     pub(super) fn control(frame_type: FrameType, call: u64, body: impl Into<Bytes>) -> Self {
         Self {
             frame_type,
@@ -137,7 +139,8 @@ impl Frame {
     }
 }
 
-/// Decodes frames from a byte stream. Each returned body retains memory in proportion to its own size.
+/// Decodes frames from a byte stream. Small bodies are copied, so that keeping one does not keep the whole read buffer
+/// allocated.
 pub(super) struct FrameReader<R> {
     reader: R,
     buffer: BytesMut,
@@ -154,7 +157,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         }
     }
 
-    /// Raises the body size limit to [`FRAME_MAX_BYTES`], once the handshake has succeeded.
+    /// Raises the limit on frame bodies to [`FRAME_MAX_BYTES`]. Call this after the handshake has succeeded.
     pub(super) fn trust(&mut self) {
         self.body_max = FRAME_MAX_BYTES;
     }
@@ -241,7 +244,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
     }
 }
 
-/// Decodes `bytes` for fuzzing and returns the body of each frame before the first invalid one.
+/// Decodes frames from `bytes` until one is invalid, and returns their bodies. Used by the fuzzer.
 #[cfg(feature = "fuzz")]
 pub(crate) async fn read_all(bytes: &[u8], is_trusted: bool) -> Vec<Bytes> {
     let (mut reader, mut bodies) = (FrameReader::new(bytes), Vec::new());
@@ -275,8 +278,8 @@ pub(super) enum HelloError {
     Body(#[from] codec::CodecError),
 }
 
-/// Returns the prefix of every handshake message: a magic number and the data format. Its layout never changes, so that
-/// any two builds can tell whether their formats differ.
+/// Returns the prefix of every handshake message: a magic number and the data format version. The layout never changes,
+/// so any two builds can detect a format mismatch.
 fn hello_prefix(format: u16) -> BytesMut {
     let mut body = BytesMut::new();
     body.put_slice(&MAGIC);
@@ -314,7 +317,7 @@ impl Hello {
     }
 }
 
-/// Returns the purpose with the given wire value, or `None` if the value is unknown.
+/// Decodes the kind of traffic that a handshake announces. Returns `None` if the value is unknown.
 pub(super) fn purpose_from_u8(number: u8) -> Option<Purpose> {
     Purpose::ALL.into_iter().find(|purpose| *purpose as u8 == number)
 }

@@ -1,11 +1,11 @@
 //! Limits the number of concurrent inbound handshakes.
 //!
-//! Connections from the addresses of cluster members have their own pool of slots, and all other connections share a
-//! second pool. When a pool is full, its oldest handshake is canceled.
+//! One limit applies to connections from the addresses of cluster members, and a separate limit to all other
+//! connections. When a limit is reached, the oldest handshake under it is canceled.
 //!
-//! A member completes its handshake within milliseconds, while an idle connection holds a slot until it times out.
-//! Because the newest connection always gets a slot, a member can connect even from an unknown address, for example
-//! through NAT, on another interface or after a DNS change. That address is then remembered as a member's.
+//! A member completes its handshake within milliseconds, while an idle connection stays until it times out. Because the
+//! newest connection is never turned away, a member can connect even from an unknown address, for example through NAT.
+//! That address is then remembered as a member's.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -30,11 +30,12 @@ struct KnownPeers {
     nodes: BTreeSet<NodeId>,
     /// The IP addresses that members advertise.
     told: BTreeSet<IpAddr>,
-    /// IP addresses that members do not advertise but from which they have completed a handshake.
+    /// Additional IP addresses that members have connected from, for example through NAT. An address is added after a
+    /// successful handshake.
     seen: BTreeMap<IpAddr, NodeId>,
 }
 
-/// A pool of handshakes in progress, ordered from oldest to newest.
+/// The handshakes in progress that share one concurrency limit, ordered from oldest to newest.
 #[derive(Default)]
 struct Slots {
     next: u64,

@@ -205,7 +205,7 @@ impl Inbound {
         })
     }
 
-    /// Closes connections from nodes that belong to a different cluster or are no longer admitted.
+    /// Closes connections from nodes that belong to a different cluster or are no longer allowed to connect.
     pub(super) fn disconnect_foreign(&self) {
         for ((node, _), open) in &*self.open.lock() {
             if !self.identity.same_cluster(open.cluster) || !self.identity.admits(*node) {

@@ -1,4 +1,5 @@
-//! An outbound link to one peer for one purpose. It carries this node's calls and their replies.
+//! An outbound connection to one peer for one kind of traffic. It carries this node's calls and their replies, and
+//! reconnects automatically.
 //!
 //! ```text
 //!   down(reason) ──connect──► up ──error, timeout, goodbye──► down ──backoff──► …
@@ -54,7 +55,7 @@ enum End {
     Release,
 }
 
-/// An outbound link to one peer for one purpose, which reconnects automatically.
+/// An outbound connection to one peer for one kind of traffic. It reconnects automatically.
 pub(super) struct Link {
     peer: NodeId,
     purpose: Purpose,
@@ -65,8 +66,8 @@ pub(super) struct Link {
     pub(super) release: CancellationToken,
 }
 
-/// Returns the counter of a link's failed connection attempts. New links initialize it to 0, so that alerts can detect
-/// the first increase.
+/// Returns the metric that counts failed attempts to connect to `peer`. It is initialized to 0 when the link is
+/// created, so that alerts can detect the first increase.
 fn connect_failures(peer: NodeId, purpose: Purpose) -> metrics::Counter {
     counter!("kaiwa_link_connect_failures_total", "peer" => peer.to_string(), "purpose" => purpose.name())
 }
@@ -269,8 +270,8 @@ impl Link {
         );
     }
 
-    /// Runs one connection until it ends and emits its `Up` and `Down` events. Returns `false` if the link was shut
-    /// down and must not reconnect.
+    /// Serves one established connection until it ends, emitting an `Up` event before and a `Down` event after. Returns
+    /// `false` if the link was shut down and must not reconnect.
     async fn live(
         self: &Arc<Self>,
         connection: Connection,
@@ -408,7 +409,7 @@ impl Link {
     }
 }
 
-/// Sends a ping to the peer on every other liveness check and records the round-trip time.
+/// Sends periodic pings to the peer and records their round-trip time.
 struct Pings {
     sent: u64,
     sent_at: Instant,

@@ -12,8 +12,8 @@ use super::frame::{Frame, HEADER_BYTES};
 
 /// The number of bytes that the writer dequeues per batch. The last frame of a batch may exceed it.
 const ROUND_BYTES: usize = 256 << 10;
-/// The size in bytes of the largest frame body that is copied into the write buffer. Larger bodies are written
-/// directly.
+/// Frame bodies up to this size in bytes are copied into the write buffer. Larger bodies are written directly to the
+/// connection.
 const COPY_MAX_BYTES: usize = 16 << 10;
 
 /// The reason a frame could not be queued for sending.
@@ -71,8 +71,8 @@ impl Outbox {
         Ok(())
     }
 
-    /// Puts a ping or pong at the front of the queue, so that a backlog is not mistaken for a dead peer. Replaces the
-    /// frame at the front if it has the same type.
+    /// Puts a ping or pong at the front of the queue, so that a long queue does not make the connection look dead. If
+    /// the first frame has the same type, it is replaced.
     pub(super) fn push_urgent(&self, frame: Frame) {
         let mut waiting = self.waiting.lock();
         if waiting.closed {
@@ -172,7 +172,7 @@ impl Outbox {
     }
 }
 
-/// The size in bytes at which the write buffer is written to the connection.
+/// The write buffer is sent to the connection once it holds this many bytes.
 const READY_BYTES: usize = 64 << 10;
 
 const _: () = assert!(COPY_MAX_BYTES + HEADER_BYTES < READY_BYTES);

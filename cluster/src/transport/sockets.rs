@@ -46,7 +46,7 @@ pub trait Listener: Send + Sync + 'static {
 
 /// A network implementation that creates listeners and outbound connections.
 pub trait Sockets: Send + Sync + 'static {
-    /// Binds a listener to `at`. Connections are no longer refused once this returns. Must be called within a Tokio
+    /// Binds a listener to the address `at`. Peers can connect as soon as this returns. Must be called within a Tokio
     /// runtime.
     ///
     /// # Errors
@@ -125,7 +125,8 @@ impl Listener for TcpListener {
 }
 
 impl Socket for TcpStream {
-    /// Also enables TCP keepalive, so that the kernel detects dead peers independently of the transport's pings.
+    /// Sets the socket options, including TCP keepalive. Keepalive lets the kernel detect dead peers independently of
+    /// the transport's pings.
     fn configure(&self, dead_after: Duration) -> io::Result<()> {
         self.set_nodelay(true)?;
         let socket = socket2::SockRef::from(self);

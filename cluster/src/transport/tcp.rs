@@ -47,7 +47,7 @@ pub enum StartError {
 pub struct LateHandler(OnceLock<SharedHandler>);
 
 impl LateHandler {
-    /// Creates a handler that has no target yet.
+    /// Creates a forwarding handler with no target. Calls fail until `bind` sets one.
     pub fn new() -> Arc<Self> {
         Arc::default()
     }

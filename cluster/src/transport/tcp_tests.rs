@@ -18,7 +18,7 @@ use crate::transport::{
     CallError, Caller, Handler, LinkEvent, NodeId, PeerAddress, Purpose, Reply, SharedHandler, Transport,
 };
 
-/// The longest time that a test waits for any one thing.
+/// How long a test waits for an expected event or reply before it fails.
 pub(super) const TIMEOUT: Duration = Duration::from_secs(20);
 pub(super) const FORMAT: u16 = 2;
 pub(super) const ECHO: u16 = 1000;
@@ -28,7 +28,8 @@ const LET_FALL: u16 = 1002;
 pub(super) const ONE: NodeId = NodeId(1);
 pub(super) const TWO: NodeId = NodeId(2);
 
-/// A handler that records each frame and, depending on its kind, echoes, holds or drops the call.
+/// A handler that records every frame it receives. Depending on the frame's kind, it echoes a call, leaves it
+/// unanswered or drops it.
 #[derive(Default)]
 pub(super) struct Recorder {
     pub came: Mutex<Vec<(Caller, u16, Bytes)>>,

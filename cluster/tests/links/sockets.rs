@@ -25,8 +25,8 @@ impl Sockets for SimulatedSockets {
         Ok(Box::new(Accepting(listener)))
     }
 
-    /// Connects to `to`. turmoil reports a lost SYN as a refused connection, so this hangs instead, like real TCP, if
-    /// the peer is running.
+    /// Connects to `to`. If the attempt fails while the peer is running, it hangs, as real TCP does when a SYN is lost.
+    /// turmoil would report a refused connection instead.
     fn connect(&self, to: SocketAddr) -> BoxFuture<'static, io::Result<Box<dyn Socket>>> {
         let truth = self.0.clone();
         async move {

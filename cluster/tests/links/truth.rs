@@ -119,7 +119,8 @@ impl Truth {
         (life.is_dead, life.last_dead) = (false, now);
     }
 
-    /// Records that a node's process started, and returns its new incarnation number.
+    /// Records that a node's process started. Returns a number that identifies this run of the process (its
+    /// incarnation).
     pub(super) fn begins(&self, node: u64) -> u64 {
         let mut state = self.0.lock();
         let life = state.lives.entry(node).or_default();
@@ -153,7 +154,8 @@ impl Truth {
         });
     }
 
-    /// Records the result of a call, and checks its duration, its reply and whether a refusal was justified.
+    /// Records the result of a call and checks it. The call must end by its deadline, a reply must echo the request,
+    /// and only a recently stopped peer may refuse the connection.
     pub(super) fn ended(
         &self,
         from: u64,
@@ -217,8 +219,8 @@ impl Truth {
         });
     }
 
-    /// Records how many frames a flooded link accepted (`taken`), and checks that number against the queue limit
-    /// (`most`).
+    /// Checks that a link's send queue stayed within its limit during a burst of frames. `taken` is the number of
+    /// frames queued, and `most` is the limit.
     pub(super) fn flooded(&self, from: u64, taken: usize, most: usize) {
         let state = &mut *self.0.lock();
         state.note("flooded", &[from, taken as u64]);
@@ -231,8 +233,7 @@ impl Truth {
         self.0.lock().note("busy", &[]);
     }
 
-    /// Checks that every node has recently received a reply from every other node. `lately` is how far before `now` the
-    /// reply may be.
+    /// Checks that every node received a reply from every other node within the duration `lately` before `now`.
     pub(super) fn demand_service(&self, lately: Duration, now: Duration) {
         let state = &mut *self.0.lock();
         for from in super::NODES {

@@ -11,7 +11,7 @@ use cluster::storage::rows::{RowsOpened, SledRows};
 use cluster::storage::snapshot::{SnapshotMeta, SnapshotStore};
 use cluster::storage::{self, LogEngine, LogPosition, OnFlushed, RowStore};
 
-/// The environment variables that set a child's role, its data directory and its write size (`small` or `large`).
+/// The environment variable that selects what a child process does, such as `write-log` or `read-rows`.
 pub(super) const ROLE: &str = "KAIWA_POWER_CUT_ROLE";
 pub(super) const DIR: &str = "KAIWA_POWER_CUT_FOLDER";
 pub(super) const SIZES: &str = "KAIWA_POWER_CUT_SIZES";
@@ -29,7 +29,8 @@ pub(super) fn play(role: &str, dir: &Path) {
     }
 }
 
-/// Prints an acknowledged or recovered number for the parent process. Panics if stdout is closed.
+/// Reports a write that was acknowledged or found on disk by printing a line for the parent process. Panics if stdout
+/// is closed.
 fn say(kind: &str, number: u64) {
     let mut output = io::stdout().lock();
     writeln!(output, "{MARK} {kind} {number}")

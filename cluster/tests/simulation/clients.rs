@@ -34,8 +34,8 @@ impl World {
         }
     }
 
-    /// Proposes a new command and returns whether it was acknowledged. A response from a node that has crashed in the
-    /// meantime counts as an unknown outcome.
+    /// Proposes a new command and returns whether it was acknowledged. If the node crashed during the call, its
+    /// response is ignored and the outcome is recorded as unknown.
     pub(super) async fn propose(&self, life: &Life, client: u64) -> bool {
         let command = self.next_command.fetch_add(1, Ordering::Relaxed) << 8 | client;
         self.oracle.proposes(command);

@@ -37,8 +37,8 @@ struct Files {
 pub(super) struct NodeFiles(Arc<Mutex<Files>>);
 
 impl NodeFiles {
-    /// Returns a handle to the files for one run of the node's process. Its operations fail once the process has
-    /// crashed, which clears the `lives` flag.
+    /// Returns a handle through which the node's current process accesses its files. The handle's operations fail after
+    /// a simulated crash clears the `lives` flag.
     pub(super) fn in_life(&self, lives: Arc<AtomicBool>, disk: SimulatedDisk, oracle: Oracle) -> LifeFiles {
         LifeFiles {
             files: self.clone(),

@@ -1,5 +1,5 @@
-//! Fault injection. Machine, network and membership faults follow three concurrent schedules, with random pauses
-//! between faults.
+//! Fault injection for the simulation. Three concurrent tasks inject machine, network and membership faults, with
+//! random pauses in between.
 
 mod machines;
 mod network;
@@ -13,7 +13,7 @@ use tokio::time::Instant;
 
 use super::world::{World, pause};
 
-/// The names of all faults. The simulation test fails if any of them fires too rarely.
+/// The names of all simulated faults. The simulation test fails if any of them occurs too rarely.
 pub(crate) const FAULTS: [&str; 27] = [
     "bridge",
     "clock drifts",

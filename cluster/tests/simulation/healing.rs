@@ -1,5 +1,5 @@
-//! The final phase of a run. The cluster must recover on its own, serve requests, converge and retain every
-//! acknowledged write.
+//! The final phase of a simulation run, after the faults stop. The cluster must recover on its own, serve requests,
+//! converge and retain every acknowledged write.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
@@ -13,9 +13,9 @@ use super::world::{SHARD, World, disk_behaviour};
 use cluster::status::ShardStatus;
 use cluster::transport::NodeId;
 
-/// The time within which the cluster must serve requests and converge after the faults end.
+/// How long the cluster has to serve requests again and bring all replicas up to date after the faults end.
 const WITHIN: Duration = Duration::from_secs(20);
-/// The time within which a membership change in progress must finish after the faults end.
+/// How long an unfinished membership change has to complete after the faults end.
 const CHANGES_WITHIN: Duration = Duration::from_secs(40);
 const AGAIN: Duration = Duration::from_millis(50);
 

@@ -1,7 +1,8 @@
 //! The invariants that the simulation checks. Each function takes observations and returns an error that describes any
 //! violation.
 //!
-//! The letter that prefixes a violation identifies the invariant, as in `chaos-tests/src/invariants`.
+//! A violation message starts with a letter that identifies the invariant, such as `A` for durability.
+//! `chaos-tests/src/invariants` uses the same letters.
 
 pub(super) mod agreement;
 pub(super) mod durability;

@@ -1,4 +1,5 @@
-//! The simulation's state machine, which stores every command and reports it to the oracle.
+//! The state machine that the simulation replicates. It stores every command and reports it to the invariant checker
+//! (the oracle).
 
 use std::collections::BTreeSet;
 use std::io::{self, Read};
@@ -17,7 +18,8 @@ const PADDING: usize = 2_200_000;
 pub(super) struct Ledger {
     node: u64,
     oracle: Oracle,
-    /// Whether the node's process is still running. After a crash, nothing more is reported to the oracle.
+    /// Whether the node's process is still running. After a simulated crash, the state machine stops reporting events
+    /// for invariant checks.
     lives: Arc<AtomicBool>,
     is_large: bool,
     commands: BTreeSet<CommandId>,

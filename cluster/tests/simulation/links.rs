@@ -59,7 +59,7 @@ struct Frame {
     reply: Option<oneshot::Sender<Bytes>>,
 }
 
-/// A simulated connection from one node to another for one purpose.
+/// A simulated connection that carries one kind of traffic from one node to another.
 #[derive(Clone)]
 struct Connection {
     number: u64,
@@ -70,7 +70,7 @@ struct Connection {
     is_doomed: bool,
 }
 
-/// Identifies a connection by its sender, receiver and purpose.
+/// Identifies a simulated connection by its sender, its receiver and the kind of traffic that it carries.
 #[derive(Clone, Copy)]
 struct Way {
     from: Caller,
@@ -141,7 +141,8 @@ impl Net {
         }
     }
 
-    /// Attaches a node to the network with a new incarnation number, and returns its links.
+    /// Connects a newly started node to the simulated network and returns its transport. Breaks any connections left
+    /// from the node's previous process.
     pub(super) fn join(&self, node: NodeId, handler: SharedHandler) -> SimulatedLinks {
         let mut state = self.state.lock();
         let incarnation = state.next_number();
@@ -312,7 +313,8 @@ impl Net {
         connection
     }
 
-    /// Schedules a connection that lost a frame to break after [`GIVEN_UP_AFTER`], unless it is replaced first.
+    /// Simulates a TCP timeout on a connection that lost a frame. The connection breaks after [`GIVEN_UP_AFTER`],
+    /// unless it has been replaced by then.
     fn doom(&self, way: Way) {
         let Way { from, to, purpose } = way;
         let key = (from.node, to, purpose);
@@ -439,7 +441,7 @@ fn take_one(counts: &mut BTreeMap<(NodeId, NodeId), u32>, way: (NodeId, NodeId))
     }
 }
 
-/// Holds a call's reply channel open until the caller gives up.
+/// Simulates a call that never gets a reply, by keeping its reply channel open until the caller gives up.
 async fn never(back: oneshot::Sender<Bytes>) {
     let mut back = back;
     back.closed().await;
@@ -451,8 +453,7 @@ impl State {
         self.numbers
     }
 
-    /// Returns whether two nodes can connect, which requires that no fault drops or stalls the frames in either
-    /// direction.
+    /// Returns whether two nodes can connect. They cannot if a fault drops or delays their frames in either direction.
     fn reaches(&self, from: NodeId, to: NodeId) -> bool {
         let stopped = |way| self.cut.contains_key(&way) || self.held.contains_key(&way);
         !stopped((from, to)) && !stopped((to, from))

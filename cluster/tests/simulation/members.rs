@@ -13,7 +13,7 @@ use cluster::transport::NodeId;
 
 /// The timeout for one attempt to add or remove a node.
 const ATTEMPT: Duration = Duration::from_secs(4);
-/// The size below which the cluster is never shrunk.
+/// The minimum cluster size. The simulation never shrinks the cluster below this many nodes.
 const FEWEST: usize = 3;
 
 struct State {
@@ -46,8 +46,8 @@ impl Members {
         state.wanted.iter().copied().filter(lives).collect()
     }
 
-    /// Returns whether a disk may be destroyed, which requires that no node replacement or membership change is
-    /// pending.
+    /// Returns whether the simulation may destroy a node's disk now. It may not while a node replacement or membership
+    /// change is pending.
     pub(super) fn may_lose_one(&self) -> bool {
         let state = self.0.lock();
         state.destroyed.is_none() && !state.changing

@@ -32,7 +32,7 @@ struct Seen {
     mirrors: BTreeMap<u64, Mirror>,
     /// The commands in each node's current state.
     states: BTreeMap<u64, BTreeSet<CommandId>>,
-    /// Each node's last applied index since its state was last restored.
+    /// Each node's last applied log index. A node's entry is removed when its state is restored.
     applied: BTreeMap<u64, u64>,
 }
 
@@ -70,7 +70,7 @@ impl Oracle {
         }
     }
 
-    /// Records the result of an invariant check that was made outside the oracle.
+    /// Records a violation if `verdict`, the result of a check that the caller made, is an error.
     pub(super) fn check(&self, verdict: CheckResult) {
         self.judge(&mut self.seen.lock(), verdict);
     }
@@ -110,7 +110,7 @@ impl Oracle {
         self.note(seen, &[3, command]);
     }
 
-    /// Records that a client was told that its command was definitely not proposed.
+    /// Records that a command was rejected with a definite error, which means that it must never be applied.
     pub(super) fn refused(&self, command: CommandId) {
         let seen = &mut *self.seen.lock();
         seen.report.refused += 1;
@@ -118,8 +118,8 @@ impl Oracle {
         self.judge(seen, verdict);
     }
 
-    /// Records that a replica applied a batch of commands. Checks that Raft's safety properties hold, that each command
-    /// came from a client and is applied once, and that the replicas agree.
+    /// Records that a replica applied a batch of commands, and checks the invariants. Each command must come from a
+    /// client and be applied only once. The replicas must agree, and Raft's safety properties must hold.
     pub(super) fn applied(&self, node: u64, index: u64, term: u64, digest: u64, commands: &[CommandId]) {
         let seen = &mut *self.seen.lock();
         self.note(seen, &[4, node, index, digest]);
@@ -247,7 +247,8 @@ impl Oracle {
         self.seen.lock().report.snapshots_received += 1;
     }
 
-    /// Captures the minimum state that a read starting now must observe.
+    /// Records which writes have been acknowledged or observed so far. Call this when a read starts, and pass the
+    /// result to `read_ends`.
     pub(super) fn read_begins(&self) -> Before {
         let seen = self.seen.lock();
         seen.reads.begin(&seen.acknowledged)

@@ -23,7 +23,8 @@ pub(crate) struct Settings {
     pub leader_restore: Option<bool>,
     /// The node whose wall clock runs ten seconds ahead of the others, if any.
     pub fast_clock: Option<u64>,
-    /// A leader stall to inject before clients and other faults start, if any.
+    /// An optional fault that freezes the leader or its links. It is injected before the clients and the other faults
+    /// start.
     pub stillness: Option<Stillness>,
 }
 
@@ -63,7 +64,7 @@ pub(crate) struct Report {
     pub acknowledged: u64,
     /// The number of commands whose outcome was unknown to the client.
     pub unknown: u64,
-    /// The number of commands reported as definitely not proposed.
+    /// The number of commands that were rejected with a definite error.
     pub refused: u64,
     /// The number of reads checked for linearizability.
     pub reads: u64,
@@ -77,8 +78,8 @@ pub(crate) struct Report {
     pub fired: BTreeMap<&'static str, u64>,
     /// The leader at the end of the run, if any.
     pub last_leader: Option<u64>,
-    /// The milliseconds from the start of [`Settings::stillness`] until another node became the leader, or `None` if
-    /// none did.
+    /// The failover time in milliseconds after the leader was stalled by [`Settings::stillness`]. `None` if no other
+    /// node became the leader.
     pub replaced_after_ms: Option<u64>,
 }
 

@@ -1,4 +1,5 @@
-//! An isolated fault in which the leader stalls while its connections stay open.
+//! A fault that stalls the leader while its connections stay open. It runs without other faults, to measure the
+//! failover time.
 
 use std::time::Duration;
 
@@ -7,12 +8,13 @@ use tokio::time::{Instant, sleep};
 use super::world::{SHARD, World};
 use cluster::transport::NodeId;
 
-/// Specifies which parts of the leader stall, and for how long.
+/// A simulated stall of the leader. It can pause the leader's Raft task, its links to followers, or both, for a given
+/// duration.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Stillness {
     /// Whether the leader's Raft core is paused, which stops its heartbeats.
     pub core: bool,
-    /// The number of followers whose links to the leader are stalled.
+    /// The number of followers that cannot exchange frames with the leader during the stall.
     pub links: usize,
     pub length: Duration,
 }

@@ -1,4 +1,4 @@
-//! A log wrapper that reports every change to the oracle.
+//! A Raft log wrapper that reports every change to the simulation's invariant checker (the oracle).
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::io;
@@ -40,7 +40,8 @@ fn mark((position, bytes): &(LogPosition, Bytes)) -> Mark {
     (position.index, position.term, hasher.finish())
 }
 
-/// Decodes a vote in the encoding of `raft/log.rs`: the schema, the leader ID and whether a quorum granted the vote.
+/// Decodes a Raft vote as written by `raft/log.rs`. The encoding holds a schema version, the term and leader ID, and
+/// whether a quorum granted the vote.
 fn read_vote(bytes: &[u8]) -> Option<SavedVote> {
     type Written = (u16, ((u64, Option<u64>), bool));
     let (_, ((term, node), committed)) = codec::decode::<Written>(bytes, 1_024).ok()?;

@@ -42,7 +42,7 @@ pub(super) struct Life {
     pub(super) shards: Shards,
     pub(super) lives: Arc<AtomicBool>,
     pub(super) gate: Gate,
-    /// Whether a disk fault was injected during this run, in which case the replica is allowed to stop.
+    /// Whether a disk fault was injected since the process started. If so, the replica is allowed to stop.
     pub(super) troubled: Arc<AtomicBool>,
 }
 
@@ -53,7 +53,7 @@ pub(super) struct Node {
     pub(super) life: Option<Life>,
     starting: bool,
     crashes: u64,
-    /// Whether the node's disk is being corrupted, which prevents other tasks from starting the node.
+    /// Whether a fault is currently corrupting the node's disk. The node cannot be started while this is set.
     pub(super) rots: bool,
 }
 
@@ -290,8 +290,8 @@ impl World {
     }
 }
 
-/// Mirrors the row store recovery in `environment/disk.rs`. Corrupt rows are quarantined together with the snapshots
-/// that depend on them, which fails if the log has been purged.
+/// Recovers a simulated node's row store at startup, as `environment/disk.rs` does for a real node. If rows are corrupt
+/// or missing, the snapshots are quarantined too. Fails if the rows cannot be rebuilt because the log has been purged.
 fn open_rows(disk: &SimulatedDisk, files: &NodeFiles) -> Result<(), StartError> {
     let lost = disk.quarantine_damaged_rows();
     let newest = files.set_damaged_aside(SHARD).map_or(0, |newest| newest.index);

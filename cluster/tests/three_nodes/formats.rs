@@ -1,4 +1,4 @@
-//! Builds with different data formats do not form a cluster.
+//! Tests that nodes cannot form a cluster if their builds use different data formats.
 
 use std::collections::BTreeMap;
 

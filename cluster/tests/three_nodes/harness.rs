@@ -34,8 +34,8 @@ pub(crate) struct Ledger {
     lacks_new_commands: bool,
 }
 
-/// Returns the oldest log format version that supports a test command. Always fails for the command `garbage`, and for
-/// commands that start with `new` if `lacks_new_commands` is set.
+/// Simulates decoding a test command, and returns the minimum log format version that it needs. The command `garbage`
+/// never decodes. Commands that start with `new` fail if `lacks_new_commands` is set.
 fn decode(command: &[u8], lacks_new_commands: bool) -> Result<u16, CodecError> {
     if command == b"garbage" || (lacks_new_commands && command.starts_with(b"new")) {
         return Err(CodecError::Malformed("unknown command".to_owned()));
@@ -43,7 +43,8 @@ fn decode(command: &[u8], lacks_new_commands: bool) -> Result<u16, CodecError> {
     Ok(if command == b"needs version 2" { 2 } else { 1 })
 }
 
-/// A fault injected into a replica's state machine when it applies its next batch, such as memory corruption.
+/// A fault, such as memory corruption, that a replica's state machine simulates when it applies its next batch of
+/// commands.
 #[derive(Clone, Copy)]
 pub(crate) enum Spoil {
     /// Corrupts the digest that the state machine reports.
@@ -142,9 +143,11 @@ pub(crate) fn free_address() -> SocketAddr {
 pub(crate) struct Node {
     pub config: Config,
     pub shards: Option<Shards>,
-    /// A fault to inject into the first shard, other than shard 0, that applies a batch on this node.
+    /// A fault to inject once, when this node next applies a batch of commands. It never affects the metadata shard
+    /// (shard 0).
     pub spoil: Arc<Mutex<Option<Spoil>>>,
-    /// Whether the node, from its next start, cannot decode commands that begin with `new`.
+    /// Whether the node simulates an older build that cannot decode commands starting with `new`. Takes effect at the
+    /// next start.
     pub lacks_new_commands: bool,
 }
 
@@ -330,8 +333,8 @@ impl Cluster {
         }
     }
 
-    /// Waits until the replicas on `nodes` report the same index and digest, and asserts that each has a row for every
-    /// command in `acked`.
+    /// Waits until the replicas on `nodes` report the same log index and state hash. Then asserts that each has stored
+    /// every acknowledged command in `acked`.
     pub(crate) async fn assert_equal(&self, shard: ShardId, nodes: &[u64], acked: &[String]) {
         self.wait("equal replicas", || {
             let marks: BTreeSet<_> = nodes

@@ -25,7 +25,8 @@ async fn move_nodes(cluster: &mut Cluster, nodes: &[u64]) {
     }
 }
 
-/// Proposes `command`, and waits until every node knows all current addresses and has applied it.
+/// Checks that the cluster works after an address change. Every node must learn all current addresses and apply the
+/// newly proposed `command`.
 async fn all_is_well(cluster: &Cluster, command: &str) {
     propose(&cluster.shards(1), SHARD, command).await.unwrap();
     let addresses = cluster.addresses();

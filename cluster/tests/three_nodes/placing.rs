@@ -11,8 +11,8 @@ use super::harness::{Cluster, DEADLINE, propose_each, propose_surely};
 
 const SHARDS: std::ops::RangeInclusive<u32> = 1..=4;
 
-/// Runs the placer until every shard has the requested number of replicas, spread evenly over the nodes that are not
-/// leaving. Returns each shard's voters.
+/// Moves replicas until every shard has the requested number and they are spread evenly. Nodes that are leaving the
+/// cluster get none. Returns each shard's voters.
 async fn settled(
     placer: &mut Placer,
     wanted: &PlacementPolicy,

@@ -18,11 +18,11 @@ use super::harness::DEADLINE;
 
 #[derive(Default)]
 struct State {
-    /// Whether replies to new calls are withheld.
+    /// Whether the node's new outbound calls have their replies held back by the test.
     keeps: bool,
     /// Whether new calls are blocked in both directions.
     is_cut: bool,
-    /// The nodes whose withheld replies are delivered anyway.
+    /// The peers whose replies are delivered even while all other replies are held back.
     let_through: BTreeSet<NodeId>,
     /// The reply handles of calls received while the node is cut off from its peers. Holding them keeps the callers
     /// waiting.
@@ -31,7 +31,8 @@ struct State {
     kept: BTreeMap<(NodeId, u16), usize>,
 }
 
-/// Controls the calls between one node and its peers. Clones share the same state.
+/// A test handle that can hold back the replies to one node's calls, or block its calls entirely. Clones share the same
+/// state.
 #[derive(Clone)]
 pub(super) struct Line(Arc<watch::Sender<State>>);
 
@@ -56,13 +57,13 @@ impl Line {
         self.0.send_modify(|state| state.keeps = true);
     }
 
-    /// Returns how many replies to calls of this `kind` have been withheld from the node `from`.
+    /// Returns how many replies from the node `from` have been held back, counting only calls of the given `kind`.
     pub(super) fn withheld_replies(&self, from: u64, kind: u16) -> usize {
         let state = self.0.borrow();
         state.kept.get(&(NodeId(from), kind)).copied().unwrap_or_default()
     }
 
-    /// Blocks all new calls in both directions.
+    /// Simulates a network partition by blocking all new calls to and from the node.
     pub(super) fn cut(&self) {
         self.0.send_modify(|state| state.is_cut = true);
     }

@@ -1,4 +1,5 @@
-//! A replica stops at a command or snapshot that it cannot decode, and a leader never proposes such a command.
+//! Tests that a replica stops at a command or snapshot that it cannot decode, and that a leader never proposes such a
+//! command.
 
 use cluster::error::{InvalidCommand, ProposeError};
 use cluster::state_machine::ShardId;
@@ -16,7 +17,7 @@ async fn start_third(cluster: &mut Cluster, lacks_new_commands: bool) {
     cluster.open(3).await;
 }
 
-/// Waits until node 3 has closed its replica, and returns the reason.
+/// Waits until the replica on node 3 stops because it cannot read an entry or snapshot, and returns that error.
 async fn third_stops(cluster: &Cluster) -> Unreadable {
     let closed = || cluster.shards(3).closed_shards().remove(&SHARD);
     let closed = cluster.wait("the replica to stop", closed).await;

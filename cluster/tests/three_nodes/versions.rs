@@ -127,7 +127,8 @@ async fn new_version_is_enabled_automatically_after_the_delay() {
     );
 }
 
-/// Corrupts first a follower and then the leader, and checks that each replica is detected and resynced.
+/// Corrupts the state of a follower and then that of the leader. Checks each time that the cluster detects the
+/// divergence and rebuilds the replica.
 async fn assert_detected_and_resynced(spoil: Spoil) {
     let cluster = Cluster::start_changed(1, |config| {
         config.consistency_check_interval = Some(Duration::from_secs(1));

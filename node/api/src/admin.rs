@@ -73,7 +73,7 @@ pub struct DrainBody {}
 /// The confirmation that a node has started to drain.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct DrainResponse {
-    /// Whether the node is draining. Always `true`.
+    /// Whether the node is draining, that is, moving its clients and shard leadership to other nodes. Always `true`.
     pub draining: bool,
 }
 

@@ -1,8 +1,9 @@
 //! The encoding of positions, entries and votes in `raft-log` records.
 //!
 //! `raft-log` checksums whole records, and truncates a file that ends in the middle of one. A flipped bit in a length
-//! or a record type could look the same and silently discard the acknowledged records after it. Each part therefore
-//! starts with a marker and a header with its own checksum, which is verified before any length is trusted.
+//! or a record type could look like such a file, and the acknowledged records after it would be silently discarded. To
+//! prevent this, every position, entry and vote starts with a marker and a checksummed header. The checksum is verified
+//! before any length is trusted.
 
 use std::cmp::Ordering;
 use std::io::{self, Read, Write};
@@ -15,8 +16,8 @@ use crate::storage::LogPosition;
 
 const POSITION_MARK: u8 = b'P';
 const ENTRY_MARK: u8 = b'E';
-/// The marker at the start of an encoded vote. Its length ensures that a vote is never shorter than an encoded log
-/// position, which [`read_header`] relies on.
+/// The marker at the start of an encoded vote. It is long enough to make a vote at least as large as an encoded log
+/// position. [`read_header`] relies on this to detect a corrupted record type.
 pub(super) const VOTE_MARK: [u8; 8] = *b"kaiwa-vo";
 
 /// Reads and verifies a fixed-size header whose last four bytes are a CRC-32 of the rest.
@@ -111,9 +112,11 @@ impl Decode for WalEntry {
     }
 }
 
-/// A vote with a flush counter. Every flush ends with one such record (see `log/torn.rs`).
+/// A Raft vote as stored in the log. Every flush ends with one of these records, which also numbers the flush for crash
+/// recovery (see `log/torn.rs`).
 ///
-/// `raft-log` requires ordered votes, but the vote's bytes are opaque, so each record carries an increasing number.
+/// `raft-log` requires votes to be ordered. The vote's bytes are opaque here, so each record carries an increasing
+/// number.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct WalVote {
     /// A counter of saved votes in the high bits, and a counter of log flushes in the low [`FLUSH_BITS`] bits.
@@ -126,7 +129,7 @@ pub(super) struct WalVote {
 const FLUSH_BITS: u32 = 40;
 
 impl WalVote {
-    /// Creates a vote that is ordered after `before`.
+    /// Creates a vote record that compares greater than the previous record, `before`, and keeps its flush counter.
     pub(super) fn after(before: Option<&Self>, bytes: Bytes) -> Self {
         let (votes, flush) = before.map_or((0, 0), |vote| (vote.number >> FLUSH_BITS, vote.flush()));
         let number = (votes + 1) << FLUSH_BITS | flush;
@@ -141,7 +144,7 @@ impl WalVote {
         }
     }
 
-    /// Returns the flush counter.
+    /// Returns the number of the log flush that this record belongs to.
     pub(super) fn flush(&self) -> u64 {
         self.number & ((1 << FLUSH_BITS) - 1)
     }

@@ -32,7 +32,7 @@ const PAGE: usize = 4096;
 /// not indicate a lost write.
 const TYPE_BYTES: usize = 4;
 
-/// Opens the log, truncating the last flush if a power failure tore it.
+/// Opens the log. If a power failure left the last flush partly written, truncates that flush first.
 pub(super) fn open(wal_dir: &Path) -> io::Result<RaftLog> {
     let config = Arc::new(super::wal_config(wal_dir));
     let error = match RaftLog::open(config.clone()) {
@@ -49,9 +49,9 @@ pub(super) fn open(wal_dir: &Path) -> io::Result<RaftLog> {
     RaftLog::open(config)
 }
 
-/// Truncates a torn last flush and returns the number of bytes removed.
+/// Truncates the last flush if a power failure left it partly written, and returns the number of bytes removed.
 ///
-/// Returns `None` and changes nothing if a torn flush does not explain the damage.
+/// Returns `None` and changes nothing if the log is damaged in any other way.
 fn cut_off(wal_dir: &Path) -> io::Result<Option<usize>> {
     // Only the newest file can be torn, because each file is synced before the next is created.
     let Some(newest) = super::chunks(wal_dir)?.into_iter().max() else {

@@ -1,4 +1,4 @@
-//! A row store that can be reopened behind the same handle after the disk was full.
+//! A row store wrapper that can reopen its database after a disk-full error, while callers keep the same handle.
 
 use std::io;
 use std::path::PathBuf;
@@ -39,7 +39,8 @@ impl ReopenedRows {
         self.open.read().clone().ok_or_else(closed)
     }
 
-    /// Closes the store once all calls in progress have returned. Its failure has already woken any blocked callers.
+    /// Closes the failed store once all calls in progress have returned. Returns an error if they take longer than
+    /// `RELEASE_TIMEOUT`.
     fn close(&self) -> io::Result<()> {
         let Some(rows) = self.open.write().take() else {
             return Ok(());
@@ -66,7 +67,8 @@ impl ReopenedRows {
     }
 }
 
-/// Returns the error for a closed store. Its kind is `StorageFull`, so that callers also wait for disk space.
+/// Returns the error for a closed store. It has the kind `StorageFull`, so callers handle it like a full disk and wait
+/// for free space.
 fn closed() -> io::Error {
     io::Error::new(
         io::ErrorKind::StorageFull,

@@ -111,8 +111,8 @@ fn reads_see_everything_that_was_written() {
     }
 }
 
-/// Rows that are packed into shared values (runs) read the same as a `BTreeMap` model, even with gaps in their sequence
-/// numbers, after restarts and after an export to another replica.
+/// Reads of runs (consecutive rows stored as one value) match a `BTreeMap` model. This holds with gaps in the sequence
+/// numbers, after a restart, and after an export to another replica.
 #[test]
 fn runs_read_like_rows() {
     const TABLE: u8 = RUN_TABLES_FROM;

@@ -1,5 +1,5 @@
-//! Rows that are waiting to be written, held in the layout that sled will store. Consecutive rows that share one value
-//! (a run) are appended to it in place, so each is copied only once.
+//! A batch of rows that are waiting to be written, already in sled's storage layout. Consecutive rows that are stored
+//! as one value are appended to that value in place, so each row is copied only once.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -13,7 +13,7 @@ use crate::state_machine::ShardId;
 /// The approximate memory overhead per key, in bytes.
 const ROW_OVERHEAD_BYTES: usize = 128;
 
-/// The writes for one sled batch, and the last log index that they cover in each shard.
+/// Rows that are written to sled atomically, together with each shard's applied log index.
 #[derive(Default)]
 pub(super) struct WriteBatch {
     /// The sequence number of the batch's last write, or 0 if it is empty.
@@ -21,7 +21,8 @@ pub(super) struct WriteBatch {
     pub(super) applied: BTreeMap<ShardId, u64>,
     /// The approximate memory use of the batch, in bytes.
     pub(super) bytes: usize,
-    /// The weighted number of keys in the batch, which is compared with [`limits::ROWS_BATCH_MAX`].
+    /// The cost of writing the batch, which is limited by [`limits::ROWS_BATCH_MAX`]. A run of consecutive rows counts
+    /// as 1, and a standalone row as `ROWS_RUN_TYPICAL`.
     weight: usize,
     /// Maps each sled key to its index in `values`.
     places: BTreeMap<Vec<u8>, usize>,
@@ -62,8 +63,8 @@ impl WriteBatch {
         }
     }
 
-    /// Appends a row to the run (consecutive rows stored as one value) that it continues. Starts a new run if the row's
-    /// sequence number is not the next one or the run is full.
+    /// Appends a row to the current run (consecutive rows stored as one value) for its key prefix. Starts a new run if
+    /// the sequence numbers have a gap or the run is full.
     fn put_in_run(&mut self, key: &[u8], (shared, number): (&[u8], u64), stored: [&[u8]; 2]) {
         let highest = self.runs.get(shared).map(|&place| (place, &self.values[place]));
         let has_disk_space = |run: &Value| run.kept.len() + stored[1].len() <= limits::ROWS_RUN_MAX_BYTES;

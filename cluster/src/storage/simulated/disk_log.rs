@@ -69,7 +69,7 @@ impl LogFile {
         self.damaged = true;
     }
 
-    /// Stops the log and returns the pending callbacks, which the caller must fail.
+    /// Marks the log as failed and returns the pending flush callbacks. The caller must invoke them with an error.
     fn fail(&mut self, kind: io::ErrorKind) -> Vec<OnFlushed> {
         self.failed = Some(kind);
         self.waiting.drain(..).filter_map(|(_, callback)| callback).collect()
@@ -91,7 +91,8 @@ impl Content {
         self.entries.get(&index).map(|(position, _)| *position)
     }
 
-    /// Rejects the same changes as the real log.
+    /// Validates a change by the same rules as the on-disk log. For example, appended entries must have consecutive
+    /// indexes.
     fn check(&self, change: &Change) -> io::Result<()> {
         let refused = |reason: String| Err(io::Error::new(io::ErrorKind::InvalidInput, reason));
         match change {
@@ -218,7 +219,8 @@ impl SimulatedLog {
         act(file)
     }
 
-    /// If the disk is full, stops the log, fails the pending callbacks and returns an error.
+    /// Returns an error if the simulated disk is full. The log is then marked as failed, and its pending flush
+    /// callbacks receive the error.
     fn check_disk_space(&self) -> io::Result<()> {
         let callbacks = {
             let mut disk = self.disk.lock();
@@ -266,13 +268,14 @@ fn failure(kind: io::ErrorKind) -> io::Error {
     io::Error::new(kind, "simulated disk failure")
 }
 
-/// Returns whether an injected bug (see [`crate::known_bugs`]) hides failed flushes. Ignoring and retrying are
-/// equivalent here, because a second fsync reports success.
+/// Returns whether a test has injected a bug (see [`crate::known_bugs`]) that ignores or retries a failed fsync. Both
+/// bugs hide the failure, because a retried fsync reports success.
 fn survives_failures() -> bool {
     put_in("cluster::fsync_error_ignored") || put_in("cluster::fsync_retried")
 }
 
-/// Flushes the accumulated changes in groups until none are pending.
+/// Runs simulated flushes until the shard's log has no unflushed changes. Each flush covers all changes that were
+/// pending when it started.
 async fn flush_while_waiting(disk: Arc<Mutex<Disk>>, shard: ShardId, life: u64) {
     loop {
         let (count, took) = {

@@ -63,7 +63,8 @@ impl Header {
         Ok(header)
     }
 
-    /// Reads and verifies a header. A header from another shard counts as damage.
+    /// Reads a snapshot file's header and verifies its checksum. A header that belongs to another shard is reported as
+    /// corruption.
     pub(super) fn read(from: &mut impl Read, shard: ShardId) -> io::Result<Self> {
         let mut header = vec![0; FIXED_BYTES];
         from.read_exact(&mut header)?;
@@ -155,7 +156,7 @@ impl<F> Hashing<F> {
 }
 
 impl<F: Read> Hashing<F> {
-    /// Reads the checksum that follows the state and verifies it.
+    /// Reads the checksum at the end of a snapshot file and compares it with the checksum of the data read so far.
     pub(super) fn check_trailer(&mut self) -> io::Result<()> {
         if read_checksum(&mut self.file)? == self.hash.digest() {
             Ok(())

@@ -116,8 +116,8 @@ fn has_stopped(shards: &Shards) -> bool {
     shards.status().shards.iter().any(|shard| shard.role == Role::Stopped)
 }
 
-/// Crashes a node and corrupts its log, snapshot or rows. The node must either refuse to start, and is then replaced,
-/// or recover without the corrupt data.
+/// Crashes a node, corrupts its log, snapshot or row store, and restarts it. The node must either recover without the
+/// corrupt data or refuse to start. If it refuses, a new node replaces it.
 async fn corrupt_storage(world: &World, random: &mut SmallRng) {
     if !world.members.may_lose_one() {
         return;

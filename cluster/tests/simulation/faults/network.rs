@@ -58,8 +58,8 @@ async fn cut_off(world: &World, random: &mut SmallRng) {
     cut_for(&world.net, ways, random).await;
 }
 
-/// Returns the `(from, to)` links between members for which the predicate `stays` returns `false`. Its arguments are
-/// both members' positions in the member list and the member count.
+/// Returns the `(from, to)` pairs of members to disconnect for a partition. `stays(from, to, count)` decides whether a
+/// pair stays connected, given two indexes into the member list and its length.
 fn ways_except(world: &World, stays: impl Fn(usize, usize, usize) -> bool) -> Vec<Way> {
     let all: Vec<u64> = world.members.all().into_iter().collect();
     let places = 0..all.len();
@@ -82,8 +82,8 @@ async fn bridge(world: &World, random: &mut SmallRng) {
     cut_for(&world.net, ways, random).await;
 }
 
-/// Partitions the cluster so that each node reaches only its neighbors in a ring. A ring of three is fully connected,
-/// so one more link is cut in that case.
+/// Arranges the nodes in a circle and lets each reach only its two neighbors. With three nodes that would cut nothing,
+/// so one link is cut anyway.
 async fn ring(world: &World, random: &mut SmallRng) {
     world.oracle.fired("ring");
     let ways = ways_except(world, |one, other, count| {
@@ -111,7 +111,7 @@ async fn hold_for(net: &Net, ways: Vec<Way>, random: &mut SmallRng) {
     ways.iter().for_each(|&(from, to)| net.let_go(from, to));
 }
 
-/// Pauses a node, usually for longer than its lease, and then resumes it. Its connections stay open.
+/// Freezes a node for a random duration while its connections stay open. The pause usually outlasts the leader lease.
 async fn hold_node(world: &World, random: &mut SmallRng) {
     let node = world.any_node(random, 0.8);
     let Some(life) = world.life(node) else {

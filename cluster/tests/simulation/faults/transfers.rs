@@ -11,7 +11,8 @@ use super::super::world::{World, pause};
 use super::machines::bring_back;
 use cluster::transport::NodeId;
 
-/// How long to wait for a snapshot transfer to reach the chunk at which it is interrupted.
+/// How long to wait for a snapshot transfer to get under way. After this time, the attempt to interrupt it is
+/// abandoned.
 const TIMEOUT: Duration = Duration::from_secs(3);
 
 pub(super) async fn run(world: World, mut random: SmallRng, end: Instant) {
@@ -26,8 +27,8 @@ pub(super) async fn run(world: World, mut random: SmallRng, end: Instant) {
     }
 }
 
-/// Keeps a node down until it needs a snapshot, and then interrupts the transfer at a random chunk by crashing the node
-/// or cutting its link to the sender.
+/// Interrupts a snapshot transfer at a random chunk, by crashing the receiver or cutting its link to the sender. To
+/// trigger the transfer, first keeps a node down until it falls behind.
 async fn interrupt_transfer(world: &World, random: &mut SmallRng) {
     let node = world.any_node(random, 0.0);
     world.crash(node, true, random.random_bool(0.5));

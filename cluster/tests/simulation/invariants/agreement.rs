@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::super::oracle::CommandId;
 use super::{CheckResult, demand};
 
-/// The first `(node, digest)` pair observed at each log index.
+/// For each log index, the first node that applied it and the hash of that node's state. All other nodes must produce
+/// the same hash.
 #[derive(Default)]
 pub(in super::super) struct Digests(BTreeMap<u64, (u64, u64)>);
 
@@ -18,7 +19,7 @@ impl Digests {
     }
 }
 
-/// Checks that a replica has a row for every command in its state, and no other rows.
+/// Checks that a replica's row store and its in-memory state contain exactly the same commands.
 pub(in super::super) fn rows_belong_to_the_state(
     node: u64,
     rows: &BTreeSet<CommandId>,

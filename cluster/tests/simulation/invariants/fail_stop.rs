@@ -7,8 +7,8 @@ use super::{CheckResult, demand};
 /// The time within which a replica must stop after its log fails.
 pub(in super::super) const STOPS_WITHIN: Duration = Duration::from_secs(1);
 
-/// Checks that a flush reported as successful did not follow a failed one. `failures` counts disk failures since the
-/// log was opened.
+/// Checks that a log never reports a successful flush after a failed one. Call this on each successful flush, with the
+/// number of disk failures since the log was opened.
 pub(in super::super) fn nothing_is_flushed_after_a_failure(node: u64, failures: u64) -> CheckResult {
     demand(failures == 0, || {
         format!("K: the log of node {node} reported a successful flush after a failed one")
@@ -21,7 +21,7 @@ pub(in super::super) fn a_failed_replica_stops(node: u64, failed_for: Duration, 
     })
 }
 
-/// Checks that a replica has not stopped without cause. `troubled` is whether its disk has been full or has failed
+/// Checks that a replica stops only after a disk fault. `troubled` is `true` if its disk has been full or has failed
 /// since the process started.
 pub(in super::super) fn no_replica_stops_by_itself(node: u64, has_stopped: bool, troubled: bool) -> CheckResult {
     demand(!has_stopped || troubled, || {

@@ -8,7 +8,7 @@ use super::{CheckResult, demand};
 #[derive(Default)]
 pub(in super::super) struct Origin {
     pub(in super::super) proposed: BTreeSet<CommandId>,
-    /// The commands whose clients were told that they were definitely not proposed.
+    /// The commands that were rejected with a definite error. They must never be applied.
     pub(in super::super) refused: BTreeSet<CommandId>,
     applied: BTreeSet<CommandId>,
 }
@@ -36,7 +36,7 @@ impl Origin {
         )
     }
 
-    /// Checks that a command is applied only once. `is_new` is whether the node's state did not already contain it.
+    /// Checks that a node applies a command only once. `is_new` is `false` if the node had already applied it.
     pub(in super::super) fn once(node: u64, index: u64, command: CommandId, is_new: bool) -> CheckResult {
         demand(is_new, || {
             format!("F: node {node} applied command {command} a second time at index {index}")

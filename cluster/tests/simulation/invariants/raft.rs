@@ -14,7 +14,8 @@ pub(in super::super) struct SavedVote {
     pub(in super::super) committed: bool,
 }
 
-/// The oracle's copy of a node's log, including entries that are not flushed yet.
+/// A copy of a node's Raft log that the simulation keeps for invariant checks. It includes entries that are not flushed
+/// yet.
 #[derive(Clone, Default)]
 pub(in super::super) struct Mirror {
     /// The `(term, hash)` of the entry at each index.
@@ -24,8 +25,8 @@ pub(in super::super) struct Mirror {
     /// The entries reported as flushed, which must be present when the log is reopened.
     pub(in super::super) promised: BTreeMap<u64, (u64, u64)>,
     pub(in super::super) promised_vote: Option<SavedVote>,
-    /// The number of times that the log was truncated or reopened. A flush is ignored if this number changed while it
-    /// was in progress.
+    /// The number of times that the log was truncated or reopened. If it changes during a flush, the flushed entries
+    /// are not expected to survive.
     pub(in super::super) cuts: u64,
 }
 
@@ -45,14 +46,14 @@ impl Mirror {
 pub(in super::super) struct Logs {
     /// Maps each entry's `(index, term)` to its hash and the term of the preceding entry.
     known: BTreeMap<(u64, u64), (u64, Option<u64>)>,
-    /// The term of the entry at each index that any replica has applied.
+    /// Maps each log index that a replica has applied to the term of its entry.
     committed: BTreeMap<u64, u64>,
     leaders: BTreeMap<u64, u64>,
 }
 
 impl Logs {
-    /// Checks that at most one node leads `term`. Returns whether this is the first time that the term's leader was
-    /// observed.
+    /// Checks that at most one node is the leader in `term`. Returns `true` if no leader had been recorded for that
+    /// term yet.
     pub(in super::super) fn election_safety(&mut self, node: u64, term: u64) -> Result<bool, String> {
         match self.leaders.insert(term, node) {
             Some(before) if before != node => Err(format!("G: nodes {before} and {node} both led term {term}")),
@@ -60,8 +61,8 @@ impl Logs {
         }
     }
 
-    /// Checks Raft's log matching property: entries with the same index and term have the same content and the same
-    /// preceding term on all nodes.
+    /// Checks Raft's log matching property. On all nodes, entries with the same index and term must have the same
+    /// content and follow an entry of the same term.
     pub(in super::super) fn log_matching(
         &mut self,
         node: u64,
@@ -81,7 +82,8 @@ impl Logs {
         })
     }
 
-    /// Checks that a leader's log contains every unpurged entry that was committed in its term or earlier.
+    /// Checks that a leader's log contains every committed entry from its own or an earlier term. Entries that the
+    /// leader has purged are exempt.
     pub(in super::super) fn leader_completeness(&self, node: u64, term: u64, log: &Mirror) -> CheckResult {
         let first = log.purged.map_or(0, |purged| purged.index + 1);
         let earlier = self
@@ -97,7 +99,8 @@ impl Logs {
         Ok(())
     }
 
-    /// Checks that all replicas apply an entry of the same term at `index`.
+    /// Checks that a committed entry is never replaced: the entry that `node` applied at `index` must have the same
+    /// term on all replicas.
     pub(in super::super) fn committed_stays_committed(&mut self, node: u64, index: u64, term: u64) -> CheckResult {
         let first = *self.committed.entry(index).or_insert(term);
         demand(first == term, || {

@@ -7,7 +7,7 @@ use super::super::oracle::CommandId;
 use super::durability::Acknowledged;
 use super::{CheckResult, demand};
 
-/// The minimum state that a read must observe, captured when the read begins.
+/// The writes that had been acknowledged or observed when a read began. The read must see all of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in super::super) struct Before {
     acknowledged: usize,
@@ -32,7 +32,8 @@ impl Reads {
         self.newest_index = self.newest_index.max(index);
     }
 
-    /// Checks that a read's index is at least the highest index that any client observed before the read began.
+    /// Checks that a read does not return older data than an earlier operation. Its log index must be at least the
+    /// highest one that any client had seen when it began.
     pub(in super::super) fn no_read_goes_back(&self, node: u64, before: Before, index: u64) -> CheckResult {
         demand(index >= before.index, || {
             format!(

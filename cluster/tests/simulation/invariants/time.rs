@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use super::{CheckResult, demand};
 
-/// The shard's clock may gain or lose at most `elapsed / SLEW_DIVISOR` while it converges on the wall clock. Includes a
-/// small margin.
+/// Limits how far a shard's clock may deviate from real time while it catches up with the wall clock. It may gain or
+/// lose at most `elapsed / SLEW_DIVISOR`, which includes a small margin.
 const SLEW_DIVISOR: u64 = 18;
 const ROUNDING_MS: u64 = 3;
 

@@ -188,8 +188,8 @@ pub async fn remove(
 #[derive(Clone, Copy, Debug, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct AccessBody {
-    /// Whether the account is disabled. Disabling it closes the agent's connections immediately and rejects all of
-    /// their requests. Their conversations are handled as if the agent had lost their connection.
+    /// Whether the account is disabled. Disabling it immediately closes the agent's connections and rejects further
+    /// requests. The agent's conversations are handled as after a lost connection.
     pub disabled: bool,
 }
 

@@ -1,4 +1,5 @@
-//! Exports a tenant's audit log in a form whose hash chain can be verified. [`routing::audit`] defines the records.
+//! Exports a tenant's audit log. Each record includes the hash of the previous one, so a reader can detect tampering.
+//! [`routing::audit`] defines the records.
 
 use axum::extract::State;
 use axum::http::header;

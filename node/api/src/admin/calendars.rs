@@ -32,10 +32,10 @@ pub fn routes() -> OpenApiRouter<AppState> {
 pub struct CalendarView {
     /// The ID of the calendar.
     pub id: CalendarId,
-    /// The calendar's settings.
+    /// The calendar's definition, including its opening hours.
     pub settings: CalendarBody,
-    /// The time up to which opening hours have been computed, in Unix milliseconds. This horizon is extended
-    /// automatically.
+    /// The end of the period for which opening hours have been precomputed, in Unix milliseconds. The server extends
+    /// this period automatically.
     pub covered_until_ms: u64,
 }
 
@@ -102,8 +102,8 @@ pub async fn get(
 /// Opening hours are computed more than a year in advance and are extended automatically.
 ///
 /// # Errors
-/// Returns `policy_rejected` if the linter finds an error in the calendar and `force` is not set, or if its opening
-/// hours cannot be computed. Returns `already_exists` if another calendar has the same name.
+/// Returns `policy_rejected` if the calendar fails validation and `force` is not set, or if its opening hours cannot be
+/// computed. Returns `already_exists` if another calendar has the same name.
 #[utoipa::path(
     put, path = "/v1/admin/tenants/{tenant}/calendars/{calendar}", tag = "settings", request_body = CalendarBody,
     params(
@@ -166,8 +166,7 @@ pub async fn get_routing(
 /// Omitted fields are reset to their defaults.
 ///
 /// # Errors
-/// Returns `policy_rejected` if the linter finds an error in the settings and `force` is not set, or if the time zone
-/// is unknown.
+/// Returns `policy_rejected` if the settings fail validation and `force` is not set, or if the time zone is unknown.
 #[utoipa::path(
     put, path = "/v1/admin/tenants/{tenant}/routing", tag = "settings", request_body = RoutingBody,
     params(("tenant" = String, Path, description = "The ID of the tenant."), PolicyEditParams),

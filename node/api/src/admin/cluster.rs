@@ -310,7 +310,7 @@ pub async fn set_replicas(
     Ok(StatusCode::NO_CONTENT)
 }
 
-/// The target of a leadership transfer.
+/// A request to make a specific node the leader of a shard.
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct LeaderBody {
@@ -343,8 +343,8 @@ pub async fn transfer_leader(
 #[into_params(parameter_in = Query)]
 #[serde(deny_unknown_fields)]
 pub struct BackupParams {
-    /// For an incremental backup, the log index after which stored rows are included. The default, 0, includes all
-    /// rows.
+    /// For an incremental backup, includes only the rows written after this log index. The default, 0, produces a full
+    /// backup.
     #[serde(default)]
     #[param(value_type = Option<u64>)]
     pub after: u64,
@@ -379,8 +379,8 @@ pub async fn backup(
 #[derive(Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct EnableVersionRequest {
-    /// The log version to enable, which determines the features that the cluster may use. Defaults to the newest
-    /// version supported by the node that receives the request.
+    /// The version of the replicated log format to enable. It determines which features the cluster may use. Defaults
+    /// to the newest version supported by the node that receives the request.
     #[schema(maximum = 250)]
     pub to: Option<u16>,
 }
@@ -388,7 +388,7 @@ pub struct EnableVersionRequest {
 /// The result of finalizing a rolling upgrade.
 #[derive(Debug, Serialize, ToSchema)]
 pub struct EnableVersionResponse {
-    /// The log version that is now enabled. It determines the features that the cluster may use.
+    /// The version of the replicated log format that is now enabled. It determines which features the cluster may use.
     pub version: u16,
 }
 

@@ -97,12 +97,12 @@ pub async fn why(
 
 /// Overrides the routing of a conversation.
 ///
-/// You can change its priority, queue or skill requirements, or move it to the front of its queue.
+/// You can change its priority, queue or skill requirements, or move it to the front of its queue. If the conversation
+/// is not in a queue, only its priority can be changed.
 ///
 /// # Errors
-/// Returns `unknown_conversation` if the conversation does not exist. Returns `wrong_state` if it is closed, or if it
-/// is not in a queue and the change is to anything but its priority. Returns `unknown_queue` if the target queue does
-/// not exist.
+/// Returns `unknown_conversation` if the conversation does not exist. Returns `wrong_state` if it is closed, or if the
+/// change requires it to be in a queue and it is not. Returns `unknown_queue` if the target queue does not exist.
 #[utoipa::path(
     post, path = "/v1/admin/tenants/{tenant}/conversations/{conversation}/override", tag = "supervision",
     request_body = OverrideBody,

@@ -44,9 +44,9 @@ pub struct ContactBatchRequest {
     pub customers: Vec<ContactBatchItem>,
 }
 
-/// Lists a tenant's contacts, or finds contacts by address.
+/// Lists a tenant's contacts, or finds contacts by an address such as an email address.
 ///
-/// A customer has a contact once details have been stored for them or they have started a conversation.
+/// A contact is created when a customer starts a conversation or when details about the customer are first stored.
 ///
 /// # Errors
 /// Returns `unknown_tenant` if the tenant does not exist. Returns `bad_parameter` if `limit` is out of range.
@@ -64,7 +64,7 @@ pub async fn list(
     page(&state, tenant, params).await
 }
 
-/// Retrieves a contact by its primary ID or any merged ID.
+/// Retrieves a contact by its own ID or by the ID of any contact that was merged into it.
 ///
 /// # Errors
 /// Returns `unknown_customer` if the contact does not exist.

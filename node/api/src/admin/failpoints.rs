@@ -17,7 +17,7 @@ pub fn routes() -> OpenApiRouter<AppState> {
     OpenApiRouter::new().routes(routes!(put))
 }
 
-/// The behavior of a failpoint.
+/// The fault to inject at a failpoint, which is a named location in the server's code.
 #[derive(Debug, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct FailpointBody {

@@ -28,16 +28,18 @@ use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-/// The delay before the feed is read again after waiting for new events has failed, for example during a failover.
+/// How long to pause before reading the feed again if the wait for new events fails, for example during a failover.
 const RETRY_DELAY: Duration = Duration::from_millis(200);
-/// The longest wait between reads of the feed. On a node that is partitioned from the cluster, the next read fails, so
-/// that the client reconnects to another node.
+/// How often the feed is read even if no new events are announced. If the node is partitioned from the cluster, the
+/// read fails and the client reconnects to another node.
 const LIVENESS_INTERVAL: Duration = Duration::from_secs(5);
 /// The longest time that a request can wait for new events, in seconds.
 const WAIT_MAX_S: u64 = 60;
-/// How long a request continues to scan the feed while no event matches its type filter.
+/// How long a request may spend skipping events that do not match its type filter. A request that asks to wait longer
+/// can scan until its own deadline.
 const SEARCH_MAX: Duration = Duration::from_secs(10);
-/// The header with which a reconnecting server-sent events client identifies the last event that it received.
+/// The header that a server-sent events client sends when it reconnects. It contains the ID of the last event that the
+/// client received.
 const LAST_EVENT_ID: HeaderName = HeaderName::from_static("last-event-id");
 
 /// Returns the admin routes that serve the event feed.

@@ -1,7 +1,8 @@
 //! Bot turns: a bot's response or an LLM's analysis, applied to a conversation as one command.
 //!
-//! A turn's messages and flow state are in one log entry, so a leader failure cannot apply them partially. A turn also
-//! names the transcript entry that it responds to, so it takes effect once even if it is proposed twice.
+//! A turn's messages and the bot's new state are stored in one log entry, so a leader failure cannot apply them
+//! partially. A turn also identifies the transcript entry that it responds to, so it takes effect once even if it is
+//! proposed twice.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,8 +18,7 @@ pub const INTENT: &str = "staff.intent";
 pub const SENTIMENT: &str = "staff.sentiment";
 /// The conversation attribute that holds the detected language of the customer's messages.
 pub const LANGUAGE: &str = "staff.language";
-/// The conversation attribute that names the LLM that classified the conversation, or the reason why classification
-/// failed.
+/// The conversation attribute that records which LLM classified the conversation, or why classification failed.
 pub const LABELED: &str = "staff.labelled";
 /// The conversation attribute that explains why an LLM's classification raised the conversation's priority.
 pub const RAISED: &str = "staff.priority_raised";
@@ -40,15 +40,16 @@ pub struct Turn {
     pub attributes: BTreeMap<String, Option<Value>>,
     /// The tags to add, even if the conversation is closed.
     pub tags: BTreeSet<String>,
-    /// The priority to raise an open conversation to. A turn never lowers the priority.
+    /// The conversation's new priority. It is ignored if it is lower than the current one or the conversation is not
+    /// open.
     pub priority: Option<u8>,
     /// The actions of the bot that is assigned to the conversation, as (bot's agent ID, assignment epoch, actions).
     /// `None` if the turn only updates metadata.
     pub owner: Option<(AgentId, Epoch, BotActions)>,
 }
 
-/// The actions that a bot takes in one turn. Messages are posted first, followed by the note, the rating and the
-/// outcome.
+/// The actions that a bot takes in one turn. Its messages are posted first, then its note and the customer's rating.
+/// The `then` action is applied last.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BotActions {
     /// The messages to send to the customer, at most [`MESSAGES_MAX`].

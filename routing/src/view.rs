@@ -1,8 +1,8 @@
-//! Self-contained views of conversations, agents and queues, which let the queue manager decide without reading the
-//! state.
+//! Self-contained views of conversations, agents and queues. The queue manager makes routing decisions from these
+//! without reading the state.
 //!
-//! The state provides them incrementally, in events, and as a snapshot ([`crate::state::Tenant::views`]), from which a
-//! new leader's queue manager starts. Both must produce the same indexes.
+//! Views are delivered incrementally in events, or all at once by [`crate::state::Tenant::views`] when a new leader
+//! starts. The queue manager must build the same indexes from either source.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -37,25 +37,27 @@ pub struct Demand {
     pub required: Arc<[Requirement]>,
     /// The skills that make an agent a better match but are not required, sorted.
     pub preferred: Arc<[Requirement]>,
-    /// The agent for whom the conversation is temporarily reserved, if any. That agent needs neither queue membership
-    /// nor skills, but must be available, have capacity and not be excluded.
+    /// The agent for whom the conversation is temporarily reserved, if any. Queue membership and skill requirements are
+    /// waived for this agent. They must still be available, have capacity and not be excluded.
     pub only: Option<AgentId>,
-    /// The agents who are temporarily excluded because they declined, missed or lost the conversation, sorted.
+    /// The agents who temporarily cannot be offered the conversation, sorted by ID. They declined it, missed its offer
+    /// or were unassigned from it.
     pub excluded: Vec<AgentId>,
     /// Whether the conversation is withheld from agents because its customer has disconnected. It keeps its queue
     /// position.
     pub held: bool,
-    /// A bit mask of the overflow rings (groups of backup agents) that are eligible for the conversation. Bit n stands
-    /// for the agents in tier n, and tier 0 is always eligible.
+    /// A bit mask of the tiers of backup agents that are eligible for the conversation. Bit n stands for tier n. Tier
+    /// 0, the primary agents, is always eligible.
     pub rings: u8,
     /// The conditions that an agent's attributes must satisfy, sorted.
     pub selectors: Arc<[Selector]>,
-    /// The conversation's epoch, which increases with each offer. Together with the conversation's ID, it seeds
-    /// weighted random assignment.
+    /// The conversation's epoch, a counter that increases with each offer. Together with the conversation's ID, it
+    /// seeds weighted random assignment.
     pub offers: u64,
     /// Whether the conversation arrived outside business hours and cannot be offered until its queue opens.
     pub awaits_opening: bool,
-    /// The preferred agent whose reservation was skipped or canceled because they were unavailable, if any.
+    /// The conversation's preferred agent, if routing did not wait for them (or stopped waiting) because they were
+    /// unavailable.
     pub skipped_agent: Option<AgentId>,
 }
 
@@ -75,7 +77,8 @@ pub struct Supply {
     pub used: u32,
     /// The time of the agent's last assignment, or of their sign-in if that was later, in Unix milliseconds.
     pub idle_since_ms: Millis,
-    /// The time at which the agent signed in, in Unix milliseconds. Warm-up is measured from it.
+    /// The time at which the agent signed in, in Unix milliseconds. If warm-up is configured, their capacity ramps up
+    /// from this time.
     pub signed_in_at_ms: Millis,
     /// The times of the recent offers that count toward the agent's rate limit, ascending. Empty if the agent has no
     /// rate limit.
@@ -88,8 +91,8 @@ pub struct Supply {
     pub speeds: Arc<HandleTimes>,
 }
 
-/// The highest number of simultaneous conversations for which an agent's handle time is tracked separately. Higher
-/// numbers are counted together with this one.
+/// The number of concurrency levels tracked in an agent's handle time statistics. Handling more conversations at once
+/// than this counts as the highest level.
 pub const SPEED_LEVELS: usize = 8;
 
 /// An agent's observed mean handle time, by the number of conversations that they handle at once.
@@ -98,7 +101,7 @@ pub struct HandleTimes {
     /// The exponential moving average (weight 1/8) of the handle time for 1 to 8 concurrent conversations, in
     /// milliseconds. 0 means no observations.
     pub handle_ms: [u64; SPEED_LEVELS],
-    /// The number of handle times measured with 1 to 8 simultaneous conversations.
+    /// The number of handle time samples at each concurrency level, from 1 to 8 simultaneous conversations.
     pub seen: [u32; SPEED_LEVELS],
 }
 
@@ -110,12 +113,14 @@ pub struct QueueRates {
     pub queue: QueueId,
     /// The mean time for which a conversation occupies an agent, excluding pauses, in milliseconds.
     pub handle_ms: u64,
-    /// The mean customer patience, estimated as the total wait time per abandonment, in milliseconds.
+    /// The mean time that a customer will wait before giving up, in milliseconds. It is estimated as the total wait
+    /// time per abandoned conversation.
     pub patience_ms: u64,
     /// The total number of finished assignments in the queue.
     pub handled: u64,
-    /// The number of conversations from the current and previous 15-minute intervals that were answered, or abandoned
-    /// after the SLA threshold. It is the denominator for [`crate::settings::ShareRule::ServiceLevelBelow`].
+    /// The denominator of the recent service level used by [`crate::settings::ShareRule::ServiceLevelBelow`]. It counts
+    /// conversations that were answered, or were abandoned after the SLA threshold, in the current and previous
+    /// 15-minute intervals.
     pub recent_offered: u32,
     /// The number of conversations in `recent_offered` that were answered within the SLA threshold.
     pub recent_within: u32,
@@ -156,8 +161,8 @@ pub enum Presence {
 }
 
 impl Supply {
-    /// Returns the reason why the agent has no capacity for another conversation on `channel`, or `None` if they do.
-    /// Rate limits and warm-up are ignored.
+    /// Returns why the agent cannot take another conversation on `channel`, or `None` if they have capacity. Ignores
+    /// the rate limit and the warm-up period after sign-in.
     pub fn no_capacity_for(&self, channel: &Channel) -> Option<NoCapacity> {
         let capacity = &self.settings.capacity;
         let Some(wanted) = capacity.of(channel) else {
@@ -202,21 +207,21 @@ impl Supply {
     }
 }
 
-/// The inputs to the two limits that pace automatic offers to an agent.
+/// The inputs to the two limits on how quickly an agent receives automatic offers.
 ///
-/// - Rate limit: fewer than `max` offers were made within the last `window_ms`. Each offer counts once, regardless of
-///   its outcome, until exactly `window_ms` after it was made.
-/// - Warm-up: until `warm_up_ms` after sign-in, the agent holds at most 1 + ⌊(slots − 1) × elapsed / `warm_up_ms`⌋
-///   conversations, where slots is `Capacity::slots`.
+/// - Rate limit: at most `max` offers within any `window_ms`. Each offer counts, whatever its outcome, until exactly
+///   `window_ms` after it was made.
+/// - Warm-up: for `warm_up_ms` after sign-in, the agent's capacity ramps up linearly from one conversation. The limit
+///   is 1 + ⌊(slots − 1) × elapsed / `warm_up_ms`⌋, where slots is `Capacity::slots`.
 ///
-/// The passage of time can only loosen these limits.
+/// Neither limit becomes stricter as time passes.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Pace<'a> {
     pub settings: &'a AgentSettings,
     pub signed_in_at_ms: Millis,
     /// The times of the agent's recent offers, in Unix milliseconds, ascending.
     pub recent: &'a [Millis],
-    /// The number of offers that the queue manager has decided on but that are not applied yet.
+    /// The number of offers to the agent that have been proposed to the log but not applied yet.
     pub in_flight_offers: usize,
     /// The number of conversations that the agent holds on all channels, including offers that are decided but not
     /// applied yet.
@@ -224,8 +229,8 @@ pub(crate) struct Pace<'a> {
 }
 
 impl Pace<'_> {
-    /// Returns the limit (rate limit or warm-up) that blocks another offer to the agent and the time at which it stops
-    /// doing so, or `None` if neither applies. The time is `u64::MAX` if waiting alone does not lift the limit.
+    /// Returns which limit (rate limit or warm-up) blocks another offer to the agent, and until when. Returns `None` if
+    /// neither does. The time is `u64::MAX` if waiting alone will not lift the limit.
     pub(crate) fn closed_until(&self, now_ms: Millis) -> Option<(NoCapacity, Millis)> {
         let rate = self
             .rate_until(now_ms)
@@ -279,11 +284,12 @@ pub enum NoCapacity {
     ChannelFull,
     /// The agent does not have enough free units of `total` capacity.
     TotalFull,
-    /// The conversation's channel is exclusive, and the agent has other work that cannot be interrupted.
+    /// The conversation's channel requires the agent's full attention, as a call does, but the agent has other work
+    /// that cannot be interrupted.
     ExclusiveNeedsAll,
     /// The agent is handling a conversation on an exclusive channel, such as a call.
     ExclusiveHeld,
-    /// The agent does not have enough free units of interruptible capacity.
+    /// The agent has too little free capacity for interruptible work, such as email.
     InterruptibleFull,
     /// The agent has reached their rate limit for new conversations.
     RateReached,
@@ -300,15 +306,15 @@ pub struct QueueView {
     pub settings: Arc<QueueSettings>,
     /// The version of the settings. It increases with each change and is normally the log index of that change.
     pub version: u64,
-    /// A bit mask of the overflow rings (groups of backup agents) that are currently eligible for all of the queue's
-    /// conversations. Bit n stands for the agents in tier n.
+    /// A bit mask of the tiers of backup agents that are currently eligible for all of the queue's conversations. Bit n
+    /// stands for tier n.
     pub shared_rings: u8,
     /// Whether the queue is within its business hours. A queue without a calendar is always open.
     pub open: bool,
 }
 
-/// A snapshot of one tenant's routing data, from which a new leader's queue manager starts. The lists may be in any
-/// order.
+/// A snapshot of one tenant's routing data, used to initialize the queue manager on a new leader. The lists may be in
+/// any order.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Views {
     /// The settings and status of every queue.
@@ -325,8 +331,8 @@ pub struct Views {
     pub rates: Vec<QueueRates>,
     /// The current version of the routing policy, or 0 if none has been configured.
     pub policy_version: u64,
-    /// The state that earlier routing decisions left behind: round-robin positions, the turns of weighted queues, and
-    /// the times at which backup agents became eligible.
+    /// The scheduling state carried over from earlier routing decisions: round-robin positions, weighted queue
+    /// positions, and when backup agents became eligible.
     pub turns: RotationState,
 }
 
@@ -346,27 +352,27 @@ pub struct Mention {
     pub by: AgentId,
 }
 
-/// The state that routing decisions carry over to later ones. It is replicated so that it survives a failover, and is
-/// empty unless the tenant uses round robin, weighted queues or load-based backup agents.
+/// Scheduling state that is carried from one routing decision to the next. It is replicated so that it survives a
+/// failover. It is empty unless the tenant uses round robin, weighted queues or load-based backup agents.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RotationState {
     /// The agent who received the last offer in each round-robin queue.
     pub last: BTreeMap<QueueId, AgentId>,
-    /// The virtual time of each queue's next turn when queues are served by weight (the pass value of stride
-    /// scheduling).
+    /// Each queue's pass value in stride scheduling, used when queues are served by weight. The queue with the lowest
+    /// value is served next.
     pub passes: BTreeMap<QueueId, u128>,
-    /// The virtual time at which the latest turn of any queue began, when queues are served by weight (stride
-    /// scheduling).
+    /// The global pass value in stride scheduling, used when queues are served by weight. It is the virtual time at
+    /// which a queue was last served.
     pub pass: u128,
-    /// The time since which each group of backup agents has been eligible for all of a queue's conversations, in Unix
-    /// milliseconds, keyed by (queue, tier).
+    /// When each tier of backup agents became eligible for all of a queue's conversations, in Unix milliseconds. Keyed
+    /// by (queue, tier).
     pub shared_since_ms: BTreeMap<(QueueId, u8), Millis>,
 }
 
-/// Gives a queue one turn in weighted (stride) scheduling. `pass` is the virtual time of the queue's turn, and `all` is
-/// the virtual time of the latest turn of any queue.
+/// Advances stride scheduling after a queue is served. `pass` is the queue's pass value (the virtual time at which it
+/// is due), and `all` is the global pass value.
 ///
-/// Returns the virtual times at which this turn begins and at which the queue's next turn is due.
+/// Returns the virtual time at which the queue was served, and its new pass value.
 pub(crate) fn stride(pass: u128, all: u128, weight: u32) -> (u128, u128) {
     /// The virtual time between two turns of a queue with weight 1.
     const STRIDE: u128 = 1 << 32;

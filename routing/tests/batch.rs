@@ -247,8 +247,8 @@ fn follow(views: &Views, decisions: &[(ConversationId, AgentId, Explanation)]) {
     assert_eq!(world.next(), None, "a conversation waits while an agent is free");
 }
 
-/// An exhaustive search for the best matching. Matchings are ranked first by which conversations they serve, in queue
-/// order, and then by total score.
+/// A reference implementation that finds the best matching of conversations to agents by exhaustive search. It prefers
+/// matchings that serve conversations earlier in the queue, and breaks ties by total score.
 struct Oracle<'a> {
     /// The conversations in queue order, each with its eligible agents (best first) and their scores.
     rows: Vec<(ConversationId, Vec<(&'a Supply, i64)>)>,

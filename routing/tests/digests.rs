@@ -1,5 +1,5 @@
-//! Tests that equal logs have equal digests and different logs do not. Also covers the state's clock and idempotency
-//! windows.
+//! Tests that state digests match after applying equal logs and differ after applying different logs. Also covers the
+//! state's clock and its cache of idempotent command results.
 
 use routing::command::*;
 use routing::ids::*;

@@ -1,7 +1,8 @@
-//! Measures the calibration of wait estimates in a simulated queue with ten agents and impatient customers (M/M/s+M).
+//! Measures the accuracy of wait estimates in a simulated queue with ten agents and impatient customers (M/M/s+M).
 //!
-//! About 50% of the customers who never abandon should wait no longer than their P50 estimate, and about 90% no longer
-//! than their P90 estimate. The tests also cover overtaking by higher priorities and agents who take time to accept.
+//! Only customers who never abandon are measured. About 50% of them should wait no longer than their P50 estimate, and
+//! about 90% no longer than their P90 estimate. The tests also cover higher-priority arrivals and agents who are slow
+//! to accept.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -107,18 +108,17 @@ fn world(auto_accept: bool) -> World {
     world
 }
 
-/// The workload of a run.
+/// The parameters of a simulated workload: traffic level, priority mix and customer patience.
 struct Company {
-    /// The offered load as a fraction of the agents' total capacity.
+    /// The incoming work as a fraction of the agents' total capacity. A value above 1 overloads the queue.
     load: f64,
-    /// The share of arrivals that have a higher priority, as one in this many. A value of 0 gives all arrivals the same
-    /// priority.
+    /// One in every `important` arrivals has a higher priority. If 0, all arrivals have the same priority.
     important: u128,
     patience_ms: f64,
 }
 
-/// Runs the workload and returns the number of measured conversations, followed by the shares (in thousandths) that
-/// waited no longer than their P50 and P90 estimates.
+/// Runs the workload and returns `(count, [p50, p90])`. `count` is the number of conversations measured. The other
+/// values are the fractions, in thousandths, that waited no longer than their P50 and P90 estimates.
 fn measure(mut world: World, company: &Company, reply: Option<Reply>) -> (u32, [u32; 2]) {
     let mut draw = Draw(20_261_121);
     let mut measured = Measured::default();
@@ -168,7 +168,8 @@ fn p50_and_p90_estimates_are_calibrated() {
     assert!((840..=950).contains(&most), "{most} ‰ are within P90");
 }
 
-/// Half of all arrivals have a higher priority than the measured ones and take half of the agents' time.
+/// Checks that wait estimates for normal-priority conversations stay accurate when half of all arrivals have a higher
+/// priority.
 #[test]
 #[ignore = "slow unless optimized: cargo xtask suite simulation"]
 fn estimates_account_for_overtaking() {
@@ -183,7 +184,8 @@ fn estimates_account_for_overtaking() {
     assert!((840..=970).contains(&most), "{most} ‰ are within P90");
 }
 
-/// Even when an agent is free, the customer waits until that agent accepts the offer.
+/// Checks that wait estimates include the time that an agent takes to accept an offer, which applies even if an agent
+/// is free.
 #[test]
 #[ignore = "slow unless optimized: cargo xtask suite simulation"]
 fn estimates_include_offer_response_time() {

@@ -1,4 +1,5 @@
-//! Tags, mentions, external participants, bot state and push subscriptions are independent of a conversation's attributes.
+//! Tests that tags, mentions, external participants, bot state and push subscriptions are independent of a
+//! conversation's attributes.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -8,10 +8,11 @@ mod harness;
 
 use harness::run::{Settings, run};
 
-/// The number of seeds within which each injected bug must be found.
+/// The maximum number of random seeds to try for each injected bug. The test fails if none of them detects the bug.
 const SEEDS: u64 = 60;
 
-/// A bug that few seeds trigger, and the seed that last found it. The search for this bug starts at that seed.
+/// The failpoint name of a rarely triggered bug, and a seed known to detect it. The search for this bug starts at that
+/// seed.
 const RARE: (&str, u64) = ("routing::epoch_unchecked", 11);
 
 /// Each injected bug's failpoint name, and the letters of the invariants (listed in `simulation.rs`) that may detect

@@ -1,4 +1,5 @@
-//! Integration tests of the routing crate. They share one binary to save build time. Only `known_bugs` has its own.
+//! Integration tests of the routing crate. To save build time, all except `known_bugs` are compiled into this one
+//! binary.
 
 mod batch;
 mod digests;

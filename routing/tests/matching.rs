@@ -1,5 +1,6 @@
-//! Tests the queue manager on views, without a state machine. Every decision must equal the reference model's, in any
-//! order of events and outcomes, and incrementally updated indexes must equal those rebuilt from views.
+//! Tests the queue manager in isolation, without a state machine. Every routing decision must match the reference
+//! model, regardless of the order in which events and results arrive. Incrementally updated indexes must equal ones
+//! rebuilt from scratch.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -46,14 +47,14 @@ struct DemandShape {
     only: Option<u8>,
     excluded: BTreeSet<u8>,
     held: bool,
-    /// A bit mask of the overflow rings (groups of backup agents) that are eligible for the conversation.
+    /// A bit mask of the tiers of backup agents that are eligible for the conversation.
     rings: u8,
 }
 
 #[derive(Clone, Debug)]
 struct AgentShape {
     skills: BTreeMap<u8, u8>,
-    /// The agent's tier, position and weight in each queue.
+    /// The agent's queue memberships, as a map from queue ID to (tier, position, weight).
     queues: BTreeMap<u8, (u8, u8, u8)>,
     total: u8,
     channels: BTreeMap<u8, (u8, u8, bool)>,
@@ -72,17 +73,18 @@ enum Step {
     Queue(u8, u8, u8, (u8, u8)),
     Routing(u8),
     Rates(u8, u8),
-    /// Sets a queue's number of overflow rings (groups of backup agents), and the bit mask of the rings that are open
-    /// for all of its conversations.
+    /// Configures a queue's backup agents: (queue, number of backup tiers, bit mask of the tiers that are eligible for
+    /// all of its conversations).
     Rings(u8, u8, u8),
-    /// Sets an agent's statistics: the number of conversations handled in a day, how many days ago that was, and the
-    /// handle times by number of simultaneous conversations.
+    /// Sets an agent's statistics: (agent, conversations handled in one day, how many days ago that was, handle times
+    /// by number of simultaneous conversations).
     Learned(u8, u8, u8, Vec<u8>),
     /// Commits a pending routing decision to the log (`true`), or drops it as if it had been lost (`false`).
     Commit(u8, bool),
     Hear(u8),
     Settle(u8),
-    /// Tells the queue manager that a pending decision's outcome is unknown. A later read barrier resolves it.
+    /// Tells the queue manager that it is unknown whether a pending decision was committed. The queue manager finds out
+    /// once it has caught up with the log.
     Unknown(u8),
     Barrier,
     Decide(u8),
@@ -157,7 +159,8 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// Returns an agent selector that excludes one of three sites if `since` is a multiple of 3, and no selector otherwise.
+/// Derives a conversation's agent filter from the generated value `since`. If that is a multiple of 3, the filter
+/// excludes agents at one of three sites. Otherwise it is empty.
 fn selectors(since: u8) -> Arc<[Selector]> {
     let test = SelectorTest::NotEquals(Value::Number(i64::from(since / 3 % 3)));
     let attribute = "site".to_owned();
@@ -259,16 +262,16 @@ struct Flight {
     unsure: bool,
 }
 
-/// A simulated log, with the committed routing data (`truth`) and the possibly older data that the queue manager has
-/// received (`heard`).
+/// The test environment: a queue manager and a simulated log. `truth` holds the committed routing data, and `heard` the
+/// possibly older data that the queue manager has received.
 struct World {
     truth: Naive,
     heard: Naive,
     index: u64,
     unheard: VecDeque<(u64, Vec<Event>)>,
     flights: Vec<Flight>,
-    /// Decisions whose outcome was reported as unknown, or as applied although the queue manager has not received their
-    /// events yet.
+    /// Decisions that still await confirmation. Either their outcome was reported as unknown, or they were applied but
+    /// their events have not reached the queue manager.
     settled: Vec<Flight>,
     manager: QueueManager,
     arrivals: u64,
@@ -640,7 +643,8 @@ impl World {
         self.explanations();
     }
 
-    /// Asserts that each explanation of an agent's eligibility agrees with the reference model.
+    /// Asserts that the queue manager's explanations of why agents are or are not eligible agree with the reference
+    /// model.
     fn explanations(&mut self) {
         self.heard.reserved.clear();
         for demand in self.heard.demands.values() {

@@ -1,4 +1,5 @@
-//! Checks that the queue manager respects the overtaking bound of accumulating priority.
+//! Tests queues in which conversations gain priority as they wait (accumulating priority). Checks that later arrivals
+//! overtake a conversation only within the theoretical bound.
 
 use std::sync::Arc;
 
@@ -27,7 +28,8 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-/// Generates credit rates that do not decrease with priority. The highest rate is above 0.
+/// Generates, for each priority, the rate at which a waiting conversation earns credit toward being served. Higher
+/// priorities never have a lower rate, and the highest rate is above 0.
 fn rates() -> impl Strategy<Value = [u32; PRIORITIES]> {
     prop::array::uniform10(0..4_u32).prop_map(|steps| {
         let mut rate = 0;

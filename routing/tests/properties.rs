@@ -41,7 +41,8 @@ impl Flight {
     }
 }
 
-/// The state, the log, the queue manager, and the events and decisions in flight between them.
+/// The test environment: the state, the log and the queue manager, plus the events and decisions in flight between
+/// them.
 struct World {
     state: State,
     history: History,
@@ -54,8 +55,8 @@ struct World {
     heard: Naive,
     unheard: VecDeque<(u64, Event)>,
     flights: Vec<Flight>,
-    /// Decisions whose outcome was reported to the queue manager, but which neither their events nor a read barrier
-    /// have confirmed yet.
+    /// Decisions whose reported outcome still awaits confirmation. A decision is confirmed when its events arrive or
+    /// the queue manager catches up with the log.
     settled: Vec<Flight>,
 }
 
@@ -352,7 +353,8 @@ impl World {
         }
     }
 
-    /// Asserts that the emitted and the retained report rows together equal the KPIs recomputed from events.
+    /// Asserts that the state's report matches the KPIs recomputed from events. The report includes both the rows
+    /// already emitted and those still stored.
     fn kpis(&mut self) {
         let mut counted = std::mem::take(&mut self.left);
         for (key, figures) in self.tenant().report() {

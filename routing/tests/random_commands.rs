@@ -308,11 +308,11 @@ fn of_agent() -> impl Strategy<Value = Command> {
     ]
 }
 
-/// One step of a run.
+/// One step of a random test case: a command, a timer firing or a clock change.
 #[derive(Clone, Debug)]
 enum Step {
     Do(Command, Option<IdempotencyKey>),
-    /// Fires the timer at this index among those that are set, whether or not it is due.
+    /// Fires the pending timer at this index, whether or not it is due.
     Fire(usize),
     /// Moves the clock by this many milliseconds. Negative values try to move it backward.
     Wait(i64),
@@ -512,7 +512,8 @@ proptest! {
     }
 }
 
-/// Guards against generators whose commands are nearly all rejected, which would make the property test meaningless.
+/// Checks that the generated commands produce many successes and a variety of rejections. The property test would be
+/// meaningless if nearly all were rejected.
 #[test]
 fn random_commands_cover_successes_and_rejections() {
     use proptest::strategy::ValueTree;

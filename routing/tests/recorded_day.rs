@@ -33,7 +33,7 @@ const OPENS_MS: Millis = 9 * HOUR_MS;
 
 /// The number of simulated days, each with its own seed.
 const DAYS: u64 = 8;
-/// The actions and outcomes that must each occur more than once over all days.
+/// The actions and outcomes that the simulated days must cover. Each must occur more than once in total.
 const EVERYTHING: [&str; 28] = [
     "accepted",
     "arrived",
@@ -72,7 +72,7 @@ struct Day {
     /// The state of the seeded random number generator.
     chance: u64,
     transcripts: BTreeMap<ConversationId, Transcript>,
-    /// The report rows that the state has emitted and dropped.
+    /// The report rows that the state has emitted and no longer stores.
     rows: BTreeMap<RowKey, Metrics>,
     /// The number of times that each action or outcome occurred.
     seen: BTreeMap<&'static str, u32>,
@@ -541,7 +541,7 @@ fn name_of(outcome: routing::event::CloseOutcome) -> &'static str {
     }
 }
 
-/// Sums the report rows whose subject matches `pass`, in the form that the recount produces.
+/// Sums the report rows selected by the predicate `pass`, for comparison with the totals recomputed from transcripts.
 fn reported_totals(rows: &BTreeMap<RowKey, Metrics>, pass: impl Fn(&Subject) -> bool) -> Totals {
     let mut all = Metrics::default();
     rows.iter()

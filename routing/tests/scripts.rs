@@ -62,8 +62,8 @@ fn queue_manager_scripts_match_their_traces() {
     run(|name| name.starts_with("qm_"));
 }
 
-/// All state that routing decisions depend on is replicated, so a failover before each `run` must not change any
-/// decision.
+/// Checks that the queue manager scripts produce the same decisions if a failover occurs before each `run` command.
+/// This shows that all inputs to routing decisions are replicated.
 #[test]
 fn failover_does_not_change_decisions() {
     let scripts = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/scripts");
@@ -82,10 +82,11 @@ fn failover_does_not_change_decisions() {
     }
 }
 
-/// Fails when the effect of a command or the layout of a snapshot changes and [`FORMAT`] does not.
+/// Checks that [`FORMAT`] is incremented whenever the effect of a command or the layout of a snapshot changes.
 ///
-/// `format_states.txt` has the digest and the snapshot hash after each script. `KAIWA_UPDATE=1` adds the lines of new scripts. It
-/// rewrites existing lines only after the format or the log version has changed. If you edit the commands of a script, delete its line.
+/// `format_states.txt` records the state's digest and snapshot hash after each script. Run with `KAIWA_UPDATE=1` to add
+/// lines for new scripts. Existing lines are rewritten only if the format or the log version has changed. If you edit a
+/// script's commands, delete its line.
 #[test]
 fn the_format_identifier_covers_the_state_after_each_script() {
     let tests = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests");
@@ -122,8 +123,8 @@ fn the_format_identifier_covers_the_state_after_each_script() {
     }
 }
 
-/// The state must accept the queue manager's decisions under any settings. A rejected decision would be retried
-/// forever.
+/// Checks that the state accepts the queue manager's offers under every combination of routing strategies. A rejected
+/// offer would be retried forever.
 #[test]
 fn every_policy_combination_produces_valid_offers() {
     let cross = "priority_then_age strict_rank weighted longest_wait deadline ratio cmu";

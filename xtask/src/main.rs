@@ -33,14 +33,14 @@ mod tools;
 #[derive(Parser)]
 #[command(bin_name = "cargo xtask")]
 enum Task {
-    /// Run the Rust tests. Needs no root and no other programs
+    /// Run the Rust tests. Requires neither root privileges nor external programs
     Test {
         /// Run only these checks, for example `kaiwa-routing/lib`
         checks: Vec<String>,
     },
-    /// Run a suite. Installs the programs that it needs
+    /// Run a test suite, first installing the programs that it needs
     Suite(SuiteArgs),
-    /// Install the programs that suites need, without running them
+    /// Install the programs that the given suites need, without running the suites
     Install {
         #[arg(required = true)]
         suites: Vec<Suite>,
@@ -51,7 +51,7 @@ enum Task {
     Fix,
     /// Build the documentation site into `target/site`. Installs mdBook
     Docs,
-    /// Build the chaos harness and run it with these arguments
+    /// Build the fault injection harness (`kaiwa-chaos`) and run it with the given arguments
     #[command(disable_help_flag = true)]
     Chaos {
         #[arg(allow_hyphen_values = true)]
@@ -104,7 +104,7 @@ impl Workspace {
         command
     }
 
-    /// Runs `step` with the terminal attached.
+    /// Runs the command `step`, which inherits this process's standard input and output.
     fn run(&self, step: &Step) -> Result<()> {
         let status = self.command(step).status();
         let status = status.with_context(|| format!("cannot start `{step}`"))?;

@@ -124,7 +124,7 @@ impl Check {
     }
 }
 
-/// The results of a run, counted in checks.
+/// The number of checks that passed, failed or were skipped in a run.
 #[derive(Debug, Default, PartialEq)]
 struct Totals {
     passed: usize,
@@ -210,8 +210,8 @@ fn run_checks(workspace: &Workspace, title: &str, mut checks: Vec<Check>, is_ci:
     Ok(totals)
 }
 
-/// Runs `work` for each check on a separate thread, starting checks as the machine has capacity. Calls `report` on the
-/// current thread with each result.
+/// Runs `work` for each check on its own thread, starting each one when the machine has capacity for it. Calls `report`
+/// on the current thread with each result.
 fn schedule<T: Send>(
     checks: &[Check],
     work: impl Fn(&Check) -> T + Sync,
@@ -240,7 +240,8 @@ fn schedule<T: Send>(
     })
 }
 
-/// Returns whether a check with this load can start beside the running ones.
+/// Returns whether a check with scheduling class `load` can start, given the checks already running and the number of
+/// CPU cores.
 fn fits(load: Load, running: &[Load], cores: usize) -> bool {
     let count = |load| running.iter().filter(|other| **other == load).count();
     match load {
@@ -280,7 +281,8 @@ fn read_log(log: &Path) -> String {
     String::from_utf8_lossy(&fs::read(log).unwrap_or_default()).into_owned()
 }
 
-/// Sums libtest's `test result:` lines. Returns `None` if the output has none.
+/// Returns the total number of passed tests in the `test result:` lines of `cargo test` output, or `None` if there are
+/// no such lines.
 fn passed_tests(output: &str) -> Option<usize> {
     let passed = |line: &str| {
         line.strip_prefix("test result: ok. ")?

@@ -34,35 +34,35 @@ pub(crate) const SITE_TOOLS: &[Prerequisite] = &[NODE, MDBOOK];
 /// A named set of checks.
 #[derive(Clone, Copy, Debug, PartialEq, ValueEnum)]
 pub(crate) enum Suite {
-    /// The part of the other suites that CI runs, with fixed seeds
+    /// Run the subset of the other suites that CI uses, with fixed seeds
     Smoke,
-    /// Fault scenarios on real processes, and the tests of the fault injectors
+    /// Inject faults into real server processes, and test the fault injectors themselves
     Chaos,
-    /// Failover and membership changes on loopback, with hundreds of conversations and deadlines in flight
+    /// Test failover and membership changes in a local cluster with hundreds of active conversations and timers
     Failover,
-    /// Known bugs, enabled one at a time: the simulations and the chaos harness must find each
+    /// Enable known bugs one at a time, and check that the simulations and the chaos harness detect each one
     KnownBugs,
-    /// Raft, transport and routing simulations, property tests, and exact results of queueing theory
+    /// Run the Raft, transport and routing simulations and the property tests, and compare results with queueing theory
     Simulation,
-    /// The web pages in Chromium
+    /// Test the web pages in Chromium
     Browser,
-    /// Email, messaging, SMS, bots, translation and voice against real servers and official SDKs
+    /// Test email, messaging, SMS, bots, translation and voice against real servers and official SDKs
     Channels,
-    /// An online shop and a language model. Downloads about 1 GB
+    /// Test the integrations with an online shop and a language model. Downloads about 1 GB
     Integrations,
-    /// Power cuts, S3, age and ClamAV
+    /// Test recovery from power loss, S3 storage, encryption with `age` and virus scanning with ClamAV
     Storage,
-    /// Schemathesis, SCIM and webhook verifiers
+    /// Test the HTTP API, SCIM and webhooks with third-party tools such as Schemathesis
     Api,
-    /// Alerts, dashboards and runbooks against Prometheus, Kubernetes manifests, and cargo-deny
+    /// Check alerts, dashboards and runbooks against Prometheus, validate the Kubernetes manifests, and run cargo-deny
     Ops,
-    /// libFuzzer on every decoder of external input
+    /// Fuzz every decoder of external input with libFuzzer
     Fuzz,
-    /// Rolling upgrade, rollback and data from earlier formats
+    /// Test rolling upgrades, rollbacks and reading data stored in earlier formats
     Upgrade,
-    /// The release build, its Debian package, and instruction counts
+    /// Check the release build, its Debian package, and the CPU instruction counts per message
     Release,
-    /// The documentation site with its links and search, and rustdoc
+    /// Build the documentation site and the rustdoc output, and check the site's links and search
     Docs,
 }
 
@@ -504,13 +504,14 @@ impl Suites<'_> {
             .load(Load::Exclusive)
     }
 
-    /// Returns a check that runs a script from `chaos-tests/counterparts`.
+    /// Returns a check that runs the Python script `chaos-tests/counterparts/<name>.py` against the debug build of
+    /// `kaiwa`.
     fn counterpart(&self, name: &str) -> Check {
         let script = Step::new(&format!("python3 chaos-tests/counterparts/{name}.py"));
         self.with_binary(name, script).needs(&[PYTHON])
     }
 
-    /// Returns a check that passes the debug build of `kaiwa` to `script`.
+    /// Returns a check that builds `kaiwa` in debug mode and runs `script` with `--kaiwa <path to the binary>`.
     fn with_binary(&self, name: &str, script: Step) -> Check {
         let script = script.args(["--kaiwa"]).path(self.workspace.target("debug/kaiwa"));
         Check::new(name, [script]).after(build_binaries())

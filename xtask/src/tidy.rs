@@ -63,7 +63,8 @@ const FEATURES: &str = "automation channels engagement files identity voice webh
 /// The crates that any crate's tests may depend on.
 const TEST_SUPPORT: &str = "client local-cluster testing workspace-hack";
 
-/// The cycles between sibling modules that remain, by crate directory. Shrink this list; do not extend it.
+/// The dependency cycles between sibling modules that are tolerated for now, by crate directory. Remove entries as they
+/// are fixed, and do not add new ones.
 const KNOWN_MODULE_CYCLES: &[(&str, &str)] = &[
     // The index owns caches and strategies that read the index.
     (
@@ -170,7 +171,8 @@ fn test_loads_name_existing_checks() {
     }
 }
 
-/// An ignored test that no suite runs would be skipped silently, so each must name its suite or be a measurement.
+/// Checks that every `#[ignore]` reason names the suite that runs the test, or says that it is a measurement. Otherwise
+/// an ignored test might never run.
 #[test]
 fn every_ignored_test_names_its_suite() {
     let suite_commands = Suite::value_variants()
@@ -391,8 +393,8 @@ fn every_crate_inherits_the_workspace_lints() {
     }
 }
 
-/// Checks that `docs/reference/routing-capabilities.md` lists rows R1 to R44 in order, that each row except R40 and R43
-/// names a script, and that those scripts exist.
+/// Checks that the capabilities in `docs/reference/routing-capabilities.md` are numbered R1 to R44 in order. Each one
+/// except R40 and R43 must name an existing test script.
 #[test]
 fn every_capability_has_its_script() {
     let page = fs::read_to_string(root().join("docs/reference/routing-capabilities.md"))

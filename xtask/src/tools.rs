@@ -19,7 +19,7 @@ use crate::runner::Step;
 pub(crate) enum Prerequisite {
     /// Root privileges.
     Root,
-    /// A program that is not installed automatically, and where to get it.
+    /// A program that must be installed manually, as (program name, where to get it).
     Program(&'static str, &'static str),
     /// A program and the space-separated Debian packages to install for it. On other systems, only the program's
     /// presence is checked.
@@ -33,11 +33,11 @@ pub(crate) enum Prerequisite {
     PyPi(&'static str),
     /// Pinned npm packages, separated by spaces.
     Npm(&'static str),
-    /// The RustSec advisory database, in the place where cargo-deny keeps it.
+    /// The RustSec advisory database, stored where cargo-deny expects it.
     AdvisoryDatabase,
 }
 
-/// Returns the environment variables with which commands find the installed tools.
+/// Returns the `PATH` and `NODE_PATH` values that let commands find the installed tools.
 pub(crate) fn environment(workspace: &Workspace) -> [(&'static str, OsString); 2] {
     let path = env::join_paths(search_path(workspace)).expect("directories on the PATH contain no separator");
     [
@@ -184,7 +184,7 @@ impl Installer<'_> {
         directories.iter().any(|directory| directory.join(program).is_file())
     }
 
-    /// Returns whether `name@version` is installed.
+    /// Returns whether an npm package, given as `name@version`, is installed.
     fn has_npm_package(&self, package: &str) -> bool {
         let (name, version) = package.rsplit_once('@').expect("npm packages are pinned");
         let manifest = self
@@ -199,7 +199,7 @@ impl Installer<'_> {
         self.output(&Step::new("id -u")).is_ok_and(|id| id.trim() == "0")
     }
 
-    /// Returns the standard output of `step`, or an error with the end of its error output.
+    /// Runs `step` and returns its standard output. If it fails, the error includes the end of its standard error.
     fn output(&self, step: &Step) -> Result<String> {
         let program = &step.words[0];
         let output = self.workspace.command(step).stdin(Stdio::null()).output();

@@ -1,7 +1,7 @@
 //! The snapshot format: a header, one length-prefixed frame per row, and a hash of all preceding bytes.
 //!
-//! Rows use bincode. Settings use JSON ([`crate::json_encoding`]) and have their own frames. These are skills, rules,
-//! calendars, policies, and the settings of each queue and agent, which precede that queue's or agent's row.
+//! Rows are encoded with bincode. Configuration (skills, rules, calendars, policies, and queue and agent settings) is
+//! encoded as JSON ([`crate::json_encoding`]) in separate frames. The settings of a queue or agent precede its row.
 //!
 //! The reader treats its input as untrusted. It checks each length against a limit, and fails if a frame cannot be
 //! decoded or the hash does not match.

@@ -1,4 +1,4 @@
-//! Validation shared by several commands. Each check returns the rejection that describes the problem.
+//! Validation shared by several commands. A failed check returns a `Rejection` that describes the problem.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +11,7 @@ use crate::limits;
 use crate::rejection::Rejection;
 use crate::settings::{Classification, Requirement, Selector, SelectorTest};
 
-/// Checks that the skills, queues and calendars that settings refer to exist.
+/// Existence checks for the skills, queues and calendars referenced by settings.
 pub(crate) trait KnownIds {
     fn skill(&self, skill: &SkillName) -> Result<(), Rejection>;
     fn queue(&self, queue: QueueId) -> Result<(), Rejection>;
@@ -158,11 +158,11 @@ pub(crate) fn attributes(attributes: &BTreeMap<String, Value>) -> Result<(), Rej
     )
 }
 
-/// Checks an attribute change that may come from a customer against the limits on customer-writable attributes and on
-/// all attributes.
+/// Validates an attribute change that may come from a customer. Both the overall limits and the limits on
+/// customer-writable attributes apply.
 ///
-/// Bots and the platform can push the customer-writable attributes over their limits. A change that adds no key and no
-/// bytes to them is therefore still accepted.
+/// Bots and the platform can push the customer-writable attributes over their limits. In that case, a change is still
+/// accepted if it adds no keys or bytes to them.
 pub(crate) fn supplied_attributes(
     before: &BTreeMap<String, Value>,
     after: &BTreeMap<String, Value>,
@@ -211,7 +211,8 @@ pub(crate) fn explanation(why: &Explanation) -> Result<(), Rejection> {
     )
 }
 
-/// Validates a classification's priority, skills, selectors and limits. The caller checks that its queues exist.
+/// Validates the queues, priority and agent requirements selected for a conversation. The caller must check that the
+/// queues exist.
 pub(crate) fn classification(d: &Draft<'_>, given: &Classification) -> Result<(), Rejection> {
     if given.queues.is_empty() {
         return Err(invalid("queues", "at least one queue is required"));
@@ -235,7 +236,8 @@ pub(crate) fn classification(d: &Draft<'_>, given: &Classification) -> Result<()
     Ok(())
 }
 
-/// Checks the number of agent selectors and the size of their attributes and values.
+/// Checks the size limits on selectors (conditions on agent attributes): their number, and the size of their attribute
+/// names and values.
 fn selectors(given: &[Selector]) -> Result<(), Rejection> {
     at_most("number of selectors", given.len(), limits::SELECTORS_MAX)?;
     for selector in given {
@@ -280,7 +282,8 @@ pub(crate) fn agent_attributes(attributes: &BTreeMap<String, Value>) -> Result<(
         .try_for_each(|(key, value)| attribute(key, Some(value)))
 }
 
-/// Validates the required and preferred skills that an override or an escalation step sets.
+/// Checks that the required and preferred skills exist, have valid levels, are not repeated within a list, and are not
+/// too many.
 pub(crate) fn skill_requirements(
     d: &impl KnownIds,
     required: &[Requirement],
@@ -317,7 +320,7 @@ pub(crate) fn supervisor(d: &Draft<'_>, by: &Principal) -> Result<(), Rejection>
     }
 }
 
-/// Checks that `epoch` matches the conversation's current epoch (fencing token), which rejects stale commands.
+/// Rejects a stale command by checking that `epoch` matches the conversation's current epoch (fencing token).
 pub(crate) fn current(row: &Conversation, epoch: Epoch) -> Result<(), Rejection> {
     // Injected bug, used to verify the tests.
     if epoch == row.epoch || known_bugs::put_in("routing::epoch_unchecked") {

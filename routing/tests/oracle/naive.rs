@@ -14,9 +14,10 @@ pub(crate) struct Naive {
     pub queues: BTreeMap<QueueId, QueueView>,
     pub supplies: BTreeMap<AgentId, Supply>,
     pub demands: BTreeMap<ConversationId, Demand>,
-    /// The agent who had the last round-robin turn in each queue.
+    /// The agent who received the last offer in each round-robin queue.
     pub turns: BTreeMap<QueueId, AgentId>,
-    /// The virtual time of each queue's next turn when queues are served by weight (stride scheduling).
+    /// Each queue's pass value in stride scheduling, used when queues are served by weight. The queue with the lowest
+    /// value is served next.
     pub passes: BTreeMap<QueueId, u128>,
     pub pass: u128,
     pub routing: RoutingSettings,
@@ -85,9 +86,8 @@ impl Naive {
             }
     }
 
-    /// Returns whether agents in `tier` are eligible for the conversation. Tier 0 always is, and so is a tier that is
-    /// not an overflow ring of backup agents. Any other tier is eligible once its ring is open for the conversation or
-    /// the whole queue.
+    /// Returns whether agents in `tier` are eligible for the conversation. Tiers configured as backup agents must first
+    /// be enabled for the conversation or its whole queue. All other tiers, including tier 0, are always eligible.
     fn serves(&self, demand: &Demand, tier: u8) -> bool {
         let queue = self.queues.get(&demand.queue);
         let no_ring = queue.is_none_or(|queue| usize::from(tier) > queue.settings.rings.len());
@@ -101,8 +101,8 @@ impl Naive {
             .filter(move |supply| self.eligible(demand, supply))
     }
 
-    /// Returns the next conversation to offer and its agents (best first), and reserves it with each of them. Returns
-    /// `None` if no offer is possible.
+    /// Picks the next conversation to offer and the agents to offer it to (best first), and records the offer as
+    /// pending. Returns `None` if no offer is possible.
     pub(crate) fn next(&mut self) -> Option<(ConversationId, Vec<AgentId>)> {
         let heads: Vec<Demand> = (self.queues.values())
             .filter_map(|queue| {
@@ -214,7 +214,8 @@ impl Naive {
         }
     }
 
-    /// Compares the first conversations of two queues under the cross-queue strategy. `Less` means that `a` goes first.
+    /// Compares the conversations at the front of two different queues, using the tenant's strategy for choosing
+    /// between queues. `Less` means that `a` is served first.
     fn across(&self, a: &Demand, b: &Demand) -> Ordering {
         let usual = priority_then_age(a, b);
         if a.expedited || b.expedited {
@@ -326,7 +327,8 @@ fn priority_then_age(a: &Demand, b: &Demand) -> Ordering {
     }
 }
 
-/// Compares two conversations of one queue under the queue's order. `Less` means that `a` goes first.
+/// Compares two conversations in the same queue, using the queue's configured ordering. `Less` means that `a` is served
+/// first.
 pub(crate) fn before(queue: &QueueView, now_ms: u64, a: &Demand, b: &Demand) -> Ordering {
     let usual = priority_then_age(a, b);
     if a.expedited || b.expedited {

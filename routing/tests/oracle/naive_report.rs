@@ -15,8 +15,8 @@ use routing::ids::{AgentId, Channel, ConversationId, Millis, QueueId};
 use routing::report::{ATTENTION_ONE, Metrics, QUARTER_HOUR_MS, RowKey, Subject, quarter_hour_of};
 use routing::view::{Presence, Supply};
 
-/// The fixed-point scale for attention time, which is an agent's time divided among their simultaneous conversations.
-/// It is divisible by every number of simultaneous conversations in these tests.
+/// The fixed-point scale used to split an agent's time among their simultaneous conversations. It is divisible by every
+/// conversation count in these tests, so the split is exact.
 const WHOLE: u64 = 720_720;
 
 #[derive(Default)]
@@ -34,7 +34,8 @@ struct Leg {
     since_ms: Millis,
 }
 
-/// An agent's presence and load from `from_ms` until the next span begins.
+/// A period during which an agent's presence and load do not change. It lasts from `from_ms` until the next period
+/// begins.
 #[derive(Clone, Default)]
 struct Span {
     from_ms: Millis,
@@ -48,9 +49,9 @@ struct Span {
 #[derive(Default)]
 pub(super) struct NaiveReport {
     pub rows: BTreeMap<RowKey, Metrics>,
-    /// For each report row, the exact attention time (agent time divided among simultaneous conversations) in units of
-    /// 1/`WHOLE` ms, and the number of times that the state may have rounded it. This replaces the attention counter in
-    /// `rows`.
+    /// Each report row's attention time (agent time divided among simultaneous conversations), used instead of the
+    /// counter in `rows`. Holds the exact time in units of 1/`WHOLE` ms, and how many times the state may have rounded
+    /// it.
     pub attention: BTreeMap<RowKey, (u64, u64)>,
     conversations: BTreeMap<ConversationId, Conversation>,
     targets: BTreeMap<QueueId, u64>,
@@ -91,7 +92,8 @@ impl NaiveReport {
         self.spans(at_ms);
     }
 
-    /// Appends a step to the history of each conversation that the events changed or answered.
+    /// Records the new state of each conversation that the events changed or that an agent replied to. Wait times are
+    /// later computed from this history.
     fn course(&mut self, at_ms: Millis, touched: &BTreeSet<ConversationId>, events: &[Event]) {
         let (mut words, mut outcomes) = (BTreeSet::new(), BTreeMap::new());
         for event in events {
@@ -144,7 +146,7 @@ impl NaiveReport {
         }
     }
 
-    /// Completes the report by counting all waits and the agents' time up to `at_ms`.
+    /// Completes the report by adding the customers' wait times and the agents' tracked time up to `at_ms`.
     pub(super) fn end(&mut self, at_ms: Millis) {
         naive_waits::count(&self.courses, &self.targets, &mut self.rows);
         for (agent, spans) in self.spans.clone() {

@@ -41,7 +41,7 @@ pub(super) struct Totals {
     pub satisfied: u64,
 }
 
-/// The totals for each queue and for all customers.
+/// The recomputed KPI totals, per queue and across all customers.
 #[derive(Default)]
 pub(super) struct Counted {
     pub queues: BTreeMap<QueueId, Totals>,
@@ -71,14 +71,14 @@ struct Reader<'a> {
     met_ms: Millis,
     /// The start and end of the current snooze.
     off: Option<(Millis, Millis)>,
-    /// The time since which the conversation has been queued without an assignee.
+    /// The time at which the conversation last started waiting in a queue, if it has no assignee.
     alone_ms: Option<Millis>,
     /// The total time for which the conversation was snoozed, closed or queued outside business hours, in milliseconds.
     rest_ms: u64,
     confer: BTreeSet<AgentId>,
 }
 
-/// Computes the totals of all transcripts of a day that ends at `end_ms`.
+/// Recomputes the KPI totals from one day's transcripts. The day ends at `end_ms`.
 pub(super) fn recount<'a>(
     day: impl Iterator<Item = &'a Transcript>,
     rules: &BTreeMap<QueueId, Rules>,
@@ -207,14 +207,14 @@ fn wait(at_ms: Millis) -> Wait {
 }
 
 impl Reader<'_> {
-    /// Updates both the current queue's totals and the totals of all customers.
+    /// Applies `add` to both the current queue's KPI totals and the overall totals.
     fn update_totals(&mut self, add: impl Fn(&mut Totals)) {
         add(self.counted.queues.entry(self.queue).or_default());
         add(&mut self.counted.all);
     }
 
-    /// Deducts from the conversation's wait the time that it spent queued outside business hours, for each reopening of
-    /// its queue before `at_ms`.
+    /// Deducts the time spent queued outside business hours from the conversation's wait. Only closed periods that
+    /// ended before `at_ms` are counted.
     fn opens_before(&mut self, at_ms: Millis) {
         let Some(alone_ms) = self.alone_ms else { return };
         let opened = self.rules[&self.queue].closed.iter();

@@ -36,7 +36,8 @@ pub(crate) enum TestStep {
     Do(Act, Option<u8>),
 }
 
-/// A template for a random command. Its numbers select among the existing conversations, agents and queues.
+/// A template for a random command. Its numeric fields pick one of the existing conversations, agents or queues when
+/// the command is built.
 #[derive(Clone, Debug)]
 pub(crate) enum Act {
     Start {
@@ -244,8 +245,8 @@ pub(crate) fn queue_settings(n: u8, shape: u16) -> QueueSettings {
     s
 }
 
-/// Adds skill relaxation steps and groups of backup agents to the queue settings, as selected by the bits of `shape`. A
-/// quarter of the queues get neither.
+/// Adds backup agent tiers and skill relaxation steps (which lower requirements after a wait) to the queue settings.
+/// The bits of `shape` select which ones. A quarter of the queues get neither.
 fn relaxations_and_rings(s: &mut QueueSettings, shape: u16) {
     let bit = |at: u16| shape >> at & 1 == 1;
     let changes = [SkillChange::LowerBy(1), SkillChange::Prefer, SkillChange::Drop];

@@ -8,7 +8,8 @@ use routing::state::Tenant;
 
 use super::{agent, body, hold, pick};
 
-/// A template for a random command. Its numbers select among the existing conversations and agents.
+/// A template for a random participant, snooze, callback or rating command. Its numeric fields pick one of the existing
+/// conversations or agents.
 #[derive(Clone, Debug)]
 pub(crate) enum Part {
     Invite(u8, u8, bool),

@@ -97,7 +97,7 @@ fn calendar() -> impl Strategy<Value = CalendarId> {
     (1u128..3).prop_map(CalendarId)
 }
 
-/// Generates opening hours that are usually valid. Occasionally two periods touch.
+/// Generates opening hours that are usually valid. Occasionally one period starts exactly when the previous one ends.
 fn hours() -> impl Strategy<Value = Vec<OpenHours>> {
     let pair = (0u64..60_000, 1u64..60_000);
     (0u64..300_000, proptest::collection::vec(pair, 0..3)).prop_map(|(first, pairs)| {

@@ -10,8 +10,8 @@ use routing::turn::{BotActions, BotOutcome, Turn};
 
 use super::parse::{Arguments, Fallible, Names, attributes, body, parts, principal};
 
-/// Parses `receive c1 hana@line id=7 queues=support text`, an inbound message. `c1` is used if it starts a
-/// conversation.
+/// Parses an inbound message, such as `receive c1 hana@line id=7 queues=support text`. If the message starts a new
+/// conversation, that conversation is named `c1`.
 pub(super) fn receive(names: &mut Names, args: &mut Arguments<'_>) -> Fallible<Command> {
     let conversation = names.conversation(args.next("conversation")?);
     let (customer, account) = args

@@ -17,7 +17,7 @@ use participants::schedule;
 
 pub(super) type Fallible<T> = Result<T, Box<dyn Error>>;
 
-/// The names used in a script. Each kind of ID is numbered from 1 in order of first appearance.
+/// Maps the names used in a test script to IDs. Each kind of ID is numbered from 1 in order of first appearance.
 #[derive(Default)]
 pub(super) struct Names {
     pub conversations: Vec<String>,
@@ -393,7 +393,8 @@ fn rules(names: &mut Names, args: &mut Arguments<'_>) -> Fallible<Command> {
     Ok(Command::PutRules { rules, fallback })
 }
 
-/// Parses `resources put=tag@vip,macro@hello remove=macro@bye needs=tag@vip,queue@support expected=3 by=mia`.
+/// Parses a script command that changes configuration resources, such as
+/// `resources put=tag@vip,macro@hello remove=macro@bye needs=tag@vip,queue@support expected=3 by=mia`.
 fn resources(names: &mut Names, args: &mut Arguments<'_>) -> Fallible<Command> {
     let resource = |text| {
         let (kind, name) = pair(text, "kind@name")?;
@@ -431,8 +432,8 @@ fn resources(names: &mut Names, args: &mut Arguments<'_>) -> Fallible<Command> {
     })
 }
 
-/// Parses `upload 1 begin c1 bytes=70000`, `upload 1 part at=0 bytes=65536`, `upload 1 finish` or
-/// `upload 1 remove bytes=70000`.
+/// Parses one step of a file upload: `upload 1 begin c1 bytes=70000`, `upload 1 part at=0 bytes=65536`,
+/// `upload 1 finish` or `upload 1 remove bytes=70000`.
 fn upload(names: &mut Names, args: &mut Arguments<'_>) -> Fallible<Command> {
     let file = FileId(args.next("file")?.parse()?);
     let did = args.next("begin, part, finish or remove")?;

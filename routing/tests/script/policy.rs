@@ -29,7 +29,7 @@ fn change(policy: &mut Policy, command: Command) -> Fallible<()> {
     Ok(())
 }
 
-/// Runs a `draft` line.
+/// Runs the `draft` script command, which edits the draft routing policy or, with `of=N`, resets it to version N.
 pub(super) fn draft(
     drafted: &mut Option<Policy>,
     tenant: Option<&Tenant>,
@@ -58,7 +58,7 @@ pub(super) fn activate(drafted: Option<Policy>, names: &mut Names, args: &mut Ar
     })
 }
 
-/// Formats one line of `show policies`.
+/// Formats one stored policy version as a line of the `show policies` output.
 pub(super) fn version(names: &Names, version: &PolicyVersion) -> String {
     let by = match &version.by {
         None => "unknown".to_owned(),

@@ -39,7 +39,8 @@ use super::parse::{self, Arguments, Names};
 use super::{policy, trace};
 
 const TENANT: TenantId = TenantId(1);
-/// The number of rounds after which `run` and `due` assume an infinite loop.
+/// The maximum number of loop iterations in the `run` and `due` script commands. Exceeding it is treated as an infinite
+/// loop.
 const ROUNDS_MAX: usize = 1_000;
 
 type Fallible<T> = Result<T, Box<dyn Error>>;
@@ -130,7 +131,6 @@ impl Runner {
         }
     }
 
-    /// Returns the current state.
     pub(super) fn state(&self) -> &State {
         &self.state
     }
@@ -260,8 +260,8 @@ impl Runner {
         })
     }
 
-    /// Fires all due timers, earliest first. Timers that are suspended while their queue is closed are retried after
-    /// each other timer, which may have opened the queue.
+    /// Fires all due timers, earliest first. A timer is suspended while its queue is closed. It is retried whenever
+    /// another timer fires, in case that one opened the queue.
     fn due(&mut self, out: &mut String) -> Fallible<()> {
         let mut standing = 0;
         for _ in 0..ROUNDS_MAX {
@@ -286,7 +286,8 @@ impl Runner {
         Ok(done)
     }
 
-    /// Runs the leader's loop (decide, apply, observe, settle) until the queue manager has no more decisions.
+    /// Applies the queue manager's decisions and feeds the results back to it, as a leader would, until it has no more
+    /// decisions.
     fn run_queue_manager(&mut self, limit: usize, out: &mut String) -> Fallible<()> {
         if self.queue_manager.is_none() || self.leaders_change {
             self.queue_manager = Some(QueueManager::starting_at(self.index, self.views()));

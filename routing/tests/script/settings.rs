@@ -7,8 +7,8 @@ use routing::settings::*;
 
 use super::parse::{Arguments, Fallible, Names, millis, pair, parts, requirements, value};
 
-/// Parses per-priority values such as `0@1/9@4` into `slots`. Each value also applies to the higher priorities, up to
-/// the next one listed.
+/// Parses `priority@value` pairs such as `0@1/9@4` into `slots`, which is indexed by priority. Each value also applies
+/// to the higher priorities, up to the next one listed.
 fn fill<T: Copy>(text: &str, slots: &mut [T], read: impl Fn(&str) -> Fallible<T>) -> Fallible<()> {
     for part in parts(Some(text)) {
         let (priority, is) = pair(part, "priority@value")?;
@@ -18,7 +18,8 @@ fn fill<T: Copy>(text: &str, slots: &mut [T], read: impl Fn(&str) -> Fallible<T>
     Ok(())
 }
 
-/// Parses a relaxation step, such as `30s@billing-2`, `1m@billing-prefer` or `2m@all-drop`.
+/// Parses a step that relaxes a skill requirement after a wait, such as `30s@billing-2`, `1m@billing-prefer` or
+/// `2m@all-drop`.
 fn relaxation(text: &str) -> Fallible<Relaxation> {
     let (after, what) = pair(text, "after@skill-change")?;
     let (skill, change) = what.rsplit_once('-').ok_or("skill-change is missing")?;
@@ -65,7 +66,8 @@ fn membership(names: &mut Names, text: &str) -> Fallible<(routing::ids::QueueId,
     Ok((queue, membership))
 }
 
-/// Parses `routing cross=weighted batch=16 zone=Asia/Tokyo days=0/24h repeat=7d`.
+/// Parses the tenant-wide routing settings, such as
+/// `routing cross=weighted batch=16 zone=Asia/Tokyo days=0/24h repeat=7d`.
 pub(super) fn routing(args: &mut Arguments<'_>) -> Fallible<Command> {
     let cross_queue = match args.key("cross") {
         None | Some("priority_then_age") => CrossQueue::PriorityThenAge,
@@ -102,7 +104,7 @@ fn hours(text: Option<&str>) -> Fallible<Vec<OpenHours>> {
         .collect()
 }
 
-/// Parses `calendar office hours=9h-17h/33h-41h until=48h zone=UTC`.
+/// Parses a business hours calendar, such as `calendar office hours=9h-17h/33h-41h until=48h zone=UTC`.
 pub(super) fn calendar(names: &mut Names, args: &mut Arguments<'_>) -> Fallible<Command> {
     let name = args.next("calendar")?;
     let given = Calendar {
@@ -122,7 +124,8 @@ pub(super) fn calendar(names: &mut Names, args: &mut Arguments<'_>) -> Fallible<
     })
 }
 
-/// Parses `extend_calendar office version=3 hours=57h-65h until=72h`.
+/// Parses a command that appends opening hours to a calendar, such as
+/// `extend_calendar office version=3 hours=57h-65h until=72h`.
 pub(super) fn extend_calendar(names: &mut Names, args: &mut Arguments<'_>) -> Fallible<Command> {
     Ok(Command::ExtendCalendar {
         calendar: names.calendar(args.next("calendar")?),

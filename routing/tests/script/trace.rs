@@ -1,4 +1,4 @@
-//! Formats events as the lines of a script's trace.
+//! Formats events as lines of a test script's output.
 
 use routing::command::{Author, Principal, Reader, Schedule, ScheduleUntil, Timer, Value};
 use routing::event::{AgentItemKind, ConversationView, EntryKind, Event, OfferOutcome};
@@ -399,7 +399,7 @@ impl Names {
         }
     }
 
-    /// Formats the remaining kinds of event, mostly those that feed the KPIs, on behalf of the `event` method.
+    /// Formats the events that the `event` method does not handle itself. Most of them are measurements for KPIs.
     fn measured(&self, event: &Event) -> String {
         match event {
             Event::OfferEnded {

@@ -20,7 +20,8 @@ use routing::state::Tenant;
 use super::generators::{self, Act};
 use super::oracle::Oracle;
 
-/// How long a closed conversation can be reopened in every queue before it is archived, in milliseconds.
+/// The time during which a closed conversation can be reopened, in milliseconds. It is archived afterward. All
+/// simulated queues use this value.
 const REOPEN_WINDOW_MS: u64 = 4_000;
 
 /// The status of a request as its client sees it.
@@ -51,7 +52,8 @@ pub(super) struct Clients {
     said: u64,
     acts: BoxedStrategy<Act>,
     runner: TestRunner,
-    /// The kinds of action that are disabled in this run, so that the remaining kinds are also tested on their own.
+    /// The kinds of action that are disabled in this run. Disabling some at random lets different runs test different
+    /// subsets of actions.
     never: Vec<Discriminant<Act>>,
 }
 

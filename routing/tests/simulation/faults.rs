@@ -183,8 +183,8 @@ impl World {
         latest_ms.unwrap_or(0).saturating_sub(self.now_ms) as i64
     }
 
-    /// Restores a random replica from a snapshot, unless it hosts a leader. The snapshot is its own or that of a
-    /// replica that has applied at least as many entries.
+    /// Restores a random replica from the snapshot of another random replica, possibly itself. Does nothing if the
+    /// target hosts a leader or is ahead of the source.
     fn restore(&mut self) -> Result<(), Violation> {
         let replica = self.rng.random_range(0..REPLICAS);
         let source = self.rng.random_range(0..REPLICAS);

@@ -13,9 +13,10 @@ use super::world::{REPLICAS, World};
 
 /// How long clients keep creating requests after the faults end, in milliseconds.
 const PEOPLE_MS: Millis = 4_000;
-/// The time within which every request must get a reply once clients stop creating new ones, in milliseconds.
+/// The timeout for all outstanding requests to get a reply, in milliseconds. It starts when clients stop creating
+/// requests.
 const ANSWERS_MS: Millis = 12_000;
-/// The longest time by which a possible offer or a due timer may be delayed, in milliseconds.
+/// The maximum allowed delay in making a possible offer or firing a due timer during recovery, in milliseconds.
 const SERVICE_MS: Millis = 1_000;
 /// The interval between checks for possible offers, in milliseconds.
 const LOOK_MS: Millis = 100;
@@ -71,7 +72,7 @@ impl World {
         Ok(())
     }
 
-    /// Describes an offer that the leader's state allows and that is not already in flight, if there is one.
+    /// Returns a description of an offer that the leader could make but has not proposed, or `None` if there is none.
     fn unserved(&self) -> Option<String> {
         let leader = &self.leaders[&self.leading()?];
         let tenant = self.replicas[leader.replica].tenant()?;
@@ -84,7 +85,7 @@ impl World {
         naive.next().map(|next| format!("{next:?}"))
     }
 
-    /// Runs until nothing is in flight, no timer is due and no offer is possible.
+    /// Runs the simulation until it is idle: no proposal is in flight, no timer is due and no offer is possible.
     fn come_to_rest(&mut self) -> Result<(), Violation> {
         let Some(term) = self.leading() else {
             return must('I', false, || "there is no leader".to_owned());

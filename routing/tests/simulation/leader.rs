@@ -26,8 +26,8 @@ struct Flight {
     conversation: ConversationId,
     agents: Vec<AgentId>,
     channel: Channel,
-    /// Whether the offer was reported to the queue manager as applied or as having an unknown outcome. It is still
-    /// tracked until its events arrive or a read barrier passes.
+    /// Whether the queue manager has been told the offer's outcome (applied or unknown). The offer is still tracked
+    /// until its events arrive or the queue manager catches up with the log.
     settled: bool,
 }
 
@@ -36,7 +36,7 @@ struct Flight {
 pub(super) struct Leader {
     pub term: u64,
     pub replica: usize,
-    /// The offset of the leader's clock from the true time, in milliseconds.
+    /// The offset of the leader's clock from simulation time, in milliseconds.
     pub clock_ms: i64,
     /// Whether the leader has lost its leadership. It keeps making decisions until it finds out.
     pub deposed: bool,
@@ -44,7 +44,7 @@ pub(super) struct Leader {
     pub pending: VecDeque<Proposal>,
     /// The time of the queue manager's next scheduled wake-up.
     pub wakes_at_ms: Option<Millis>,
-    /// Whether the next delivery of applied log entries to the queue manager is already scheduled.
+    /// Whether a delivery of newly applied log entries to the queue manager is already scheduled.
     pub hears: bool,
     manager: QueueManager,
     /// The number of log entries whose events the queue manager has received.
@@ -82,7 +82,7 @@ impl Leader {
         }
     }
 
-    /// Converts the true time to the time on this leader's clock.
+    /// Converts simulation time to the time on this leader's skewed clock.
     pub(super) fn time_ms(&self, now_ms: Millis) -> Millis {
         now_ms.saturating_add_signed(self.clock_ms)
     }
@@ -116,8 +116,7 @@ impl Leader {
         self.heard >= until
     }
 
-    /// Starts a read barrier, which passes once the queue manager has caught up with the log. `entries` is the number
-    /// of log entries that it must have received.
+    /// Starts a read barrier, which completes once the queue manager has received the first `entries` log entries.
     pub(super) fn begin_barrier(&mut self, entries: usize) {
         self.barrier.get_or_insert(entries);
     }
@@ -139,12 +138,15 @@ impl Leader {
             .retain(|_, flight| flight.conversation != conversation || !flight.agents.contains(&agent));
     }
 
-    /// Returns up to `limit` decisions of the queue manager, after checking each against the reference model.
+    /// Asks the queue manager for up to `limit` decisions, and checks each against the reference model.
     ///
     /// # Errors
-    /// Returns a violation if a conversation already has an offer in flight, an agent is ineligible or at capacity, an
-    /// offer contradicts its explanation or its conversation is not waiting, an offer is out of queue order, or a
-    /// possible offer is not made.
+    /// Returns a violation in any of these cases:
+    ///
+    /// - The offered conversation is not waiting, or already has an offer in flight.
+    /// - The agent is ineligible or at capacity.
+    /// - An offer contradicts its explanation or is out of queue order.
+    /// - A possible offer is not made.
     pub(super) fn decide(
         &mut self,
         now_ms: Millis,
@@ -274,7 +276,7 @@ impl Leader {
         self.manager.settle(id, result.clone());
     }
 
-    /// Returns the offers in flight, in the form of the reference model's reservations.
+    /// Returns the offers in flight as (conversation, agent, channel) tuples, for use by the reference model.
     pub(super) fn reserved(&self) -> Vec<(ConversationId, AgentId, Channel)> {
         let one = |flight: &Flight| {
             let (conversation, channel) = (flight.conversation, flight.channel.clone());
@@ -292,7 +294,8 @@ impl Leader {
         self.pending.is_empty() && self.flights.is_empty()
     }
 
-    /// Returns the queue manager's next wake-up, converted to the true time.
+    /// Returns the time of the queue manager's next wake-up, converted from this leader's skewed clock to simulation
+    /// time.
     pub(super) fn next_wakeup_ms(&self) -> Option<Millis> {
         let wakes_ms = self.manager.next_wakeup()?;
         Some(wakes_ms.saturating_add_signed(-self.clock_ms))

@@ -13,7 +13,8 @@ use super::oracle::{Oracle, must};
 use super::run::Counts;
 use super::world::{TENANT, hash_into};
 
-/// The number of log entries between full comparisons and invariant checks of the state.
+/// The interval, in log entries, at which the entire state is compared across replicas and checked against the
+/// invariants.
 const WHOLE_EVERY: usize = 64;
 
 /// The source of a command.
@@ -21,7 +22,7 @@ const WHOLE_EVERY: usize = 64;
 pub(super) enum Origin {
     /// A client request, received by the leader of `term`.
     Request { request: usize, term: u64 },
-    /// A decision by the queue manager of `term`.
+    /// A routing decision made by the queue manager of the leader elected in `term`.
     Decision { term: u64, id: DecisionId },
 }
 
@@ -63,14 +64,14 @@ pub(super) struct Log {
     pub applied: Vec<Applied>,
 }
 
-/// Returns an empty state with the newest version of the log's format enabled, as in a new cluster.
+/// Returns an empty state that uses the newest log format version, as a new cluster does.
 pub(super) fn initial_state() -> State {
     let mut state = State::new();
     state.enter(routing::command::VERSION);
     state
 }
 
-/// One replica's state.
+/// A simulated replica, which applies the log to its own copy of the state.
 #[derive(Debug)]
 pub(super) struct Replica {
     pub state: State,

@@ -28,7 +28,8 @@ pub(super) fn must(letter: char, holds: bool, what: impl FnOnce() -> String) -> 
 /// The conversation, agent and epoch of an agent's action.
 type Act = (ConversationId, AgentId, Epoch);
 
-/// The agent's relationship to a conversation that a command requires, such as holding its offer or being its assignee.
+/// What must be true of an agent for their command to be valid, such as holding the conversation's offer or being its
+/// assignee.
 enum Claim {
     /// The agent accepts an offer. The offer must be open, unless the agent is repeating an earlier acceptance.
     Accepts(Act),
@@ -44,7 +45,8 @@ pub(super) struct Oracle {
     history: History,
     at_ms: Millis,
     commands: u64,
-    /// The first receipt for each idempotency key, which every retry must match.
+    /// The result (receipt) of the first successful command with each idempotency key. Every retry must return the same
+    /// result.
     first: BTreeMap<IdempotencyKey, Receipt>,
     timers: BTreeMap<Timer, Millis>,
     queues: BTreeMap<QueueId, Arc<QueueSettings>>,
@@ -69,8 +71,8 @@ impl Oracle {
         self.sent.insert(words.to_owned(), to);
     }
 
-    /// Returns whether the next command is one of the sample (1 in 16) for which the state's data is hashed, which is
-    /// expensive.
+    /// Returns whether to hash the state's data before the next command. Hashing is expensive, so it is done for only 1
+    /// command in 16.
     pub(super) fn samples(&self) -> bool {
         self.commands.is_multiple_of(16)
     }
@@ -275,7 +277,8 @@ impl Oracle {
         }
     }
 
-    /// Checks that a client sent the transcript entry to this conversation, and that the entry appears only once.
+    /// Checks that the message in a transcript entry was sent to that conversation by a client, and that it appears
+    /// only once.
     fn learn_entry(&mut self, entry: &Entry) -> Result<(), Violation> {
         let body = match &entry.kind {
             EntryKind::Message { author, .. } if *author == Author::System => return Ok(()),
@@ -304,7 +307,7 @@ impl Oracle {
         })
     }
 
-    /// Checks that the receipt that a client received matches an applied command.
+    /// Checks that a success reply received by a client matches a command that was actually applied.
     pub(super) fn acknowledged(
         &self,
         key: &IdempotencyKey,

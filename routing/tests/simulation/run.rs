@@ -25,49 +25,49 @@ impl Settings {
 /// Counters of what happened in a run.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Counts {
-    /// Scheduled simulation events that were processed.
+    /// The number of scheduled simulation events that were processed.
     pub happenings: u64,
-    /// Commands in the log.
+    /// The number of commands committed to the log.
     pub commands: u64,
-    /// Commands applied, by all replicas together.
+    /// The number of commands applied, summed over all replicas.
     pub applied: u64,
     /// The number of events delivered to queue managers.
     pub heard: u64,
-    /// Decisions that queue managers made.
+    /// The number of routing decisions made by queue managers.
     pub decisions: u64,
-    /// Decisions made by deposed leaders.
+    /// The number of routing decisions made by leaders that had already lost their leadership.
     pub decisions_of_deposed: u64,
-    /// Decisions that were rejected or could not be proposed.
+    /// The number of routing decisions that were rejected or could not be proposed.
     pub decisions_refused: u64,
-    /// Decisions whose outcome was reported as unknown.
+    /// The number of routing decisions whose outcome was reported to the queue manager as unknown.
     pub unknown: u64,
-    /// Terms with a leader.
+    /// The number of terms in which a leader was elected.
     pub terms: u64,
-    /// Commands that were lost before they were committed.
+    /// The number of commands that were lost before they were committed.
     pub lost: u64,
-    /// Replies that did not reach their client.
+    /// The number of replies that did not reach their client.
     pub replies_lost: u64,
-    /// Requests that a client sent again.
+    /// The number of times that a client resent a request.
     pub retries: u64,
-    /// Retries that the state answered with the original receipt.
+    /// The number of retries that were recognized as duplicates and answered with the original result.
     pub repeats: u64,
-    /// Requests rejected because their idempotency key was older than the retained results.
+    /// The number of requests rejected because their idempotency key was older than the retained results.
     pub too_old: u64,
-    /// Replicas replaced by a snapshot.
+    /// The number of times that a replica was restored from a snapshot.
     pub restored: u64,
-    /// Times that a leader's clock jumped.
+    /// The number of times that a leader's clock jumped.
     pub jumps: u64,
-    /// Timestamps that were earlier than the log's time and were clamped.
+    /// The number of timestamps that were moved forward to keep the log's time from going backward.
     pub clamped: u64,
-    /// Requests whose client received a success reply.
+    /// The number of requests whose client received a success reply.
     pub acknowledged: u64,
-    /// Offers that were checked against the reference model.
+    /// The number of offers that were checked against the reference model.
     pub audited: u64,
-    /// Timers that fired.
+    /// The number of timers that fired.
     pub fired: u64,
-    /// Commands rejected because they were not due yet.
+    /// The number of commands rejected because they were not due yet.
     pub not_due: u64,
-    /// Commands rejected because of a stale epoch or an ended offer.
+    /// The number of commands rejected because of a stale epoch or an offer that had already ended.
     pub stale: u64,
 }
 

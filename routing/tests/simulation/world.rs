@@ -65,15 +65,15 @@ pub(super) enum ScheduledEvent {
     Depose,
     /// A replica becomes the leader.
     Elect { replica: usize },
-    /// A deposed leader notices and stops.
+    /// A deposed leader notices that it has lost its leadership, and stops.
     Retire { term: u64 },
-    /// A replica is replaced by a snapshot.
+    /// A replica is restored from a snapshot.
     Restore,
     /// The leader's clock jumps.
     Jump,
     /// A replica stalls for a while.
     Pause,
-    /// A calm period without leader changes or restores may begin or end.
+    /// The simulation may start or end a calm period, during which no leader changes or snapshot restores occur.
     Weather,
 }
 
@@ -92,7 +92,7 @@ pub(super) struct World {
     pub clients: Clients,
     pub oracle: Oracle,
     pub rates: Rates,
-    /// Whether the recovery phase has begun.
+    /// Whether fault injection has ended and the recovery phase has begun.
     pub healing: bool,
     /// A running hash of the run, used to check that it is deterministic.
     pub trace: u64,
@@ -326,8 +326,7 @@ impl World {
         Ok(())
     }
 
-    /// Applies log entries on the replica, up to the number given by `most`, and schedules the delivery of their
-    /// outcomes.
+    /// Applies at most `most` new log entries on the replica, and schedules the delivery of their results and events.
     pub(super) fn apply_up_to(&mut self, replica: usize, most: usize) -> Result<(), Violation> {
         let until = self
             .log
@@ -456,7 +455,8 @@ impl World {
         Ok(())
     }
 
-    /// Proposes a decision, subject to faults. A deposed leader's decision is forwarded to the current leader or lost.
+    /// Proposes a routing decision to the log, unless an injected fault drops it. A deposed leader's decision is
+    /// forwarded to the current leader or lost.
     fn send(&mut self, term: u64, id: DecisionId, command: Command) {
         let deposed = self.leaders[&term].deposed;
         let (envelope, origin) = (envelope(command, None), Origin::Decision { term, id });

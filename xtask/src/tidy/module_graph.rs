@@ -6,15 +6,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The segments of a path. As the name of a module, it is relative to the crate root.
+/// A Rust path, split at `::`. Paths that identify a module are relative to the crate root.
 type Path<'a> = Vec<&'a str>;
 
 /// The longest chain of re-exports that is followed.
 const MAX_REEXPORTS: usize = 8;
 
-/// Returns each group of siblings that depend on each other, written as `parent::{a, b}`, with a path for each dependency.
+/// Finds the groups of sibling modules that depend on each other. Maps each group, written as `parent::{a, b}`, to one
+/// example reference for each dependency in it.
 ///
-/// `sources` maps the file names under `src`, without extension, to their contents. `root` is the name of the crate's root file.
+/// `sources` maps the file names under `src`, without extension, to their contents. `root` is the name of the crate's
+/// root file.
 pub(super) fn cycles(sources: &BTreeMap<String, String>, root: &str) -> BTreeMap<String, Vec<String>> {
     let mut index = Index::default();
     index.scan(sources, &[], &tokenize(&sources[root]));
@@ -58,7 +60,8 @@ pub(super) fn cycles(sources: &BTreeMap<String, String>, root: &str) -> BTreeMap
     cycles
 }
 
-/// The modules of a crate and the names in them. Each entry starts with the module where it appears.
+/// A crate's modules, with their definitions, imports and references to paths. Each item is stored with the path of its
+/// containing module.
 #[derive(Default)]
 struct Index<'a> {
     modules: BTreeSet<Path<'a>>,
@@ -147,7 +150,8 @@ impl<'a> Index<'a> {
         }
     }
 
-    /// Returns the module that defines what `path` names in `module`, or `None` if the path is local or leaves the crate.
+    /// Resolves `path` as written in `module`, and returns the module that defines its target. Returns `None` for local
+    /// names and for items outside the crate.
     fn resolve(&self, module: &[&'a str], path: &[&'a str], reexports: usize) -> Option<Path<'a>> {
         let reexports = reexports.checked_sub(1)?;
         let mut module = module.to_vec();
@@ -181,7 +185,7 @@ fn is_word(token: &str) -> bool {
     token.starts_with(|c: char| c.is_alphabetic() || c == '_')
 }
 
-/// Returns the number of tokens in the item that starts `tokens`.
+/// Returns the length, in tokens, of the Rust item at the start of `tokens`.
 fn item_len(tokens: &[&str]) -> usize {
     let mut depth = 0;
     for (position, &token) in tokens.iter().enumerate() {
@@ -216,7 +220,7 @@ fn tokenize(source: &str) -> Vec<&str> {
     tokens
 }
 
-/// Returns the length in bytes of the comment or literal that starts `text`, if there is one.
+/// Returns the length in bytes of the comment or literal at the start of `text`, if there is one.
 fn ignored_len(text: &str) -> Option<usize> {
     let through = |start: usize, end: &str| text[start..].find(end).map_or(text.len(), |at| start + at + end.len());
     if let Some(raw) = text.strip_prefix('r').or_else(|| text.strip_prefix("br")) {

@@ -136,7 +136,8 @@ impl Agent {
         self.trim_recent();
     }
 
-    /// Drops the oldest offer times, retaining only as many as the rate limit allows per window.
+    /// Drops the oldest of the agent's recorded offer times, keeping at most as many as the rate limit allows per
+    /// window.
     pub(crate) fn trim_recent(&mut self) {
         let counted = self.settings.rate.map_or(0, |rate| usize::from(rate.max));
         let surplus = self.recent.len().saturating_sub(counted);
@@ -188,7 +189,7 @@ impl Agent {
         }
     }
 
-    /// Returns whether any field that the queue manager uses differs from `before`.
+    /// Returns whether the agent's presence, load, settings or other inputs to routing decisions differ from `before`.
     pub(crate) fn supply_changed(&self, before: &Self) -> bool {
         self.presence != before.presence
             || self.load != before.load
@@ -239,13 +240,13 @@ impl AgentStream {
         self.items.push_back(item);
     }
 
-    /// Returns whether any item refers to one of `customers`.
+    /// Returns whether any item in the agent's event stream refers to one of `customers`.
     pub(crate) fn names(&self, customers: &[CustomerId]) -> bool {
         let mut named = self.items.iter().filter_map(|item| item.kind.customer());
         named.any(|customer| customers.contains(customer))
     }
 
-    /// Replaces the IDs of `customers` with an empty string in all items.
+    /// Erases `customers` from the agent's event stream by replacing their IDs with empty strings.
     pub(crate) fn erase(&mut self, customers: &[CustomerId]) {
         let named = self.items.iter_mut().filter_map(|item| item.kind.customer_mut());
         named

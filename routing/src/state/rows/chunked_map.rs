@@ -14,7 +14,7 @@ type Chunk<K, V> = Vec<(K, Arc<V>)>;
 /// A sorted copy-on-write map. Chunk boundaries depend on the order of past operations, but are not visible to readers.
 #[derive(Debug)]
 pub(crate) struct ChunkedMap<K, V> {
-    /// The chunks, each keyed by a lower bound of its keys.
+    /// The chunks of rows. Each chunk's key is less than or equal to every row key in that chunk.
     chunks: BTreeMap<K, Arc<Chunk<K, V>>>,
     len: usize,
 }

@@ -1,4 +1,5 @@
-//! A conversation's row. It holds the header only: message bodies are stored outside the state and covered by a chained digest.
+//! The stored state of a conversation. Message bodies are stored elsewhere, and only a running hash of the transcript
+//! is kept here.
 
 mod parts;
 mod tracking;
@@ -86,8 +87,8 @@ pub(crate) struct ConversationExtras {
     pub callback: Option<Arc<str>>,
     /// The customer satisfaction (CSAT) rating, if one was given.
     pub rating: Option<u8>,
-    /// Whether the conversation is served even if the customer is absent, because it was scheduled, waited outside
-    /// business hours, or has an unanswered message.
+    /// Whether the conversation is offered to agents even while the customer is disconnected. This applies if it was
+    /// scheduled, waited outside business hours, or has an unanswered message.
     pub promised: bool,
     /// Tags, mentions, external participants and other feature state.
     pub features: Features,
@@ -117,7 +118,7 @@ impl Stage {
         }
     }
 
-    /// Returns the agent whose capacity a conversation in this lifecycle stage uses. A paused conversation uses none.
+    /// Returns the agent whose capacity the conversation uses, or `None` if it has no agent or is paused.
     pub(crate) fn occupies(&self) -> Option<AgentId> {
         match self {
             Self::Paused { .. } => None,
@@ -203,7 +204,7 @@ pub(crate) struct Conversation {
     /// A bitmask of the queue's escalation steps that have fired since the conversation entered the queue.
     pub escalated: u8,
     pub started_at_ms: Millis,
-    /// The time from which the conversation's age is measured when ordering a queue.
+    /// The time used to order the conversation in its queue. An earlier time means that it has waited longer.
     pub since_ms: Millis,
     /// The arrival sequence number, which breaks ties between conversations of equal age.
     pub arrival: u64,
@@ -213,16 +214,19 @@ pub(crate) struct Conversation {
     pub queue_since_ms: Millis,
     /// The requirements that an agent must meet. Conversations with equal requirements share one allocation.
     pub needs: Arc<RoutingRequirements>,
-    /// A bitmask of the skill relaxation steps applied since the conversation entered the queue.
+    /// A bitmask of the relaxation steps applied in the current queue. Each step lowers or drops a skill requirement
+    /// after a wait.
     pub relaxed: u8,
-    /// A bitmask of the queue's rings (tiers of agents) that have opened since the conversation entered the queue.
+    /// A bitmask of the tiers of backup agents that have become eligible for the conversation since it entered the
+    /// queue.
     pub rings: u8,
     pub offers: SparseBox<Offers>,
     /// The conversation's pending deadlines as `(kind, due time)`, sorted by kind and without duplicates.
     pub alarms: ThinVec<(Alarm, Millis)>,
     pub last_seq: Seq,
     pub last_seq_for_customer: Seq,
-    /// A hash chained over all transcript entries, so that the state's hash covers the transcript.
+    /// A running hash of all transcript entries. It lets replicas detect differing transcripts without keeping the
+    /// entries in the state.
     pub entries_digest: u64,
     pub attributes: Arc<BTreeMap<String, Value>>,
     pub notes: SparseBox<Annotations>,
@@ -237,7 +241,7 @@ pub(crate) struct Conversation {
     pub extras: Option<Box<ConversationExtras>>,
     /// Whether the conversation is paused and will resume automatically once its assignee has capacity.
     pub returns: bool,
-    /// The measurements of the current assignment, or `None` if the conversation is unassigned.
+    /// Reporting measurements for the current agent's assignment, or `None` if the conversation is unassigned.
     pub leg: Option<Box<Leg>>,
     pub tracking: Option<Box<Tracking>>,
 }
@@ -311,7 +315,8 @@ impl Conversation {
         })
     }
 
-    /// Prevents offers to `agent` until `until_ms`. If the list is full, the exclusion that ends first is dropped.
+    /// Prevents the conversation from being offered to `agent` until `until_ms`. If too many agents are excluded, the
+    /// exclusion that expires first is dropped.
     pub(crate) fn exclude(&mut self, agent: AgentId, until_ms: Millis) {
         match self.offers.excluded.binary_search_by_key(&agent, |(a, _)| *a) {
             Ok(at) => self.offers.excluded[at].1 = self.offers.excluded[at].1.max(until_ms),
@@ -330,13 +335,13 @@ impl Conversation {
         self.follow_exclusions();
     }
 
-    /// Ends an agent's exclusion early.
+    /// Allows the conversation to be offered to an excluded agent again, before the exclusion expires.
     pub(crate) fn readmit(&mut self, agent: AgentId) {
         self.offers.excluded.retain(|(excluded, _)| *excluded != agent);
         self.follow_exclusions();
     }
 
-    /// Removes the exclusions that have expired by `at_ms`.
+    /// Allows the conversation to be offered again to agents whose exclusion has expired by `at_ms`.
     pub(crate) fn end_exclusions(&mut self, at_ms: Millis) {
         self.offers.excluded.retain(|(_, until)| *until > at_ms);
         self.follow_exclusions();
@@ -371,7 +376,7 @@ impl Conversation {
         !matches!(self.stage, Stage::Closed { .. } | Stage::WrapUp { .. })
     }
 
-    /// Returns the queue manager's view of the conversation, or `None` unless it is waiting in a queue.
+    /// Returns the data needed to match the conversation to an agent, or `None` if it is not waiting in a queue.
     pub(crate) fn demand(&self) -> Option<Demand> {
         let (Stage::Waiting, Some(queue)) = (self.stage, self.queue) else {
             return None;
@@ -467,8 +472,8 @@ impl Conversation {
             .chain(beside)
     }
 
-    /// Returns the conversation's key in the index of paused conversations that resume once their assignee has
-    /// capacity, or `None` if it is not one of them.
+    /// Returns the sort key of a paused conversation that will resume once its assignee has capacity. Returns `None`
+    /// for any other conversation.
     pub(crate) fn returning(&self) -> Option<(AgentId, Millis, u64, ConversationId)> {
         let owner = self.stage.agent().filter(|_| self.returns)?;
         Some((owner, self.since_ms, self.arrival, self.id))

@@ -62,7 +62,7 @@ pub(crate) struct InQueue {
     pub classes: BTreeMap<u8, BTreeSet<WaitingKey>>,
 }
 
-/// The conversations that are waiting for admission, by target queue.
+/// The conversations that are waiting to enter a queue that cannot accept them yet, grouped by that queue.
 pub(crate) type DeferredByQueue = BTreeMap<QueueId, BTreeSet<WaitingKey>>;
 
 /// The sort key of a waiting conversation: the time that it began to wait, its arrival number as a tie-breaker, and its
@@ -100,8 +100,8 @@ impl InQueue {
 }
 
 impl Queue {
-    /// Returns whether the queue's limits on length and longest wait allow another conversation. Both waiting and
-    /// offered conversations count.
+    /// Returns whether the queue can accept another conversation, given its limits on length and longest wait. Both
+    /// waiting and offered conversations count toward the limits.
     pub(crate) fn admits(&self, now: Option<&InQueue>, at_ms: Millis) -> bool {
         let Some(now) = now else { return true };
         let (length_max, wait_max_ms) = (self.settings.length_max, self.settings.wait_max_ms);
@@ -117,7 +117,8 @@ impl Queue {
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct Index {
     pub customers: BTreeSet<(Arc<CustomerId>, ConversationId)>,
-    /// The conversations of each external participant, by address.
+    /// The conversations that include an external participant (a third party reached over a channel such as SMS), by
+    /// that participant's address.
     pub external_participants: BTreeSet<(ChannelAddress, ConversationId)>,
     /// The conversations that each agent is involved in. See [`Conversation::involved`].
     pub owners: BTreeSet<(AgentId, ConversationId)>,
@@ -127,14 +128,14 @@ pub(crate) struct Index {
     /// The conversations that are waiting for one specific agent, by agent.
     pub awaited: BTreeSet<(AgentId, ConversationId)>,
     pub deferred: DeferredByQueue,
-    /// Conversations that exclude an agent because of a transfer.
+    /// The conversations that may not be offered to some agent because that agent transferred them away.
     pub transferred: BTreeSet<ConversationId>,
     pub counts: PhaseCounts,
     pub agent_names: BTreeMap<String, AgentId>,
     pub queue_names: BTreeMap<String, QueueId>,
-    /// The number of agents who list each channel in their capacity.
+    /// For each channel, the number of agents whose capacity settings list it.
     pub served: BTreeMap<Channel, u32>,
-    /// The number of agents that also take channels they do not list.
+    /// The number of agents who also accept channels that their capacity settings do not list.
     pub serving_other_channels: u32,
     pub channels: Interned<Channel>,
     pub needs: Interned<RoutingRequirements>,
@@ -143,8 +144,8 @@ pub(crate) struct Index {
 }
 
 impl Index {
-    /// Returns `given`, or one shared empty map if it is empty, so that rows without attributes need no allocation of
-    /// their own.
+    /// Returns the attribute map `given`, or a shared empty map if `given` is empty. This saves an allocation for each
+    /// conversation without attributes.
     pub(crate) fn attributes(&self, given: Arc<BTreeMap<String, Value>>) -> Arc<BTreeMap<String, Value>> {
         if given.is_empty() {
             self.no_attributes.clone()

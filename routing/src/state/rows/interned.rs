@@ -14,7 +14,7 @@ impl<T: ?Sized + Ord> Default for Interned<T> {
 }
 
 impl<T: ?Sized + Ord> Interned<T> {
-    /// Returns the pooled allocation that equals `value`, or `value` itself if there is none.
+    /// Returns the shared copy of `value` if one is already stored, and otherwise `value` itself.
     pub(crate) fn share(&self, value: Arc<T>) -> Arc<T> {
         self.0.get_key_value(&value).map_or(value, |(held, _)| held.clone())
     }

@@ -38,8 +38,7 @@ impl Tenant {
             })
     }
 
-    /// Returns the ID of the conversation that follows `after` by `rows` positions in ID order, or `None` if there are
-    /// not that many.
+    /// Returns the ID of the `rows`-th conversation after `after` in ID order, or `None` if there are not that many.
     pub(crate) fn row_after(&self, after: ConversationId, rows: usize) -> Option<ConversationId> {
         let mut later = self.stored.conversations.iter_after(after).map(|(id, _)| *id);
         later.nth(rows.checked_sub(1)?)
@@ -213,8 +212,8 @@ impl Tenant {
         )
     }
 
-    /// Checks that the agents' time tracking matches their actual status and load, and that report data is bounded and
-    /// will be evicted.
+    /// Checks that each agent's time tracking matches their actual status and load. Also checks that report data is
+    /// within its size limits and has an eviction timer.
     fn check_report(&self) -> Result<(), Violation> {
         let report = &self.stored.report;
         let mut held: BTreeMap<AgentId, u32> = BTreeMap::new();
@@ -260,7 +259,7 @@ impl Tenant {
         Ok(())
     }
 
-    /// Checks that the index of waiting conversations matches a full scan.
+    /// Checks that the index of waiting conversations matches the result of scanning all conversations.
     fn check_waiting(&self) -> Result<(), Violation> {
         let mut scanned: BTreeMap<(QueueId, u8), WaitingClass> = BTreeMap::new();
         for (_, row) in self.stored.conversations.iter() {
@@ -366,7 +365,8 @@ fn check_alarms(row: &Conversation) -> Result<(), Violation> {
     )
 }
 
-/// Checks that skill requirements change only through relaxation steps, and are never raised.
+/// Checks that a conversation's skill requirements never exceed the original ones, and differ from them only if its
+/// queue has relaxed them.
 fn check_relaxed(row: &Conversation) -> Result<(), Violation> {
     let id = row.id;
     let as_asked = row.needs.required == row.needs.asked_required && row.needs.preferred == row.needs.asked_preferred;

@@ -9,10 +9,11 @@ use crate::view::{QueueRates, QueueView};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Queue {
     pub settings: Arc<QueueSettings>,
-    /// The version of the settings, which increases with each change. It is the change's log index, unless two changes
-    /// share an index.
+    /// The version of the settings, which increases with each change. It is normally the Raft log index of the last
+    /// change.
     pub version: u64,
-    /// A bitmask of the rings (tiers of agents) that a sharing rule has currently opened for the whole queue.
+    /// A bitmask of the tiers of backup agents that are currently eligible for all of the queue's conversations because
+    /// of its load.
     pub shared_rings: u8,
     /// Whether the queue is open, as of its calendar's last opening or closing.
     pub open: bool,
@@ -31,8 +32,8 @@ impl Queue {
         }
     }
 
-    /// Returns the rings (tiers of agents) that may serve a conversation, given the bitmask of rings that have opened
-    /// for it.
+    /// Returns the tiers of agents that may serve a conversation in this queue. `opened` is a bitmask of the backup
+    /// tiers that have become eligible for that conversation.
     pub(crate) fn rings_serving(&self, opened: u8) -> Rings {
         self.settings.rings_always(self.shared_rings).and(opened)
     }

@@ -1,4 +1,5 @@
-//! A box for a part of a row that few rows use. An absent value costs one pointer, and is read, compared and encoded as the default.
+//! An optional heap allocation for fields that usually hold their default value. An empty box takes one pointer, and is
+//! read, compared and serialized as the default.
 
 use std::ops::{Deref, DerefMut};
 

@@ -53,29 +53,32 @@ pub(crate) struct TenantRows {
     pub policies: Arc<Vec<PolicyVersion>>,
     /// The KPIs and the data needed to compute them.
     pub report: Report,
-    /// The number of arrival sequence numbers issued so far.
+    /// The number of arrival sequence numbers issued so far. These numbers order conversations with equal wait times.
     pub arrivals: u64,
-    /// The time of the next sweep for unused idempotency windows, if one is scheduled.
+    /// The time of the next cleanup of inactive clients' cached command results (idempotency windows), if one is
+    /// scheduled.
     pub expire_at_ms: Option<Millis>,
     pub resources: ChunkedMap<ResourceId, Resource>,
     /// The number of changes to the tenant's configuration resources so far.
     pub resources_version: u64,
     pub keys: Arc<Keys>,
-    /// The state of round robin and weighted scheduling, so that a new leader continues where the last one stopped.
+    /// The current positions of round-robin and weighted scheduling. They are replicated so that a new leader can
+    /// continue from them.
     pub turns: Arc<RotationState>,
     pub feed: Arc<FeedCount>,
     pub audit: Arc<AuditChain>,
-    /// Incomplete uploads.
+    /// The file uploads that have started but not finished.
     pub uploads: Arc<BTreeMap<FileId, Upload>>,
     /// The total size in bytes of the tenant's files, including incomplete uploads.
     pub files_bytes: u64,
     /// Each agent's unread mentions, oldest first.
     pub mentions: Arc<BTreeMap<AgentId, Vec<Mention>>>,
-    /// When the next campaign message may be sent, by the queue that receives the replies.
+    /// The earliest time at which the next outbound campaign message may be sent, keyed by the queue that receives the
+    /// replies.
     pub next_outbound_ms: Arc<BTreeMap<QueueId, Millis>>,
 }
 
-/// The details of an automatic offer that advance round-robin and weighted scheduling.
+/// The details of an automatic offer that are needed to update round-robin and weighted scheduling.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct OfferTurn {
     pub queue: QueueId,
@@ -88,7 +91,7 @@ pub(crate) struct OfferTurn {
 }
 
 impl TenantRows {
-    /// Advances round robin and weighted scheduling past an offer.
+    /// Updates the round-robin and weighted scheduling positions after an offer.
     pub(crate) fn record_turn(&mut self, turn: OfferTurn) {
         let turns = Arc::make_mut(&mut self.turns);
         if let Some(agent) = turn.agent {
@@ -104,8 +107,8 @@ impl TenantRows {
         }
     }
 
-    /// Records the time at which each ring (tier of agents) was lent to a queue. `before` and `after` are bitmasks of
-    /// the rings that are lent before and after the change.
+    /// Records when tiers of backup agents became eligible for a whole queue, and forgets the tiers that no longer are.
+    /// `before` and `after` are bitmasks of the eligible tiers.
     pub(crate) fn record_shared_rings(&mut self, queue: QueueId, before: u8, after: u8, at_ms: Millis) {
         for ring in (0..8).filter(|ring| (before ^ after) >> ring & 1 == 1) {
             let since_ms = &mut Arc::make_mut(&mut self.turns).shared_since_ms;
@@ -116,7 +119,7 @@ impl TenantRows {
         }
     }
 
-    /// Drops the scheduling and pacing state of a deleted queue.
+    /// Removes a deleted queue's scheduling positions and the time of its next outbound message.
     pub(crate) fn remove_queue_state(&mut self, queue: QueueId) {
         let turns = Arc::make_mut(&mut self.turns);
         turns.last.remove(&queue);
@@ -124,7 +127,7 @@ impl TenantRows {
         Arc::make_mut(&mut self.next_outbound_ms).remove(&queue);
     }
 
-    /// Returns a principal's idempotency windows, one per client instance.
+    /// Returns a principal's caches of recent command results (idempotency windows), one per client instance.
     pub(crate) fn windows_of(&self, whose: &Principal) -> impl Iterator<Item = (&WindowKey, &Arc<Window>)> {
         let windows = self.windows.iter_from((whose.clone(), 0));
         windows.take_while(move |((principal, _), _)| principal == whose)
@@ -169,8 +172,8 @@ impl Tenant {
         &self.stored.name
     }
 
-    /// Returns the data that a queue manager starts from. It equals the result of applying all of the tenant's events
-    /// so far.
+    /// Returns a snapshot of the tenant's routing data, used to initialize a queue manager. It reflects all of the
+    /// tenant's events so far.
     pub fn views(&self) -> Views {
         let stored = &self.stored;
         let mut timers: Vec<_> = stored.conversations.iter().flat_map(|(_, row)| row.timers()).collect();
@@ -228,8 +231,8 @@ impl Tenant {
 
     /// Returns the IDs of the conversations that an agent is involved in.
     ///
-    /// These are the conversations that are offered or assigned to the agent (including paused and in wrap-up), that
-    /// the agent participates in or is invited to, or that are snoozed until the agent returns.
+    /// An agent is involved if they are the assignee (even while paused or in wrap-up), are a participant, or have a
+    /// pending offer or invitation. They are also involved if the conversation is snoozed until they return.
     pub fn conversations_of_agent(&self, agent: AgentId) -> impl Iterator<Item = ConversationId> {
         let range = (agent, ConversationId(0))..=(agent, ConversationId(u128::MAX));
         self.index.owners.range(range).map(|(_, id)| *id)
@@ -240,7 +243,7 @@ impl Tenant {
         self.index.owners.contains(&(agent, conversation))
     }
 
-    /// Returns whether the cluster runs this agent as a bot, which therefore needs no connection.
+    /// Returns whether the agent is a bot that runs inside the cluster. Such a bot needs no client connection.
     pub fn is_hosted_bot(&self, agent: AgentId) -> bool {
         let bot = self.agent(agent).filter(|view| view.settings.is_bot());
         bot.is_some_and(|view| {
@@ -306,8 +309,8 @@ impl Tenant {
         self.stored.resources.get(id).map(|row| row.version)
     }
 
-    /// Returns the saved progress of the event feed consumer for a resource, such as a webhook, or `None` if the
-    /// resource does not exist.
+    /// Returns how far a resource, such as a webhook, has consumed the event feed, or `None` if the resource does not
+    /// exist.
     pub fn checkpoint(&self, id: &ResourceId) -> Option<&Checkpoint> {
         self.stored.resources.get(id).map(|row| &row.checkpoint)
     }
@@ -400,7 +403,7 @@ impl Tenant {
         rows.map(|(id, row)| (*id, &row.given, row.version, row.open))
     }
 
-    /// Returns the routing rules in evaluation order, and the fallback classification that applies when no rule
+    /// Returns the routing rules in evaluation order, and the default queues, priority and skills that apply if no rule
     /// matches.
     pub fn rules(&self) -> (&[Rule], Option<&Classification>) {
         (&self.stored.rules.rules, self.stored.rules.fallback.as_ref())

@@ -7,7 +7,8 @@ use crate::ids::{AgentId, Channel, ConversationId, CustomerId, QueueId, TenantId
 use crate::settings::{AgentSettings, Classification, QueueSettings};
 use crate::state::State;
 
-/// Returns a state with three tenants, each with a queue, a signed-in agent, conversations and an idempotency window.
+/// Returns a state with three tenants. Each has a queue, a signed-in agent, conversations and cached results of
+/// idempotent commands.
 fn state() -> State {
     let mut state = State::new();
     for tenant in (1..4).map(TenantId) {

@@ -1,4 +1,5 @@
-//! Parts of a conversation's row that are shared between rows, or that waiting conversations do not need yet.
+//! Groups of conversation fields that are allocated separately to save memory. They are either shared between
+//! conversations or usually empty while a conversation waits.
 
 use std::sync::Arc;
 
@@ -14,8 +15,8 @@ use crate::state::rows::sparse_box::impl_shared_default;
 /// The requirements that an agent must meet to handle a conversation. Each list is sorted.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct RoutingRequirements {
-    /// The originally requested skills. `required` and `preferred` hold the skills that remain after relaxation in the
-    /// current queue.
+    /// The required skills as originally requested. The `required` field holds the current ones, which the queue may
+    /// lower as the conversation waits.
     pub asked_required: Arc<[Requirement]>,
     pub asked_preferred: Arc<[Requirement]>,
     pub required: Arc<[Requirement]>,
@@ -25,7 +26,8 @@ pub(crate) struct RoutingRequirements {
 }
 
 impl RoutingRequirements {
-    /// Creates requirements with no relaxation applied. The skills may be given in any order.
+    /// Creates requirements whose current skills equal the originally requested ones. The skills may be given in any
+    /// order.
     pub(crate) fn unrelaxed(required: &[Requirement], preferred: &[Requirement], selectors: Arc<[Selector]>) -> Self {
         let [required, preferred] = [required, preferred].map(|given| {
             let mut sorted = given.to_vec();
@@ -41,17 +43,19 @@ impl RoutingRequirements {
         }
     }
 
-    /// Returns all original and relaxed skill requirements, including duplicates.
+    /// Returns all required and preferred skills, both as originally requested and as currently applied. May contain
+    /// duplicates.
     pub(crate) fn skills(&self) -> impl Iterator<Item = &Requirement> {
         let asked = self.asked_required.iter().chain(&*self.asked_preferred);
         asked.chain(&*self.required).chain(&*self.preferred)
     }
 }
 
-/// A conversation's pending offers, preferred and previous agents, and exclusions.
+/// A conversation's offer details: its pending offers, its preferred and previous agents, and the agents who may not
+/// receive it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Offers {
-    /// The other agents who received the offer in parallel with the first agent, sorted by ID.
+    /// If the conversation is offered to several agents at once, all of them except the first, sorted by ID.
     pub also_offered: ThinVec<AgentId>,
     pub terms: OfferTerms,
     pub only: Option<AgentId>,
@@ -68,7 +72,8 @@ pub(crate) struct OfferTerms {
     pub auto_away_after_timeouts: u8,
 }
 
-/// A conversation's read positions, routing explanation and disposition.
+/// Notes on a conversation: how far each participant has read, why it was routed to its agent, and its disposition
+/// (outcome code).
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Annotations {
     /// The last transcript position that each reader has read, sorted by reader.

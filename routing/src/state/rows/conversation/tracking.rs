@@ -25,22 +25,22 @@ pub(crate) struct Tracking {
 pub(crate) struct Queueing {
     /// The priority before an escalation raised it.
     pub requested_priority: Option<u8>,
-    /// The queue that the conversation moves to as soon as that queue admits it.
+    /// The queue that the conversation is waiting to enter. It moves there as soon as that queue can accept it.
     pub pending_queue: Option<QueueId>,
     /// Whether the conversation arrived while its queue was closed. It is not offered before the queue opens.
     pub awaits_opening: bool,
     /// A preferred agent who was skipped because they could not take the conversation in time.
     pub skipped_agent: Option<AgentId>,
-    /// The milliseconds that do not count as waiting, because the conversation was snoozed, closed before a reopening,
-    /// or outside business hours.
+    /// The time to deduct from the conversation's wait, in milliseconds. It covers time spent snoozed, closed or
+    /// outside business hours.
     pub excluded_ms: u64,
     /// When the current snooze began.
     pub snoozed_since_ms: Option<Millis>,
-    /// The agents who are excluded because they transferred the conversation, earliest first.
+    /// The agents who transferred the conversation away and may not be offered it again yet, earliest first.
     pub transferred_by: Vec<AgentId>,
 }
 
-/// The state of a conversation whose messages go through a channel provider.
+/// Message delivery state for a conversation on an external channel, such as email or SMS.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Delivery {
     /// The address that the customer last wrote from, or `None` if they use a direct connection such as web chat.
@@ -49,7 +49,8 @@ pub(crate) struct Delivery {
     pub received: Vec<ProviderId>,
     /// The channel provider's IDs of the latest outbound messages, each with its transcript sequence number.
     pub sent: Vec<(ProviderId, Seq)>,
-    /// Delivery receipts that arrived before the provider's response with the message id.
+    /// Delivery receipts that cannot be matched to a message yet, because they arrived before the channel provider
+    /// returned the message's ID.
     pub early: Vec<(ProviderId, DeliveryStatus)>,
     /// The transcript sequence numbers of messages that did not reach the customer.
     pub failed: Vec<Seq>,

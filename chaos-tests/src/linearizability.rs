@@ -63,11 +63,11 @@ pub trait Model {
         outcome: &Outcome<Self::Output>,
     ) -> Result<Vec<Self::State>, String>;
 
-    /// Returns whether the operation is only an observation, meaning that any sequence that is valid after it is also
-    /// valid without it.
+    /// Returns whether the operation only observes the object, as a read does. Formally, any sequence of operations
+    /// that is valid after it must also be valid without it.
     ///
-    /// The search ignores observations with an unknown outcome. It linearizes a completed observation without
-    /// backtracking if it fits and leaves the state unchanged. Returning `false` is always correct, but slower.
+    /// This is an optimization hint, and returning `false` is always correct. The search ignores observations with an
+    /// unknown outcome. It never backtracks over a completed observation that the model accepts without changing state.
     fn observes(&self, _input: &Self::Input, _outcome: &Outcome<Self::Output>) -> bool {
         false
     }
@@ -123,13 +123,13 @@ pub enum Verdict {
 pub struct Violation {
     /// The longest valid partial linearization, as indexes into the operations.
     pub order: Vec<usize>,
-    /// The operations whose timing allowed them to come next after the partial linearization `order`, each with the
-    /// reason why the model rejected it.
+    /// The operations that could have come next after `order`, judging by their timing, but that the model rejected.
+    /// Each includes the reason.
     pub stuck: Vec<Stuck>,
     /// A description of the model's state after the operations in `order`.
     pub state: String,
-    /// The number of completed operations that could not come next after the partial linearization `order`, because
-    /// they were called after another remaining operation had returned.
+    /// The number of completed operations that were called too late to come next after `order`. Each was called after
+    /// another operation missing from `order` had already returned.
     pub later: usize,
     /// The number of search steps used.
     pub steps: u64,

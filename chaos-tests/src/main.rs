@@ -41,7 +41,8 @@ enum ChaosCommand {
         #[command(flatten)]
         common: CommonArgs,
     },
-    /// Run the CI scenario with a fixed seed: kill -9 of the leader and of all nodes, a partition and a power cut.
+    /// Run the short scenario used in CI, with a fixed seed. It kills the leader, kills all nodes, partitions the
+    /// network and simulates a power failure.
     Smoke {
         #[command(flatten)]
         common: CommonArgs,
@@ -64,7 +65,7 @@ enum ChaosCommand {
         #[command(flatten)]
         common: CommonArgs,
     },
-    /// Enable each known bug in turn and check that it is detected.
+    /// Deliberately enable each known bug in turn and check that the chaos tests detect it.
     Bugs {
         /// Test only these bugs (comma-separated failpoint names).
         #[arg(long, value_delimiter = ',')]

@@ -57,7 +57,7 @@ impl Line {
         self.content["kind"] == kind
     }
 
-    /// Returns whether the entry's author is the system instead of a person.
+    /// Returns whether the server generated this transcript entry, as opposed to a person writing it.
     pub fn of_the_system(&self) -> bool {
         self.content["author"]["role"] == "system"
     }
@@ -158,7 +158,8 @@ pub struct FeedLine {
     pub entry: Option<(ConversationId, Seq, Millis)>,
 }
 
-/// Fetches the tenant's event feed from one node, up to the last event that reports a transcript entry.
+/// Fetches the tenant's event feed from one node. Events after the last transcript event are dropped, because presence
+/// events may still be arriving and would differ between nodes.
 async fn feed(world: &World, node: u64) -> Result<Vec<FeedLine>> {
     let http = reqwest::Client::builder().timeout(Duration::from_secs(30)).build()?;
     let url = world.cluster.admin_url(node)?;
@@ -209,18 +210,21 @@ pub struct Evidence {
     pub transcripts: BTreeMap<u64, BTreeMap<ConversationId, Transcript>>,
     /// The tenant's event feed as each node returned it, by node ID.
     pub feeds: BTreeMap<u64, Vec<FeedLine>>,
-    /// The numbers of the feed events that the webhook receiver accepted, in arrival order. `None` if the run has no
-    /// webhook.
+    /// The feed positions of the events that the simulated webhook receiver accepted, in arrival order. `None` if the
+    /// run has no webhook.
     pub received: Option<Vec<u64>>,
     /// The result of verifying the uploaded files, or `None` if the run uploads no files.
     pub files: Option<Found>,
-    /// The result of verifying the messaging channel's traffic, or `None` if the run uses no such channel.
+    /// The result of checking that messages and replies passed through the simulated messaging provider once and in
+    /// order. `None` if the run does not use the provider.
     pub channels: Option<Found>,
-    /// The acknowledged and delivered messages, or `None` if the run deliberately leaves conversations waiting.
+    /// A record of which messages were acknowledged and which reached their recipients. `None` if the run deliberately
+    /// leaves conversations waiting in a queue.
     pub deliveries: Option<Deliveries>,
     /// The assignee's ID for each assigned or paused conversation at the end of the run, according to the cluster.
     pub owners: BTreeMap<ConversationId, String>,
-    /// The longest period during which the cluster was unavailable and timers could not fire.
+    /// The longest time for which the cluster was unavailable. Timers cannot fire during an outage, so the checks allow
+    /// them to be this late.
     pub outage: Duration,
     /// The results of monitoring the nodes during the run, or `None` if the run only checks the final state.
     pub watched: Option<Observations>,
@@ -236,7 +240,7 @@ pub struct Evidence {
 /// K).
 #[derive(Clone, Debug, Default)]
 pub struct DiskFailureResponses {
-    /// The number of disk failures for which the node's response was checked.
+    /// The number of injected disk failures after which the test checked the node's behavior.
     pub looked: u64,
     /// Descriptions of the cases in which a node kept using a failed disk or a corrupt file.
     pub violations: Vec<String>,

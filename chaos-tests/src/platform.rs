@@ -23,9 +23,9 @@ use crate::oracle::FeedLine;
 use crate::rest::{self, Rest};
 use crate::world::{SUPERVISOR, TENANT, World};
 
-/// The pause between two uploads.
+/// How long the simulated file uploader waits between uploads.
 const FILE_PAUSE: Duration = Duration::from_millis(1_500);
-/// The time within which the webhook must receive all events after the clients stop writing.
+/// How long to wait for the webhook receiver to get all events after the clients stop sending.
 const ALL_WITHIN: Duration = Duration::from_secs(60);
 
 /// A file whose upload was acknowledged. Its content can be regenerated from the seed and the length.
@@ -118,15 +118,15 @@ impl Platform {
         })
     }
 
-    /// Stops uploading files and makes the webhook receiver reliable. An upload in progress is ignored, because it was
-    /// never acknowledged.
+    /// Stops uploading files and stops injecting failures into the webhook receiver. An upload in progress is abandoned
+    /// and is not verified later, because it was never acknowledged.
     pub fn fall_silent(&self) {
         self.tasks.iter().skip(1).for_each(JoinHandle::abort);
         self.received.is_well.store(true, Ordering::Relaxed);
     }
 
-    /// Waits up to 60 seconds for the webhook to receive every transcript event in `feed`. Returns the numbers of the
-    /// accepted events in arrival order.
+    /// Waits up to 60 seconds for the webhook receiver to get every transcript event in `feed`. Returns the feed
+    /// positions of the events that it accepted, in arrival order.
     pub async fn received(&self, world: &mut World, feed: &[FeedLine]) -> Vec<u64> {
         let until = Instant::now() + ALL_WITHIN;
         loop {
@@ -233,8 +233,8 @@ impl Sender {
         }
     }
 
-    /// Sends a tus request to each node in turn, and returns the first value that `wanted` extracts from a successful
-    /// response.
+    /// Sends a request of the tus upload protocol to each node in turn, until `wanted` extracts a value from a
+    /// successful response. Returns `None` after a short delay if no node succeeds.
     async fn ask<T>(
         &self,
         method: Method,

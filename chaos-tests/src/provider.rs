@@ -1,9 +1,10 @@
-//! A simulated, unreliable messaging provider. It tests that channel messages and replies arrive once and in order
-//! (invariant O).
+//! A simulated, unreliable external messaging provider. It tests that customers' messages and the replies to them
+//! arrive once and in order (invariant O).
 //!
-//! It delivers some messages twice, is sometimes slow or unavailable, and sometimes returns an error for a request that
-//! it has processed. One of its accounts deduplicates requests by idempotency key and another does not. Its customers
-//! write to a separate tenant, whose supervisor replies. That tenant also carries the [`crate::backlog`] workload.
+//! The provider delivers some messages twice and is sometimes slow or unavailable. It may also return an error for a
+//! request that it has processed. One of its accounts deduplicates requests by idempotency key and another does not.
+//! Its customers write to a separate tenant, whose supervisor replies. The [`crate::backlog`] workload also runs in
+//! that tenant.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -34,17 +35,17 @@ const TENANT: TenantId = TenantId(0xca11);
 const KID: &str = "pigeons";
 /// The names of the provider's two main accounts. Only the first deduplicates requests by idempotency key.
 pub(crate) const ACCOUNTS: [&str; 2] = ["knows", "forgets"];
-/// The name of the provider account, and of its channel, whose queue is outside business hours until the end of the
-/// run.
+/// The name of the simulated provider account and channel that test messages sent outside business hours. The channel's
+/// queue stays closed until the end of the run.
 pub(crate) const AFTER_HOURS: &str = "owl";
-/// The name of the provider account that is deleted at the end of the run, so that replies to its customers cannot be
-/// sent.
+/// The name of the simulated provider account that tests undeliverable replies. Its channel is deleted at the end of
+/// the run, after which replies to its customers fail.
 pub(crate) const RETIRED: &str = "retired";
-/// The provider rejects every reply to an address with this prefix.
+/// The address prefix that marks a blocked recipient. The simulated provider rejects every reply to such an address.
 pub(crate) const BLOCKED: &str = "blocked-";
 const CUSTOMERS: usize = 6;
 const PAUSE: Duration = Duration::from_millis(400);
-/// The time within which every reply must be delivered or marked as failed after the clients stop writing.
+/// How long to wait for every reply to be delivered or marked as failed after the clients stop sending.
 const ALL_WITHIN: Duration = Duration::from_secs(60);
 /// The prefix of the failure reason that a node reports when it does not know whether a reply was sent.
 const IN_DOUBT: &str = "it may have been sent";
@@ -97,7 +98,7 @@ value = "ours"
     tenant + &backlog::settings(staffed) + &accounts + &retired
 }
 
-/// The period of the provider's outages. It is unavailable for [`AWAY`] at the start of each period.
+/// The interval between the starts of the simulated provider's outages. Each outage lasts [`AWAY`].
 const ROUND: Duration = Duration::from_secs(12);
 const AWAY: Duration = Duration::from_secs(2);
 
@@ -107,7 +108,8 @@ struct AcceptedReplies {
     calls: u64,
     /// Whether the provider has stopped injecting failures, as it does at the end of the run.
     is_well: bool,
-    /// The accepted replies by (account, customer), each as (idempotency key, text).
+    /// The replies that the provider accepted, keyed by account and customer. Each reply is a pair of idempotency key
+    /// and text.
     texts: BTreeMap<(String, String), Vec<(String, String)>>,
     deliveries: SharedDeliveries,
 }
@@ -167,17 +169,19 @@ pub struct Provider {
     tasks: Vec<JoinHandle<()>>,
     api: Api,
     backlog: Backlog,
-    /// The tenant file that adds an agent and opens every queue.
+    /// The path of a tenant configuration file that adds an agent and opens every queue. It is loaded at the end of the
+    /// run to drain the queues.
     staffed: PathBuf,
 }
 
 impl Provider {
-    /// Loads the provider's tenant, and starts the provider, its customers and the backlog workload. Must be called
-    /// inside the namespaces that [`crate::lab::enter`] creates.
+    /// Starts the simulated messaging provider, its customers and a workload that keeps conversations waiting in
+    /// queues. Also loads the tenant that they use. Must be called inside the namespaces that [`crate::lab::enter`]
+    /// creates.
     ///
     /// # Errors
     /// Returns an error if the provider cannot listen, the tenant cannot be loaded, or the cluster does not accept the
-    /// first backlog conversations.
+    /// first waiting conversations.
     pub async fn start(world: &World, deliveries: SharedDeliveries) -> Result<Self> {
         let taken = Arc::new(Mutex::new(AcceptedReplies {
             deliveries: deliveries.clone(),
@@ -223,14 +227,15 @@ impl Provider {
         })
     }
 
-    /// Stops the simulated conversations and makes the provider reliable.
+    /// Stops the simulated conversations and stops injecting failures into the messaging provider. The provider keeps
+    /// accepting replies.
     pub fn fall_silent(&self) {
         self.tasks.iter().skip(1).for_each(JoinHandle::abort);
         self.taken.lock().is_well = true;
     }
 
-    /// Deletes the provider account that tests undeliverable replies, adds an agent to the tenant and opens its queues.
-    /// Then waits until the agent has received all waiting conversations.
+    /// Adds an agent to the provider's tenant, opens its queues, and waits until the agent has received all waiting
+    /// conversations. One channel is deleted first, to test undeliverable replies.
     ///
     /// # Errors
     /// Returns an error if the tenant's configuration cannot be changed, or if the agent cannot sign in.
@@ -352,7 +357,7 @@ impl Drop for Provider {
     }
 }
 
-/// Returns an access token for the provider's tenant.
+/// Returns an access token for `subject` in the separate tenant that the simulated messaging provider uses.
 pub(crate) fn token(role: Role, subject: &str) -> String {
     token_of(TENANT, KID, role, subject)
 }
@@ -365,7 +370,7 @@ fn reply(customer: usize, number: usize) -> String {
     format!("P{customer} is told {number}")
 }
 
-/// Returns the number that [`reply`] put into `text`, or `None` for any other text.
+/// Parses the reply number from a message text generated by [`reply`]. Returns `None` for any other text.
 fn number_of_reply(text: &str) -> Option<usize> {
     text.split_once(" is told ")?.1.parse().ok()
 }
@@ -391,8 +396,8 @@ impl Api {
         }
     }
 
-    /// Returns the status and body of the first response that is not a server error. `command` is the JSON body with its
-    /// idempotency key.
+    /// Sends a request to each node in turn until one responds without a server error, and returns that status and
+    /// body. `command` is an optional JSON body and its idempotency key.
     pub(crate) async fn call(
         &self,
         token: &str,

@@ -24,7 +24,8 @@ pub struct Fired {
     pub lasted_ms: u64,
     /// The time from healing to the next acknowledged message, in milliseconds.
     pub back_ms: u64,
-    /// The longest time without an acknowledged message between injection and recovery, in milliseconds.
+    /// The longest period in which the cluster acknowledged no message, in milliseconds. It is measured from the
+    /// fault's injection until the cluster recovers.
     pub stood_still_ms: u64,
 }
 
@@ -35,15 +36,15 @@ pub struct Outcome {
     pub scenario: String,
     /// The random seed that selected the run's faults.
     pub seed: u64,
-    /// The invariants that held, by letter, with the number of items that were checked.
+    /// The invariants that held. Maps each invariant's identifying letter to the number of items checked.
     pub held: BTreeMap<char, u64>,
-    /// The invariants that do not apply to this run, by letter, with the reason.
+    /// The invariants that do not apply to this run. Maps each invariant's identifying letter to the reason.
     pub not_looked_at: BTreeMap<char, String>,
-    /// The violated invariants, by letter, with a description of the violation.
+    /// The invariants that were violated. Maps each invariant's identifying letter to a description of the violation.
     pub violations: BTreeMap<char, String>,
     /// The faults that were injected, in the order in which they were healed.
     pub fired: Vec<Fired>,
-    /// Faults of the scenario that had no effect in any attempt. The run fails unless this is empty.
+    /// The names of the faults that had no effect despite repeated injection. The run fails unless this is empty.
     pub ineffective: BTreeSet<String>,
     /// The number of conversations that customers started.
     pub conversations: usize,

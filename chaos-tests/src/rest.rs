@@ -9,8 +9,8 @@ use serde_json::Value;
 
 use crate::world::{SUPERVISOR, World};
 
-/// Sends a read request, and retries for at most 20 seconds while the node responds with 503. A busy machine can cause
-/// an election at any time.
+/// Sends a read request, and retries for up to 20 seconds while the node responds with 503. Retries are needed even
+/// without faults, because a busy machine can trigger a leader election.
 ///
 /// # Errors
 /// Returns an error if the node cannot be reached.

@@ -30,8 +30,8 @@ use crate::world::World;
 const CALM: Duration = Duration::from_secs(6);
 /// The time within which the cluster must acknowledge a message after a fault is healed.
 const BACK_WITHIN: Duration = Duration::from_secs(30);
-/// The maximum number of attempts to inject a fault until it has an effect. A fault can miss, for example when the
-/// actor that should panic receives no message.
+/// The maximum number of times to inject a fault that keeps having no effect. For example, an injected panic has no
+/// effect if its target actor receives no message.
 const ATTEMPTS_MAX: u32 = 8;
 
 /// The options for one run of a chaos scenario.
@@ -114,7 +114,8 @@ fn arena_options(scenario: &Scenario, options: &RunOptions) -> TestbedOptions {
     }
 }
 
-/// Returns the fault's family. Faults of the same family never overlap, because healing one would also heal the other.
+/// Returns the name of the group that a fault belongs to, such as `net` or `kill`. Two faults from one group are never
+/// active together, because healing one would also heal the other.
 fn family(kind: &Kind) -> &'static str {
     match kind.name.split('-').next() {
         Some("partition" | "reset") => "net",
@@ -204,7 +205,7 @@ impl RunState {
         self.healing(testbed).await
     }
 
-    /// Runs the safety phase, which injects one or two faults at a time with pauses in between.
+    /// Runs the fault injection phase of a scenario. It repeatedly injects one or two faults, heals them and pauses.
     async fn safety(&mut self, testbed: &mut Testbed) -> Result<()> {
         self.end = Instant::now() + (self.end - self.began);
         self.began = Instant::now();
@@ -237,7 +238,8 @@ impl RunState {
         Ok(())
     }
 
-    /// Schedules `kind` again if it has had no effect yet. After [`ATTEMPTS_MAX`] attempts, the run fails instead.
+    /// Schedules the fault `kind` to be injected again if it has had no effect yet. After [`ATTEMPTS_MAX`] attempts,
+    /// marks it as ineffective, which fails the run.
     fn require_effect(&mut self, kind: &'static Kind) {
         if self.fired.iter().any(|fired| fired.fault == kind.name && fired.met > 0) {
             return;
@@ -318,8 +320,8 @@ impl RunState {
         ))
     }
 
-    /// Runs the healing phase. With all faults removed, the cluster must serve clients, converge, and retain all data
-    /// when every node is killed and restarted.
+    /// Removes all faults and collects the data for the invariant checks. Fails unless the cluster serves clients, its
+    /// replicas converge, and no data is lost when all nodes are killed and restarted.
     async fn healing(&mut self, testbed: &mut Testbed) -> Result<Evidence> {
         self.note("healing all faults")?;
         testbed.make_whole().await?;
@@ -379,7 +381,8 @@ impl RunState {
     }
 }
 
-/// Checks that every transcript entry that existed before all nodes were killed still exists on every node.
+/// Checks that killing and restarting all nodes lost no data. Every node must still have each transcript entry recorded
+/// in `evidence`.
 async fn scan(world: &mut World, evidence: &Evidence) -> Result<()> {
     let conversations: Vec<_> = evidence.first().keys().copied().collect();
     for node in world.cluster.running() {

@@ -139,8 +139,8 @@ impl ScriptedAgent {
         }
     }
 
-    /// Applies the function `of` to every frame that the agent has received, in order, and returns the results that are
-    /// not `None`.
+    /// Returns the values that the function `of` extracts from the WebSocket frames that this agent has received, in
+    /// order. Frames for which it returns `None` are skipped.
     pub fn heard<T>(&self, of: impl FnMut(&ServerFrame) -> Option<T>) -> Vec<T> {
         let frames = self.heard.frames.lock().expect("the lock is poisoned");
         frames.iter().filter_map(of).collect()
@@ -173,8 +173,8 @@ impl ScriptedAgent {
         all.map(|(_, offer)| offer).collect()
     }
 
-    /// Returns the timestamp and outcome of each notification that the given offer ended. A correct cluster sends at
-    /// most one.
+    /// Returns the timestamp and outcome of each `OfferEnded` frame that this agent received for one offer. The
+    /// conversation `of` and the epoch `under` identify the offer. A correct cluster sends at most one such frame.
     pub fn offer_ends(&self, of: ConversationId, under: Epoch) -> Vec<(Millis, OfferOutcome)> {
         self.heard(|frame| match frame {
             ServerFrame::OfferEnded {
@@ -188,7 +188,8 @@ impl ScriptedAgent {
         })
     }
 
-    /// Returns the timestamp and epoch of each assignment of the conversation to this agent.
+    /// Returns a record for each time that the conversation was assigned to this agent, as a pair of timestamp and
+    /// assignment epoch.
     pub fn assignments(&self, of: ConversationId) -> Vec<(Millis, Epoch)> {
         self.heard(|frame| match frame {
             ServerFrame::Assigned {

@@ -1,7 +1,7 @@
-//! Routing test cases that are in progress while nodes are killed.
+//! Test cases that check that routing operations survive when nodes are killed.
 //!
-//! Each case is set up with `begin` and left alone while its deadline passes. Its `check` method then verifies that the
-//! expected action happened exactly once and on time.
+//! Each case's `begin` method starts an operation, such as an offer or a transfer. The test then kills nodes and lets
+//! any deadline pass. The `check` method verifies that the expected action happened exactly once and on time.
 
 pub mod idle;
 pub mod multiparty;

@@ -35,8 +35,8 @@ use crate::world::{self, World};
 pub const SHARD: u32 = 1;
 /// The size of each loop device, in bytes.
 const DISK_BYTES: u64 = 384 << 20;
-/// The number of spare hosts for nodes that join later. Clients know their addresses from the start, as they would with
-/// a DNS name that covers all nodes.
+/// The number of spare network hosts reserved for nodes that join the cluster later. Clients know these addresses from
+/// the start, as they would with a DNS name that covers all nodes.
 const SPARES: u8 = 8;
 /// The maximum time to wait for a node operation, such as becoming ready, when no fault prevents it.
 pub const WAIT_TIMEOUT: Duration = Duration::from_secs(90);
@@ -210,8 +210,8 @@ impl Testbed {
         nodes
     }
 
-    /// Returns the leader of the tenant's shard according to the first running node that knows one, or `None` if no
-    /// node does.
+    /// Returns the ID of the node that leads the test tenant's shard. Asks each running node in turn, and returns
+    /// `None` if none of them knows a leader.
     pub async fn leader(&mut self) -> Option<u64> {
         for id in self.awake() {
             let status = tokio::time::timeout(Duration::from_secs(1), self.world.cluster.status(id)).await;
@@ -343,7 +343,7 @@ impl Testbed {
         Ok(kill_process(pid, signal)?)
     }
 
-    /// Updates the monitor's targets to the nodes that are currently running and not suspended.
+    /// Tells the status monitor to poll only the nodes that are currently running and not suspended.
     pub fn look_around(&mut self) {
         let targets = self.awake().into_iter().filter_map(|node| {
             Some(Target {
@@ -402,8 +402,8 @@ impl Testbed {
         Ok(())
     }
 
-    /// Calls `act` with each running node, and retries until one call succeeds or [`WAIT_TIMEOUT`] passes. `but` lists
-    /// the nodes to skip.
+    /// Tries the operation `act` on each running node in turn, until one attempt succeeds or [`WAIT_TIMEOUT`] passes.
+    /// The nodes listed in `but` are skipped.
     async fn by_anybody<T>(&mut self, but: &[u64], act: impl AsyncFn(&LocalCluster, u64) -> Result<T>) -> Result<T> {
         let until = Instant::now() + WAIT_TIMEOUT;
         loop {
@@ -504,7 +504,8 @@ impl Testbed {
         Ok(began.elapsed())
     }
 
-    /// Heals the network, resumes or starts every member, and waits until all of them are ready.
+    /// Restores the cluster to health. Removes all network faults, resumes or restarts every node, and waits until all
+    /// nodes are ready.
     ///
     /// # Errors
     /// Returns an error if the network cannot be healed, or if a node fails to start, exits, or is not ready within

@@ -20,10 +20,10 @@ const EVERY: Duration = Duration::from_millis(200);
 const SCRAPE_EVERY: u32 = 4;
 /// The timeout for each request to a node.
 const REQUEST_TIMEOUT: Duration = Duration::from_millis(900);
-/// The number of state digests that are retained per shard.
+/// The number of recent state hashes that the monitor keeps per shard in order to compare replicas.
 const RETAINED_DIGESTS: usize = 4_096;
-/// How long conversations may wait while an agent is free. The guarantee is one second, and the rest allows for the
-/// polling interval and stale gauges.
+/// How long conversations may wait while an agent is free before the monitor reports a violation. The server guarantees
+/// one second. The extra time allows for the polling interval and stale metrics.
 const WAITING_MAX: Duration = Duration::from_millis(3_000);
 
 /// A node process that the monitor polls.
@@ -44,7 +44,7 @@ pub struct Observations {
     pub samples: u64,
     /// The number of metrics scrapes that were collected.
     pub scrapes: u64,
-    /// The number of state digests that were compared with another node's digest at the same log index.
+    /// How many times the monitor compared two replicas' state hashes at the same Raft log index.
     pub digests_compared: u64,
     /// The peak resident memory of each node in MiB, by node ID.
     pub resident_max_mib: BTreeMap<u64, u64>,
@@ -55,9 +55,11 @@ pub struct Observations {
     progress: BTreeMap<(u64, u32), Progress>,
     sampled: BTreeMap<char, String>,
     violations: BTreeMap<char, Vec<String>>,
-    /// The time since which conversations have been waiting although agents have free capacity.
+    /// When the monitor first saw conversations waiting while agents had free capacity. `None` if that is not currently
+    /// the case, or if faults are active.
     idle_beside_work: Option<Instant>,
-    /// The longest fault-free period during which conversations waited although agents had free capacity.
+    /// The longest time for which conversations waited even though agents had free capacity. Periods with active faults
+    /// are excluded.
     pub longest_idle_beside_work: Duration,
     /// Whether all faults are healed. While faults are active, waiting conversations are not a violation.
     calm: bool,
@@ -73,10 +75,11 @@ struct Progress {
 }
 
 impl Observations {
-    /// Checks that neither the monitor nor a node's own checks found a violation of invariant `letter`.
+    /// Checks that the invariant identified by `letter` was not violated, according to both the monitor and the nodes'
+    /// self-checks.
     ///
     /// # Errors
-    /// Returns an error that describes the first such violation.
+    /// Returns an error that describes the first violation.
     pub fn no_violation(&self, letter: char) -> Result<()> {
         let seen = self.violations.get(&letter).and_then(|all| all.first());
         match seen.or(self.sampled.get(&letter)) {
@@ -198,7 +201,8 @@ impl Observations {
         }
     }
 
-    /// Checks one scrape of all nodes for conversations that wait although agents have free capacity.
+    /// Checks the nodes' latest metrics for conversations that are waiting while agents have free capacity. Records a
+    /// violation if this lasts longer than `WAITING_MAX` with no active faults.
     fn queues(&mut self, scrapes: &[Scrape]) {
         let waiting: f64 = scrapes.iter().map(|scrape| scrape.sum("kaiwa_queue_depth", "")).sum();
         let free: f64 = scrapes
@@ -257,8 +261,8 @@ impl Watch {
         self.watched.lock().progress.retain(|(of, _), _| *of != node);
     }
 
-    /// Sets whether all faults are healed. Only then is it a violation for conversations to wait while agents have free
-    /// capacity.
+    /// Tells the monitor whether all faults are healed. While `calm` is true, it reports a violation if conversations
+    /// keep waiting although agents have free capacity.
     pub fn set_calm(&self, calm: bool) {
         let mut watched = self.watched.lock();
         watched.calm = calm;

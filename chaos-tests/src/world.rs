@@ -29,14 +29,15 @@ const KID: &str = "chaos-1";
 
 static BINARY: OnceLock<PathBuf> = OnceLock::new();
 
-/// Sets the path of the node binary that [`kaiwa`] returns. Has no effect once that path has been set or used.
+/// Sets the path of the server binary that tests run, which [`kaiwa`] returns. Has no effect if either function was
+/// already called.
 pub fn use_kaiwa(binary: PathBuf) {
     // Ignore later calls, because nodes may already be running the first binary.
     let _ = BINARY.set(binary);
 }
 
-/// Returns the path of the `kaiwa` binary. Unless [`use_kaiwa`] has set it, the first call builds the workspace, and
-/// panics if that fails.
+/// Returns the path of the `kaiwa` server binary. If [`use_kaiwa`] has not set a path, the first call builds the
+/// workspace and panics if the build fails.
 pub fn kaiwa() -> &'static PathBuf {
     BINARY.get_or_init(|| {
         // Build here so that testing only this package does not use a stale binary. Building the whole workspace with

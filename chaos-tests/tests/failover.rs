@@ -1,4 +1,5 @@
-//! Kills the leader, another node and then all nodes with SIGKILL while 200 conversations are active.
+//! Tests that no data is lost when nodes crash during 200 active conversations. The test sends SIGKILL to the leader,
+//! then to another node, and then to all nodes.
 
 use std::time::Duration;
 
@@ -7,7 +8,8 @@ use chaos_tests::clients::Clients;
 use chaos_tests::oracle;
 use chaos_tests::world::World;
 
-/// The metrics reference, which lists every metric and whether it is exported from startup.
+/// The text of the metrics documentation, which lists every metric and whether a node exports it immediately at
+/// startup.
 const METRICS: &str = include_str!("../../docs/reference/metrics.md");
 
 const CUSTOMERS: usize = 200;

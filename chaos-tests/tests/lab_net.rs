@@ -1,4 +1,5 @@
-//! Tests that the lab's network and clock faults take effect and heal, and that a lab leaves nothing behind.
+//! Tests that injected network and clock faults take effect and can be healed. Also tests that the namespace sandbox
+//! (the lab) cleans up after itself.
 //!
 //! This test has its own `main` because a lab must be entered before any thread starts. The subcommands `hold`, `leave`
 //! and `inside` are for child processes. It needs root, iproute2, nftables, libfaketime and Python. Run it with

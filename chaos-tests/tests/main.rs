@@ -1,4 +1,5 @@
-//! Failover and membership changes on loopback, with real-time deadlines: `cargo xtask suite failover`. Needs no root.
+//! Tests of failover and cluster membership changes, using real node processes on the loopback interface. Run them with
+//! `cargo xtask suite failover`. They do not require root.
 
 use tokio::sync::{Mutex, MutexGuard};
 
@@ -6,7 +7,8 @@ mod failover;
 mod membership;
 mod routing_failover;
 
-/// Returns a guard that makes the tests run one at a time, because they check real-time deadlines.
+/// Acquires a global lock so that only one test runs at a time. Load from concurrent tests could cause missed
+/// deadlines.
 async fn alone() -> MutexGuard<'static, ()> {
     static ONE: Mutex<()> = Mutex::const_new(());
     ONE.lock().await

@@ -1,4 +1,5 @@
-//! Adds a fourth node and removes the first under chat traffic, and checks that nothing is lost.
+//! Tests that no data is lost when a fourth node joins the cluster and the first node is removed while clients are
+//! chatting.
 
 use std::process::Command;
 use std::time::Duration;

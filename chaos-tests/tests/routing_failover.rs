@@ -1,4 +1,5 @@
-//! Kills the leader, and then every node, with SIGKILL while routing operations are in flight.
+//! Tests that routing operations in progress complete exactly once when first the leader, and then every node, is
+//! killed with SIGKILL.
 //!
 //! The operations are skill relaxation, overflow to further agents, escalations, snoozes, callbacks, warm transfers,
 //! conferences, parallel offers, invitations and inactivity timers.
@@ -15,15 +16,15 @@ use chaos_tests::situations::offered::{Expiring, Parallel};
 use chaos_tests::situations::scheduled::{Callbacks, Scheduled};
 use chaos_tests::situations::waiting::{Escalating, Night, Placed, Relaxed, Ringed};
 
-/// The nodes to kill in a round.
+/// The nodes to kill in one round of the failover test: the leader or all of them.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Killed {
     Leader,
     All,
 }
 
-/// The routing test cases that are set up first, because they have no deadline that could expire during the remaining
-/// setup.
+/// The routing test cases without a short deadline. They are set up first, because they can wait while the timed cases
+/// are set up.
 struct Standing {
     warm: Warm,
     conference: Conference,
@@ -31,7 +32,8 @@ struct Standing {
     returning: Returning,
 }
 
-/// The routing test cases whose first deadline is [`STEP_MS`] milliseconds after they start.
+/// The routing test cases with short deadlines, which must expire while nodes are down. The earliest is [`STEP_MS`]
+/// milliseconds after setup.
 struct Running {
     relaxed: Relaxed,
     placed: Placed,

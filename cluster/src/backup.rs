@@ -6,12 +6,12 @@
 //!   header ──► rows written since the previous backup* ──► state* ──► end
 //! ```
 //!
-//! Rows are the bulk of the data, so they are backed up incrementally, starting after a given log index. The state is
-//! small and is included in full in every stream. A backup is read from a snapshot, so it does not block writes. It
-//! contains every command that was acknowledged before it was requested.
+//! Rows in the key-value store are the bulk of the data, so they are backed up incrementally, starting after a given
+//! log index. The shard's in-memory state is small, so every stream includes all of it. A backup is read from a
+//! snapshot and does not block writes. It contains every command that was acknowledged before the backup was requested.
 //!
 //! Each node is restored separately, into an empty directory. It receives the rows of all streams, the state of the
-//! last stream and the new cluster's membership. The nodes then start and elect leaders as after a restart.
+//! last stream and the new cluster's membership. The nodes then start and elect leaders as they would after a restart.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Read, Write};
@@ -47,7 +47,7 @@ const END: u8 = 4;
 /// Maximum size of one chunk of a backup stream, in bytes. It is generous because a page of exported rows can exceed
 /// [`SNAPSHOT_CHUNK_BYTES`].
 const CHUNK_MAX_BYTES: usize = 64 << 20;
-/// Timeout for the local replica to apply all acknowledged commands.
+/// How long a backup waits for the local replica to apply all acknowledged commands before failing.
 const BARRIER: Duration = Duration::from_secs(30);
 
 /// The header of a backup stream, which identifies the shard and the range of log indexes that it covers.
@@ -57,7 +57,8 @@ pub struct BackupInfo {
     pub cluster: ClusterId,
     /// The shard that was backed up.
     pub shard: ShardId,
-    /// The stream contains only rows written after this log index. It is 0 for a full backup.
+    /// The Raft log index at which an incremental backup starts, or 0 for a full backup. Only key-value rows written
+    /// after this index are included.
     pub after: u64,
     /// The index of the last log entry whose effects the backup includes.
     pub index: u64,
@@ -175,7 +176,8 @@ fn damaged(what: &str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, format!("the backup is damaged: {what}"))
 }
 
-/// Reports an unexpected end of file as a damaged backup. Other errors pass through.
+/// Converts an unexpected end-of-file error into one that says the backup file is truncated. Other errors are returned
+/// unchanged.
 fn cut(error: io::Error) -> io::Error {
     match error.kind() {
         io::ErrorKind::UnexpectedEof => damaged("the file is truncated"),
@@ -241,13 +243,13 @@ impl<R: Read> ChunkReader<R> {
     }
 }
 
-/// Extracts the state from a backup stream, as the shard's [`SnapshotWriter`] serialized it.
+/// Extracts a shard's in-memory state from a backup stream, in the form that its [`SnapshotWriter`] serialized.
 ///
 /// The whole state is loaded into memory, so use this only for small states.
 ///
 /// # Errors
 ///
-/// Fails in the same cases as [`verify`], or if the state's log version is not in `reads`.
+/// Fails in the same cases as [`verify`], or if the state's log format version is outside the supported range `reads`.
 pub fn state_of(from: impl Read, format: u16, reads: Versions) -> io::Result<Vec<u8>> {
     let (_, mut pieces) = ChunkReader::begin(from, format)?;
     let mut state = Vec::new();
@@ -281,7 +283,7 @@ pub trait Part: Send + Sync + 'static {
     /// Returns a value that identifies this filter. It is hashed into the new cluster ID, so nodes that were restored
     /// with different filters cannot join each other.
     fn id(&self) -> u128;
-    /// Returns whether the given row should be restored.
+    /// Returns whether the restore should include the key-value row that `shard`, `table` and `key` identify.
     fn has_row(&self, shard: ShardId, table: u8, key: &[u8]) -> bool;
     /// Reads a shard's serialized state from `whole` and writes the selected subset to `part`, in the same format.
     ///
@@ -310,8 +312,8 @@ pub enum RestoreError {
 
 /// Restores backup streams into the data directory of one node of a new cluster, and returns the new cluster's ID.
 ///
-/// Every node must be restored with the same `streams`, `nodes` and `part`. If `part` is `None`, everything is
-/// restored.
+/// `nodes` lists the new cluster's members. `part` optionally limits the restore to a subset of the data, such as one
+/// tenant. Every node must be restored with the same `streams`, `nodes` and `part`.
 ///
 /// # Errors
 ///

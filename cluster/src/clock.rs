@@ -1,11 +1,11 @@
-//! The clock from which a leader timestamps log entries.
+//! The clock that a Raft leader uses to timestamp log entries.
 //!
-//! It advances with the monotonic clock and slews toward wall time at a bounded rate. A step in the wall clock
-//! therefore neither fires all deadlines nor freezes them, and timestamps never decrease.
+//! It advances with the monotonic clock and corrects itself gradually toward wall time. A jump in the wall clock
+//! therefore neither fires nor stalls pending timers, and timestamps never decrease.
 //!
-//! A new leader continues from the reading that it kept as a follower, because its wall clock may have just jumped.
-//! Followers adopt the wall time that the cluster agrees on, since a step is harmless there. `shards/gauges.rs`
-//! compares the nodes' clocks.
+//! A new leader continues from the time that it kept as a follower, because its wall clock may have just jumped.
+//! Followers do not timestamp entries, so they can safely jump to the wall time that the cluster agrees on.
+//! `shards/gauges.rs` compares the nodes' clocks.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -14,7 +14,8 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-/// The clock slews toward wall time by at most 1/20 of the elapsed time.
+/// Limits how fast the log clock corrects itself toward wall time. The correction is at most the elapsed time divided
+/// by this value, or 50 ms per second.
 const SLEW_DIVISOR: i64 = 20;
 
 pub(crate) type WallClock = Arc<dyn Fn() -> u64 + Send + Sync>;
@@ -22,8 +23,8 @@ pub(crate) type WallClock = Arc<dyn Fn() -> u64 + Send + Sync>;
 /// This node's wall clock and its measured offset from the other nodes' clocks.
 pub(crate) struct NodeClock {
     wall: WallClock,
-    /// The number of milliseconds by which this node's clock is ahead of the cluster's, or 0 while the skew is within
-    /// the allowed limit.
+    /// How far this node's clock is ahead of the cluster's, in milliseconds. It is 0 while the skew is within the
+    /// allowed limit.
     off_ms: Arc<AtomicI64>,
     /// The last wall time that the nodes agreed on, in Unix milliseconds, and when it was measured.
     agreed: Mutex<Option<(u64, Instant)>>,
@@ -43,7 +44,8 @@ impl NodeClock {
         (self.wall)()
     }
 
-    /// Returns a wall clock that subtracts the measured offset.
+    /// Returns a function that reads this node's wall clock, corrected for its measured offset from the other nodes'
+    /// clocks.
     pub(crate) fn corrected(&self) -> WallClock {
         let (wall, off_ms) = (self.wall.clone(), self.off_ms.clone());
         Arc::new(move || wall().saturating_add_signed(-off_ms.load(Ordering::Relaxed)))
@@ -68,7 +70,8 @@ struct Reading {
     last_stamp_ms: u64,
 }
 
-/// The clock of one shard on one node.
+/// The clock that timestamps one shard's log entries on this node. It follows wall time gradually instead of jumping
+/// with it.
 pub(crate) struct ShardClock {
     wall: WallClock,
     reading: Mutex<Reading>,
@@ -87,11 +90,11 @@ impl ShardClock {
         }
     }
 
-    /// Starts a leadership term. The clock continues from its current reading or from `floor_ms`, the log's last
-    /// timestamp, whichever is later.
+    /// Prepares the clock when this node becomes the shard's leader. The clock continues from its current time or from
+    /// `floor_ms`, the log's last timestamp, whichever is later.
     ///
-    /// Timestamps from earlier terms that never reached the log are discarded. Otherwise time would stand still until
-    /// it caught up with them.
+    /// Timestamps that were issued in earlier terms but never reached the log are forgotten. Otherwise the clock would
+    /// stall until real time caught up with them.
     pub(crate) fn restart(&self, floor_ms: u64) {
         self.now_ms();
         let mut reading = self.reading.lock();
@@ -113,7 +116,8 @@ impl ShardClock {
         }
     }
 
-    /// Steps the clock to wall time. Call this only on a follower whose wall clock agrees with the cluster's.
+    /// Sets the clock to this node's wall time immediately, even if that moves it backward. Call this only on a
+    /// follower whose wall clock agrees with the cluster's.
     pub(crate) fn adopt_wall(&self) {
         let mut reading = self.reading.lock();
         reading.at = Instant::now();
@@ -147,9 +151,11 @@ fn micros(duration: Duration) -> i64 {
     i64::try_from(duration.as_micros()).unwrap_or(i64::MAX / 2)
 }
 
-/// Returns how many milliseconds `own` is ahead of the median of `own` and `others`.
+/// Returns how many milliseconds this node's clock reading, `own`, is ahead of the median of all readings, including
+/// its own.
 ///
-/// Returns `None` with fewer than two other clocks, because the wrong one cannot be identified.
+/// Returns `None` if `others` has fewer than two readings, because two clocks are not enough to tell which one is
+/// wrong.
 pub(crate) fn skew_ms(own: u64, others: &[u64]) -> Option<i64> {
     if others.len() < 2 {
         return None;

@@ -108,7 +108,8 @@ pub fn decode<T: DeserializeOwned>(bytes: &[u8], limit: usize) -> Result<T, Code
         .map_err(|error| CodecError::Malformed(error.to_string()))
 }
 
-/// Decodes the number at the start of `bytes` and ignores the rest, whose layout may depend on that number.
+/// Decodes only the `u16` at the start of `bytes`, such as a version number that determines the layout of the remaining
+/// bytes.
 pub(crate) fn leading_u16(bytes: &[u8]) -> Result<u16, CodecError> {
     let number = options().allow_trailing_bytes().deserialize(bytes);
     number.map_err(|error| CodecError::Malformed(error.to_string()))

@@ -42,8 +42,8 @@ pub struct Config {
     /// The address at which other nodes reach this one. If it differs from the address in the cluster's membership, the
     /// node announces the change.
     pub advertise: PeerAddress,
-    /// Addresses to try for other nodes, in addition to those in the membership. Needed when all nodes change address
-    /// at once.
+    /// Extra addresses for reaching other nodes, in addition to those recorded in the cluster's membership. They are
+    /// needed when all nodes change address at once.
     pub peer_addresses: BTreeMap<NodeId, PeerAddress>,
     /// The certificate files for mutual TLS between nodes. `None` disables TLS and must be an explicit choice of the
     /// operator.
@@ -52,19 +52,19 @@ pub struct Config {
     pub raft: RaftTimeouts,
     /// The number of log entries between snapshots.
     pub snapshot_entries: u64,
-    /// The number of log entries to retain before the second-newest snapshot, so that slightly lagging followers can
-    /// catch up from the log.
+    /// The number of extra Raft log entries to keep so that slightly lagging followers can catch up without a snapshot.
+    /// Entries since the second-newest snapshot are kept in any case.
     pub retained_log_entries: u64,
-    /// The number of the data format that this build stores and sends. See [`crate::format`].
+    /// The version of the data format that this build uses on disk and between nodes. See [`crate::format`].
     pub format: u16,
     /// The range of log format versions that this build can read. See [`crate::version`].
     pub reads: Versions,
-    /// How long all nodes must have supported a newer version of the log format before it is enabled automatically. If
-    /// `None`, only an operator can enable it.
+    /// How long to wait before automatically enabling a newer log format version, once all nodes support it. If `None`,
+    /// only an operator can enable it.
     pub auto_upgrade_after: Option<Duration>,
     /// The interval at which the replicas of a shard compare their full states. `None` disables the check.
     pub consistency_check_interval: Option<Duration>,
-    /// The maximum time for which erased data remains in logs and snapshots. If `None`, it remains until normal
-    /// compaction removes it.
+    /// How long erased data may remain in Raft logs and snapshots. If `None`, it remains until normal compaction
+    /// removes it.
     pub erasure_deadline: Option<Duration>,
 }

@@ -2,10 +2,11 @@
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-/// Maximum number of file descriptors reserved for storage, peer connections and administration instead of clients.
+/// The maximum number of file descriptors withheld from client connections. They are reserved for storage, peer
+/// connections and the admin API.
 const RESERVED_MAX: u64 = 1_024;
 
-/// The process's file descriptor budget.
+/// The process's open file limit. Its methods compute how many client and admin connections fit within that limit.
 #[derive(Clone, Copy, Debug)]
 pub struct Descriptors {
     /// The maximum number of files that this process may have open.
@@ -13,10 +14,10 @@ pub struct Descriptors {
 }
 
 impl Descriptors {
-    /// The budget of a process without an open file limit.
+    /// A value that represents a process with no open file limit.
     pub const UNLIMITED: Self = Self { limit: u64::MAX };
 
-    /// Raises the soft open file limit to the hard limit, and returns the resulting budget.
+    /// Raises the process's soft open file limit to its hard limit, and returns the limit now in effect.
     ///
     /// The soft limit is usually low only for compatibility with `select`. If it cannot be raised, a warning is logged.
     pub fn raise() -> Self {
@@ -65,8 +66,8 @@ impl Descriptors {
         (self.limit / 16).max(1)
     }
 
-    /// Returns the lowest file descriptor number at which a new admin connection is rejected. It is above
-    /// [`Self::client_fd_ceiling`].
+    /// Returns the threshold for rejecting admin connections: one is rejected if its file descriptor number is this
+    /// high or higher. It exceeds [`Self::client_fd_ceiling`], so operators can still connect when clients cannot.
     pub fn admin_fd_ceiling(self) -> u64 {
         self.limit - self.reserved() / 4
     }

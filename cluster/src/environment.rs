@@ -55,7 +55,8 @@ pub trait SnapshotFiles: Send + Sync + 'static {
     fn keep_newest(&self) -> io::Result<()> {
         Ok(())
     }
-    /// Durably records that the replica must be resynchronized from the leader, and quarantines all its snapshots.
+    /// Durably records that this replica must fetch its data from the leader again. Also moves all its snapshots aside
+    /// so that they are no longer used.
     ///
     /// # Errors
     ///
@@ -81,11 +82,12 @@ pub trait SnapshotFiles: Send + Sync + 'static {
     fn mark_resynced(&self) -> io::Result<()> {
         Ok(())
     }
-    /// Returns the scope of the pending resynchronization, or `None` if none is pending.
+    /// Returns which data this replica still has to fetch from the leader to resynchronize, or `None` if no
+    /// resynchronization is pending.
     ///
     /// # Errors
     ///
-    /// Returns an error if the marker cannot be read.
+    /// Returns an error if the marker file cannot be read.
     fn is_resync_pending(&self) -> io::Result<Option<Resync>> {
         Ok(None)
     }
@@ -165,7 +167,8 @@ pub enum Blocking {
 }
 
 impl Blocking {
-    /// Runs `work`. Fails only if it panics or the runtime shuts down.
+    /// Runs the blocking function `work` on Tokio's blocking pool, or inline in a simulation. Fails only if `work`
+    /// panics or the runtime shuts down.
     pub(crate) async fn run<T: Send + 'static>(self, work: impl FnOnce() -> T + Send + 'static) -> io::Result<T> {
         match self {
             Self::Threads => tokio::task::spawn_blocking(work).await.map_err(io::Error::other),
@@ -213,9 +216,10 @@ pub struct Environment {
     pub wall_clock: Arc<dyn Fn() -> u64 + Send + Sync>,
     /// The strategy for running blocking work.
     pub blocking: Blocking,
-    /// The value of openraft's `enable_leader_restore`, which must be `Some(false)` in production.
+    /// Whether a restarted leader may resume its Raft term without an election (openraft's `enable_leader_restore`).
+    /// Must be `Some(false)` in production.
     ///
-    /// Any other value can lose acknowledged commands. The field exists so that tests can prove that the simulation
-    /// detects this.
+    /// Any other value can lose acknowledged commands. The field exists so that tests can enable this bug and confirm
+    /// that the simulation detects it.
     pub leader_restore: Option<bool>,
 }

@@ -42,7 +42,7 @@ use rustix::thread::{LinkNameSpaceType, move_into_link_name_space};
 
 use super::run;
 
-/// The maximum number of nodes in the subnet, which also has an address for the clients.
+/// The maximum number of nodes in the test network. The limit leaves room in the `/24` subnet for the clients' address.
 const NODES_MAX: usize = 200;
 
 /// An endpoint of the test network, with its own network namespace and IP address.
@@ -98,10 +98,11 @@ struct Hosts {
 }
 
 impl Net {
-    /// Creates a fully connected network with `nodes` nodes. Call this at most once per lab.
+    /// Creates a test network with `nodes` nodes that can all reach each other. Call this at most once per test sandbox
+    /// (see `lab::enter`).
     ///
     /// # Errors
-    /// Returns an error if the process is not inside a lab, `nodes` exceeds 200, or configuring the network fails.
+    /// Returns an error if the process is not inside a sandbox, `nodes` exceeds 200, or configuring the network fails.
     pub fn make(nodes: u8) -> Result<Self> {
         ensure!(
             super::is_inside()?,
@@ -127,7 +128,7 @@ impl Net {
         Ok(net)
     }
 
-    /// Adds a node with the next number to the network, and returns its host.
+    /// Adds a node to the test network and returns its host. Nodes are numbered consecutively from 1.
     ///
     /// # Errors
     /// Returns an error if the network already has 200 nodes or the node's namespace cannot be set up.
@@ -201,7 +202,8 @@ impl Net {
         self.partition_among(how, &self.nodes())
     }
 
-    /// Applies a partition as if the cluster consisted only of `nodes`, in addition to the active faults.
+    /// Applies a network partition to a subset of the nodes, as if the cluster consisted only of `nodes`. Faults on
+    /// other links stay active.
     ///
     /// # Errors
     /// Returns an error if the nftables rules cannot be updated.
@@ -218,10 +220,11 @@ impl Net {
         self.change(|faults| faults.extend([((from, to), Fault::Cut)]))
     }
 
-    /// Rejects the selected TCP segments that `from` sends to `to` with a reset, until the link is healed.
+    /// Makes the host `to` answer TCP segments from the host `from` with a reset, until the link is healed. `which`
+    /// selects the segments to reject.
     ///
-    /// The receiver notices only when it next sends on the connection. To end connections on both sides at once, use
-    /// [`Net::sever`].
+    /// The host `to` notices the broken connection only when it next sends on it. To end connections on both sides at
+    /// once, use [`Net::sever`].
     ///
     /// # Errors
     /// Returns an error if the nftables rules cannot be updated.
@@ -229,9 +232,9 @@ impl Net {
         self.change(|faults| faults.extend([((from, to), Fault::Reset(which))]))
     }
 
-    /// Kills the current TCP connections between two hosts and returns their number.
+    /// Kills the open TCP connections between two hosts and returns how many were killed.
     ///
-    /// The sockets on `at` are aborted, and `with` receives a reset. New connections are not blocked.
+    /// The sockets on the host `at` are aborted, and the host `with` receives a reset. New connections are not blocked.
     ///
     /// # Errors
     /// Returns an error if the `ss` command fails.
@@ -274,8 +277,8 @@ impl Net {
         self.hosts().faults.clone()
     }
 
-    /// Returns the number of packets that firewall faults have dropped or reset since the network was created. A fault
-    /// that matched no packets has tested nothing.
+    /// Returns how many packets the firewall has dropped or rejected on each link since the network was created. Use it
+    /// to confirm that an injected fault affected real traffic.
     ///
     /// # Errors
     /// Returns an error if the nftables counters cannot be read or parsed.
@@ -289,8 +292,8 @@ impl Net {
         Ok(met)
     }
 
-    /// Updates the active faults and the rules of the affected hosts. Each host changes atomically, and all change
-    /// within milliseconds of each other.
+    /// Calls `change` to edit the set of active faults, then updates the firewall rules of the affected hosts in
+    /// parallel. Each host's rules are replaced atomically.
     fn change(&self, change: impl FnOnce(&mut BTreeMap<Line, Fault>)) -> Result<()> {
         let mut hosts = self.hosts();
         let before = hosts.faults.clone();

@@ -28,12 +28,13 @@ const OFFER_TIMEOUTS: &str = "offer_timeouts";
 /// The away reason that the system sets when a draining agent has finished all conversations.
 const DRAINED: &str = "drained";
 
-/// The changes that the system may make to an agent without a client request, and the agent's capacity.
+/// The configuration of the agent model: which changes the server may make without a client request, and how many
+/// conversations an agent may handle.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Rules {
     /// Whether the system may set an agent to away after too many expired offers.
     pub times_out: bool,
-    /// Whether the system may sign out an agent whose presence lease has expired.
+    /// Whether the server may sign out an agent who stays disconnected until the presence lease expires.
     pub leases_end: bool,
     /// Whether an agent's conversations may end without the agent's action.
     ///
@@ -65,14 +66,15 @@ enum Stage {
     Over,
 }
 
-/// The state of an agent, as far as the operations linearized so far reveal it.
+/// What the linearizability checker knows about an agent after the operations that it has ordered so far.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct State {
     /// The presence, or `None` if it has not been set or read yet. `Disconnected` is never stored, because reconnecting
     /// restores the previous presence.
     presence: Option<Presence>,
     agent_seq: u64,
-    /// The latest known epoch of each conversation, and the furthest stage observed in it.
+    /// For each conversation, the latest known assignment epoch and the furthest stage (such as offered or owned)
+    /// observed in that epoch.
     conversations: Arc<BTreeMap<Name, (u64, Stage)>>,
 }
 
@@ -117,7 +119,8 @@ impl State {
         }
     }
 
-    /// Advances a conversation to `stage` in `epoch`, or fails if that would move it backward.
+    /// Records that a conversation has reached `stage` in the assignment epoch `epoch`. Fails if a later epoch, or a
+    /// later stage of the same epoch, was already observed.
     fn come(&mut self, conversation: &Name, epoch: u64, stage: Stage) -> Result<(), String> {
         match self.at(conversation) {
             Some((known, _)) if epoch < known => Err(format!(
@@ -247,8 +250,8 @@ impl Agent {
         self.owns(state, conversation, epoch)
     }
 
-    /// Records that the agent gave up the conversation. Uses the assignment epoch from the request, or the latest known
-    /// epoch if the request has none.
+    /// Records that the agent closed or transferred the conversation, which moves it to `stage`. Uses the assignment
+    /// epoch from the request, or the latest known epoch if the request has none.
     fn gives_up(&self, state: &mut State, conversation: &Name, by: &By, stage: Stage) -> Result<(), String> {
         let By::Owner { agent, epoch } = by else { return Ok(()) };
         if *agent != self.name {
@@ -285,8 +288,8 @@ impl Agent {
         }
     }
 
-    /// Records that the agent ended an offer or a wrap-up. Fails if the conversation had already progressed beyond
-    /// `last`, the latest stage in which that action is possible.
+    /// Records that the agent declined an offer or finished a wrap-up. Fails if the conversation is already past
+    /// `last`, the latest stage that allows the action.
     fn ends(&self, state: &mut State, conversation: &Name, epoch: u64, last: Stage) -> Result<(), String> {
         match state.at(conversation) {
             Some((at, stage)) if at == epoch && stage > last => Err(format!(

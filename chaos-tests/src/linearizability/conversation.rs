@@ -59,17 +59,18 @@ pub enum Holder {
     Agent(Name),
     /// The conversation has no owner, and assigning one would start a new assignment epoch.
     Nobody,
-    /// The previous owner was unassigned, which started the current assignment epoch. No offer is made in this epoch,
-    /// but another participant may have become the owner.
+    /// The previous owner was unassigned, which started the current assignment epoch. Another participant may have
+    /// become the owner since, but an offer would require a later epoch.
     Lost,
     /// The conversation has no owner yet, or the owner has not been observed.
     Unknown,
 }
 
-/// The state of a conversation, as far as the operations linearized so far reveal it.
+/// What the linearizability checker knows about a conversation after the operations that it has ordered so far.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct State {
-    /// The number of known messages that have been linearized.
+    /// The number of messages that the search has placed in order so far. They form a prefix of the model's `messages`
+    /// list.
     messages: usize,
     /// The highest sequence number that is known to exist in the transcript.
     last: u64,
@@ -87,7 +88,7 @@ pub struct Conversation {
     rules: Rules,
     /// All messages that were acknowledged or read, as `(seq, text)` in ascending order.
     messages: Vec<(u64, Name)>,
-    /// The `seq` at which each message text was first read.
+    /// Maps each message's text to its sequence number in the first transcript read that returned it.
     seen: HashMap<Name, u64>,
 }
 
@@ -173,7 +174,8 @@ impl Conversation {
         }
     }
 
-    /// Records the entry that an acknowledged request created, if any.
+    /// Records that an acknowledged request added a transcript entry with the sequence number `seq`, if any. Fails
+    /// unless `seq` is higher than every number seen so far.
     fn entry(&self, state: &mut State, seq: Option<u64>) -> Result<(), String> {
         let Some(seq) = seq else { return Ok(()) };
         if seq <= state.last {
@@ -246,7 +248,8 @@ impl Conversation {
         }
     }
 
-    /// Checks a read of the conversation's phase, owner, epoch and last `seq`, and updates the state from it.
+    /// Validates a response that reports the conversation's phase, owner, assignment epoch and last sequence number.
+    /// Updates `state` with what the response reveals.
     fn look(
         &self,
         state: &mut State,
@@ -353,8 +356,8 @@ impl Conversation {
         self.entry(state, seq)
     }
 
-    /// Returns the states that are consistent with a rejection. Error codes that reveal nothing leave the state
-    /// unchanged.
+    /// Returns the possible states of the conversation after the server rejected `input` with the error `code`. If the
+    /// code reveals nothing about the conversation, the state is unchanged.
     fn refused(&self, state: &State, input: &Input, code: &str) -> Result<Vec<State>, String> {
         let one = |change: &dyn Fn(&mut State) -> Result<(), String>| {
             let mut after = state.clone();
@@ -395,7 +398,8 @@ fn must_be_open(state: &State) -> Result<(), String> {
     }
 }
 
-/// Returns the agent and epoch of a request that an owner made with an explicit epoch.
+/// Returns the agent ID and assignment epoch in a request from the conversation's owner. Returns `None` if someone else
+/// sent the request or it specifies no epoch.
 fn named(input: &Input) -> Option<(&Name, u64)> {
     match input {
         Input::Post { by, .. }

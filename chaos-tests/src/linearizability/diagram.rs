@@ -1,4 +1,4 @@
-//! Renders a verdict as an HTML page with an SVG timeline.
+//! Renders the result of a linearizability check as an HTML page with an SVG timeline.
 //!
 //! Each client has its own rows, and each operation is a bar from its call to its return. A bar extends to the right
 //! edge if the outcome is unknown. The linearization is a line through the bars. For a long history, only the end of
@@ -35,11 +35,12 @@ The black line is the linearization, with each operation at a point between its 
 struct Canvas {
     /// The indexes of the operations to draw.
     drawn: Vec<usize>,
-    /// The column of each call or return time.
+    /// Maps the time of each call or return to its column in the timeline diagram.
     columns: BTreeMap<Duration, usize>,
     /// The row of each operation, by operation index.
     rows: HashMap<usize, usize>,
-    /// Each client's name and first row.
+    /// Each client's name and the index of its topmost row in the diagram. A client with overlapping operations
+    /// occupies several rows.
     clients: Vec<(String, usize)>,
     height: f64,
 }
@@ -116,8 +117,8 @@ impl Canvas {
     }
 }
 
-/// Selects the end of the linearization, the operations that could not follow it, and the completed operations that
-/// overlap them.
+/// Selects the operations to draw in the timeline. These are the last linearized operations, those that could not come
+/// next, and any completed operations that overlap either group.
 fn drawn<I, O>(verdict: &Verdict, operations: &[crate::history::Operation<I, O>]) -> Vec<usize> {
     let order = verdict.order();
     let last = &order[order.len().saturating_sub(DRAWN)..];
@@ -191,7 +192,8 @@ fn draw<M: Model>(
     write!(page, "</svg>")
 }
 
-/// Draws the linearization, with each operation at the earliest point after both its call and its predecessor.
+/// Draws the linearization as a line through the operations' bars. Each point is placed as early as possible, but not
+/// before the operation's call or the previous point.
 fn line_of_the_order<I, O>(
     page: &mut String,
     canvas: &Canvas,

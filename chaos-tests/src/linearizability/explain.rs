@@ -1,4 +1,4 @@
-//! Renders a verdict as plain text.
+//! Renders the result of a linearizability check as plain text.
 
 use std::fmt::Write as _;
 
@@ -6,7 +6,7 @@ use super::{Model, Moment, OperationOf, Verdict};
 
 /// The maximum number of operations to show from the end of the linearization.
 const LAST: usize = 25;
-/// The maximum number of operations to show that could not be linearized.
+/// The maximum number of rejected operations to list in the report of a linearizability violation.
 const STUCK: usize = 40;
 
 pub(super) fn text<M: Model>(verdict: &Verdict, model: &M, operations: &[OperationOf<M>]) -> String {

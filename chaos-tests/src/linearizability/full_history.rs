@@ -16,7 +16,8 @@ pub struct Rules {
     pub agent: agent::Rules,
 }
 
-/// A report on a conversation or agent whose history is not linearizable or could not be decided within the budget.
+/// A report on a conversation or agent that did not pass the linearizability check. Either its history is not
+/// linearizable, or the search reached its step limit.
 #[derive(Clone, Debug)]
 pub struct Finding {
     /// The ID of the conversation or agent.
@@ -42,7 +43,8 @@ pub struct Findings {
     pub steps: u64,
     /// The conversations and agents whose histories are not linearizable.
     pub violations: Vec<Finding>,
-    /// The conversations and agents for which the search exhausted its budget.
+    /// The conversations and agents with an inconclusive result, because the linearizability search reached its step
+    /// limit.
     pub undecided: Vec<Finding>,
 }
 

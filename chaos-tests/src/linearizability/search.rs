@@ -16,8 +16,8 @@ mod timeline;
 enum Cursor {
     /// Look among the completed operations, starting at this list node.
     Known(u32),
-    /// Look among the operations with an unknown outcome that were called by the given time, starting at this list
-    /// node.
+    /// Look among the operations with an unknown outcome, starting at this list node. Only operations called at or
+    /// before the given time qualify.
     Unknown(u32, Duration),
     /// No candidates remain.
     Nowhere,
@@ -42,7 +42,8 @@ struct Frame<S> {
     forced: bool,
 }
 
-/// The set of linearized completed operations and the resulting state.
+/// A point in the search, which is memoized to avoid exploring it twice. It consists of a bit set of the completed
+/// operations ordered so far, and the resulting model state.
 type Configuration<S> = (Box<[u64]>, S);
 
 pub(super) struct Search<'a, M: Model> {
@@ -54,7 +55,8 @@ pub(super) struct Search<'a, M: Model> {
     placed: Bits,
     used: Bits,
     stack: Vec<Frame<M::State>>,
-    /// The visited configurations, each with the minimal sets of unknown operations that were used to reach it.
+    /// The search configurations that were already explored. Each maps to the minimal sets of unknown-outcome
+    /// operations used to reach it, because a visit that uses a superset can be skipped.
     seen: HashMap<Configuration<M::State>, Vec<Box<[u64]>>>,
     best: Vec<usize>,
     best_known: usize,
@@ -62,7 +64,8 @@ pub(super) struct Search<'a, M: Model> {
     steps: u64,
 }
 
-/// The operations with an unknown outcome in call order, linked in a list from which used ones are removed.
+/// The operations whose outcome is unknown, sorted by call time. A linked list tracks those that the search has not
+/// linearized yet.
 struct Unknowns {
     operations: Vec<usize>,
     call: Vec<Duration>,
@@ -186,8 +189,8 @@ impl<'a, M: Model> Search<'a, M> {
         }
     }
 
-    /// Returns whether an eligible operation with the same input and outcome returns earlier. That operation is tried
-    /// instead.
+    /// Returns whether an identical operation (same input and outcome) could be linearized next and returned earlier
+    /// than this one. If so, the search tries only the earlier one.
     fn has_earlier_equal(&self, place: SearchOperation) -> bool {
         let SearchOperation::Known(number) = place else {
             return false;
@@ -199,8 +202,8 @@ impl<'a, M: Model> Search<'a, M> {
         })
     }
 
-    /// Linearizes an operation if that leads to an unvisited configuration. Returns the cursor to continue from, or
-    /// `None` to try the next candidate.
+    /// Tries to append the operation `place` to the linearization. Returns the cursor to continue from, or `None` if
+    /// the model rejects the operation or the result was already explored.
     fn forward(&mut self, place: SearchOperation, after: Cursor, state: &mut M::State) -> Option<Cursor> {
         self.steps += 1;
         let operation = &self.operations[self.index(place)];
@@ -241,8 +244,8 @@ impl<'a, M: Model> Search<'a, M> {
         }
     }
 
-    /// Removes states from the front of `states` until one forms an unvisited configuration, then memoizes and returns
-    /// it.
+    /// Returns the first candidate in `states` that the search has not yet explored at this point, and marks it as
+    /// explored. Removes it and all earlier candidates from `states`.
     fn unseen(&mut self, states: &mut Vec<M::State>) -> Option<M::State> {
         while !states.is_empty() {
             let state = states.remove(0);
@@ -303,8 +306,8 @@ impl<'a, M: Model> Search<'a, M> {
         }
     }
 
-    /// Builds the verdict for an exhausted search by replaying the best order and collecting the operations that cannot
-    /// follow it.
+    /// Builds the violation report after every possible order has failed. The report contains the longest valid partial
+    /// order and the operations that cannot follow it.
     fn violation(mut self) -> Verdict {
         let placed: std::collections::HashSet<usize> = self.best.iter().copied().collect();
         for number in 0..self.known.len() as u32 {

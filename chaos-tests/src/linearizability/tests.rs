@@ -55,7 +55,8 @@ impl Model for Register {
     }
 }
 
-/// Tries every order that respects real time, with every subset of the operations whose outcome is unknown.
+/// Returns whether the history is linearizable by trying every order that the operations' timing allows. `placed` is a
+/// bit mask of the operations already ordered.
 fn by_brute_force(model: &Register, operations: &[OperationOf<Register>], placed: u32, state: u8) -> bool {
     let rest = || (0..operations.len()).filter(|at| placed & (1 << at) == 0);
     let Some(first_return) = rest().filter_map(|at| operations[at].ends()).min() else {

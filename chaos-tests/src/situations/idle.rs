@@ -1,4 +1,5 @@
-//! Test cases for inactivity: automatic pauses, silent abandonment, and resuming while the assignee is at capacity.
+//! Test cases for inactive conversations: pausing them automatically, closing them when the customer stops replying,
+//! and resuming them while the assigned agent is at capacity.
 
 use anyhow::{Context, Result, ensure};
 use protocol::frames::ClientFrame;
@@ -27,8 +28,8 @@ impl Idle {
         Ok(Self { visitors })
     }
 
-    /// Checks that each conversation was paused once and on time, and that a customer message resumes it with the same
-    /// assignee and epoch.
+    /// Checks that each inactive conversation was paused exactly once and on time. Also checks that a customer message
+    /// resumes it without changing its assignment.
     ///
     /// # Errors
     /// Returns an error if a request or a check fails.
@@ -123,7 +124,8 @@ pub struct Returning {
 }
 
 impl Returning {
-    /// Starts and pauses eight conversations, and then fills their assignee's capacity with eight others.
+    /// Starts and pauses eight conversations. Then assigns eight more to the same agent, which leaves no capacity to
+    /// resume the paused ones.
     ///
     /// # Errors
     /// Returns an error if a command is rejected or a conversation is not assigned in time.
@@ -153,7 +155,8 @@ impl Returning {
         })
     }
 
-    /// Sends a customer message in each paused conversation, which starts the wait for its assignee.
+    /// Sends a customer message in each paused conversation to resume it. Because the assigned agent is at capacity,
+    /// each conversation then waits for that agent for a limited time.
     ///
     /// # Errors
     /// Returns an error if a message is rejected.
@@ -165,8 +168,8 @@ impl Returning {
         Ok(())
     }
 
-    /// Checks that each resumed conversation was offered once to a different agent after the wait for its busy assignee
-    /// expired, and that it kept its original queue time.
+    /// Checks that each resumed conversation timed out waiting for its busy agent and was then offered exactly once to
+    /// another agent. Each must keep the time at which it first entered the queue.
     ///
     /// # Errors
     /// Returns an error if a request or a check fails.

@@ -109,8 +109,8 @@ fn roles(view: &Value, desks: &[(&ScriptedAgent, &str)]) -> Result<()> {
     Ok(())
 }
 
-/// A test case in which nodes are killed while warm transfers are at different steps, from the invitation to the
-/// completion.
+/// A test case that checks that warm transfers complete correctly when nodes are killed partway through. In a warm
+/// transfer, the new agent joins the conversation before taking it over.
 pub struct Warm {
     chatter: BackgroundTraffic,
     epochs: Vec<Epoch>,
@@ -151,8 +151,8 @@ impl Warm {
         })
     }
 
-    /// Sends the commands that should be in flight when nodes are killed: accepting an invitation and completing a
-    /// transfer. Does not wait for the responses.
+    /// Starts accepting some invitations and completing some warm transfers, without waiting for the responses. Call
+    /// this just before killing nodes so that the commands are in flight.
     pub fn reach_for_some(&mut self, stage: &Fixture) {
         let (owner, consultant) = (stage.desk("owner"), stage.desk("consultant"));
         for (number, visitor) in self.chatter.visitors.iter().enumerate() {
@@ -168,8 +168,8 @@ impl Warm {
         }
     }
 
-    /// Completes the remaining transfers. Checks that the consulted agent could not write to the customer before each
-    /// transfer, and is the only assignee afterward.
+    /// Completes the remaining warm transfers. Checks that the receiving agent could not write to the customer before
+    /// each transfer, and is the only assigned agent afterward.
     ///
     /// # Errors
     /// Returns an error if a request or a check fails.
@@ -254,8 +254,8 @@ impl Warm {
     }
 }
 
-/// A test case in which a conversation has an assignee, a conferenced agent and three supervisors, who monitor, whisper
-/// and barge in.
+/// A test case that checks that conference participants keep their roles and permissions after a failover. Each
+/// conversation has two agents and three supervisors, one each in the monitor, whisper and barge roles.
 pub struct Conference {
     chatter: BackgroundTraffic,
 }
@@ -303,7 +303,8 @@ impl Conference {
     }
 }
 
-/// Tests what each participant is allowed to send, and which participants and messages the customer can see.
+/// Checks what each conference participant is allowed to send, and which participants and messages the customer can
+/// see.
 async fn rights(stage: &Fixture, visitor: &Visitor, when: &str) -> Result<()> {
     let (id, name) = (visitor.conversation, &visitor.name);
     let (monitor, whisperer) = (stage.desk("monitor"), stage.desk("whisperer"));

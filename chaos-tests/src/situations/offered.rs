@@ -36,7 +36,8 @@ async fn wait_for_offers<'a>(
     .await
 }
 
-/// Checks that exactly one agent accepted the offer, and that each other agent was notified of that once.
+/// Checks that exactly one of the agents in `desks` won a parallel offer. Each of the others must be told exactly once
+/// that another agent took the conversation.
 async fn one_has_it(desks: &[&ScriptedAgent], of: ConversationId, epoch: Epoch) -> Result<()> {
     let mut accepted = 0;
     for desk in desks {
@@ -69,7 +70,8 @@ async fn one_has_it(desks: &[&ScriptedAgent], of: ConversationId, epoch: Epoch) 
     Ok(())
 }
 
-/// A test case in which three agents race to accept the same offer during and after a failover.
+/// A test case in which three agents race to accept the same offer during and after a failover. Exactly one must get
+/// the conversation.
 pub struct Parallel {
     visitors: Vec<Visitor>,
     taken_before: u64,
@@ -96,8 +98,8 @@ impl Parallel {
         })
     }
 
-    /// For half of the conversations, makes all three agents who received the parallel offer accept it at once. Does
-    /// not wait for the responses.
+    /// Starts a race for half of the conversations, in which all three agents accept the same offer at once. Does not
+    /// wait for the responses, so that nodes can be killed mid-race.
     ///
     /// # Errors
     /// Returns an error if a conversation has not been offered to three agents.
@@ -161,7 +163,8 @@ impl Parallel {
     }
 }
 
-/// A test case in which two agents let a parallel offer expire.
+/// A test case in which a conversation is offered to two agents at once and neither responds. Both offers must expire
+/// on time despite a failover.
 pub struct Expiring {
     visitors: Vec<Visitor>,
 }
@@ -182,8 +185,8 @@ impl Expiring {
         Ok(Self { visitors })
     }
 
-    /// Checks that each conversation's two parallel offers expired once and on time, and that exactly one agent gets
-    /// the conversation when it is offered again.
+    /// Checks that both offers of each conversation expired exactly once and on time. Also checks that exactly one
+    /// agent gets the conversation when it is offered again.
     ///
     /// # Errors
     /// Returns an error if a check fails or an expected notification does not arrive in time.

@@ -10,7 +10,8 @@ use super::SituationCounts;
 use crate::fixture::{Fixture, STEP_MS, now_ms};
 use crate::scripted::{ArrivalOptions, Visitor};
 
-/// A test case in which conversations are snoozed until a time at which nodes are down.
+/// A test case in which snoozed conversations become due while nodes are down. Each must still enter its queue and be
+/// offered exactly once.
 pub struct Scheduled {
     visitors: Vec<(Visitor, Millis)>,
     arrived_before: u64,
@@ -82,8 +83,8 @@ impl Scheduled {
     }
 }
 
-/// A test case in which customers disconnect while waiting, after requesting a callback, after leaving a message, or
-/// without doing either.
+/// A test case in which customers disconnect while waiting in a queue. Those who requested a callback or left a message
+/// must still be served, and the other conversations must be closed as abandoned.
 pub struct Callbacks {
     asked: Vec<Visitor>,
     wrote: Vec<Visitor>,
@@ -132,8 +133,8 @@ impl Callbacks {
         })
     }
 
-    /// Checks that conversations with a callback request or a message are offered once when the agent returns, and that
-    /// the others are abandoned once and never offered.
+    /// Makes the agent available again, and checks that each conversation with a callback request or a message is
+    /// offered exactly once. The others must be abandoned exactly once and never offered.
     ///
     /// # Errors
     /// Returns an error if a request or a check fails.

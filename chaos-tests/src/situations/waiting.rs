@@ -9,9 +9,10 @@ use super::SituationCounts;
 use crate::fixture::{Fixture, SECOND_STEP_MS, STEP_MS};
 use crate::scripted::{ScriptedAgent, Visitor, until};
 
-/// Returns the only offer of a conversation that the agents in `desks` received, with the agent who received it.
+/// Returns the single offer of the conversation `of` and the agent in `desks` who received it. Fails unless there was
+/// exactly one offer.
 ///
-/// Withdrawn offers are ignored. They occur when a customer or agent needs longer than their grace period to reconnect.
+/// Withdrawn offers are ignored. They occur when a customer or agent takes longer than the grace period to reconnect.
 fn only_offer<'a>(
     desks: &[&'a ScriptedAgent],
     of: ConversationId,
@@ -67,8 +68,8 @@ impl Relaxed {
         Ok(Self { visitors, steps_before })
     }
 
-    /// Checks that each conversation was offered once, only after its skill requirement was relaxed enough for the
-    /// agent, and that the reports count each relaxation step.
+    /// Checks that each conversation was offered exactly once, and not before its skill requirement was relaxed enough
+    /// for that agent. Also checks that the reports count each relaxation step.
     ///
     /// # Errors
     /// Returns an error if a request or a check fails.
@@ -126,8 +127,8 @@ impl Relaxed {
     }
 }
 
-/// A test case for queue order when skill requirements are relaxed. While the only agent is busy, four conversations
-/// arrive that require a skill that the agent lacks, followed by four that do not.
+/// A test case that checks that conversations keep their queue position when their skill requirements are relaxed.
+/// Eight conversations arrive while the only agent is busy. The first four require a skill that the agent lacks.
 pub struct Placed {
     blocker: Visitor,
     visitors: Vec<Visitor>,
@@ -198,7 +199,8 @@ impl Placed {
     }
 }
 
-/// A test case for overflow routing, in which the only available agent is in the queue's second ring (tier).
+/// A test case for overflow routing, in which a queue adds a second tier of agents after a delay. The only available
+/// agent is in that tier, so conversations must wait for the overflow.
 pub struct Ringed {
     visitors: Vec<Visitor>,
     opened_before: u64,
@@ -219,8 +221,8 @@ impl Ringed {
         })
     }
 
-    /// Checks that each conversation was offered once after the queue overflowed to its second tier of agents, and that
-    /// the reports count each overflow once.
+    /// Checks that each conversation was offered exactly once, after the queue overflowed to its second tier of agents.
+    /// Also checks that the reports count each overflow once.
     ///
     /// # Errors
     /// Returns an error if a request or a check fails.
@@ -263,7 +265,8 @@ impl Escalating {
         Ok(Self { visitors })
     }
 
-    /// Checks that each conversation was moved once and on time, kept its original queue time, and was then offered.
+    /// Checks that each escalated conversation moved to the staffed queue exactly once and on time, and was then
+    /// offered. Each must keep the time at which it first entered a queue.
     ///
     /// # Errors
     /// Returns an error if a request or a check fails.
@@ -295,8 +298,8 @@ impl Escalating {
     }
 }
 
-/// A test case for business hours. Conversations for a closed queue move to another queue, which sends a message and
-/// closes them after a delay.
+/// A test case for conversations that arrive outside business hours. They must move to a fallback queue, which sends
+/// the customer a message and closes the conversation after a delay.
 pub struct Night {
     visitors: Vec<Visitor>,
 }
@@ -312,8 +315,8 @@ impl Night {
         Ok(Self { visitors })
     }
 
-    /// Checks that each conversation received the closing message once and was closed on time, and that the original
-    /// queue is still closed.
+    /// Checks that each after-hours conversation received one closing message and was closed on time. Also checks that
+    /// new conversations still go to the fallback queue.
     ///
     /// # Errors
     /// Returns an error if a request or a check fails.

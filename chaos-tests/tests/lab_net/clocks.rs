@@ -35,7 +35,8 @@ impl ClockReporter {
         Ok(teller)
     }
 
-    /// Returns the offsets of the child's wall clock and monotonic clock, in seconds.
+    /// Returns how many seconds the child process's wall clock and monotonic clock are ahead of the real clocks, in
+    /// that order.
     fn clock_offsets(&mut self) -> Result<(f64, f64)> {
         writeln!(self.ask)?;
         let mut line = String::new();

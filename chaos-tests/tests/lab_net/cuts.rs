@@ -92,7 +92,7 @@ pub(crate) fn partitions_cut_the_expected_links() -> Result<()> {
     Ok(())
 }
 
-/// Probes all links concurrently and returns those that deliver nothing.
+/// Sends a probe over every one-way network link concurrently, and returns the links on which it did not arrive.
 fn silent_lines(net: &Net) -> Result<BTreeSet<Line>> {
     let everybody = net.everybody();
     let lines = everybody

@@ -51,7 +51,8 @@ pub(crate) fn a_stream_survives_loss_and_delay() -> Result<()> {
     Ok(())
 }
 
-/// Sends `bytes` bytes, verifies the SHA-256 digest that the server returns, and returns the transfer time.
+/// Sends `bytes` bytes of test data over a TCP connection and returns the transfer time. Fails if the server's SHA-256
+/// digest shows that the data was corrupted.
 fn stream(talk: &mut Talk, bytes: usize) -> Result<Duration> {
     let begin = Instant::now();
     let data: Vec<u8> = (0..bytes as u32)
@@ -84,7 +85,7 @@ fn share(part: u64, whole: u64) -> f64 {
     part as f64 / whole as f64
 }
 
-/// Sends numbered datagrams 500 µs apart and returns the numbers in arrival order.
+/// Sends `many` numbered UDP datagrams 500 µs apart, and returns the numbers of those that arrived, in arrival order.
 fn datagrams(net: &Net, from: Host, to: Host, many: u32) -> Result<Vec<u32>> {
     let (mouth, ear) = (socket(net, from)?, socket(net, to)?);
     ear.set_read_timeout(Some(Duration::from_millis(500)))?;

@@ -12,10 +12,12 @@ use chaos_tests::lab;
 use chaos_tests::lab::net::{Host, Net};
 use rustix::process::{Pid, Signal, kill_process, kill_process_group};
 
-/// The argument for `sleep`. It outlasts the test and is distinctive enough to identify the process.
+/// The duration that the tests pass to the `sleep` command, in seconds. It outlasts any test, and the unusual value
+/// identifies the process by its command line.
 const NAP: &str = "86413.77";
 
-/// Enters a lab, starts a sleeping process on a node, prints `ready` and waits.
+/// Implements the `hold` subcommand, which keeps a namespace sandbox alive until a test kills it. Prints `ready` after
+/// starting a long `sleep` process in the sandbox.
 pub(crate) fn hold() -> Result<()> {
     lab::enter()?;
     let net = Net::make(3)?;
@@ -25,7 +27,8 @@ pub(crate) fn hold() -> Result<()> {
     Ok(())
 }
 
-/// Enters a lab, leaves an orphaned process in it and exits with status 42.
+/// Implements the `leave` subcommand, which tests cleanup after a normal exit. It starts a `sleep` process in a new
+/// namespace sandbox, then exits with status 42 without stopping it.
 pub(crate) fn leave() -> Result<()> {
     lab::enter()?;
     let _orphan = Command::new("sleep").arg(NAP).stdout(Stdio::null()).spawn()?;
@@ -38,7 +41,7 @@ fn this(arguments: &[&str]) -> Result<Command> {
     Ok(command)
 }
 
-/// Runs the named test in a child process that enters a new lab.
+/// Runs the named test in a child process that has its own namespace sandbox.
 pub(crate) fn in_a_lab_of_its_own(name: &str) -> Result<()> {
     let status = this(&["inside", name])?.status()?;
     ensure!(status.success(), "{status}");
@@ -52,7 +55,8 @@ pub(crate) fn killed() -> Result<()> {
     })
 }
 
-/// Sends SIGINT to the whole process group, as a terminal does, and then SIGTERM to the outer process of a second lab.
+/// Tests that a namespace sandbox leaves nothing behind when interrupted. Covers SIGINT sent to the whole process
+/// group, as with Ctrl-C, and SIGTERM sent to the launching process.
 pub(crate) fn interrupted() -> Result<()> {
     all_ends_when(|lab| {
         kill_process_group(pid(lab)?, Signal::INT)?;
@@ -106,7 +110,7 @@ fn all_ends_when(end: impl FnOnce(&Child) -> Result<()>) -> Result<()> {
     until_nothing_is_left(&before)
 }
 
-/// Kills the child on drop, in case the test fails.
+/// A guard that kills a child process when dropped, so that a failing test does not leave it running.
 struct Held(Child);
 
 impl Drop for Held {
@@ -115,7 +119,8 @@ impl Drop for Held {
     }
 }
 
-/// Waits until the lab's processes and namespaces are gone. The kernel removes namespaces asynchronously.
+/// Waits until a sandbox's processes have exited and only the network namespaces in `before` remain. Polling is needed
+/// because the kernel removes namespaces asynchronously.
 fn until_nothing_is_left(before: &[String]) -> Result<()> {
     until(
         || Ok(sleepers()? == 0 && name_spaces()? == before),
@@ -132,7 +137,7 @@ fn until(mut is_so: impl FnMut() -> Result<bool>, what: &str) -> Result<()> {
     Ok(())
 }
 
-/// Counts the sleeping processes that these tests started, as seen from outside the lab.
+/// Counts the running `sleep` processes that these tests started inside namespace sandboxes.
 fn sleepers() -> Result<usize> {
     let processes = fs::read_dir("/proc")?.flatten();
     let commands = processes.filter_map(|process| fs::read(process.path().join("cmdline")).ok());
@@ -143,7 +148,7 @@ fn sleepers() -> Result<usize> {
         .count())
 }
 
-/// Returns the named network namespaces that are visible outside the lab.
+/// Lists the named network namespaces outside the test sandbox, so that tests can detect leaked ones.
 fn name_spaces() -> Result<Vec<String>> {
     let Ok(dir) = fs::read_dir("/run/netns") else {
         return Ok(Vec::new());

@@ -1,4 +1,4 @@
-//! TCP and UDP helpers that send traffic between the lab's namespaces.
+//! TCP and UDP helpers that send test traffic between hosts in different network namespaces.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpStream, UdpSocket};
@@ -78,7 +78,7 @@ impl Drop for Server {
     }
 }
 
-/// A connection from a host to a server.
+/// A TCP connection from a test host to an echo server.
 pub(crate) struct Talk(pub TcpStream);
 
 impl Talk {

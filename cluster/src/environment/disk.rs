@@ -38,11 +38,11 @@ use crate::transport::Transport;
 use crate::transport::tcp::TcpTransport;
 use crate::transport::tls::TlsError;
 
-/// The name of the file that records why the key-value store cannot be rebuilt. Later startups rely on this file,
-/// because the first one moves the damaged store aside.
+/// The name of a marker file that records why the key-value store cannot be rebuilt. The node refuses to start while it
+/// exists. The marker is needed because the damaged store itself is moved aside.
 const ROWS_LOST: &str = "rows-lost";
-/// The name of the file that marks a replica as needing to be rebuilt from the leader, and records which data to fetch.
-/// It is next to the shard's snapshot directory.
+/// The name of a marker file that says a replica must be rebuilt from the leader. It lists the data to fetch and is
+/// stored next to the shard's snapshot directory.
 const RESYNC_MARKER: &str = "refill";
 const RESYNC_STATE: &str = "state";
 const RESYNC_ALL: &str = "state and rows";

@@ -87,8 +87,8 @@ impl Throttle {
         Ok(())
     }
 
-    /// Moves a process and all its threads into the throttled cgroup. I/O that kernel threads perform for the process
-    /// is throttled even without this call.
+    /// Moves a process and all its threads into the cgroup that enforces the I/O limits. Background writes that the
+    /// kernel performs for the process are throttled even without this call.
     ///
     /// # Errors
     /// Returns an error if the process does not exist or cannot be moved.
@@ -97,7 +97,8 @@ impl Throttle {
             .with_context(|| format!("cannot move process {pid} into the cgroup"))
     }
 
-    /// Returns the number of writes issued to the device, as `(throttled cgroup, root cgroup)`.
+    /// Returns two counts of the writes issued to the device. The first covers the processes passed to `add_process`.
+    /// The second covers the root cgroup, which includes kernel threads.
     ///
     /// # Errors
     /// Returns an error if the cgroup statistics cannot be read.

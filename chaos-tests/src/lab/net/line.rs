@@ -1,5 +1,5 @@
-//! The fault model of a one-way link. It performs no I/O. The caller passes in the time and receives each packet's
-//! delivery time.
+//! Simulates packet loss, delay, duplication and reordering on a one-way network link. This module performs no I/O: the
+//! caller passes in the current time and receives each packet's delivery time.
 
 use std::time::{Duration, Instant};
 
@@ -8,7 +8,8 @@ use rand_chacha::rand_core::{RngCore, SeedableRng};
 
 use super::Line;
 
-/// The packet-level faults of a one-way link. The default injects none.
+/// The packet loss, duplication, reordering, delay and bandwidth limit to simulate on a one-way network link. The
+/// default injects no faults.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Disturbance {
     /// The probability that a packet is dropped, in thousandths.
@@ -45,7 +46,8 @@ impl Default for Disturbance {
     }
 }
 
-/// The packet counters of a one-way link through the router.
+/// Counts of the packets that the fault-injecting router received, delivered and dropped on one network link, in one
+/// direction.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct LineCounters {
     /// The number of packets that the router received from the sender.
@@ -75,7 +77,7 @@ pub(super) struct PacketOutcome {
     pub number: u64,
     /// The delivery time, or `None` if the packet is dropped.
     pub due: Option<Instant>,
-    /// Whether a duplicate follows immediately.
+    /// Whether the packet is delivered twice, with the copy immediately after the original.
     pub twice: bool,
 }
 
@@ -117,8 +119,8 @@ impl LineState {
 
     /// Decides whether and when the next packet is delivered.
     ///
-    /// Every packet consumes the same number of random values. The random choices for a packet therefore depend only on
-    /// the seed, its sequence number and the current disturbance, not on earlier disturbances.
+    /// Every packet consumes the same number of random values, which keeps runs reproducible. A packet's random choices
+    /// depend only on the seed, its sequence number and the link's current fault settings.
     pub(super) fn decide(&mut self, now: Instant, bytes: usize) -> PacketOutcome {
         let [loss, duplicate, reorder, jitter] = std::array::from_fn(|_| self.random.next_u32());
         self.tally.came += 1;
@@ -167,7 +169,8 @@ impl LineState {
         self.passed_max = self.passed_max.max(number);
     }
 
-    /// Returns the time at which the packet's last byte is transmitted under the rate limit.
+    /// Returns when a packet of `bytes` bytes finishes transmitting under the link's bandwidth limit. The link stays
+    /// busy until then.
     fn sent_at(&mut self, now: Instant, bytes: usize) -> Instant {
         let rate = u64::from(self.disturbance.rate_kib_s) * 1024;
         let Some(nanos) = (bytes as u64 * 1_000_000_000).checked_div(rate) else {
@@ -184,7 +187,8 @@ fn happens(drawn: u32, permille: u16) -> bool {
     u64::from(drawn) * 1000 < u64::from(permille) << 32
 }
 
-/// Returns a delay that is uniformly distributed between `delay - jitter` and `delay + jitter`.
+/// Converts the random number `drawn` into a packet delay, uniformly distributed between `delay_ms - jitter_ms` and
+/// `delay_ms + jitter_ms`.
 fn delay(how: &Disturbance, drawn: u32) -> Duration {
     let width_us = u64::from(how.jitter_ms) * 2_000;
     let above_us = (u64::from(drawn) * width_us) >> 32;
@@ -208,8 +212,7 @@ mod tests {
         line
     }
 
-    /// Sends packets at intervals of one millisecond, and returns the delay of each, or `None` if it was dropped.
-    /// `many` is the number of packets.
+    /// Sends `many` packets one millisecond apart. Returns the delay of each packet, or `None` if it was dropped.
     fn packet_delays(line: &mut LineState, many: u32) -> Vec<Option<Duration>> {
         let begin = Instant::now();
         let mut out = Vec::new();

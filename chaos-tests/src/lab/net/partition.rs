@@ -35,7 +35,8 @@ pub enum Partition {
     Gone(Host),
     /// The given nodes are isolated from the remaining nodes, but can reach each other.
     Split(BTreeSet<Host>),
-    /// The other nodes are split into two halves that cannot reach each other. The given node can reach both.
+    /// All nodes except the given one are split into two halves that cannot reach each other. The given node can reach
+    /// both halves.
     Bridge(Host),
     /// Each node can reach only its two neighbors in a ring ordered by node number. With fewer than four nodes, no link
     /// is cut.
@@ -43,7 +44,8 @@ pub enum Partition {
 }
 
 impl Partition {
-    /// Returns the one-way links that the partition cuts in a network of `nodes` and the clients.
+    /// Returns the one-way links to block in order to create this partition among `nodes`. The result may include links
+    /// to and from the client host.
     pub fn lines(&self, nodes: &[Host]) -> BTreeSet<Line> {
         let rest = |but: Host| nodes.iter().copied().filter(move |node| *node != but);
         match self {

@@ -1,9 +1,10 @@
-//! A user-space replacement for netem, which not every kernel has.
+//! A user-space router that injects packet loss, delay and reordering. It replaces Linux's netem, which not every
+//! kernel has.
 //!
-//! Each host has a second device, `tun0`, that the router's thread reads. Disturbing a link adds a route through that
-//! device, so healthy links still use the bridge at full speed. The thread sleeps in `ppoll` until a packet arrives or
-//! is due. If a host sends faster than the thread reads, the device's queue overflows. [`Router::missed`] counts those
-//! drops.
+//! Each host has a second network device, `tun0`, that the router's thread reads. Only links with injected faults are
+//! routed through that device, so healthy links use the bridge at full speed. The thread sleeps in `ppoll` until a
+//! packet arrives or is due. If a host sends faster than the thread reads, the device's queue overflows.
+//! [`Router::missed`] counts those drops.
 
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
@@ -39,7 +40,7 @@ pub struct Router {
 struct Shared {
     seed: u64,
     state: Mutex<State>,
-    /// An eventfd that interrupts the thread's poll.
+    /// An eventfd that other threads write to in order to wake the router's thread from `poll`.
     wake: OwnedFd,
 }
 
@@ -228,7 +229,8 @@ impl State {
     }
 }
 
-/// A packet in flight. The ordering is reversed so that the max-heap yields the earliest packet first.
+/// A delayed packet that is waiting for its delivery time. Its `Ord` implementation is reversed so that a `BinaryHeap`
+/// yields the earliest packet first.
 struct Waiting {
     due: Instant,
     /// The arrival order, which breaks ties between packets that are due at the same time.
@@ -299,8 +301,8 @@ impl Worker {
         }
     }
 
-    /// Blocks until a packet arrives, a packet is due or the thread is woken. Returns, for each port, whether it is
-    /// readable.
+    /// Blocks until a packet arrives, a delayed packet is due or the thread is woken. Returns one flag per TUN device
+    /// in `ports`, which is true if the device has packets to read.
     fn sleep(&self, ports: &[(Host, Arc<SyncDevice>)]) -> Vec<bool> {
         let devices = ports.iter().map(|(_, device)| PollFd::new(&**device, PollFlags::IN));
         let wake = PollFd::new(&self.shared.wake, PollFlags::IN);
@@ -331,7 +333,8 @@ impl Worker {
         }
     }
 
-    /// Drops, sends or queues the packet in the buffer. The packet is copied only if it is delayed.
+    /// Applies the link's faults to the packet just read into the buffer, whose length is `bytes`. The packet is
+    /// dropped, sent immediately, or copied into a queue for later delivery.
     fn route(&mut self, bytes: usize) {
         let now = Instant::now();
         let mut state = self.shared.state.lock().expect("the mutex is not poisoned");
@@ -379,7 +382,8 @@ fn send(state: &mut State, line: Line, number: u64, packet: &[u8]) {
     }
 }
 
-/// Returns the link of a packet from its IPv4 header, or `None` if it is not IPv4 or an address is unknown.
+/// Returns the sending and receiving hosts of a packet, read from its IPv4 header. Returns `None` if the packet is not
+/// IPv4 or an address is unknown.
 fn line_of(packet: &[u8]) -> Option<Line> {
     let (version, from, to) = (packet.first()? >> 4, packet.get(12..16)?, packet.get(16..20)?);
     let host = |address: &[u8]| Host::from_address(address.try_into().ok()?);

@@ -1,4 +1,5 @@
-//! The nftables rules that implement cuts and resets on the receiving host, and their packet counters.
+//! Generates the nftables rules that drop packets or reset TCP connections on the receiving host, and parses their
+//! packet counters.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -8,7 +9,7 @@ use serde_json::Value;
 
 use super::{Host, Line};
 
-/// The name of the lab's nftables table in each namespace.
+/// The name of the nftables table that holds the fault injection rules in each network namespace.
 pub(super) const TABLE: &str = "lab";
 
 /// A fault that a firewall rule applies to a one-way link.
@@ -20,21 +21,22 @@ pub enum Fault {
     Reset(Resets),
 }
 
-/// A selection of the TCP segments to reject with a reset. Segments with the RST flag always pass.
+/// Specifies which TCP segments the firewall rejects with a reset. Segments with the RST flag always pass.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Resets {
-    /// Every segment, which also prevents new connections.
+    /// Reject every segment, which also prevents new connections.
     Every,
-    /// Only the first `n` segments, where `n` is the given number.
+    /// Reject the given number of segments, then let the rest pass.
     First(u32),
-    /// One in every `n` segments, so that connections are established and then break mid-stream.
+    /// Reject one in every `n` segments, where `n` is the given number. Connections can be established but then break
+    /// mid-stream.
     OneIn(u32),
 }
 
 /// The number of packets that firewall faults have matched, by one-way link.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PacketCounts {
-    /// The number of packets dropped on each cut link.
+    /// The number of packets that the firewall silently dropped, by one-way link.
     pub cut: BTreeMap<Line, u64>,
     /// The number of TCP segments rejected with a reset on each link.
     pub reset: BTreeMap<Line, u64>,
@@ -46,7 +48,7 @@ impl PacketCounts {
         self.cut.values().chain(self.reset.values()).sum()
     }
 
-    /// Returns the increase of each counter since the reading `earlier`.
+    /// Returns how much each packet counter has increased since the snapshot `earlier` was taken.
     pub fn since(&self, earlier: &Self) -> Self {
         Self {
             cut: less(&self.cut, &earlier.cut),
@@ -88,8 +90,8 @@ fn less(now: &BTreeMap<Line, u64>, earlier: &BTreeMap<Line, u64>) -> BTreeMap<Li
         .collect()
 }
 
-/// Returns an nftables script that removes all faults from a host. `add` preserves existing objects, including
-/// counters.
+/// Returns an nftables script that removes all fault injection rules from a host. The script creates the table if
+/// necessary and preserves existing packet counters.
 pub(super) fn none() -> String {
     format!(
         "add table inet {TABLE}\n\

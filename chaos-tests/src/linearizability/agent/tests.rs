@@ -1,4 +1,5 @@
-//! Handwritten agent histories, each of which either violates one rule or narrowly satisfies it.
+//! Tests the agent model with handwritten histories. Each history either violates one rule or is a valid edge case of
+//! that rule.
 
 use std::time::Duration;
 
@@ -105,7 +106,8 @@ fn refused(operation: Operation, code: &str) -> Operation {
     }
 }
 
-/// Asserts that the history is a violation whose report contains `why`, or that it is linearizable if `why` is `None`.
+/// Checks an agent's history for linearizability. If `why` is `Some`, asserts that the check fails with a report
+/// containing that text. Otherwise, asserts that it passes.
 fn judged(operations: &[Operation], rules: Rules, why: Option<&str>) {
     let model = Agent::of(name("ann"), rules);
     let verdict = check(&model, operations, Budget::default());

@@ -1,7 +1,8 @@
-//! The ownership and epoch rules of the conversation model.
+//! The rules of the conversation model that check who owns a conversation.
 //!
-//! The state stores a lower bound on the epoch, and the owner in exactly that epoch. An operation with a higher epoch
-//! shows that the system has advanced in the meantime.
+//! An assignment epoch is a counter that increases whenever the conversation is offered or reassigned. The model stores
+//! the highest epoch seen so far and its owner. An operation with a higher epoch shows that the server has changed the
+//! assignment since.
 
 use super::{Conversation, Holder, State, must_be_open};
 use crate::history::{By, Name};
@@ -14,8 +15,8 @@ impl State {
 }
 
 impl Conversation {
-    /// Advances the state to `epoch`. Fails if that epoch is stale or the rules do not allow the owner to be
-    /// unassigned.
+    /// Advances the model to the assignment epoch `epoch`. Fails if a later epoch was already seen, or if advancing
+    /// would unassign the owner and the rules forbid that.
     pub(super) fn reach_epoch(&self, state: &mut State, epoch: u64) -> Result<(), String> {
         if epoch < state.epoch {
             return Err(format!(
@@ -44,7 +45,8 @@ impl Conversation {
         }
     }
 
-    /// Records that `agent` is the owner in the state's epoch.
+    /// Records that `agent` owns the conversation in the current assignment epoch. Fails if that epoch is known to have
+    /// a different owner or no owner.
     pub(super) fn holds(&self, state: &mut State, agent: &Name) -> Result<(), String> {
         let epoch = state.epoch;
         match &state.holder {
@@ -58,7 +60,8 @@ impl Conversation {
         }
     }
 
-    /// Records that the conversation has no owner in the state's epoch, and sets the holder to `then`.
+    /// Records that the conversation has no owner in the current assignment epoch by setting `state.holder` to `then`.
+    /// Fails if an agent is known to own it.
     pub(super) fn nobody_holds(&self, state: &mut State, then: Holder) -> Result<(), String> {
         if let Holder::Agent(holder) = &state.holder {
             return Err(format!(
@@ -70,7 +73,8 @@ impl Conversation {
         Ok(())
     }
 
-    /// Checks that an agent who acts as the owner can be the owner. Other participants are always allowed.
+    /// Checks a request that an agent sent as the conversation's owner against what is known about ownership. Requests
+    /// from other participants always pass.
     pub(super) fn act(&self, state: &mut State, by: &By) -> Result<(), String> {
         match by {
             By::Customer | By::Other => Ok(()),
@@ -90,7 +94,8 @@ impl Conversation {
         }
     }
 
-    /// Records that the conversation was offered in `epoch`.
+    /// Records that the conversation was offered to an agent in the assignment epoch `epoch`. Fails if that epoch is
+    /// stale or cannot have had an offer.
     pub(super) fn reach_offer(&self, state: &mut State, epoch: u64) -> Result<(), String> {
         self.reach_epoch(state, epoch)?;
         match state.holder {
@@ -123,7 +128,8 @@ impl Conversation {
         Ok(())
     }
 
-    /// Applies a direct assignment without an offer. `given` is the acknowledged epoch, if known.
+    /// Records that the conversation was assigned directly to `agent`, without an offer. `given` is the new assignment
+    /// epoch from the server's response, if known.
     pub(super) fn assign(&self, state: &mut State, agent: &Name, given: Option<u64>) -> Result<(), String> {
         must_be_open(state)?;
         match given {
@@ -164,7 +170,8 @@ impl Conversation {
         }
     }
 
-    /// Applies a rejection that implies that `agent` is not the owner in `epoch`.
+    /// Records that `agent` does not own the conversation in the assignment epoch `epoch`, as a rejected request
+    /// revealed. Fails if the agent is known to be the owner.
     pub(super) fn not_held_by(&self, state: &mut State, agent: &Name, epoch: u64) -> Result<(), String> {
         if epoch > state.epoch {
             return self.reach_epoch(state, epoch);
@@ -177,7 +184,8 @@ impl Conversation {
         }
     }
 
-    /// Applies an accept that was rejected because another agent owns the conversation.
+    /// Updates the model after `agent` tried to accept an offer and was told that another agent owns the conversation
+    /// (`offer_taken`).
     pub(super) fn taken(&self, state: &mut State, agent: &Name, epoch: u64) -> Result<(), String> {
         if epoch > state.epoch {
             self.reach_epoch(state, epoch)?;
@@ -195,7 +203,7 @@ impl Conversation {
         }
     }
 
-    /// Applies an accept that was rejected because the offer has ended.
+    /// Updates the model after `agent` tried to accept an offer and was told that the offer had ended (`offer_over`).
     pub(super) fn over(&self, state: &mut State, agent: &Name, epoch: u64) -> Result<(), String> {
         if epoch > state.epoch {
             self.reach_epoch(state, epoch)?;

@@ -1,5 +1,5 @@
-//! Handwritten conversation histories, each of which either violates one rule or narrowly satisfies it. Randomized
-//! tests are in `random`.
+//! Tests the conversation model with handwritten histories. Each history either violates one rule or is a valid edge
+//! case of that rule. Randomized tests are in `random`.
 
 use super::{Conversation, Rules};
 use crate::history::{By, Input, Name, ObservedEntry, Operation, Outcome, Output, Phase};

@@ -1,11 +1,12 @@
 //! Bit sets of operation numbers.
 
-/// A bit set that mostly fills from the low end, so that its compact form can omit the leading full words.
+/// A bit set optimized for bits that are set in roughly ascending order. Its compact encoding omits the leading words
+/// in which all bits are set.
 pub(super) struct Bits {
     words: Vec<u64>,
-    /// The index of the first word that is not full.
+    /// The index of the first 64-bit word that has an unset bit.
     low: usize,
-    /// The index from which all words are empty.
+    /// One past the index of the last 64-bit word that has a bit set.
     high: usize,
     count: usize,
 }
@@ -48,14 +49,14 @@ impl Bits {
         self.count
     }
 
-    /// Returns the number of leading full words, followed by the remaining words up to the last nonzero one. The result
-    /// identifies the set uniquely.
+    /// Returns a compact encoding that uniquely identifies the set, for use as a hash key. The first element counts the
+    /// leading all-ones words. The other words follow, without trailing zeros.
     pub(super) fn window(&self) -> Box<[u64]> {
         let ragged = self.words.get(self.low..self.high).unwrap_or_default();
         std::iter::once(self.low as u64).chain(ragged.iter().copied()).collect()
     }
 
-    /// Returns all words up to the last nonzero one.
+    /// Returns the bit set as 64-bit words, without trailing zero words.
     pub(super) fn all(&self) -> Box<[u64]> {
         self.words[..self.high].into()
     }

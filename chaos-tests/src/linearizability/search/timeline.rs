@@ -51,7 +51,7 @@ pub(super) struct Timeline {
     operations: Vec<usize>,
     /// The time of each event.
     time: Vec<Duration>,
-    /// For each event, the number of the operation that is called, or `None` for a return.
+    /// For each event, the number of the operation if the event is a call, or `None` if it is a return.
     call: Vec<Option<u32>>,
     /// The call event and the return event of each operation.
     events: Vec<(u32, u32)>,
@@ -109,12 +109,13 @@ impl Timeline {
         self.list.after(node)
     }
 
-    /// Returns the operation that is called at `node`, or `None` for a return event or the end of the list.
+    /// Returns the operation's number if the list node `node` is a call event. Returns `None` for a return event or the
+    /// end of the list.
     pub(super) fn call_of(&self, node: u32) -> Option<u32> {
         self.call[Links::item(node)? as usize]
     }
 
-    /// Returns the operations that may be placed next and that return before operation `number` does.
+    /// Returns the candidates for the next position in the linearization that returned earlier than operation `number`.
     pub(super) fn returning_before(&self, number: u32) -> impl Iterator<Item = u32> {
         let returns = move |number: u32| self.events[number as usize].1;
         std::iter::successors(Some(self.first()), |node| Some(self.after(*node)))

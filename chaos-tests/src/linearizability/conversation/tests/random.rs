@@ -99,7 +99,7 @@ fn input(draw: &mut Draw, wish: HistoryOptions, number: usize, played: &Referenc
     }
 }
 
-/// Randomly applies a transition that the system makes without a request.
+/// Randomly applies a change that the server could make on its own, such as making an offer or unassigning the owner.
 fn wander(draw: &mut Draw, wish: HistoryOptions, played: &mut ReferenceConversation) {
     if !draw.percent(50) {
         return;

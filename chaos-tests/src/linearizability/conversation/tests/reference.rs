@@ -1,7 +1,8 @@
-//! A reference implementation of a conversation, and a brute-force linearizability check.
+//! A reference implementation of a conversation, and a brute-force linearizability check. Tests compare the real
+//! checker against them.
 //!
-//! Every system transition is explicit, no `seq` is known in advance, and all orders are tried. This is simple enough
-//! to trust, but fast enough for only a few operations.
+//! The check tries every order of client operations and server-initiated changes, without any optimization. It is
+//! simple enough to trust, but too slow for more than a few operations.
 
 use std::collections::BTreeSet;
 
@@ -17,7 +18,8 @@ pub(super) enum Stage {
     Closed,
 }
 
-/// The complete state of a conversation. The entry at index `n` has the `seq` `n + 1`.
+/// The complete state of a conversation in the reference implementation. The transcript entry at index `n` has the
+/// sequence number `n + 1`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct ReferenceConversation {
     pub(super) entries: Vec<Option<Name>>,
@@ -34,8 +36,8 @@ impl ReferenceConversation {
         }
     }
 
-    /// Returns the states that the system can reach in one step by adding an entry, making or ending an offer,
-    /// unassigning or closing.
+    /// Returns every state that can follow from one server-initiated change: adding an entry, making or ending an
+    /// offer, unassigning the owner or closing the conversation.
     pub(super) fn moves(&self) -> Vec<Self> {
         let mut moves = Vec::new();
         let mut to = |entry: bool, epoch: u64, stage: Stage| {
@@ -222,7 +224,8 @@ impl<'a> BruteForce<'a> {
         })
     }
 
-    /// Returns all states that system transitions can reach from `states`, within the bounds.
+    /// Returns all states reachable from `states` through server-initiated changes. `last_max` and `epoch_max` limit
+    /// the transcript length and the epoch.
     fn all_after(&self, mut states: BTreeSet<ReferenceConversation>) -> BTreeSet<ReferenceConversation> {
         let mut new: Vec<ReferenceConversation> = states.iter().cloned().collect();
         while let Some(state) = new.pop() {

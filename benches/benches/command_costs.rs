@@ -133,7 +133,8 @@ fn start(id: u128) -> Command {
     }
 }
 
-/// Returns the time to process closing time for a queue with `many` waiting conversations (best of three runs).
+/// Measures how long the state machine takes to snooze `many` waiting conversations when their queue's business hours
+/// end. Returns the best of three runs.
 fn closing(many: u128) -> Duration {
     let once = |_| {
         let timer = Timer::CalendarEdge { calendar: OFFICE };
@@ -142,7 +143,8 @@ fn closing(many: u128) -> Duration {
     (0..3).map(once).min().unwrap_or_default()
 }
 
-/// Returns the time to apply one offer and its acceptance while `many` conversations wait for the agent (best of 100).
+/// Measures how long it takes to offer one conversation to an agent and apply the acceptance, while `many`
+/// conversations are waiting. Returns the best of 100 attempts.
 fn offer(many: u128) -> Duration {
     let mut world = World::waiting(many);
     let mut once = |id| {

@@ -1,9 +1,12 @@
-//! Benchmarks routing decisions with 10,000 agents in 1,000 profiles and up to 100,000 waiting conversations in 1,000
-//! classes. Latency percentiles and memory use are printed first, followed by Criterion's results.
+//! Benchmarks routing decisions with 10,000 agents and up to 100,000 waiting conversations. Latency percentiles and
+//! memory use are printed first, followed by Criterion's results.
 //!
-//! Every agent is busy and the queues are long. In each cycle a slot is freed, the queue manager assigns it, the
-//! decision's events are fed back, and a new conversation replaces the assigned one. Each benchmark times only the step
-//! that it names.
+//! The agents fall into 1,000 profiles (groups with the same queues and skills). The conversations fall into 1,000
+//! classes (groups with the same queue and required skills).
+//!
+//! Every agent is busy and the queues are long. Each cycle ends one conversation and lets the queue manager assign
+//! another in its place. It then feeds the resulting events back and enqueues a new conversation. Each benchmark times
+//! only the step that it names.
 //!
 //! `cargo bench -p kaiwa-bench --bench routing_core -- sweep` measures the cost of a decision against the number of
 //! agents, profiles, classes and waiting conversations, and plots it in `benches/plots/decision_cost.svg`.
@@ -88,7 +91,8 @@ fn cpu_time() -> Duration {
 
 const FEW: usize = 1_000;
 const MANY: usize = 100_000;
-/// The number of conversations that are ended at once to free agent capacity in the batched benchmarks.
+/// The batch size of the batched benchmarks. Each iteration ends up to this many conversations, then times the routing
+/// decisions that replace them.
 const BATCH: usize = 1_000;
 
 /// Returns the CPU time that the queue manager needs to make `decisions` decisions in batches.

@@ -14,12 +14,12 @@ use crate::report::{Report, Verdict};
 use crate::run::record::Summary;
 use statistics::{Mean, by_chance, holm, of_runs, of_series};
 
-/// The exit code used when at least one metric is significantly worse in B than in A.
+/// The exit code that signals a regression: at least one metric is significantly worse after the change.
 const EXIT_WORSE: u8 = 1;
-/// The minimum number of runs that both sides of a comparison need for each run to count as one observation. With fewer
-/// runs, the reporting intervals within the runs are the observations.
+/// The minimum number of runs on each side for comparing whole-run results. With fewer runs, the comparison uses the
+/// per-interval samples within each run instead.
 const RUNS_FOR_WHOLES: usize = 3;
-/// The minimum number of intervals needed to compare a time series.
+/// The minimum number of per-interval samples that a run needs for its time series to be compared.
 const INTERVALS_MIN: usize = 10;
 
 /// Arguments of `kaiwa-bench compare`.
@@ -49,7 +49,7 @@ struct Quantity {
     more_is_worse: bool,
     /// Extracts one value for the whole run, or `None` if the run did not measure it.
     whole: fn(&Report) -> Option<f64>,
-    /// Extracts the values of the measurement period in chronological order.
+    /// Extracts the metric's value for each reporting interval of the measurement period, in chronological order.
     series: fn(&Report) -> Vec<f64>,
 }
 
@@ -147,7 +147,7 @@ const QUANTITIES: [Quantity; 9] = [
     },
 ];
 
-/// How a metric changed from A to B.
+/// The verdict on how a metric changed between the baseline runs (A) and the new runs (B).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Assessment {
     Worse,
@@ -158,12 +158,12 @@ enum Assessment {
 /// The comparison result for one metric.
 struct Row {
     name: &'static str,
-    /// The medians of the runs in A and in B.
+    /// The metric's median over the baseline runs and over the new runs, in that order.
     medians: (f64, f64),
     /// The p-value of the difference, after Holm's correction.
     chance: f64,
     word: Assessment,
-    /// The effective sample sizes of A and B.
+    /// The effective sample sizes of the baseline runs and the new runs, in that order.
     worth: (f64, f64),
 }
 

@@ -15,7 +15,7 @@ use crate::report::{Report, Verdict};
 use crate::run::{self, Job, TargetArgs};
 use crate::search::Search;
 
-/// The conversion from a scale factor to the search's unit, which is percent.
+/// Converts a scale factor to a percentage, which is the unit that the rate search uses.
 const PERCENT: f64 = 100.0;
 /// The fraction of scheduled messages that the cluster must acknowledge for a trial to pass.
 const ACKNOWLEDGED_FRACTION_MIN: f64 = 0.95;
@@ -81,8 +81,8 @@ fn slo(text: &str) -> Result<Slo, String> {
 }
 
 impl Slo {
-    /// Returns the reason why a run violates the SLO, or `None` if it complies. A run also violates it if the cluster
-    /// fell behind or the verdict is not a pass, for example because of rejected commands or generator lag.
+    /// Returns the reason a run violates the SLO, or `None` if it complies. Besides the latency limits, the cluster
+    /// must acknowledge at least 95% of the messages, and the report's verdict must be a pass.
     fn broken(&self, report: &Report) -> Option<String> {
         for limit in &self.0 {
             let Some(summary) = report.measures.get(&limit.measure) else {
@@ -112,8 +112,8 @@ impl Slo {
     }
 }
 
-/// Searches for the highest scale that meets the SLO. The exit code is success if a scale was confirmed and no trial
-/// violated a correctness check, such as by losing, duplicating or misordering a message.
+/// Searches for the largest multiple of the scenario's rates that meets the SLO. Returns a success code only if it
+/// finds one and no trial lost, duplicated or reordered a message or failed another correctness check.
 ///
 /// # Errors
 ///

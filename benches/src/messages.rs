@@ -36,7 +36,7 @@ pub(crate) struct MessagesArgs {
     /// Measurement duration of each run, in seconds
     #[arg(long, default_value_t = 20)]
     seconds: u64,
-    /// Warm-up time before the measurement starts
+    /// Time to send messages before the measurement starts, in seconds
     #[arg(long, value_name = "SECONDS", default_value_t = 3)]
     warm_up: u64,
     /// Number of active conversations
@@ -63,7 +63,7 @@ pub(crate) struct MessagesArgs {
     /// Search for the highest rate at which the p99 acknowledgment latency stays within --p99-ms
     #[arg(long)]
     find_max: bool,
-    /// Limit on the p99 acknowledgment latency for --find-max
+    /// Highest p99 acknowledgment latency that --find-max accepts, in milliseconds
     #[arg(long, value_name = "MS", default_value_t = 100.0)]
     p99_ms: f64,
     /// Print the results as JSON

@@ -46,7 +46,7 @@ pub(crate) enum Mode {
     ConnectStorm(connect_storm::ConnectStormArgs),
     /// Run a scenario for a long time, and check for growth in memory, latency and disk use
     Soak(soak::SoakArgs),
-    /// Measure delivery latency for one conversation with many listeners
+    /// Measure message delivery latency for one conversation that many supervisors follow
     FanOut(fan_out::FanOutArgs),
     /// Measure how fast a backlog of waiting conversations is assigned once agents sign in
     Drain(drain::DrainArgs),
@@ -54,9 +54,10 @@ pub(crate) enum Mode {
     SlowConsumers(slow_consumers::SlowConsumersArgs),
     /// Measure webhook delivery to many receivers while one becomes slow and another fails
     Webhooks(webhooks::WebhooksArgs),
-    /// Check that inbound provider messages and email are stored exactly once despite redeliveries and a leader failure
+    /// Check that messages from external messaging providers and email are stored exactly once, despite redeliveries
+    /// and a leader failure
     Channels(channels::ChannelsArgs),
-    /// Run a generator subprocess for connect-storm (internal)
+    /// Open a subset of the connections for connect-storm, which starts this command as a subprocess (internal)
     #[command(hide = true)]
     ConnectStormShare,
 }
@@ -80,7 +81,7 @@ pub(crate) fn run(mode: &Mode) -> Result<ExitCode> {
     }
 }
 
-/// The output options shared by all modes.
+/// The command-line output options shared by all specialized load tests.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct Output {
     /// Print only the result, as JSON
@@ -91,18 +92,18 @@ pub(crate) struct Output {
     out: Option<PathBuf>,
 }
 
-/// The report of a mode's run: its verdict, fault counts and measurements.
+/// The report of a specialized load test, with its verdict, correctness violations and measurements.
 #[derive(Debug, Serialize)]
 pub(crate) struct Finding {
     mode: &'static str,
     verdict: Verdict,
-    /// The reasons why the verdict is not a pass.
+    /// Why the run failed or was invalid. Empty if it passed.
     reasons: Vec<String>,
     durability: String,
     environment: Environment,
     /// The number of correctness violations, by name. Every count must be 0 for a pass.
     faults: BTreeMap<&'static str, u64>,
-    /// The measurements that are specific to the mode.
+    /// The test's measurements, as JSON. The structure differs for each kind of load test.
     figures: Value,
     #[serde(skip)]
     text: String,
@@ -110,7 +111,7 @@ pub(crate) struct Finding {
     pictures: Vec<Chart>,
 }
 
-/// The environment and durability settings in which a mode ran.
+/// The machine environment and the cluster's durability settings, recorded for a load test's report.
 #[derive(Debug)]
 struct ModeEnvironment {
     durability: String,
@@ -184,7 +185,8 @@ fn cores() -> f64 {
     std::thread::available_parallelism().map_or(1, usize::from) as f64
 }
 
-/// Collects the cluster failures and measurement problems that determine a mode's verdict.
+/// Collects the cluster failures and measurement problems that determine whether a load test passes, fails or is
+/// invalid.
 #[derive(Debug, Default)]
 pub(crate) struct Failures {
     faults: BTreeMap<&'static str, u64>,
@@ -198,7 +200,7 @@ impl Failures {
         *self.faults.entry(name).or_default() += count;
     }
 
-    /// Fails the run for a reason that has no count.
+    /// Marks the run as failed, with `why` as the reason in the report. Use `fault` for violations that can be counted.
     pub(crate) fn fails(&mut self, why: impl Into<String>) {
         self.failures.push(why.into());
     }

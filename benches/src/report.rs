@@ -34,8 +34,8 @@ pub(crate) enum Verdict {
 }
 
 impl Verdict {
-    /// Returns the verdict for the given reasons. Any failure takes precedence over reasons that only invalidate the
-    /// measurements.
+    /// Derives the verdict from a run's problems: `Fail` if there are any `failures`, otherwise `Invalid` if `invalid`
+    /// is not empty, otherwise `Pass`.
     pub(crate) fn of(failures: &[String], invalid: &[String]) -> Self {
         match (failures, invalid) {
             ([], []) => Self::Pass,
@@ -72,9 +72,9 @@ pub(crate) struct Environment {
     pub memory_gib: f64,
     pub kernel: String,
     pub file_system: String,
-    /// The Git commit of the harness's source tree.
+    /// The Git commit of the `kaiwa-bench` source tree.
     pub commit: String,
-    /// The version and build profile of the harness.
+    /// The version and build profile of `kaiwa-bench`.
     pub build: String,
     /// The path and modification time of the node binary, or a placeholder for an external cluster.
     pub binary: String,
@@ -98,25 +98,28 @@ pub(crate) struct GeneratorReport {
     /// The mean CPU usage of the generator's whole machine during the measurement period, in cores.
     pub machine_cpu: f64,
     pub mib: f64,
-    /// The delay between the intended and actual times of the generator's actions.
+    /// How late the load generator performed its scheduled actions.
     pub lag: Summary,
     pub runtime: Summary,
     pub dropped: u64,
     /// The offset to add to the generator's clock to get the coordinator's time, in microseconds.
     pub clock_offset_us: i64,
-    /// The round-trip time of the best clock exchange, in microseconds. The offset is accurate to half of it.
+    /// The shortest round-trip time measured while synchronizing clocks with the coordinator, in microseconds. The
+    /// error in `clock_offset_us` is at most half of this.
     pub clock_round_trip_us: u64,
     /// The change in the clock offset during the run, in microseconds.
     pub clock_drift_us: i64,
-    /// The schedule lag over time, as pairs of seconds since the start and p99 in milliseconds.
+    /// How late the load generator performed its scheduled actions over the course of the run, as
+    /// `(seconds since the start, p99 delay in milliseconds)` points.
     pub lag_over_time: Vec<(f64, f64)>,
 }
 
-/// The totals that were verified in the merged delivery ledgers of all generators, including the warm-up.
+/// The number of conversations and messages whose delivery was checked in a distributed run. It covers all load
+/// generators and includes the warm-up.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Accounted {
     pub conversations: u64,
-    /// The number of conversations that involved more than one generator.
+    /// The number of conversations whose participants were simulated by different load generators.
     pub across: u64,
     /// The number of acknowledged messages.
     pub messages: u64,
@@ -158,13 +161,15 @@ pub(crate) struct Report {
     /// The number of commands rejected because the conversation had just been closed or reassigned. These are not
     /// failures.
     pub overtaken: u64,
-    /// The number of arrivals skipped because the generator had reached its limit on concurrent customers.
+    /// The number of scheduled customers who were never started, because the load generator had reached its limit on
+    /// concurrent customers.
     pub dropped: u64,
     pub connections_lost: u64,
     pub owners_lost: u64,
     pub transfers: u64,
     pub customers_most: usize,
-    /// The fraction of arrivals answered within `service_level_s`, or `None` if there were no arrivals.
+    /// The fraction of arriving customers who were answered within `service_level_s`, or `None` if no customers
+    /// arrived.
     pub service_level: Option<f64>,
     pub abandonment: Option<f64>,
     /// The mean number of waiting conversations during the measurement period, as counted by the generator.
@@ -211,7 +216,7 @@ impl Report {
         serde_json::from_str(&text).with_context(|| format!("{} is not a valid load-test report", file.display()))
     }
 
-    /// Returns the intervals in the measurement period, which excludes the warm-up.
+    /// Returns the report's per-interval statistics, excluding the warm-up and anything after the measurement period.
     pub(crate) fn measured(&self) -> impl Iterator<Item = &Interval> {
         let (from_s, until_s) = (self.warm_up_s, self.warm_up_s + self.length_s);
         self.intervals
@@ -219,7 +224,7 @@ impl Report {
             .filter(move |interval| interval.at_s >= from_s && interval.at_s < until_s)
     }
 
-    /// Returns the resource samples in the measurement period, which excludes the warm-up.
+    /// Returns the samples of resource usage taken during the measurement period, which excludes the warm-up.
     pub(crate) fn sampled(&self) -> impl Iterator<Item = &Sample> {
         let (from_s, until_s) = (self.warm_up_s, self.warm_up_s + self.length_s);
         self.samples

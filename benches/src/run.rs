@@ -41,7 +41,7 @@ use verdict::Findings;
 pub(crate) use world::Lost;
 use world::{Parts, World};
 
-/// The exit code of a run whose measurements may have been limited by the load generator or its machine.
+/// The exit code for an invalid run, in which the load generator or its machine may have been the bottleneck.
 pub(crate) const EXIT_INVALID: u8 = 3;
 /// The maximum number of agent sign-ins in flight at once.
 const SIGNING_IN_AT_ONCE: usize = 64;
@@ -152,7 +152,7 @@ impl LocalClusterArgs {
         Ok(binary)
     }
 
-    /// Describes the local cluster to start. Its data is stored in `temporary` unless `--dir` was given.
+    /// Returns the settings for starting a local cluster. Its data is stored in `temporary` unless `--dir` was given.
     ///
     /// # Errors
     ///
@@ -181,7 +181,8 @@ impl TargetArgs {
         }
     }
 
-    /// Describes the cluster under test. A local cluster stores its data in `temporary` unless `--dir` was given.
+    /// Returns the cluster to test: the external one given by `--target`, or else a local one to start. A local cluster
+    /// stores its data in `temporary` unless `--dir` was given.
     ///
     /// # Errors
     ///
@@ -371,7 +372,8 @@ impl RunContext {
         })
     }
 
-    /// Prepares the load source and waits until all agents are signed in.
+    /// Connects the simulated agents and waits until all are signed in. They run in this process, or in separate load
+    /// generators if `coordinator` is given.
     async fn cast(&self, job: &Job, coordinator: Option<Coordinator>) -> Result<LoadSource> {
         if let Some(mut coordinator) = coordinator {
             coordinator.gather(&self.welcome(job)).await?;

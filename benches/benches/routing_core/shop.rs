@@ -25,13 +25,16 @@ pub(crate) const SLOTS: u16 = 3;
 /// The set of routing policies that the benchmark's queues use.
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) enum Policies {
-    /// Longest-idle assignment with linear aging.
+    /// Every queue picks the agent who has been idle longest, and a conversation's priority grows linearly as it waits.
     Plain,
-    /// Four assignment methods and two aging rates, distributed over the queues.
+    /// The queues use a mix of four methods of choosing an agent and two rates of raising a waiting conversation's
+    /// priority.
     Mixed,
-    /// All routing features: every queue order and assignment method, a cross-queue policy that weighs costs and handle
-    /// times, rings, selectors, preferred skills, required and excluded agents, parallel offers, learned handle times,
-    /// assignment rate limits and batching.
+    /// Every routing feature is enabled, to measure the most expensive configuration.
+    ///
+    /// This covers all queue orders and assignment methods, cost-based choice between queues, agent tiers, attribute
+    /// selectors, preferred skills, and required and excluded agents. It also covers parallel offers, learned handle
+    /// times, assignment rate limits and batching.
     Everything,
 }
 
@@ -45,7 +48,8 @@ pub(crate) struct Size {
 }
 
 impl Size {
-    /// Returns the design target (10,000 agents, 1,000 profiles and 1,000 classes) with `waiting` queued conversations.
+    /// Returns the size that the router is designed for, with `waiting` queued conversations. It has 10,000 agents,
+    /// 1,000 distinct agent profiles and 1,000 distinct sets of conversation requirements.
     pub(crate) fn of(waiting: usize) -> Self {
         Self {
             agents: AGENTS,
@@ -134,7 +138,8 @@ pub(crate) fn queue_settings(n: usize, policies: Policies) -> QueueSettings {
     settings
 }
 
-/// Returns learned handle times for agent `n`. The times differ from agent to agent.
+/// Returns synthetic estimates of how long agent `n` takes to handle a conversation. The estimates differ from agent to
+/// agent.
 fn speeds(n: usize) -> Arc<HandleTimes> {
     let mut speeds = HandleTimes::default();
     for (level, handle_ms) in speeds.handle_ms.iter_mut().enumerate() {
@@ -144,8 +149,8 @@ fn speeds(n: usize) -> Arc<HandleTimes> {
     Arc::new(speeds)
 }
 
-/// Returns the settings of an agent profile. Each profile has 5 of the 50 queues and 6 of the 20 skills, so it can
-/// serve about 20 of the 1,000 conversation classes.
+/// Returns the settings shared by all agents with the given profile number. Each profile has 5 of the 50 queues and 6
+/// of the 20 skills, which matches about 2% of conversations.
 pub(crate) fn agent_settings(profile: usize, name: String, policies: Policies) -> AgentSettings {
     let skills = (0..6).map(|i| {
         (
@@ -191,7 +196,8 @@ fn membership(profile: usize, i: usize, policies: Policies) -> Membership {
     }
 }
 
-/// Returns the queue and the single skill requirement of conversation class `n`.
+/// Returns the `n`th combination of a queue and one required skill. Conversations with the same combination form a
+/// class, which the same agents can serve.
 pub(crate) fn class(n: usize) -> (QueueId, Vec<Requirement>) {
     let level = 1 + (n / 100 % 5) as u8;
     (
@@ -415,7 +421,8 @@ impl ContactCenter {
         }
     }
 
-    /// Feeds the events for `decisions` back to the queue manager, and enqueues a new conversation for each decision.
+    /// Simulates applying `decisions` by sending the queue manager the events that they would cause. Enqueues a new
+    /// conversation for each decision to keep the backlog constant.
     pub(crate) fn land(&mut self, decisions: Vec<Decision>) {
         for Decision { id, command } in decisions {
             let (conversation, agents) = match command {

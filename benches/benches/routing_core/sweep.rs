@@ -1,4 +1,5 @@
-//! Measures the cost of a routing decision while varying one dimension at a time, and outputs a table and a plot.
+//! Measures how the cost of a routing decision changes with the size of the contact center. Varies one dimension at a
+//! time, such as the number of agents, and outputs a table and a plot.
 
 use std::path::Path;
 
@@ -8,8 +9,8 @@ use super::shop::{ContactCenter, Policies, Size};
 use super::singly;
 
 const DECISIONS: usize = 10_000;
-/// The number of rounds over which the median is taken. Each round covers all sizes, so that background load affects
-/// them equally.
+/// The number of times each size is measured. The median is reported. Each round covers all sizes, so background load
+/// affects them equally.
 const ROUNDS: usize = 5;
 const OUT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/plots/decision_cost.svg");
 
@@ -18,8 +19,8 @@ struct Axis {
     sizes: Vec<(usize, Size)>,
 }
 
-/// Returns the dimensions to sweep. Each ranges up to three times the design target while the others stay at the
-/// target.
+/// Returns the dimensions to vary, such as the number of agents. Each goes up to three times the size that the router
+/// is designed for, while the others stay at their design size.
 fn axes() -> Vec<Axis> {
     let target = Size::of(100_000);
     let of = |name, values: [usize; 4], with: fn(Size, usize) -> Size| Axis {
@@ -46,7 +47,8 @@ fn axes() -> Vec<Axis> {
     ]
 }
 
-/// The results for one dimension as `(size, p50, p99)`, with latencies in nanoseconds.
+/// The cost of a routing decision at each tested size of one dimension, as `(size, p50, p99)`. Latencies are in
+/// nanoseconds.
 type Costs = Vec<(usize, f64, f64)>;
 
 fn measure(axis: &Axis, policies: Policies) -> Costs {
@@ -72,7 +74,7 @@ fn measure(axis: &Axis, policies: Policies) -> Costs {
         .collect()
 }
 
-/// Runs the sweep, prints the results and writes the plot.
+/// Measures the cost of a routing decision at every size of every dimension, prints the results and writes an SVG plot.
 pub(crate) fn run() {
     let mut drawn = Vec::new();
     println!(

@@ -1,4 +1,5 @@
-//! The decision benchmark with the real state machine, which applies each decision and emits its events.
+//! Benchmarks routing decisions end to end, including the real state machine that applies each decision and emits its
+//! events.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

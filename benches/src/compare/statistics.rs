@@ -8,7 +8,8 @@
 //! the same estimator. The resulting effective sample size is used in Welch's t-test (1947), and Holm's method (1979)
 //! corrects for multiple comparisons.
 
-/// The exponent of the kernel bandwidth. A series of `n` values uses lags up to `n` raised to this power.
+/// Controls how many lags the variance estimate includes. A series of `n` values uses lags up to
+/// `n.powf(BANDWIDTH_POWER)`.
 const BANDWIDTH_POWER: f64 = 0.4;
 /// The upper bound on the estimated lag-1 autocorrelation.
 const CARRIED_MAX: f64 = 0.97;

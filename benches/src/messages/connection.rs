@@ -23,10 +23,11 @@ use tokio_tungstenite::{WebSocketStream, client_async_with_config};
 use super::fixture::SharedRecorders;
 use super::recorder::MessageId;
 
-/// The maximum span of command numbers from the oldest unanswered command to the newest. It stays below the 64
-/// responses that the cluster remembers per connection (see `docs/reference/websocket-protocol.md`).
+/// The size of the send window, counted in commands from the oldest unanswered one. It is smaller than the 64 responses
+/// that the cluster remembers per connection (see `docs/reference/websocket-protocol.md`).
 const NUMBERS_OUT_MAX: u64 = 48;
-/// The batch size for receiving instructions or reading frames, so that neither starves the other.
+/// The maximum number of outgoing commands or incoming frames to handle in one batch. The limit prevents either
+/// direction from starving the other.
 const AT_ONCE: usize = 256;
 
 type Socket = WebSocketStream<TcpStream>;
@@ -40,14 +41,15 @@ pub(super) struct OutgoingMessage {
     pub id: MessageId,
     /// The ID of the conversation to send the message to.
     pub conversation: Arc<str>,
-    /// The assignment epoch if an agent sends the message, or `None` for a customer.
+    /// The epoch that identifies the sending agent's current assignment to the conversation, or `None` if the sender is
+    /// a customer.
     pub epoch: Option<u64>,
     /// The length of the message text, in bytes.
     pub bytes: usize,
 }
 
-/// The response to a command other than a message: the ID of the conversation that it created, if any, or the error
-/// code.
+/// The result of any command except sending a message. `Ok` holds the conversation ID if the command created one, and
+/// `Err` holds the error code.
 type CommandReply = std::result::Result<Option<String>, String>;
 
 enum Instruction {
@@ -169,7 +171,8 @@ enum PendingCommand {
     Message(u64, MessageId),
 }
 
-/// An event for the recorder. Events read in one wakeup are recorded together.
+/// An acknowledgment, rejection or delivery of a benchmark message. These events are collected while reading frames and
+/// recorded as a batch.
 enum EventBatch {
     Acknowledged(u64, MessageId, u64),
     Refused(u64, MessageId, String),
@@ -183,7 +186,8 @@ struct ConnectionTask {
     number: usize,
     /// The number of the next command, which is also its frame ID.
     next: u64,
-    /// The commands numbered from `next - open.len()` onward. `None` marks a command that has been answered.
+    /// The sent commands, starting with the oldest unanswered one, whose number is `next - open.len()`. An answered
+    /// command is replaced by `None`.
     open: VecDeque<Option<PendingCommand>>,
     waiting: VecDeque<Instruction>,
     /// The highest sequence number received for each conversation ID.

@@ -17,17 +17,17 @@ use super::schedule::{Arrivals, Schedule};
 use crate::machine::{CpuTimes, Memory, load_average};
 use crate::modes::series::{Growth, HOUR_S};
 
-/// The backlog of unacknowledged or undelivered messages at which a run is aborted, in seconds of traffic at the run's
-/// rate.
+/// How far the cluster may fall behind, in seconds of traffic. The run is aborted if more messages than that are
+/// awaiting acknowledgment or delivery.
 const BEHIND_MAX_S: f64 = 3.0;
-/// The time past the end of the schedule after which a lagging sender aborts the run.
+/// How long the sender may keep sending after the schedule ends. If it takes longer, the run is aborted.
 const LATE_MAX: Duration = Duration::from_secs(2);
 /// The maximum time to wait for outstanding messages after the last one is sent.
 const SETTLING: Duration = Duration::from_secs(30);
 /// The interval between samples of the nodes' memory use.
 const MEMORY_EVERY: Duration = Duration::from_secs(5);
-/// The rate, in messages per second, above which the sender wakes at most once per [`TICK`], because waking would cost
-/// more than sending. The added delay counts toward the measured latency.
+/// Above this rate, in messages per second, the sender wakes at most once per [`TICK`] and sends in batches. Waking for
+/// each message would cost more than sending it. The added delay counts toward the measured latency.
 const TICKS_ABOVE: f64 = 10_000.0;
 const TICK: Duration = Duration::from_millis(1);
 
@@ -56,7 +56,7 @@ pub(super) struct Run {
     pub plan: Plan,
     /// The latencies, message counts and delivery faults.
     pub outcome: Outcome,
-    /// The sequence gaps and disconnects during this run.
+    /// The number of disconnects and of gaps in received sequence numbers during this run.
     pub noted: Observations,
     /// Whether the run was aborted because the cluster or the sender fell too far behind the schedule.
     pub broken_off: bool,
@@ -81,8 +81,8 @@ impl Run {
         self.outcome.faults.count() == 0 && self.noted.gaps == 0 && self.outcome.refused.is_empty()
     }
 
-    /// Returns the reason why the load generator, rather than the cluster, limited the results, or `None` if it did
-    /// not.
+    /// Checks whether the load generator was the bottleneck, because it sent messages late or used most of the CPU
+    /// time. Returns a description of the problem, or `None`.
     pub(super) fn generator_limited(&self) -> Option<String> {
         let lag_ms = self.outcome.lag_us.value_at_quantile(0.99) as f64 / 1e3;
         let ack_ms = self.outcome.ack_us.value_at_quantile(0.99) as f64 / 1e3;

@@ -1,8 +1,8 @@
 //! Sets up the cluster, customers and agents for the message benchmark. Each customer and agent has its own connection.
 //!
-//! The customer and the agent of a conversation are on different nodes. All conversations share one queue, so the
-//! pairing relies on connection order. The agents on one node sign in first, and then the customers on another node
-//! fill exactly their capacity.
+//! The customer and the agent of a conversation are always on different nodes. Because all conversations share one
+//! queue, this is arranged through connection order. The agents on one node sign in first. Customers on another node
+//! then open exactly as many conversations as those agents can take.
 
 use std::collections::{BTreeMap, HashMap};
 use std::path::Path;
@@ -22,7 +22,8 @@ use super::recorder::Recorder;
 const TENANT: TenantId = TenantId(0x0193_0000_0000_7000_8000_0000_0000_00be);
 const SECRET: &str = "a secret for measurements only, of more than 32 bytes";
 const KID: &str = "bench-1";
-/// The number of nodes, and of client groups. In a smaller cluster, several groups share a node.
+/// The number of nodes in the message benchmark's cluster. Clients are always split into this many groups, so in a
+/// smaller cluster several groups connect to the same node.
 pub(super) const NODES: usize = 3;
 /// The name of the queue for idle conversations, and the prefix of their customers' IDs.
 pub(super) const STANDING: &str = "standing";
@@ -49,8 +50,8 @@ pub(super) struct Current {
 /// Counts of connection-level problems.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Observations {
-    /// The number of transcript entries that arrived before their predecessor. Each indicates a delivery fault in the
-    /// node.
+    /// The number of times a client received a transcript entry whose sequence number skipped ahead. Each gap indicates
+    /// a delivery bug in the node.
     pub gaps: u64,
     /// The number of connections that closed during a run.
     pub disconnects: u64,
@@ -60,7 +61,7 @@ pub(super) struct Observations {
 struct ObservationLog {
     current: Option<Current>,
     noted: Observations,
-    /// The assigned agent's number and the assignment epoch, by conversation ID.
+    /// Maps each conversation ID to the index of its agent and the epoch that identifies the assignment.
     owners: HashMap<String, (usize, u64)>,
 }
 
@@ -134,7 +135,7 @@ impl SharedRecorders {
 pub(super) struct Pair {
     /// The conversation ID.
     pub conversation: Arc<str>,
-    /// The epoch of the agent's assignment.
+    /// The epoch that identifies the agent's assignment to this conversation. The agent includes it with every message.
     pub epoch: u64,
     /// The connection of the customer who started the conversation.
     pub customer: LoadConnection,
@@ -142,7 +143,7 @@ pub(super) struct Pair {
     pub agent: LoadConnection,
 }
 
-/// The number of conversations and their distribution over clients.
+/// How many conversations the benchmark opens, and how many each customer and agent takes part in.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Population {
     /// The total number of active conversations.
@@ -269,7 +270,8 @@ fn start() -> ClientFrame {
     }
 }
 
-/// Returns the capacity of each agent, by client group. A group's capacities add up to its number of conversations.
+/// Splits `conversations` evenly into one group per node, then divides each group among agents who take at most
+/// `per_agent` each. Returns the agents' capacities for each group.
 fn places(conversations: usize, per_agent: usize) -> Vec<Vec<usize>> {
     let group = |group: usize| {
         let mut left = conversations / NODES + usize::from(group < conversations % NODES);

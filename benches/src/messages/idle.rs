@@ -1,7 +1,7 @@
-//! Opens idle conversations to grow the state to a given size before the measurement.
+//! Opens idle conversations before the measurement, to benchmark a cluster that holds a large amount of state.
 //!
 //! The conversations are started over REST by customers without a WebSocket connection, and they wait in a queue
-//! without agents. Their memory use is therefore the cost of an inactive conversation.
+//! without agents. The nodes' memory growth therefore shows what an inactive conversation costs.
 
 use std::io::{self, Write};
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -1,13 +1,13 @@
 //! `kaiwa-bench instructions`: counts the CPU instructions that a node executes per message, using Callgrind.
 //!
 //! The count covers the path from the sender's socket through the engine, Raft, `apply` and fan-out to both recipients'
-//! sockets. Timers and batching vary between runs, so the total varies by about 10% on a busy machine, compared with
-//! about 50% for timings. The counts for the [`PARTS`] are nearly constant, and the `release` suite checks them against
-//! limits.
+//! sockets. On a busy machine, timers and batching make the total vary by about 10%, whereas timings vary by about 50%.
+//! The counts for the individual stages in [`PARTS`] are nearly constant, and the `release` test suite checks them
+//! against limits.
 //!
-//! The cluster has one node, because a node under Callgrind is too slow to remain the leader of others. Messages are
-//! sent in waves that fill the node's batches. The threads that write the log and the key-value store are excluded,
-//! because their work depends on elapsed time.
+//! The cluster has one node, because a node under Callgrind is too slow to keep Raft leadership in a larger cluster.
+//! Messages are sent in bursts, called waves, so the node processes full batches. The threads that write the log and
+//! the key-value store are excluded, because their work depends on elapsed time.
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
@@ -28,11 +28,12 @@ use super::recorder::{Recorder, Window};
 /// The number of conversations that each customer and each agent takes part in.
 const CONVERSATIONS_EACH: usize = 32;
 const BYTES: usize = 200;
-/// The number of warm-up rounds of messages, whose instructions are not counted. They let Callgrind instrument the code
-/// that customers' and agents' messages run through.
+/// The number of rounds of messages to send before counting starts. They give Callgrind time to instrument the
+/// message-handling code.
 const WARM_UP_WAVES: usize = 3;
 
-/// The separately reported parts of the message path, as `(label, function)`. A function's count includes its callees.
+/// The stages of message processing that get their own instruction count, as `(label, function)`. A function's count
+/// includes its callees.
 const PARTS: [(&str, &str); 7] = [
     ("read", "protocol::frames::from_client::ClientEnvelope::parse"),
     ("engine", "engine::service::commands::execute::{{closure}}"),
@@ -49,15 +50,15 @@ const PARTS: [(&str, &str); 7] = [
 /// The arguments of `kaiwa-bench instructions`.
 #[derive(Debug, Args)]
 pub(crate) struct InstructionsArgs {
-    /// Instruction limits per message, such as `apply=15000,all=50000`. Fails if a part exceeds its limit or is missing
-    /// from the profile
+    /// Maximum instructions per message for each processing stage, such as `apply=15000,all=50000`. The command fails
+    /// if a listed stage exceeds its limit or is missing from the profile
     #[arg(long, value_name = "PART=INSTRUCTIONS", value_delimiter = ',', value_parser = bound)]
     at_most: Vec<(String, u64)>,
-    /// Number of conversations, each with two messages per wave. Use few with a debug build, because a wave that takes
-    /// seconds is retried and counted twice
+    /// Number of conversations. Each sends two messages per round. Keep this low with a debug build, because messages
+    /// that take seconds are retried and counted twice
     #[arg(long, default_value = "96")]
     conversations: NonZeroUsize,
-    /// Number of message waves to measure
+    /// Number of rounds to measure. In each round, both participants of every conversation send one message
     #[arg(long, default_value = "30")]
     waves: NonZeroUsize,
     /// Path of the `kaiwa` binary. Defaults to the one in this program's directory
@@ -75,11 +76,12 @@ fn bound(text: &str) -> Result<(String, u64), &'static str> {
     read.ok_or("expected PART=INSTRUCTIONS, such as apply=15000")
 }
 
-/// Counts and prints the instructions per message. Returns `false` if a part exceeds its `--at-most` limit.
+/// Counts and prints the CPU instructions per message for each processing stage. Returns `false` if a stage exceeds its
+/// `--at-most` limit.
 ///
 /// # Errors
 ///
-/// Fails if Valgrind is not installed, the node cannot be profiled, a message is not delivered, or a part named in
+/// Fails if Valgrind is not installed, the node cannot be profiled, a message is not delivered, or a stage named in
 /// `--at-most` is missing from the profile.
 pub(crate) fn run(args: &InstructionsArgs) -> Result<bool> {
     Command::new("valgrind")
@@ -152,8 +154,8 @@ async fn count(args: &InstructionsArgs) -> Result<BTreeMap<&'static str, u64>> {
         .collect())
 }
 
-/// Sends `waves` waves, each with one message from both sides of every conversation. Returns the number of acknowledged
-/// messages.
+/// Sends `waves` rounds of messages, waiting for delivery after each round. In a round, both participants of every
+/// conversation send one message. Returns the number of acknowledged messages.
 async fn waves(stage: &MessageFixture, run: u64, waves: usize) -> Result<u64> {
     let window = Window {
         from_us: 0,
@@ -208,8 +210,10 @@ fn profiles_of_the_workers(dir: &Path) -> Result<String> {
     Ok(all)
 }
 
-/// Returns the instruction count of each part in a Callgrind profile, and the total as `all`. The format records a call
-/// in three lines: `cfn=NAME`, `calls=...`, and a source position followed by the inclusive cost.
+/// Parses a Callgrind profile and returns the instruction count of each stage in `PARTS`, plus the total under `all`.
+///
+/// Callgrind records a call in three lines: `cfn=NAME`, `calls=...`, and a source position followed by the inclusive
+/// cost.
 fn parts(profile: &str) -> BTreeMap<&'static str, u64> {
     let (mut lines, mut parts) = (profile.lines(), BTreeMap::new());
     while let Some(line) = lines.next() {

@@ -1,4 +1,5 @@
-//! Records the outcome of every message, and its latency from the intended send time.
+//! Records the outcome of every benchmark message. Latency is measured from the scheduled send time, so it includes any
+//! delay in sending.
 //!
 //! A message is settled once it is rejected, or acknowledged and received by both sides of its conversation.
 
@@ -12,7 +13,7 @@ use crate::run::record::{histogram, took};
 /// Identifies a message within a run by its sender and a per-sender counter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct MessageId {
-    /// The sender's index: twice the conversation's index for the customer, plus 1 for the agent.
+    /// The sender's index. In conversation `n`, the customer is `2 * n` and the agent is `2 * n + 1`.
     pub sender: usize,
     /// The number of messages that the sender sent before this one.
     pub number: u32,
@@ -38,7 +39,7 @@ impl MessageId {
 pub(super) struct Window {
     /// The end of the warm-up. Messages scheduled earlier are not measured.
     pub from_us: u64,
-    /// The end of the message schedule.
+    /// The end of the measurement window. No messages are scheduled after this time.
     pub until_us: u64,
 }
 

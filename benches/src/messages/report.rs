@@ -8,7 +8,8 @@ use serde_json::{Value, json};
 
 use super::drive::Run;
 
-/// The durability guarantee that is printed with the results. It cannot be relaxed, so it is the same for every run.
+/// The description of the cluster's durability guarantee that is printed with the results. It is a constant because the
+/// guarantee is not configurable.
 pub(super) const DURABILITY: &str = "a message is acknowledged after fdatasync on a quorum of the three nodes and apply on the leader; \
 transcripts (sled) are synced before their log entries are purged; TLS between nodes; no guarantees are relaxed";
 
@@ -62,7 +63,7 @@ const STAGES: [(&str, &str, &str); 11] = [
         "",
     ),
 ];
-/// The metric label of the benchmark tenant's shard.
+/// The Prometheus label that selects the metrics of the shard that holds the benchmark's tenant.
 const SHARD: &str = "shard=\"1\"";
 
 fn ms(histogram: &Histogram<u64>, quantile: f64) -> f64 {
@@ -82,7 +83,8 @@ fn row(out: &mut String, name: &str, histogram: &Histogram<u64>) {
     );
 }
 
-/// Returns the distribution of the samples that a node's histogram metric recorded during the run.
+/// Returns the distribution of one node's histogram metric over the run, computed from the scrapes taken before and
+/// after it.
 fn spread(run: &Run, node: usize, metric: &str, labels: &str) -> Spread {
     let (before, after) = &run.metrics[node];
     let labels: Vec<&str> = labels

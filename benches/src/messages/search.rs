@@ -7,10 +7,11 @@ use super::drive::{self, Run};
 use super::fixture::MessageFixture;
 use crate::search::Search;
 
-/// Runs trials to find the highest rate that meets `--p99-ms`, and calls `show` after each.
+/// Runs trials to find the highest message rate that meets the `--p99-ms` latency limit, and calls `show` after each
+/// trial.
 ///
-/// Returns `(success, rate)`. `success` is true if a rate was found and no trial lost, duplicated or misordered a
-/// message or saw a sequence gap.
+/// Returns `(success, rate)`. `success` is true if a rate was found and every trial delivered its messages without
+/// loss, duplication, reordering or sequence gaps.
 pub(super) async fn find_max(
     args: &MessagesArgs,
     stage: &MessageFixture,

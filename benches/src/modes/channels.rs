@@ -1,7 +1,7 @@
 //! `kaiwa-bench channels`: tests inbound messages from a simulated messaging provider and mail server.
 //!
-//! Like real providers, they deliver to any node, send some messages twice, and retry until a message is accepted. The
-//! leader is killed halfway through. Every message must be stored exactly once and in order.
+//! Like real providers, both simulators deliver to any node, send some messages twice, and retry until a message is
+//! accepted. The leader is killed halfway through the test. Every message must be stored exactly once and in order.
 
 use std::net::SocketAddr;
 use std::process::ExitCode;
@@ -25,7 +25,7 @@ use crate::run::fixture::{RunFixture, client};
 use crate::run::record::{Summary, histogram, took};
 use crate::run::{self, TargetArgs};
 
-/// The duplication interval: one in this many messages is delivered again, to another node.
+/// One in this many messages is delivered a second time, to a different node, to test deduplication.
 const TWICE: usize = 10;
 const AGAIN_AFTER: Duration = Duration::from_millis(100);
 const TAKEN_WITHIN: Duration = Duration::from_secs(30);
@@ -41,7 +41,7 @@ pub(crate) struct ChannelsArgs {
     /// Number of customers. Each customer's messages are delivered sequentially
     #[arg(long, default_value_t = 500, value_parser = clap::value_parser!(u64).range(1..=100_000))]
     customers: u64,
-    /// Duration of the test
+    /// Duration of the test, such as 30s or 10m
     #[arg(long = "for", value_name = "TIME", default_value = "20s", value_parser = run::time)]
     length: u64,
     /// Percentage of customers who write by email
@@ -63,7 +63,7 @@ pub(super) fn run(args: &ChannelsArgs) -> Result<ExitCode> {
     args.output.end(&finding)
 }
 
-/// Returns the channel resource for the simulated HTTP messaging provider.
+/// Returns the JSON configuration of the channel that receives messages from the simulated HTTP provider.
 fn resource() -> Value {
     json!({
         "channel": "web_chat",
@@ -78,7 +78,7 @@ fn resource() -> Value {
 
 const MAILBOX: &str = "support@shop.example";
 
-/// Returns the channel resource for a mailbox that receives email over LMTP.
+/// Returns the JSON configuration of the email channel, which receives mail over LMTP.
 fn mailbox() -> Value {
     json!({ "channel": "web_chat", "email": { "address": MAILBOX, "smtp": "smtp://127.0.0.1:9" } })
 }

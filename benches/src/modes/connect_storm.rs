@@ -32,16 +32,17 @@ use share::{ConnectResult, HoldResult, Share};
 const OTHER_FILES: u64 = 500;
 /// The time allowed for the nodes to settle before their memory is sampled.
 const REST: Duration = Duration::from_secs(3);
-/// The delay between all generators being ready and their synchronized start.
+/// The delay before the load generators start connecting, once all are ready. It gives each one time to receive the
+/// common start time.
 const TOGETHER_AFTER: Duration = Duration::from_millis(300);
 
 /// The role with which the clients authenticate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(super) enum ClientRole {
-    /// Connect as distinct customers without conversations
+    /// Connect each client as a different customer, without starting a conversation
     Customer,
-    /// Connect as distinct agents without signing in
+    /// Connect each client as a different agent, without signing in to receive conversations
     Agent,
 }
 
@@ -203,7 +204,7 @@ async fn make(args: &ConnectStormArgs) -> Result<Finding> {
     Ok(finding)
 }
 
-/// The raw measurements of a connection storm.
+/// The raw measurements of a `connect-storm` run, which opens many connections and leaves them idle.
 struct Storm {
     reached: ConnectResult,
     held: HoldResult,

@@ -33,7 +33,7 @@ use crate::scenario::tenants::{KIND, agent_name};
 const AT_ONCE: usize = 48;
 /// How long a failed request is retried.
 const REPEATED_FOR: Duration = Duration::from_secs(30);
-/// The time to keep listening for unexpected events after the backlog has drained.
+/// How long to keep watching for unexpected events after the last waiting conversation has been assigned.
 const AFTERWARDS: Duration = Duration::from_millis(500);
 
 /// The arguments of `kaiwa-bench drain`.
@@ -51,11 +51,11 @@ pub(crate) struct DrainArgs {
     /// Time from assigning a conversation to closing it, in milliseconds
     #[arg(long, value_name = "MS", default_value_t = 0)]
     handle_ms: u64,
-    /// Tolerance for assigning an older conversation after a newer one, in milliseconds. Simultaneous decisions can
-    /// commit in any order
+    /// How long an older conversation may stay unassigned after a newer one is assigned, in milliseconds. Some
+    /// tolerance is needed because simultaneous assignments can commit in any order
     #[arg(long, value_name = "MS", default_value_t = 100)]
     overtaken_ms: u64,
-    /// Time limit for draining the backlog
+    /// Time limit for assigning all waiting conversations, such as 30s or 10m
     #[arg(long, value_name = "TIME", default_value = "10m", value_parser = run::time)]
     within: u64,
     #[command(flatten)]
@@ -166,7 +166,7 @@ async fn fill(args: &DrainArgs, stage: &RunFixture, nonce: u32) -> Result<Vec<u6
     starting.buffered(AT_ONCE).try_collect().await
 }
 
-/// The raw measurements of a backlog drain.
+/// The raw measurements taken while agents work through the backlog of waiting conversations.
 struct DrainResult {
     /// The timing of each conversation's assignment, by conversation number.
     assigned: BTreeMap<u32, Assigned>,
@@ -175,7 +175,7 @@ struct DrainResult {
     refused: BTreeMap<String, u64>,
     /// The latency from an agent's sign-in request to its acknowledgment, in microseconds.
     signed_in_us: hdrhistogram::Histogram<u64>,
-    /// The latency from the time a close was due to its acknowledgment, in microseconds.
+    /// The latency of closing a conversation, from the scheduled close time to the acknowledgment, in microseconds.
     closed_us: hdrhistogram::Histogram<u64>,
     unanswered: u64,
     starts: usize,

@@ -1,4 +1,5 @@
-//! `kaiwa-bench fan-out`: measures delivery latency for one conversation that has many listeners on all nodes.
+//! `kaiwa-bench fan-out`: measures message delivery latency for one conversation that is followed by many supervisors,
+//! spread over all nodes.
 
 use std::fmt::Write;
 use std::process::ExitCode;
@@ -27,7 +28,7 @@ pub(crate) struct FanOutArgs {
     /// Messages per second sent by the customer
     #[arg(long, default_value_t = 20.0)]
     rate: f64,
-    /// Duration of the measurement
+    /// Duration of the measurement, such as 30s or 10m
     #[arg(long = "for", value_name = "TIME", default_value = "20s", value_parser = run::time)]
     length: u64,
     /// Length of each message's text, in bytes
@@ -42,7 +43,8 @@ pub(crate) struct FanOutArgs {
     output: Output,
 }
 
-/// Runs the fan-out test and reports the results.
+/// Measures how quickly one conversation's messages reach many supervisors, and prints the report. Returns the exit
+/// code for the verdict.
 pub(super) fn run(args: &FanOutArgs) -> Result<ExitCode> {
     let finding = run::runtime()?.block_on(make(args))?;
     args.output.end(&finding)

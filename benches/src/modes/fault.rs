@@ -30,11 +30,11 @@ use dip::Dip;
 
 /// The timeout for each preparation and recovery step, such as transferring leadership or reconnecting clients.
 const ARRANGED_WITHIN: Duration = Duration::from_secs(60);
-/// The maximum replication lag, in log entries per shard, at which a node counts as caught up.
+/// A node counts as caught up when it is at most this many log entries behind on every shard.
 const LAG_MAX: u64 = 64;
 const LOOK_EVERY: Duration = Duration::from_millis(50);
-/// The maximum backlog of unanswered messages, in seconds of traffic, at which the load counts as steady. It must hold
-/// for [`FLOWING_LOOKS`] consecutive polls.
+/// The load counts as steady when no more than this many seconds' worth of messages are unanswered. The condition must
+/// hold for [`FLOWING_LOOKS`] consecutive polls.
 const FLOWING_S: f64 = 0.1;
 const FLOWING_LOOKS: u32 = 20;
 
@@ -71,16 +71,18 @@ pub(crate) struct FaultArgs {
     /// Random seed for the message schedule
     #[arg(long, default_value_t = 1)]
     seed: u64,
-    /// Duration of the undisturbed period before each fault, which sets the latency baseline
+    /// How long to run without a fault before each injection, such as 4s. This period provides the baseline latency
     #[arg(long, value_name = "TIME", default_value = "4s", value_parser = run::time)]
     calm: u64,
     /// How long a killed or paused node stays down
     #[arg(long, value_name = "TIME", default_value = "5s", value_parser = run::time)]
     down: u64,
-    /// Fail if the median time from a fault to the next acknowledgment on the slowest shard exceeds this limit
+    /// Limit on failover time, in milliseconds: the time from a fault until every shard acknowledges messages again.
+    /// The run fails if the median exceeds it
     #[arg(long, value_name = "MS")]
     ack_within_ms: Option<f64>,
-    /// Fail if the median time from a fault until p99 latency recovers exceeds this limit
+    /// Limit on the time from a fault until p99 latency returns to normal, in milliseconds. The run fails if the median
+    /// exceeds it
     #[arg(long, value_name = "MS")]
     normal_within_ms: Option<f64>,
     #[command(flatten)]
@@ -100,8 +102,8 @@ struct InjectedFault {
     done_us: u64,
     /// The time at which the node was running again and had caught up, in microseconds since the traffic started.
     back_us: u64,
-    /// The time at which the load was steady again and preparation for the next fault began, in microseconds since the
-    /// traffic started.
+    /// The end of this fault's observation period, in microseconds since the traffic started. It ends when the load is
+    /// steady again.
     until_us: u64,
     /// The shards that the node led before the fault.
     led: Vec<u32>,

@@ -1,4 +1,4 @@
-//! Renders a mode's report as a self-contained HTML page with the text report and charts.
+//! Renders the report of a specialized load test as a self-contained HTML page with text and charts.
 
 use std::fmt::Write;
 

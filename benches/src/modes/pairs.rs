@@ -1,5 +1,5 @@
-//! Sets up long-lived conversations, each between a customer and an agent on different nodes. One open-loop schedule
-//! sends messages in both directions across all of them.
+//! Sets up long-lived conversations, each between a customer and an agent on different nodes. Both sides send messages
+//! on a fixed schedule, without waiting for responses.
 //!
 //! Each tenant has one queue per node. The queue's customers connect to that node, and its agents connect to the next
 //! one.
@@ -43,7 +43,7 @@ const REFUSED_SHARE_MAX: f64 = 0.001;
 /// A client and the node to which it should be connected.
 pub(super) struct Member {
     pub client: Client,
-    /// The index of the client's home node in [`Clients::urls`].
+    /// The node that the client should be connected to, as an index into [`Clients::urls`].
     pub home: usize,
 }
 
@@ -55,7 +55,7 @@ pub(super) struct Pair {
     pub customer: Member,
 }
 
-/// All connected customers, agents and listeners of a test.
+/// All customers, agents and observing supervisors that are connected for a load test.
 pub(super) struct Clients {
     pub nonce: u32,
     pub urls: Vec<String>,
@@ -66,7 +66,8 @@ pub(super) struct Clients {
     pub listeners: Vec<Member>,
 }
 
-/// Reads every transcript and returns the number of lost, misplaced and duplicated messages.
+/// Compares every stored transcript with the messages that were acknowledged. Returns the total number of messages that
+/// are missing, duplicated or stored at the wrong position.
 pub(super) async fn compare(stage: &RunFixture, clients: &Clients, accounts: &[DeliveryLedger]) -> Result<u64> {
     let http = fixture::client()?;
     let read = futures::stream::iter((0..).zip(&clients.pairs).zip(accounts)).map(|((pair, at), account)| {
@@ -91,7 +92,8 @@ pub(super) async fn compare(stage: &RunFixture, clients: &Clients, accounts: &[D
         .await
 }
 
-/// The connected clients, their conversations' current assignees and the channel that receives their events.
+/// The simulated clients of a load test, with the channel that receives their events and the agent currently assigned
+/// to each conversation.
 pub(super) struct Population {
     pub clients: Arc<Clients>,
     pub wire: EventSender,
@@ -99,7 +101,7 @@ pub(super) struct Population {
     news: Receiver<WorldEvent>,
 }
 
-/// The numbers of nodes, tenants, conversations and supervisors from which a scenario is generated.
+/// The parameters for generating a scenario: the number of nodes, tenants, conversations and supervisors.
 pub(super) struct Layout {
     pub name: &'static str,
     pub about: &'static str,
@@ -162,8 +164,8 @@ impl Clients {
         customers.chain(&self.agents).chain(&self.listeners)
     }
 
-    /// Returns every client to its home node by breaking its connection until it reconnects there. Fails if this takes
-    /// longer than `within`.
+    /// Moves every client back to its designated node by repeatedly dropping its connection until it reconnects there.
+    /// Fails if this takes longer than `within`.
     pub(super) async fn go_home(&self, within: Duration) -> Result<()> {
         let until = Instant::now() + within;
         let going = futures::stream::iter(self.members())
@@ -322,8 +324,8 @@ async fn start(stage: &RunFixture, scenario: &Scenario, wire: &EventSender) -> R
 }
 
 impl TrafficResult {
-    /// Adds this traffic's problems to `against`: delivery faults, too many rejections, terminated clients and
-    /// generator lag.
+    /// Records this run's problems in `against`, which determines the verdict. They include delivery faults, too many
+    /// rejected messages, clients that terminated, and a load generator that fell behind.
     pub(super) fn weigh(&self, against: &mut Failures) {
         for (name, count) in self.faults.all() {
             against.fault(name, count);

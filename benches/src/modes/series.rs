@@ -1,6 +1,7 @@
 //! Pure functions for analyzing time series: the size of a throughput dip, the recovery time and growth trends.
 
-/// The number of consecutive normal intervals that count as recovery. A single one could be chance.
+/// Latency counts as recovered after this many consecutive intervals with a normal p99. A single normal interval could
+/// occur by chance.
 const CALM_INTERVALS: u64 = 3;
 
 /// A message's intended send time and acknowledgment time, in microseconds. `done_us` is `u64::MAX` if it was never
@@ -36,7 +37,8 @@ pub(crate) fn quantile(values: &mut [u64], q: f64) -> Option<u64> {
     (!values.is_empty()).then(|| *values.select_nth_unstable(at).1)
 }
 
-/// Returns the number of due but unacknowledged messages integrated over `from_us..until_us`, in message-seconds.
+/// Returns the total time that the messages spent waiting for acknowledgment within `from_us..until_us`, in
+/// message-seconds. Each message's wait starts at its scheduled send time.
 pub(crate) fn owed(spans: &[Span], from_us: u64, until_us: u64) -> f64 {
     let within = |span: &Span| {
         span.done_us
@@ -134,7 +136,7 @@ pub(crate) fn slope(points: &[(f64, f64)], blocks: usize) -> Option<Slope> {
     Some(Slope { by, error })
 }
 
-/// The number of block means through which a trend line is fitted.
+/// The number of groups that samples are averaged into before a trend line is fitted.
 pub(crate) const BLOCKS: usize = 20;
 /// Seconds per hour. Memory and disk growth are reported per hour.
 pub(crate) const HOUR_S: f64 = 3_600.0;

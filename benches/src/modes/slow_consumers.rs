@@ -31,21 +31,24 @@ use crate::run::{self, TargetArgs};
 /// The socket receive buffer of a slow client, in bytes. It is small so that the node notices the stall quickly. The
 /// node's send buffer holds up to 4 MiB by default.
 const RECEIVE_BUFFER: u32 = 4 << 10;
-/// The target traffic to each slow client, in bytes per second. It fills the buffers within 30 seconds.
+/// The target rate of traffic to each slow client, in bytes per second. At this rate, the buffers for a client that
+/// stops reading fill within 30 seconds.
 const BYTES_PER_S: f64 = 300e3;
 /// The maximum number of conversations that one connection may follow.
 const FOLLOWED_MAX: usize = 256;
 /// The memory growth allowed per slow client, in MiB. It is twice the default limit on a socket's queued output.
 const GROWTH_PER_CLIENT_MIB: f64 = 2.0;
-/// The fixed part of the nodes' allowed memory growth while clients stall, in MiB. It is added to their growth in the
-/// baseline phase and to an allowance per slow client.
+/// A fixed allowance for the nodes' memory growth while clients are not reading, in MiB. The total limit also includes
+/// the growth seen in the baseline phase and an allowance per slow client.
 const GROWS_MIB: f64 = 48.0;
-/// The warm-up time before the first phase.
+/// How long traffic runs before the baseline measurement starts.
 const WARM_UP: Duration = Duration::from_secs(3);
 const LOOK_EVERY: Duration = Duration::from_millis(500);
-/// How long a slow client that resumes reading waits for its connection to close.
+/// How long a stalled client waits, after it resumes reading, to find that the node closed its connection. After that,
+/// it counts as not disconnected.
 const LEFT_WITHIN: Duration = Duration::from_secs(15);
-/// The increase in p99 latency, in milliseconds, that is tolerated regardless of `--worse`.
+/// An increase in p99 latency of up to this many milliseconds never fails the run, even if it exceeds the `--worse`
+/// factor.
 const WORSE_MS: f64 = 10.0;
 
 /// The arguments of `kaiwa-bench slow-consumers`.
@@ -66,7 +69,8 @@ pub(crate) struct SlowConsumersArgs {
     /// Duration of each of the two phases (baseline, then with slow clients)
     #[arg(long = "for", value_name = "TIME", default_value = "30s", value_parser = run::time)]
     length: u64,
-    /// Fail if the healthy clients' p99 latency exceeds the baseline by more than this factor and by more than 10 ms
+    /// Maximum ratio of the healthy clients' p99 latency to the baseline. A higher ratio fails the run, unless the
+    /// increase is 10 ms or less
     #[arg(long, value_name = "TIMES", default_value_t = 2.0)]
     worse: f64,
     /// Random seed for the message schedule
@@ -93,7 +97,8 @@ pub(super) fn run(args: &SlowConsumersArgs) -> Result<ExitCode> {
     args.output.end(&finding)
 }
 
-/// The current behavior of the slow clients.
+/// Whether the slow clients are currently reading normally, stalled, or reading their remaining data at the end of the
+/// test.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum SlowBehavior {
     Reads,
@@ -101,7 +106,7 @@ enum SlowBehavior {
     ReadsWhatIsLeft,
 }
 
-/// Drives one slow client's connection and returns the reason why it ended.
+/// Runs one slow client, which reads or stalls as `mood` directs. Returns the reason its connection ended.
 async fn device(mut socket: Socket, mut mood: watch::Receiver<SlowBehavior>) -> String {
     loop {
         let wanted = *mood.borrow_and_update();
@@ -174,7 +179,7 @@ struct SlowConsumersResult {
     cut: f64,
     healthy_lost: u64,
     ends: Reasons,
-    /// The nodes' total memory use at the start of the first phase.
+    /// The nodes' total memory use at the start of the baseline phase, before any client stops reading.
     memory_first: Memory,
     memory_before: Memory,
     memory_most: Memory,

@@ -41,11 +41,12 @@ pub(crate) struct SoakArgs {
     /// Random seed, overriding the scenario's
     #[arg(long)]
     seed: Option<u64>,
-    /// Fail if a node's memory grows faster than this many MiB per hour, by a margin of two standard errors
+    /// Maximum memory growth per node, in MiB per hour. The run fails if the measured growth exceeds this by more than
+    /// two standard errors
     #[arg(long, value_name = "MIB", default_value_t = 50.0)]
     growth_mib_per_hour: f64,
-    /// Fail if the p99 acknowledgment latency in the last third of the run exceeds that in the first third by more than
-    /// this factor
+    /// Maximum slowdown over the run, as a factor. Compares the p99 acknowledgment latency of the last third of the run
+    /// with that of the first third
     #[arg(long, value_name = "TIMES", default_value_t = 1.5)]
     drift: f64,
     #[command(flatten)]
@@ -59,7 +60,8 @@ pub(crate) struct SoakArgs {
 struct Changes {
     nodes: Vec<Growth>,
     generator: Growth,
-    /// The median of the per-interval p99 acknowledgment latencies in the first third of the measurement.
+    /// The typical p99 acknowledgment latency in the first third of the measurement, computed as the median over its
+    /// reporting intervals.
     p99_first_ms: Option<f64>,
     p99_last_ms: Option<f64>,
     /// The growth of the nodes' total disk use. It is measured only for a local cluster.

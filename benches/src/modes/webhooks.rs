@@ -29,7 +29,8 @@ const SLOW_ANSWER: Duration = Duration::from_secs(10);
 const DEAD: usize = 1;
 /// The maximum time to wait for every healthy receiver to receive a message.
 const LATE_MAX: Duration = Duration::from_secs(60);
-/// The increase in p99 latency, in milliseconds, that is tolerated regardless of `--worse`.
+/// An increase in p99 latency of up to this many milliseconds never fails the run, even if it exceeds the `--worse`
+/// factor.
 const WORSE_MS: f64 = 50.0;
 const CALLS_AT_ONCE: usize = 16;
 
@@ -45,7 +46,8 @@ pub(crate) struct WebhooksArgs {
     /// Duration of each of the two phases (baseline, then with faulty receivers)
     #[arg(long = "for", value_name = "TIME", default_value = "20s", value_parser = run::time)]
     length: u64,
-    /// Fail if the healthy receivers' p99 latency exceeds the baseline by more than this factor and by more than 50 ms
+    /// Maximum ratio of the healthy receivers' p99 latency to the baseline. A higher ratio fails the run, unless the
+    /// increase is 50 ms or less
     #[arg(long, value_name = "TIMES", default_value_t = 2.0)]
     worse: f64,
     #[command(flatten)]
@@ -176,7 +178,7 @@ impl Writer {
         self.post(json!({ "body": { "text": text } })).await.map(drop)
     }
 
-    /// Sends messages at `--rate` for the duration of one phase.
+    /// Sends messages at `--rate` for the duration given by `--for`.
     async fn go_on(&mut self, args: &WebhooksArgs) -> Result<()> {
         let (began, length) = (Instant::now(), Duration::from_millis(args.length));
         for number in 0.. {

@@ -18,8 +18,8 @@ pub(crate) fn escaped(text: &str) -> String {
         .replace('"', "&quot;")
 }
 
-/// Returns the start of an HTML report, up to the title, verdict and reasons. The caller closes `main`, `body` and
-/// `html`.
+/// Returns the opening of an HTML report, including the title, the verdict and its reasons. The caller must close the
+/// `main`, `body` and `html` elements.
 pub(crate) fn begin(title: &str, about: &str, verdict: Verdict, reasons: &[String]) -> String {
     let (title, word) = (escaped(title), verdict.word());
     let class = word.to_lowercase();

@@ -93,7 +93,8 @@ pub(super) fn all(report: &Report) -> Result<Vec<Chart>> {
     Ok(pictures)
 }
 
-/// Returns the intervals of the warm-up and the measurement period, excluding the settling time after them.
+/// Returns the reporting intervals to plot: the warm-up and the measurement period. The final wait for outstanding
+/// responses is excluded.
 fn within(report: &Report) -> impl Iterator<Item = &Interval> {
     let until_s = report.warm_up_s + report.length_s;
     report.intervals.iter().filter(move |interval| interval.at_s < until_s)

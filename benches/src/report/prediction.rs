@@ -12,7 +12,8 @@ use serde::{Deserialize, Serialize};
 use crate::scenario::{ArrivalPattern, Scenario};
 use crate::sim::exact::Station;
 
-/// The number of steps into which the measurement period is divided to evaluate a time-varying rate.
+/// The number of time steps in a prediction. The model is evaluated at each step of the measurement period, because the
+/// arrival rate can vary over time.
 const MOMENTS: u32 = 120;
 
 /// The queueing metrics that the Erlang A or Erlang C model predicts for a scenario, aggregated over all tenants.
@@ -38,7 +39,8 @@ pub(crate) struct Prediction {
     pub over_time: Vec<(f64, f64, f64)>,
 }
 
-/// A set of queues in one tenant that are connected by shared agents.
+/// A group of one tenant's queues that share agents, directly or through other queues. The queueing model treats the
+/// group as a single queue.
 struct Pool {
     tenant: usize,
     queues: Vec<usize>,
@@ -92,7 +94,8 @@ impl ModelDistributions<'_> {
         self.customers().map(rate).sum()
     }
 
-    /// Returns the number of conversations that stay open for the whole run and so permanently use agent capacity.
+    /// Returns the number of conversations that stay open for the whole run. The agent capacity that they use is
+    /// unavailable to arriving customers.
     fn held(&self) -> f64 {
         let held = |customers: &crate::scenario::CustomerPlan| match customers.comes {
             ArrivalPattern::Standing { count, .. } => count,
@@ -101,7 +104,7 @@ impl ModelDistributions<'_> {
         self.customers().map(held).sum::<usize>() as f64
     }
 
-    /// Returns the number of arriving customers that the agents can serve at once, excluding the capacity used by
+    /// Returns how many arriving customers the agents can serve at once. This is their total capacity minus the
     /// conversations that stay open for the whole run.
     fn places(&self) -> f64 {
         let all: usize = self.agents().map(|agents| agents.count * agents.concurrency).sum();
@@ -181,8 +184,8 @@ impl ModelDistributions<'_> {
 
 /// Predicts the queueing metrics of `scenario` with its arrival rates multiplied by `scale`.
 ///
-/// Returns `None` if no customers arrive, or if they arrive at a group of queues that has no free agent capacity or no
-/// steady state.
+/// Returns `None` if no customers arrive. Also returns `None` if a queue with arrivals has no free agent capacity or
+/// would grow without bound.
 pub(crate) fn predict(scenario: &Scenario, scale: f64) -> Option<Prediction> {
     let (from_s, length_s) = (scenario.warm_up_ms as f64 / 1e3, scenario.length_ms as f64 / 1e3);
     let target_s = scenario.service_level_ms as f64 / 1e3;

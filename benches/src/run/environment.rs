@@ -14,7 +14,8 @@ fn line_of(file: &str, key: &str) -> Option<String> {
     Some(line.split_once(':')?.1.trim().to_owned())
 }
 
-/// Returns the current Git commit of the harness's source tree, with `-dirty` appended if it has uncommitted changes.
+/// Returns the current Git commit of the `kaiwa-bench` source tree, with `-dirty` appended if it has uncommitted
+/// changes.
 fn commit() -> String {
     let git = |args: &[&str]| {
         let output = Command::new("git")
@@ -31,7 +32,7 @@ fn commit() -> String {
     git(&["describe", "--always", "--dirty", "--abbrev=12"]).unwrap_or_else(|| "unknown".to_owned())
 }
 
-/// Returns the harness's version and build profile, such as `1.2.3 (release)`.
+/// Returns the version and build profile of `kaiwa-bench`, such as `1.2.3 (release)`.
 pub(crate) fn build() -> String {
     let kind = if cfg!(debug_assertions) { "debug" } else { "release" };
     format!("{} ({kind})", env!("CARGO_PKG_VERSION"))

@@ -15,27 +15,28 @@ use tokio::runtime::Handle;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ClientId {
     Agent(usize),
-    /// A customer, identified by conversation number.
+    /// A simulated customer, identified by the number that the run gave to the customer's conversation.
     Customer(u32),
 }
 
-/// The kind of command that a response belongs to.
+/// Identifies the command that a client sent, so the simulation can handle its response.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Purpose {
     Start(u32),
     Message(u32, Side, u32),
     /// A command to close the conversation with this number.
     Close(u32),
-    /// A command whose result needs no further tracking.
+    /// Any other command. The simulation does not need to match its response to a conversation or message.
     Other,
 }
 
-/// A change of conversation state seen in the transcript. It is reported only in distributed runs, where the customer
-/// and the agent may be simulated by different generators.
+/// A transcript entry showing that an agent joined or left, or that the conversation closed. Only distributed runs need
+/// these, because the customer and the agent may be simulated by different processes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Turn {
     Joined,
-    /// An agent left. The flag is `true` for a transfer, which only agents can see.
+    /// An agent left the conversation. The flag is `true` if the reason was a transfer. Only agents' clients can see
+    /// that reason.
     Left(bool),
     Closed,
 }
@@ -43,10 +44,10 @@ pub(crate) enum Turn {
 /// An event observed by a simulated client.
 #[derive(Debug)]
 pub(crate) enum ClientEventKind {
-    /// A message from this run was delivered.
+    /// The client received a message that was sent during this run.
     ///
-    /// `of` is the conversation number, and `number` is the message's number in `stream`. `intended_us` is the intended
-    /// send time, if the text contains it. `at_ms` is the timestamp in the cluster's log.
+    /// `of` is the conversation number, and `number` is the message's position in `stream`. `intended_us` is the
+    /// scheduled send time, if the text contains it. `at_ms` is the time at which the cluster logged the message.
     Message {
         of: u32,
         stream: Stream,
@@ -64,7 +65,7 @@ pub(crate) enum ClientEventKind {
         conversation: ConversationId,
         epoch: Epoch,
     },
-    /// An offer ended without being accepted.
+    /// A conversation that was offered to the agent is no longer on offer, and the agent did not accept it.
     OfferGone {
         conversation: ConversationId,
     },
@@ -86,7 +87,7 @@ pub(crate) enum ClientEventKind {
     WrapUpEnded {
         conversation: ConversationId,
     },
-    /// A snapshot of an agent's conversations, each with its ID, customer number, phase and epoch.
+    /// A snapshot of an agent's conversations, as `(conversation ID, customer number, phase, assignment epoch)` tuples.
     Desk {
         at_ms: u64,
         has: Vec<(ConversationId, u32, Phase, Epoch)>,
@@ -245,7 +246,7 @@ pub(crate) struct EventSender {
     news: Sender<WorldEvent>,
     runtime: Handle,
     pub nonce: u32,
-    /// Whether to report join, leave and close entries from transcripts.
+    /// Whether to emit an event when a transcript shows that an agent joined or left, or that the conversation closed.
     pub turns: bool,
 }
 
@@ -296,8 +297,8 @@ impl EventSender {
         });
     }
 
-    /// Starts a probe timer that reports every 20 ms, so that the runtime's timer lag can be measured. It stops when
-    /// the receiver is dropped.
+    /// Starts a timer that emits an event every 20 ms, to measure how late the async runtime fires timers. The timer
+    /// stops when the event receiver is dropped.
     pub(crate) fn canary(&self) {
         const EVERY: Duration = Duration::from_millis(20);
         let wire = self.clone();
@@ -322,7 +323,7 @@ impl EventSender {
     }
 }
 
-/// Forwards one client's events until the client ends.
+/// Forwards one client's events to the simulation thread until the client shuts down.
 async fn read(mut events: ClientEvents, wire: EventSender, who: ClientId) {
     while let Some(event) = events.recv().await {
         let what = match event {

@@ -28,7 +28,7 @@ const REPEATED_EVERY: Duration = Duration::from_millis(100);
 /// How long a node may take to shut down before it is killed.
 const STOPPED_WITHIN: Duration = Duration::from_secs(10);
 
-/// Describes the durability guarantees of a local cluster, for reports. These guarantees cannot be disabled.
+/// Returns a sentence for reports that describes the durability guarantees of a local cluster with `nodes` nodes.
 fn durability(nodes: u64) -> String {
     let number = if nodes == 3 {
         "three".to_owned()

@@ -43,7 +43,8 @@ pub(crate) struct Fleet {
     pub listen: Option<SocketAddr>,
     /// The scenario path or name to pass to child generators.
     pub scenario: PathBuf,
-    /// The hash of the scenario before command-line overrides are applied.
+    /// The hash of the scenario, without command-line overrides. The coordinator rejects a load generator whose copy of
+    /// the scenario has a different hash.
     pub hash: String,
 }
 

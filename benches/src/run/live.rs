@@ -40,7 +40,7 @@ impl Default for Control {
 
 impl Control {
     /// Requests that no new load be generated after `at_us`, in microseconds since the start of the run. Pass 0 to stop
-    /// now. The run then settles and reports as usual.
+    /// now. The run still waits for outstanding responses and produces a report.
     pub(crate) fn stop_at(&self, at_us: u64) {
         self.stop_at_us.fetch_min(at_us, Ordering::Relaxed);
     }
@@ -72,7 +72,7 @@ pub(crate) struct Generator {
     pub cpu: f64,
     /// The generator's resident memory, in MiB.
     pub mib: f64,
-    /// The delay between the intended and actual times of the generator's actions in the last interval.
+    /// How late the load generator performed its scheduled actions in the last reporting interval.
     pub lag: Option<Summary>,
 }
 
@@ -98,8 +98,8 @@ pub(crate) struct Live {
     pub acknowledged: u64,
     /// Latency summaries for the last interval, indexed by [`Measure`].
     pub last: [Option<Summary>; MEASURES.len()],
-    /// Latency summaries for the measurement period so far, indexed by [`Measure`]. The simulation updates them only if
-    /// `watched` is set.
+    /// Latency summaries for the measurement period so far, indexed by [`Measure`]. They are updated only while the
+    /// full-screen dashboard is active.
     pub so_far: [Option<Summary>; MEASURES.len()],
     /// Whether the full-screen dashboard is active.
     pub watched: bool,
@@ -117,9 +117,10 @@ pub(crate) struct Live {
     pub faults: Faults,
     pub refused: u64,
     pub ticks: u64,
-    /// The arrivals, assignments, sent messages and acknowledged messages of recent intervals, oldest first.
+    /// The counts of customer arrivals, assignments, sent messages and acknowledged messages for each recent reporting
+    /// interval, oldest first.
     pub history: VecDeque<[u64; 4]>,
-    /// CPU usage (cores) and memory (MiB) of each node, followed by those of this process.
+    /// The CPU usage in cores and the memory in MiB of each process. The nodes come first, and this process comes last.
     pub processes: Vec<(f64, f64)>,
     /// Statistics for each generator. Empty unless the run is distributed.
     pub generators: Vec<Generator>,

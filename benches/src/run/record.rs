@@ -1,9 +1,9 @@
 //! Latency histograms and event counts, recorded per interval and for the whole measurement period.
 //!
-//! A latency belongs to the interval in which the operation was *intended* to start. A stall therefore appears in the
-//! interval when it happened, not when the cluster recovered.
+//! A latency sample belongs to the interval in which the operation was *scheduled* to start. A stall therefore shows up
+//! when it happened, not when the cluster recovered.
 //!
-//! Records from several generators are merged by adding their histograms. Percentiles are never averaged.
+//! Records from several load generators are merged by adding their histograms. Percentiles are never averaged.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -14,9 +14,10 @@ use hdrhistogram::Histogram;
 use hdrhistogram::serialization::{Deserializer, Serializer, V2Serializer};
 use serde::{Deserialize, Serialize};
 
-/// The number of recent intervals that still accept late samples. Older intervals are reduced to summaries.
+/// The number of recent reporting intervals that keep a full histogram and can still accept samples. Older intervals
+/// keep only summary statistics.
 const OPEN_INTERVALS: usize = 120;
-/// The maximum number of intervals in a run's schedule. Longer runs use longer intervals.
+/// The maximum number of reporting intervals in a run. A long run uses longer intervals to stay within this limit.
 const INTERVALS_MAX: u64 = 1_800;
 
 /// A latency metric recorded during a load test.
@@ -31,15 +32,16 @@ pub(crate) enum Measure {
     /// The time from a conversation's intended start until an agent receives the offer. Recorded only if an agent was
     /// available and the queue was empty.
     StartOffer,
-    /// The time from the intended acceptance of an offer until the agent receives the assignment.
+    /// The time from when an agent was scheduled to accept an offer until the agent is notified of the assignment.
     OfferAssigned,
     /// The time from a conversation's intended start to its first assignment. Excludes customers who abandoned.
     Wait,
     /// The time from losing a connection to reconnecting.
     Reconnect,
-    /// The delay between the intended and actual times of the generator's actions.
+    /// How late the load generator performed a scheduled action.
     Lag,
-    /// The delay with which timers fire on the generator's Tokio runtime.
+    /// How late a timer fired on the load generator's Tokio runtime. High values mean that the generator is short of
+    /// CPU.
     Runtime,
 }
 
@@ -246,7 +248,8 @@ pub(crate) struct Record {
     closed: usize,
     intervals: Vec<Interval>,
     totals: [u64; COUNTS.len()],
-    /// The serialized histograms of closed intervals. `None` unless this record will be merged with others.
+    /// The serialized histograms of intervals that no longer accept samples. `None` unless this record will be merged
+    /// with those of other load generators.
     packed: Option<Vec<Packed>>,
 }
 
@@ -383,8 +386,8 @@ impl Record {
         self.totals[count as usize]
     }
 
-    /// Returns the summary of `measure` for the interval that contains `at_us`, or `None` if that interval has no
-    /// samples or is too old to still have its histogram.
+    /// Returns the summary of `measure` for the interval that contains `at_us`. Returns `None` if the interval has no
+    /// samples or its histogram has already been discarded.
     pub(crate) fn at(&self, measure: Measure, at_us: u64) -> Option<Summary> {
         let at = ((at_us / self.interval_us) as usize).checked_sub(self.closed)?;
         self.open.get(at)?.histograms[measure as usize].as_ref().map(Into::into)
@@ -404,7 +407,7 @@ impl Record {
         measures.iter().filter_map(packed).collect()
     }
 
-    /// Closes all intervals and serializes the record for the coordinator.
+    /// Finalizes all reporting intervals and serializes the measurements for sending to the coordinator.
     pub(crate) fn pack(mut self) -> PackedRecord {
         while !self.open.is_empty() {
             self.close_first();
@@ -433,7 +436,8 @@ impl Record {
         }
     }
 
-    /// Adds the generators' records to this one, which holds the samples that only the coordinator can derive.
+    /// Adds the load generators' measurements in `parts` to this record. `self` is the coordinator's record, which
+    /// holds the samples that no single generator could compute.
     ///
     /// # Errors
     ///
@@ -496,8 +500,8 @@ impl Record {
             .unwrap_or(0)
     }
 
-    /// Closes the record and returns its intervals, followed by the latency summaries and event totals of the
-    /// measurement period by name.
+    /// Finalizes the record and returns `(intervals, latency summaries, event totals)`. The summaries and totals cover
+    /// the measurement period and are keyed by name.
     pub(crate) fn close(mut self) -> (Vec<Interval>, BTreeMap<String, Summary>, BTreeMap<String, u64>) {
         while !self.open.is_empty() {
             self.close_first();

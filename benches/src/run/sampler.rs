@@ -12,8 +12,8 @@ use super::live::Live;
 use crate::machine::CpuTimes;
 
 const EVERY: Duration = Duration::from_secs(1);
-/// The ratio of the time between metrics scrapes to a scrape's duration. A value of 20 limits scraping to 5% of the
-/// time.
+/// Limits the overhead of scraping the nodes' metrics. The time between scrapes is at least this many times the
+/// duration of the last scrape.
 const SCRAPING_SHARE: u32 = 20;
 const PAGE_KIB: f64 = 4.0;
 

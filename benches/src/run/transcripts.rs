@@ -18,11 +18,13 @@ const PAGE: usize = 500;
 const REPEATED_FOR: Duration = Duration::from_secs(30);
 const REPEATED_EVERY: Duration = Duration::from_millis(200);
 
-/// The sequence numbers at which each message appears in a transcript, keyed by stream and message number.
+/// Maps each test message, identified by its sender's stream and its number, to its sequence numbers in a transcript.
+/// More than one sequence number means that it was stored more than once.
 pub(crate) type MessagePositions = HashMap<(Stream, u32), Vec<u64>>;
 
-/// Sets `on_record` for each lost message, according to whether the transcript contains it exactly once at the
-/// acknowledged position. It is `None` if the transcript cannot be read.
+/// Checks whether each undelivered message in `lost` was nevertheless stored. Sets `on_record` to whether the
+/// transcript contains the message exactly once, at its acknowledged position. If the transcript cannot be read,
+/// `on_record` is `None`.
 ///
 /// # Errors
 ///
@@ -42,8 +44,8 @@ pub(super) async fn look_up(stage: &RunFixture, nonce: u32, lost: &mut [Lost]) -
     Ok(())
 }
 
-/// Reads a conversation's transcript as its customer and returns the positions of this run's messages. The tuple holds
-/// the tenant index, customer number and conversation ID.
+/// Fetches a conversation's transcript using the customer's token, and returns the sequence numbers of the messages
+/// sent during this run. `tenant` is an index into the fixture's tenants, and `customer` is the customer's number.
 ///
 /// # Errors
 ///

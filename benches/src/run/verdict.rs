@@ -8,20 +8,21 @@ use crate::report::{Accounted, Environment, GeneratorReport, Report, Verdict};
 
 /// The largest fraction of commands that may be rejected in a passing run.
 const REFUSED_SHARE_MAX: f64 = 0.001;
-/// The p99 lag that a generator is always allowed, in milliseconds.
+/// A load generator may always run this many milliseconds behind schedule, at p99, without invalidating the run.
 const LATE_MAX_MS: f64 = 5.0;
-/// The allowed p99 generator lag as a fraction of the measured p99 latency. It applies when it exceeds [`LATE_MAX_MS`].
+/// How far a load generator may run behind schedule at p99, as a fraction of the measured p99 latency. The effective
+/// limit is never less than [`LATE_MAX_MS`].
 const LATE_SHARE_MAX: f64 = 0.2;
 /// The CPU utilization above which a machine is considered saturated.
 const FULL: f64 = 0.95;
-/// The largest fraction of a saturated machine's cores that unrelated processes may use in a valid run.
+/// On a saturated machine, the run is invalid if unrelated processes use more than this fraction of the cores.
 const OTHERS_SHARE_MAX: f64 = 0.2;
-/// The largest fraction of the combined CPU time of the generator and the nodes that the generator may use on a
-/// saturated machine.
+/// On a saturated machine, the run is invalid if the load generator's share of CPU time exceeds this fraction. The
+/// share is relative to the generator and the nodes combined.
 const OWN_SHARE_MAX: f64 = 0.5;
 
-/// Returns the reasons why the generator or its machine, rather than the cluster, may have limited the results. An
-/// empty list means that the measurements are valid.
+/// Checks whether the load generator or its machine was the bottleneck instead of the cluster. Returns a description of
+/// each problem, or an empty list if the measurements are valid.
 pub(crate) fn limits(
     lag: Summary,
     runtime: Summary,
@@ -35,7 +36,8 @@ pub(crate) fn limits(
     found
 }
 
-/// Returns the allowed p99 generator lag in milliseconds, given the latency being measured.
+/// Returns how far a load generator may run behind schedule at p99, in milliseconds. The limit grows with the
+/// `measured` latency.
 fn allowed_ms(measured: Summary) -> f64 {
     LATE_MAX_MS.max(LATE_SHARE_MAX * measured.p99_ms)
 }
@@ -64,8 +66,8 @@ fn lateness(who: &str, lag: Summary, runtime: Summary, measured: Summary, droppe
     found
 }
 
-/// Returns the reasons why one generator invalidates a distributed run: lag, dropped arrivals, clock uncertainty or a
-/// saturated machine.
+/// Checks whether one load generator makes a distributed run invalid. Returns a description of each problem: running
+/// behind schedule, skipped customers, poor clock synchronization or a saturated machine.
 fn of_member(generator: &GeneratorReport, measured: Summary) -> Vec<String> {
     let name = format!("generator {}", generator.name);
     let mut found = lateness(&name, generator.lag, generator.runtime, measured, generator.dropped);
@@ -85,7 +87,8 @@ fn of_member(generator: &GeneratorReport, measured: Summary) -> Vec<String> {
     found
 }
 
-/// Returns the reasons why CPU saturation on this machine invalidates the measurements.
+/// Checks whether the load generator or unrelated processes saturated this machine's CPU, which invalidates the
+/// measurements. Returns a description of each problem.
 fn fullness(samples: &[&Sample], cores: f64) -> Vec<String> {
     let mut found = Vec::new();
     let mean =

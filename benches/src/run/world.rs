@@ -2,8 +2,9 @@
 //!
 //! Scheduled tasks run on time even if the cluster is slow. Client events are processed as they arrive.
 //!
-//! In a distributed run, each generator simulates a share of the participants, so it may see only one side of a
-//! conversation. Customers then learn of assignments, transfers and closes from the transcript.
+//! In a distributed run, each load generator simulates only some of the participants, so it may see only one side of a
+//! conversation. A simulated customer then relies on the transcript to learn that the conversation was assigned,
+//! transferred or closed.
 
 mod agents;
 mod customers;
@@ -37,7 +38,7 @@ use schedule::{Layout, Schedule, Share, Times};
 
 /// The maximum number of concurrent customers per generator. Further arrivals are dropped and counted.
 const CUSTOMERS_MAX: usize = 200_000;
-/// How long to wait, before a run starts, for the assignment of the conversations that stay open for the whole run.
+/// The setup timeout for assigning agents to the long-lived conversations, which stay open for the whole run.
 pub(super) const STANDING_WAIT: Duration = Duration::from_secs(180);
 /// The maximum number of lost messages that a report lists individually.
 const LOST_NAMED_MAX: usize = 20;
@@ -56,7 +57,8 @@ pub(super) enum Task {
     Accept(u32, u64),
     HandleOver(u32, u64),
     WrapUpOver(u32, usize, u64),
-    /// Sends the next scheduled message in one of the long-lived conversations of the customer class with this index.
+    /// Sends the next scheduled message in one of a customer group's long-lived conversations. The value is the group's
+    /// index in the scenario.
     Talk(usize),
     Break(usize),
     Back(usize),
@@ -82,7 +84,8 @@ pub(super) struct Conversation {
     class: usize,
     /// The conversation's phase as seen by the customer.
     phase: Phase,
-    /// The conversation's phase as seen by this generator's agents. It differs from `phase` only in a distributed run.
+    /// The conversation's phase as seen by the agents that this process simulates. It can differ from the customer's
+    /// view (`phase`) only in a distributed run.
     at_desk: Phase,
     intended_us: u64,
     id: Option<ConversationId>,
@@ -95,7 +98,8 @@ pub(super) struct Conversation {
     answered: bool,
     abandoned: bool,
     transferred: bool,
-    /// The index of the agent who holds the offer or assignment, and its epoch.
+    /// The index of the agent to whom the conversation is offered or assigned, and the epoch that identifies that offer
+    /// or assignment.
     owner: Option<(usize, Epoch)>,
     /// The time of the latest assignment to one of this generator's agents, in Unix milliseconds as recorded by the
     /// cluster. In a distributed run, earlier messages are excluded from that agent's delivery latency.

@@ -1,4 +1,4 @@
-//! The generator subprocess that opens one share of a connection storm.
+//! The load generator subprocess of `kaiwa-bench connect-storm`. Each subprocess opens a subset of the connections.
 //!
 //! It reads instructions from standard input and responds on standard output, one JSON value per line. It exits when
 //! its input is closed.
@@ -74,7 +74,7 @@ impl ConnectResult {
     }
 }
 
-/// A generator's results at the end of the period in which the connections are held open.
+/// A load generator's results from the idle phase, after it has opened its connections and kept them open for `--hold`.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct HoldResult {
     /// The number of connections that closed prematurely, by reason.
@@ -103,7 +103,8 @@ fn counted(histogram: &Histogram<u64>) -> Vec<(u64, u64)> {
         .collect()
 }
 
-/// Runs this process as a connection storm generator.
+/// Runs this process as a load generator for `connect-storm`, opening the connections that the parent requests on
+/// standard input.
 ///
 /// # Errors
 ///

@@ -6,9 +6,9 @@
 pub(super) struct Overtaken {
     /// The number of conversations that were assigned after a newer one.
     pub all: u64,
-    /// The number of conversations that were assigned after a newer one, with a delay above the configured tolerance.
+    /// The number of conversations that were still waiting more than the tolerated time after a newer one was assigned.
     pub too_long: u64,
-    /// The longest delay from the assignment of a newer conversation to that of an older one, in milliseconds.
+    /// The longest time that a conversation kept waiting after a newer one was assigned, in milliseconds.
     pub most_ms: u64,
 }
 

@@ -11,13 +11,13 @@ use crate::modes::series::{Span, longest_gap_us, median, normal_after_us, owed, 
 
 /// The length of the intervals over which p99 latency is computed, in microseconds.
 const INTERVAL_US: u64 = 100_000;
-/// The minimum period after a fault over which the message backlog is integrated, in microseconds. A short drop in
-/// throughput may not affect p99 latency at all.
+/// The minimum time after a fault during which delayed messages count toward the fault's impact, in microseconds. A
+/// minimum is needed because a brief stall may not affect p99 latency at all.
 const DIP_LEAST_US: u64 = 1_000_000;
 /// How long before a fault the charts start, in microseconds.
 const BEFORE_US: u64 = 2_000_000;
 const AFTER_US: u64 = 10_000_000;
-/// The multiple of the baseline p99 up to which latency counts as normal.
+/// Latency counts as normal while the p99 is at most this many times the p99 before the fault.
 const NORMAL: u64 = 2;
 
 /// The impact of a fault on one shard, in milliseconds.
@@ -25,16 +25,18 @@ const NORMAL: u64 = 2;
 pub(super) struct ShardDip {
     /// The time from the fault to the first acknowledgment of a message sent after it, or `None` if there was none.
     pub next_ack_ms: Option<f64>,
-    /// Like `next_ack_ms`, but only for clients that were connected to the surviving nodes.
+    /// The time from the fault until a newly sent message was acknowledged, for clients connected to the surviving
+    /// nodes. `None` if none was.
     pub others_next_ack_ms: Option<f64>,
-    /// Like `next_ack_ms`, but only for clients that were connected to the failed node.
+    /// The time from the fault until a newly sent message was acknowledged, for clients that were connected to the
+    /// failed node. `None` if none was.
     pub own_next_ack_ms: Option<f64>,
     /// The longest time without an acknowledgment after the fault.
     pub gap_ms: f64,
 }
 
-/// The impact of a fault on all shards that the failed node led. The acknowledgment times and the gap are those of the
-/// slowest shard.
+/// The impact of a fault on all shards that the failed node led. `gap_ms` and the `*next_ack_ms` fields hold the worst
+/// value among those shards.
 #[derive(Clone, Debug, Serialize)]
 pub(super) struct Dip {
     pub node: u64,
@@ -45,13 +47,14 @@ pub(super) struct Dip {
     pub own_next_ack_ms: Option<f64>,
     pub gap_ms: f64,
     pub p99_before_ms: f64,
-    /// The time from the fault until p99 latency stayed normal, or `None` if it had not recovered before the next fault
-    /// was prepared.
+    /// The time from the fault until p99 latency returned to normal and stayed there. `None` if it had not recovered by
+    /// the end of the fault's observation period.
     pub normal_ms: Option<f64>,
-    /// Like `normal_ms`, but only for clients that were connected to the surviving nodes.
+    /// The time from the fault until p99 latency returned to normal for clients connected to the surviving nodes.
+    /// `None` if it did not recover.
     pub others_normal_ms: Option<f64>,
-    /// The backlog of unacknowledged messages above the baseline, integrated from the fault until latency recovered, in
-    /// message-seconds.
+    /// The total extra time that messages spent waiting for acknowledgment because of the fault, in message-seconds. It
+    /// covers the period until latency recovered and excludes the usual waiting time.
     pub dip_message_s: f64,
     /// The time from the fault until the node was running again and had caught up, in seconds.
     pub back_s: f64,
@@ -126,8 +129,8 @@ fn hit(strike: &InjectedFault, said: &MessageTiming) -> bool {
 /// A chart series of `(seconds since the fault, value)` points.
 pub(super) type Curve = Vec<(f64, f64)>;
 
-/// Returns two series in 100 ms intervals around a fault: acknowledgments per second, and p99 latency in milliseconds
-/// by intended send time.
+/// Returns two chart series for the period around a fault, with one point per 100 ms. The first is acknowledgments per
+/// second. The second is p99 latency in milliseconds, grouped by scheduled send time.
 pub(super) fn curves(strike: &InjectedFault, said: &[MessageTiming]) -> (Curve, Curve) {
     let from_us = strike.at_us.saturating_sub(BEFORE_US);
     let until_us = strike.until_us.min(strike.at_us + AFTER_US);

@@ -26,7 +26,8 @@ use crate::run::record::{Summary, histogram, took};
 /// The maximum time to wait for outstanding messages after the last one is sent.
 const SETTLING: Duration = Duration::from_secs(30);
 
-/// The parameters of the generated traffic: its rate, seed, message size and sending sides.
+/// The parameters of the generated traffic: the message rate, the random seed, the message size, and whether customers,
+/// agents or both send.
 #[derive(Clone, Debug)]
 pub(crate) struct Script {
     rate: f64,
@@ -108,10 +109,10 @@ pub(crate) struct TrafficResult {
     pub ended: BTreeMap<String, u64>,
     /// The delay from the intended to the actual send time, in microseconds.
     pub lag: Histogram<u64>,
-    /// The lateness of the async runtime's timers, in microseconds.
+    /// How late the async runtime's timers fired, in microseconds. High values indicate an overloaded load generator.
     pub late: Histogram<u64>,
     pub listeners: Vec<Listener>,
-    /// The latency from the intended send time to receipt by each listener, in microseconds.
+    /// The latency from a message's scheduled send time until each observing supervisor received it, in microseconds.
     pub listened: Histogram<u64>,
 }
 
@@ -196,7 +197,8 @@ struct TrafficGenerator {
     crowd: Population,
     rng: ChaCha8Rng,
     next_us: u64,
-    /// The indexes into `said` of the sent messages, by conversation and side.
+    /// The sent messages of each conversation, as indexes into `TrafficResult::said`. The customer and the agent have
+    /// separate lists.
     numbers: Vec<[Vec<u32>; 2]>,
     talked: TrafficResult,
     unanswered: u64,

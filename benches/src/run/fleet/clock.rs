@@ -1,6 +1,6 @@
-//! Estimates the offset between a generator's clock and the coordinator's.
+//! Estimates the offset between a load generator's clock and the coordinator's by exchanging pings.
 //!
-//! As in NTP (Mills 1991), the estimate comes from the exchange with the shortest round trip.
+//! As in NTP (Mills 1991), the estimate comes from the ping with the shortest round trip.
 
 use std::time::{Duration, Instant};
 
@@ -52,7 +52,7 @@ pub(super) struct Exchange {
     pub received_us: u64,
 }
 
-/// Returns the clock offset from the exchange with the shortest round trip, or `None` if there are no exchanges.
+/// Estimates the clock offset from the ping with the shortest round trip. Returns `None` if `exchanges` is empty.
 pub(super) fn found(exchanges: &[Exchange]) -> Option<ClockOffset> {
     let of = |e: &Exchange| {
         let (there, back) = (

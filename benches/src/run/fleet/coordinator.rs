@@ -32,14 +32,15 @@ use crate::scenario::Scenario;
 const COME_WITHIN: Duration = Duration::from_secs(300);
 /// The delay between the last generator becoming ready and the start of the run.
 const AHEAD: Duration = Duration::from_secs(1);
-/// How far in advance an early stop is announced, in microseconds, so that all generators stop at the same time.
+/// How far in the future an early stop is scheduled, in microseconds. The delay lets every load generator receive the
+/// request and stop at the same time.
 const STOP_AHEAD_US: u64 = 400_000;
-/// The pause between requests for the generators' delivery ledgers.
+/// The interval between requests for the load generators' records of sent and received messages at the end of a run.
 const ASK_EVERY: Duration = Duration::from_millis(500);
-/// How long generators may take to send their delivery ledgers or final results.
+/// The timeout for load generators to send their message delivery records or final results.
 const HANDED_OVER_WITHIN: Duration = Duration::from_secs(120);
-/// The extra time that the coordinator allows, beyond the scenario's wait for outstanding responses, for generators to
-/// report that they have finished waiting.
+/// Extra time for load generators to report that they are done, on top of the scenario's `settle` timeout for
+/// outstanding responses.
 const GRACE: Duration = Duration::from_secs(30);
 
 /// The coordinator's state for one connected generator.
@@ -51,8 +52,8 @@ struct Member {
     ready: bool,
     drift_us: i64,
     heard: Instant,
-    /// The sum of the generator's CPU samples, the sum of its machine's CPU samples (both in cores), and the number of
-    /// samples. Excludes the warm-up.
+    /// Running totals for computing mean CPU usage, as `(generator cores, machine cores, sample count)`. The warm-up is
+    /// excluded.
     cpu: (f64, f64, u32),
     mib: f64,
     outcome: Option<Outcome>,
@@ -60,7 +61,8 @@ struct Member {
 
 type Connection = (Frames<OwnedReadHalf>, OwnedWriteHalf);
 
-/// A conversation's merged delivery ledger and the number of generators that contributed to it.
+/// A conversation's record of sent and received messages, merged from all load generators, and the number of generators
+/// that contributed.
 #[derive(Default)]
 struct TrackedConversation {
     account: DeliveryLedger,
@@ -75,7 +77,8 @@ enum GeneratorEvent {
 /// The controller of a distributed run. It owns the generators' connections and any child generator processes.
 pub(crate) struct Coordinator {
     fleet: Fleet,
-    /// The listener for generators. It moves to a background task once all of them have connected.
+    /// The TCP listener that accepts connections from load generators. It moves to a background task once all of them
+    /// have connected.
     listener: Option<TcpListener>,
     address: SocketAddr,
     children: Vec<(String, Child)>,
@@ -369,8 +372,8 @@ impl Coordinator {
         }
     }
 
-    /// Returns the next frame for the caller to handle, with the sender's index. Returns `None` if the event was
-    /// handled internally or none arrived within 100 ms.
+    /// Waits up to 100 ms for a frame from any load generator, and returns it with that generator's index. Returns
+    /// `None` if nothing arrived or the coordinator handled the frame itself.
     async fn next(&mut self) -> Result<Option<(usize, FromGenerator)>> {
         const MOMENT: Duration = Duration::from_millis(100);
         let heard = tokio::time::timeout(MOMENT, self.heard.recv()).await;
@@ -389,7 +392,8 @@ impl Coordinator {
         }
     }
 
-    /// Returns the comma-separated names of the generators whose index does not satisfy the predicate `is`.
+    /// Returns the comma-separated names of the load generators for which `is(index)` is false. Timeout errors use this
+    /// to list the generators that have not responded.
     fn without(&self, is: impl Fn(usize) -> bool) -> String {
         let names = self.members.iter().enumerate().filter(|(number, _)| !is(*number));
         names
@@ -422,8 +426,8 @@ impl Coordinator {
         Ok(())
     }
 
-    /// Starts all generators, tracks their progress in `live` and returns their merged results. `plans` holds each
-    /// tenant's index in `Scenario::tenants`.
+    /// Tells all load generators to start, tracks their progress in `live` and returns their merged results. `plans`
+    /// maps each created tenant to the index of its definition in `Scenario::tenants`.
     ///
     /// # Errors
     ///
@@ -517,8 +521,9 @@ impl Coordinator {
         together.tick(number, tick, &mut live);
     }
 
-    /// Collects and merges the generators' delivery ledgers. Repeats while any message is missing, because it may still
-    /// be in flight, until the deadline `patience`.
+    /// Collects every load generator's record of sent and received messages, and merges the records by conversation. A
+    /// missing message may still be in flight, so this retries until none are missing or the deadline `patience`
+    /// passes.
     async fn accounts(&mut self, patience: Instant, control: &Control) -> Result<HashMap<u32, TrackedConversation>> {
         loop {
             self.broadcast(|| ToGenerator::Account)?;

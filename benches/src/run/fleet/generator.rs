@@ -40,7 +40,8 @@ pub(crate) struct GenerateArgs {
     /// Address that `kaiwa-bench coordinate` listens on
     #[arg(long, value_name = "ADDRESS")]
     coordinator: SocketAddr,
-    /// Local copy of the coordinator's scenario file. Required only if the scenario refers to trace files
+    /// Local copy of the coordinator's scenario file. Required only if the scenario reads customer arrivals from trace
+    /// files
     #[arg(long, value_name = "FILE")]
     scenario: Option<PathBuf>,
     /// Name of this generator in the report. Defaults to the host name and process ID
@@ -318,7 +319,7 @@ impl ResourceMonitor {
         self.last = Some((now, times));
     }
 
-    /// Returns a progress report if an interval has completed or a heartbeat is due.
+    /// Returns a progress report for the coordinator if a reporting interval has ended or a heartbeat is due.
     fn tick(&mut self, live: &Mutex<Live>) -> Option<Tick> {
         self.look();
         let live = live.lock().expect("the live statistics lock is not poisoned");

@@ -22,10 +22,11 @@ pub(crate) struct Merged {
     pub tally: RunCounters,
 }
 
-/// Merges the generators' results.
+/// Merges the results of all load generators into those of a single run.
 ///
-/// `accounts` yields one delivery ledger per conversation, already merged across generators. `plans` holds each
-/// tenant's index in `Scenario::tenants`. `cut_us` is the time at which the run was stopped early, if it was.
+/// `accounts` yields each conversation's record of sent and received messages, already merged across generators.
+/// `plans` maps each created tenant to the index of its definition in `Scenario::tenants`. `cut_us` is the stop time if
+/// the run was stopped early.
 ///
 /// # Errors
 ///

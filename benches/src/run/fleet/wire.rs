@@ -25,7 +25,7 @@ const FRAME_MAX_BYTES: usize = 256 << 20;
 pub(super) const GREETING_WITHIN: Duration = Duration::from_secs(10);
 /// How long a peer may be silent before the run fails. Both sides send a frame about once per second.
 pub(super) const SILENCE_MAX: Duration = Duration::from_secs(20);
-/// The maximum number of delivery ledgers in one frame.
+/// The maximum number of conversations whose message delivery records are sent in one frame.
 pub(super) const ACCOUNTS_AT_ONCE: usize = 2_000;
 
 /// The first frame from a generator, which identifies it to the coordinator.
@@ -63,7 +63,8 @@ pub(crate) struct Welcome {
 /// A generator's progress report, with the statistics of its last interval and its resource usage.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(super) struct Tick {
-    /// The number of completed intervals. A report that repeats the previous number is only a heartbeat.
+    /// The number of reporting intervals completed so far. If it has not changed since the previous report, this report
+    /// is only a heartbeat.
     pub ticks: u64,
     pub at_s: f64,
     pub interval_s: f64,
@@ -96,7 +97,8 @@ pub(super) struct Outcome {
 pub(super) struct ClockOffset {
     /// The value to add to the generator's clock to get the coordinator's time, in microseconds.
     pub offset_us: i64,
-    /// The shortest round-trip time observed, in microseconds. The offset is accurate to half of it.
+    /// The shortest round-trip time of a ping to the coordinator, in microseconds. The error in `offset_us` is at most
+    /// half of this.
     pub round_trip_us: u64,
 }
 

@@ -114,7 +114,7 @@ pub(crate) struct CustomerPlan {
     pub reconnect_every: Option<Distribution>,
 }
 
-/// The way in which a group of customers enters a run.
+/// How a group of simulated customers joins a run: gradually, or all before it starts.
 #[derive(Clone, Debug)]
 pub(crate) enum ArrivalPattern {
     /// Customers arrive over time, and each has one conversation that ends.

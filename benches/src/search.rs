@@ -1,13 +1,14 @@
-//! Searches for the highest rate that meets a limit. The rate increases in steps until a run fails, is narrowed down by
-//! bisection, and is then confirmed by repeated runs.
+//! Finds the highest load that the cluster can sustain within a given limit. The search raises the rate until a run
+//! fails, bisects the last interval, and confirms the result with repeated runs.
 
 /// The factor by which the rate increases until a run fails.
 const STEP: f64 = 1.5;
-/// The ratio of the failing to the passing rate at which bisection stops.
+/// The precision of the search. Bisection stops once the lowest failing rate divided by the highest passing rate is at
+/// most this value.
 const CLOSE_ENOUGH: f64 = 1.1;
 /// The number of additional consecutive passing runs needed to confirm a rate.
 const CONFIRMATIONS: u32 = 2;
-/// The rate below which the search gives up.
+/// The lowest rate to try. If the search would go lower, it ends without a result.
 const RATE_MIN: f64 = 1.0;
 
 /// The state of a search for the highest rate that meets a limit.
@@ -19,7 +20,7 @@ pub(crate) struct Search {
     good: Option<f64>,
     /// The lowest rate that violated the limit.
     bad: Option<f64>,
-    /// The number of additional passing runs at `good`.
+    /// The number of repeat runs that have passed at the rate `good`, not counting the first.
     confirmed: u32,
 }
 

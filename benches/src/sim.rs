@@ -34,7 +34,8 @@ pub(crate) struct SimArgs {
 /// The run length and output options shared by all simulation models.
 #[derive(Debug, Args)]
 struct SimOptions {
-    /// Number of measured arrivals per case, such as `1e6`. A warm-up of 2% more arrivals precedes them
+    /// Number of customer arrivals to measure per case, such as `1e6`. An additional 2% are simulated first as a
+    /// warm-up
     #[arg(long, global = true, value_parser = whole_number, default_value = "1e6")]
     arrivals: u64,
     /// Number of batches used to compute confidence intervals
@@ -53,18 +54,21 @@ struct SimOptions {
 
 #[derive(Debug, Subcommand)]
 enum SimCommand {
-    /// Simulate one customer class: Erlang C, or Erlang A (with abandonment) if --theta is set
+    /// Simulate a single queue and compare it with the Erlang C formula, or with Erlang A (customers may abandon) if
+    /// --theta is set
     Erlang {
         #[command(flatten)]
         rates: RateArgs,
         /// Arrival rate, in customers per unit of time
         #[arg(long)]
         lambda: f64,
-        /// Wait time threshold for the service level, in units of time
+        /// Target wait time, in the same time unit as the rates. The service level is the fraction of customers
+        /// answered within it
         #[arg(long, default_value_t = 0.5)]
         target: f64,
     },
-    /// Simulate the V model: several customer classes served in strict priority order
+    /// Simulate several customer classes that share the same agents and are served in strict priority order (the V
+    /// model)
     Priorities {
         #[command(flatten)]
         rates: RateArgs,
@@ -72,8 +76,8 @@ enum SimCommand {
         #[arg(long, num_args = 1.., required = true, value_delimiter = ',')]
         lambda: Vec<f64>,
     },
-    /// Simulate the N model: dedicated agents serve only class 1 and are tried first, and flexible agents serve both
-    /// classes but prefer class 2
+    /// Simulate two customer classes and two agent groups (the N model). Dedicated agents serve only class 1 and are
+    /// tried first. Flexible agents serve both classes but prefer class 2
     NModel {
         #[command(flatten)]
         rates: RateArgs,
@@ -84,7 +88,8 @@ enum SimCommand {
         #[arg(long)]
         dedicated: u32,
     },
-    /// Simulate the V model with two queues and fixed-queue-ratio routing. Ties go to the first queue
+    /// Simulate two queues that share the same agents, with routing that keeps their lengths in a fixed ratio. Ties go
+    /// to the first queue
     Ratio {
         #[command(flatten)]
         rates: RateArgs,
@@ -116,7 +121,7 @@ enum SimCommand {
 
 #[derive(Clone, Copy, Debug, Args)]
 struct RateArgs {
-    /// Service rate per agent slot, which is the reciprocal of the mean handle time
+    /// Rate at which a single conversation completes (1 / mean handle time)
     #[arg(long, default_value_t = 1.0)]
     mu: f64,
     /// Abandonment rate per waiting customer, which is the reciprocal of the mean patience. 0 disables abandonment

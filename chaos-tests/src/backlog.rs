@@ -1,8 +1,9 @@
-//! A workload of customers who write while no agent is available, and of replies that cannot be sent. It tests that
-//! every message reaches an agent (invariant P) and that every reply is delivered or shown as failed (invariant Q).
+//! A workload in which customers write while no agent is available, and some replies cannot be delivered. It checks
+//! that every message reaches an agent (invariant P), and that every reply is delivered or marked as failed (invariant
+//! Q).
 //!
-//! It runs in the messaging provider's tenant, which has no agent while faults are injected. An agent is added after
-//! the last fault, and every message that was accepted in the meantime must reach that agent's client.
+//! It uses the tenant of the simulated messaging provider, which has no agent while faults are injected. An agent is
+//! added after the last fault and must receive every message accepted in the meantime.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -26,8 +27,8 @@ use crate::world::SUPERVISOR;
 
 const AGENT: &str = "late";
 const ARRIVAL_INTERVAL: Duration = Duration::from_millis(700);
-/// The maximum number of conversations in the backlog. It stays within the agent's capacity and the number of
-/// conversations that one WebSocket may follow.
+/// The maximum number of conversations that this workload starts. All of them must fit within one agent's capacity and
+/// one WebSocket's subscription limit.
 const ARRIVALS_MAX: usize = 90;
 
 /// Returns the tenant's queues, rules and calendar in the tenant file format. If `staffed` is false, no agent serves
@@ -89,15 +90,15 @@ enum Arrival {
     PostsOnce,
     /// A visitor writes and ends the conversation.
     Ends,
-    /// A visitor writes to a queue whose rule closes the conversation.
+    /// A visitor writes to a queue that has a routing rule to close the conversation automatically.
     MeetsClosingRule,
     /// The provider forwards a message for a queue that is outside its business hours.
     AfterHours,
-    /// The provider forwards a message from a customer, and rejects all replies to that customer.
+    /// A customer writes through the messaging provider, which then rejects all replies to that customer.
     Blocked,
-    /// The provider forwards a message through an account that is deleted before the agent replies.
+    /// A customer writes through a messaging provider account that is deleted before the agent replies.
     RetiredAccount,
-    /// The supervisor starts a conversation with a customer who has no address.
+    /// The supervisor starts an outbound conversation with a customer who has no delivery address.
     NoRoute,
 }
 
@@ -191,8 +192,8 @@ impl Arrivals {
         Ok(())
     }
 
-    /// Starts a conversation with a customer who has no address. The cluster may reject it. If it accepts the message,
-    /// it must mark it as failed.
+    /// Has the supervisor send a message to a customer who has no delivery address. The cluster must either reject the
+    /// message or later mark it as failed.
     async fn without_route(&mut self, name: String, number: usize) -> Result<()> {
         let text = format!("the supervisor writes to {name}, who has no address");
         let to = json!({ "account": provider::ACCOUNTS[0] });
@@ -270,9 +271,10 @@ impl Backlog {
         })
     }
 
-    /// Stops starting conversations, awaits `staff` (which adds an agent to the tenant) and signs in that agent, who
-    /// accepts and answers every conversation. Once the agent has every message, the chat visitors reconnect to read
-    /// their replies.
+    /// Ends the workload by having an agent answer the whole backlog.
+    ///
+    /// Stops starting conversations and awaits `staff`, which adds an agent to the tenant. That agent signs in and
+    /// answers every conversation. Once the agent has every message, the chat visitors reconnect to read their replies.
     ///
     /// # Errors
     /// Returns an error if `staff` fails, or if the last conversation or the agent's sign-in does not complete in time.

@@ -43,10 +43,11 @@ pub struct ClientLog {
     /// The offers that agents received, by agent name, conversation and assignment epoch. Parallel offers to several
     /// agents share an epoch.
     pub offers: BTreeMap<(String, ConversationId, Epoch), OfferNote>,
-    /// The conversations whose customer disconnected permanently, and may therefore have received only a prefix of the
+    /// The conversations whose customer disconnected permanently. These customers may have missed the end of the
     /// transcript.
     pub gone: BTreeSet<ConversationId>,
-    /// The conversations and epochs that each agent's client believes are assigned to it, by agent name.
+    /// Each agent's assigned conversations and their assignment epochs, as seen by the agent's client. Keyed by agent
+    /// name.
     pub owned: BTreeMap<String, BTreeMap<ConversationId, Epoch>>,
     /// Descriptions of the gaps that clients detected in a transcript. A gap is a server bug, even though the client
     /// recovers from it.
@@ -54,18 +55,20 @@ pub struct ClientLog {
     /// Descriptions of events that no client should receive: duplicate offer notifications and permanently rejected
     /// connections.
     pub muddles: Vec<String>,
-    /// The time of the latest acknowledgment, or of the latest call to [`ClientLog::watch_pause`] if that is later.
+    /// The start of the current wait for an acknowledgment. It is reset by each acknowledgment and by
+    /// [`ClientLog::watch_pause`].
     pub last_acknowledged: Option<Instant>,
     /// The longest time without an acknowledgment since the last call to [`ClientLog::watch_pause`].
     pub longest_pause: Duration,
-    /// The longest time between two acknowledgments in the whole run, including stalls that no fault caused.
+    /// The longest interval between two acknowledgments in the whole run, whether or not an injected fault caused it.
     pub longest_outage: Duration,
     pub(crate) previous_acknowledgement: Option<Instant>,
-    /// The number of wrap-up periods that have ended.
+    /// The number of times an agent finished wrap-up, the period of follow-up work after a conversation.
     pub wrap_ups: u64,
     /// The conversations that are still in wrap-up, by agent name.
     pub wrapping_up: BTreeMap<String, BTreeSet<ConversationId>>,
-    /// The peak number of open offers plus assigned conversations that each agent's client observed, by agent name.
+    /// The highest load that each agent's client saw, by agent name. The load is the number of open offers plus
+    /// assigned conversations.
     pub highest_loads: BTreeMap<String, usize>,
     pub(crate) open_offers: BTreeMap<String, BTreeSet<(ConversationId, Epoch)>>,
     /// The history of client operations, for the linearizability check.
@@ -76,7 +79,7 @@ pub struct ClientLog {
 }
 
 impl ClientLog {
-    /// Restarts the measurement of the longest time without an acknowledgment.
+    /// Resets `longest_pause`, so that it measures the longest wait for an acknowledgment from now on.
     pub fn watch_pause(&mut self) {
         self.last_acknowledged = Some(Instant::now());
         self.longest_pause = Duration::ZERO;

@@ -39,13 +39,13 @@ pub struct Pace {
     pub between: Duration,
     /// The number of clients that continuously read conversations and agents over REST.
     pub readers: usize,
-    /// How often customers send a message over REST instead of their WebSocket. A value of `n` selects one in `n`
-    /// messages, and 0 disables REST. REST requests are not retried after a timeout.
+    /// How often customers send a message over REST instead of their WebSocket: one message in this many. 0 disables
+    /// REST messages. REST requests are not retried after a timeout.
     pub rest_one_in: u64,
 }
 
 impl Pace {
-    /// WebSocket chat traffic only, without readers or REST messages.
+    /// A traffic mix with only WebSocket chats, and no REST reads or REST messages.
     const CHAT: Self = Self {
         between: Duration::from_millis(700),
         readers: 0,
@@ -54,7 +54,7 @@ impl Pace {
 }
 
 impl Default for Pace {
-    /// Returns a mix of WebSocket chats, readers and REST messages.
+    /// Returns a traffic mix of WebSocket chats, REST reads and messages sent over REST.
     fn default() -> Self {
         Self {
             between: Duration::from_millis(700),
@@ -64,7 +64,8 @@ impl Default for Pace {
     }
 }
 
-/// The simulated customers, agents and readers of a run. Dropping this value disconnects them.
+/// The simulated clients of a chaos test: customers, agents and read-only REST clients. Dropping this value disconnects
+/// them.
 pub struct Clients {
     /// The record of everything that the clients sent and received.
     pub client_log: SharedClientLog,
@@ -208,8 +209,8 @@ impl Clients {
         tokio::time::timeout(within, settled).await.is_ok()
     }
 
-    /// Signs every agent in again. This is needed after a long outage, because the cluster signs out agents whose
-    /// presence lease has expired.
+    /// Signs every agent in again. This is needed after a long outage, because the cluster signs out agents who stay
+    /// disconnected for too long.
     pub fn sign_agents_in(&self) {
         for (agent, client) in self.connected_agents() {
             tokio::spawn(record(sign_in(&self.recorder, agent), client.sign_in()));
@@ -299,7 +300,8 @@ impl Drop for Clients {
     }
 }
 
-/// Signs an agent out and in again, and records both operations.
+/// Signs an agent out and back in without waiting for the responses. Both operations are recorded for the
+/// linearizability check.
 fn come_and_go(recorder: &Recorder, client: &Client, agent: &str) {
     let name = Name::from(agent);
     tokio::spawn(record(sign_out(recorder, name.clone()), client.sign_out()));
@@ -315,7 +317,8 @@ fn sign_in(recorder: &Recorder, agent: Name) -> Pending {
     recorder.call(agent.clone(), Input::SignIn { agent, presence })
 }
 
-/// Agent IDs by agent name. Histories refer to agents by ID, as the API does.
+/// A shared map from agent names to IDs. It is needed because recorded operations identify agents by ID, as the API
+/// does.
 type Subjects = Arc<Mutex<BTreeMap<String, String>>>;
 
 /// Sends a request to the first node that accepts a connection. Returns `None` if no node does, in which case nothing
@@ -347,7 +350,8 @@ pub(crate) async fn note(client_log: &SharedClientLog, text: String, conversatio
     client_log.lock().await.answered(text, conversation, answer);
 }
 
-/// Waits for the response to a command and records it in the history. Without a response, the outcome stays unknown.
+/// Waits for the response to a command and records it for the linearizability check. If no response arrives, the
+/// recorded outcome remains unknown.
 async fn record(pending: Pending, ack: PendingAck) -> Result<Ack, ClientError> {
     let result = ack.await;
     match &result {

@@ -1,8 +1,8 @@
-//! A record of the acknowledged messages and replies, and of which ones reached their recipient. It is used to check
-//! that none was silently dropped (invariants P and Q).
+//! Tracks which acknowledged messages and replies reached their recipients, to check that none was silently dropped
+//! (invariants P and Q).
 //!
-//! It contains only acknowledgments, frames that clients received and requests that the messaging provider accepted.
-//! Nothing is read from the nodes' state. Messages are identified by their text, which is unique within a run.
+//! It uses only what is visible outside the cluster: acknowledgments, frames that clients received and requests that
+//! the messaging provider accepted. Messages are identified by their text, which is unique within a run.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -26,7 +26,8 @@ pub struct Deliveries {
     pub messages: BTreeMap<String, Option<Position>>,
     /// The texts of the messages that an agent's client received.
     pub shown: BTreeSet<String>,
-    /// The transcript positions at which a conversation was ended by its customer or by the tenant's escalation rule.
+    /// The positions of the transcript entries that mark a deliberate close, by the customer or by the tenant's
+    /// escalation rule.
     pub ended: BTreeSet<Position>,
     /// The transcript positions of the acknowledged replies from agents and supervisors, by text.
     pub replies: BTreeMap<String, Position>,
@@ -48,9 +49,9 @@ impl Deliveries {
         self.observer_received(entry);
     }
 
-    /// Records a transcript entry that a supervisor received by following a conversation. Only delivery failures and
-    /// the escalation rule's closing message are recorded. A customer message does not count as shown to an agent,
-    /// because routing did not deliver it.
+    /// Records a transcript entry that a supervisor received while monitoring a conversation. Only delivery failures
+    /// and the escalation rule's closing message are recorded. Customer messages are ignored, because they count as
+    /// delivered only when routed to an agent.
     pub fn observer_received(&mut self, entry: &TranscriptEntry) {
         match &entry.content {
             EntryContent::Undelivered { of, .. } => {

@@ -1,7 +1,7 @@
-//! The faults that can be injected into a cluster, with one module per family.
+//! The faults that can be injected into a cluster, with one module per category.
 //!
-//! A fault is injected, stays active for a while, and is then healed. Healing reports the fault's effect, because a
-//! fault that affected nothing has tested nothing.
+//! A fault is injected, stays active for a while, and is then healed. Healing reports what the fault affected, so that
+//! a fault with no effect is not mistaken for a successful test.
 
 use anyhow::Result;
 use async_trait::async_trait;
@@ -41,7 +41,7 @@ pub struct FaultEffect {
     /// The number of items that the fault affected, such as processes, packets or system calls. It is 0 if the fault
     /// had no effect.
     pub count: u64,
-    /// The text that follows the count in the fault log, such as `packets dropped`.
+    /// A description of what `count` counts, such as `packets dropped`. The fault log prints it after the number.
     pub what: String,
 }
 

@@ -1,5 +1,5 @@
-//! A test tenant with a separate queue and separate agents for each timed or multiparty routing feature, so that the
-//! cases in [`crate::situations`] can run concurrently without interfering.
+//! A test tenant for the routing features that involve timers or several participants. Each feature has its own queue
+//! and agents, so the cases in [`crate::situations`] can run concurrently without interfering.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -18,12 +18,12 @@ use crate::rest::Rest;
 use crate::scripted::{ArrivalOptions, ScriptedAgent, Visitor, WAIT_TIMEOUT, until};
 use crate::world::World;
 
-/// The time from the start of a routing test case to its first deadline, in milliseconds.
+/// The delay of the first timer in a routing test case, in milliseconds from the start of the case.
 pub const STEP_MS: u64 = 10_000;
-/// The time from the start of a routing test case to its second deadline, in milliseconds.
+/// The delay of the second timer in a routing test case, in milliseconds from the start of the case.
 pub const SECOND_STEP_MS: u64 = 11_000;
-/// How late a timer may fire, in milliseconds. It is measured from the first command that the cluster accepts after the
-/// timer's deadline.
+/// How late a timer may fire, in milliseconds. To allow for outages, lateness is measured from the first command that
+/// the cluster accepts after the deadline.
 pub const GRACE_MS: u64 = 2_000;
 
 /// The tenant's skills and queues. The durations match [`STEP_MS`] and [`SECOND_STEP_MS`].
@@ -383,12 +383,12 @@ impl Fixture {
         Ok((one.at_ms, one.content.clone()))
     }
 
-    /// Checks that an action that was due at `due_ms` and performed at `at_ms` was on time, allowing for a cluster
-    /// outage. `what` names the action in error messages.
+    /// Checks that a timed action, due at `due_ms`, happened on time at `at_ms`. If the cluster was down at `due_ms`,
+    /// lateness is measured from when it next accepted a command. `what` names the action in error messages.
     ///
     /// # Errors
-    /// Returns an error if the action was early, or if it came more than [`GRACE_MS`] after the first command that the
-    /// cluster accepted from `due_ms` on. Also fails if the cluster accepts no such command within [`WAIT_TIMEOUT`].
+    /// Returns an error if the action was early or more than [`GRACE_MS`] late, or if the cluster does not accept a
+    /// command within [`WAIT_TIMEOUT`].
     pub async fn in_time(&self, what: &str, due_ms: Millis, at_ms: Millis) -> Result<()> {
         ensure!(
             at_ms >= due_ms,
@@ -404,10 +404,8 @@ impl Fixture {
         Ok(())
     }
 
-    /// Fetches a conversation's routing explanation, which must also be available after a failover.
-    ///
-    /// # Errors
-    /// Returns an error if the request fails or the explanation has no summary.
+    /// Fetches the server's explanation of how a conversation was routed. Tests use it to check that the explanation
+    /// survives a failover.
     pub async fn why(&self, of: ConversationId) -> Result<Value> {
         let why = self.rest.get(&format!("/v1/conversations/{of}/explanation")).await?;
         ensure!(

@@ -54,7 +54,7 @@ pub struct Operation<I = Input, O = Output> {
 }
 
 impl<I, O> Operation<I, O> {
-    /// Returns the latest time at which the operation can have taken effect, or `None` if there is no bound because its
+    /// Returns the time by which the operation must have taken effect, which is when it returned. Returns `None` if its
     /// outcome or return time is unknown.
     pub fn ends(&self) -> Option<Duration> {
         match self.outcome {

@@ -4,9 +4,9 @@
 //! Each check inspects the [`Evidence`] of a run and reports how many items it examined. An invariant that a scenario
 //! does not exercise is *not applicable*.
 //!
-//! Properties that can be checked on a single state (parts of C, D, E, H, I, J and L) are in `routing::invariants`. The
-//! simulation checks them after every command, and running leaders sample them. Violations that a run's nodes report
-//! are part of the evidence.
+//! Properties that depend only on the current routing state (parts of C, D, E, H, I, J and L) are in
+//! `routing::invariants`. The simulation checks them after every command, and shard leaders check them periodically at
+//! run time. Violations that the nodes report are included in the evidence.
 
 use std::collections::BTreeMap;
 
@@ -46,7 +46,7 @@ pub struct Invariant {
     check: fn(&Evidence) -> Result<Coverage>,
 }
 
-/// How much data was checked for an invariant that was not violated.
+/// How thoroughly a run tested an invariant that was not violated.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Coverage {
     /// The invariant was checked against this many items, such as messages, operations or samples.
@@ -160,8 +160,8 @@ fn messages(transcripts: &BTreeMap<ConversationId, Transcript>, include: fn(&Lin
     messages
 }
 
-/// Converts the findings of an end-of-run check into an invariant result. If `found` is `None`, the invariant is not
-/// applicable, and `of` names the unused feature in the reason.
+/// Fails with the first problem in `found`, or returns the number of items checked. `None` means that the run did not
+/// use the feature named by `of`, so the invariant is not applicable.
 fn none_wrong(found: Option<&Found>, of: &str) -> Result<Coverage> {
     match found {
         None => Ok(Coverage::NotApplicable(format!("the run uses no {of}"))),

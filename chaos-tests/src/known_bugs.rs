@@ -1,8 +1,8 @@
-//! Known bugs that failpoints can inject into real nodes, to prove that the chaos suite detects them.
+//! Deliberate bugs that failpoints can enable in real nodes, to prove that the chaos suite detects them.
 //!
 //! The simulations (`routing/tests/known_bugs.rs` and `cluster/tests/known_bugs.rs`) cover more bugs and run faster.
-//! Some bugs can be detected only there. For example, a correct queue manager never overloads an agent, which hides a
-//! missing capacity check in the state machine.
+//! Some bugs can be detected only there. For example, a missing capacity check in the state machine has no effect on
+//! real nodes, because the queue manager never overloads an agent.
 
 use crate::invariants::{NOTHING_TO_CHECK, OUT_OF_BUDGET};
 

@@ -19,17 +19,19 @@ use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, ensure};
 
-/// The environment variable that holds the ID of the outer network namespace. A process is inside a lab if its own
-/// namespace differs.
+/// The environment variable used to detect whether a process runs inside the test sandbox. It holds the ID of the
+/// original network namespace, which differs from the sandbox's.
 const MARKER: &str = "KAIWA_LAB";
 
 const NAMESPACES: [&str; 6] = ["--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"];
 
-/// The shell script that runs as PID 1 of the lab.
+/// The shell script that runs as PID 1 of the test sandbox.
 ///
 /// The final `exit` stops the shell from replacing itself with the harness, which as PID 1 would ignore signals and
-/// leave orphans unreaped. Each lab has its own `/dev/shm` because libfaketime names shared memory objects by PID,
-/// which is not unique across labs, and never removes those of a killed process.
+/// leave orphans unreaped.
+///
+/// Each sandbox has its own `/dev/shm` for libfaketime. That library names shared memory objects by PID, which is not
+/// unique across sandboxes, and leaves them behind when a process is killed.
 const FIRST_PROCESS: &str = r#"set -e
 mkdir -p /run/netns
 mount -t tmpfs -o mode=755 lab /run/netns
@@ -39,13 +41,13 @@ set +e
 "$@"
 exit $?"#;
 
-/// Re-executes this program with the same arguments inside a lab, and exits with its status. Returns immediately if the
-/// process is already inside a lab.
+/// Re-executes this program with the same arguments inside a lab (a sandbox of Linux namespaces), and exits with its
+/// status. Returns immediately if the process is already inside one.
 ///
-/// Call this first, on the main thread, because the lab ends with the thread that created it.
+/// Call this first, on the main thread, because the sandbox is destroyed when the thread that created it exits.
 ///
 /// # Errors
-/// Returns an error if a prerequisite is missing (see [`is_possible`]) or the lab cannot be started.
+/// Returns an error if a prerequisite is missing (see [`is_possible`]) or the sandbox cannot be started.
 pub fn enter() -> Result<()> {
     if is_inside()? {
         return Ok(());
@@ -60,10 +62,10 @@ pub fn enter() -> Result<()> {
     std::process::exit(status.code().or(signal).unwrap_or(1))
 }
 
-/// Gives this process, and the threads and processes that it starts later, priority over other work on the machine.
+/// Raises the CPU scheduling priority of this process. Threads and processes that it starts later inherit the priority.
 ///
-/// Unoptimized nodes that share the CPU with a build miss their 300 ms election timeout and keep holding elections,
-/// which is a fault that no scenario requested. Call this inside a lab, before starting threads.
+/// Otherwise, other work such as a compilation can make debug builds of the nodes miss their 300 ms election timeout,
+/// causing unplanned elections. Call this inside the test sandbox, before starting threads.
 ///
 /// # Errors
 /// Returns an error if the kernel denies the change, for example because the process lacks `CAP_SYS_NICE`.
@@ -89,11 +91,11 @@ pub fn is_inside() -> Result<bool> {
     Ok(env::var_os(MARKER).is_some_and(|outside| outside != here))
 }
 
-/// Checks that a lab can be created on this machine.
+/// Checks that this machine can create a lab, the namespace sandbox that chaos tests run in.
 ///
 /// # Errors
-/// Returns a sentence that explains the problem if the process is not root, a required tool or `/dev/net/tun` is
-/// missing, or a trial lab fails to start.
+/// Returns an explanation if the process is not root, a required tool or `/dev/net/tun` is missing, or a trial sandbox
+/// fails to start.
 pub fn is_possible() -> Result<(), String> {
     if !rustix::process::geteuid().is_root() {
         return Err("The chaos lab must be run as root.".into());
@@ -123,10 +125,10 @@ fn is_installed(name: &str) -> bool {
     env::split_paths(&path).any(|dir| dir.join(name).is_file())
 }
 
-/// Returns a command that creates the namespaces. The caller appends the program to run in them.
+/// Builds a command that runs a program in new network, mount and PID namespaces. The caller appends the program and
+/// its arguments.
 ///
-/// `unshare` ignores SIGINT and SIGTERM while it waits. This process therefore remains its parent, and the parent-death
-/// signal kills `unshare` when this process dies.
+/// `unshare` ignores SIGINT and SIGTERM while it waits, so it is set up to receive SIGKILL when this process dies.
 fn in_fresh_namespaces(outside: &OsStr) -> Command {
     let mut command = Command::new("setpriv");
     command

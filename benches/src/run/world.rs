@@ -101,10 +101,12 @@ pub(super) struct Conversation {
     /// The index of the agent to whom the conversation is offered or assigned, and the epoch that identifies that offer
     /// or assignment.
     owner: Option<(usize, Epoch)>,
-    /// The time of the latest assignment to one of this generator's agents, in Unix milliseconds as recorded by the
-    /// cluster. In a distributed run, earlier messages are excluded from that agent's delivery latency.
+    /// When the conversation was last assigned to one of this load generator's agents, in Unix milliseconds by the
+    /// cluster's clock. In a distributed run, messages sent before this time do not count toward the agent's delivery
+    /// latency.
     owned_ms: Option<u64>,
-    /// Whether the customer has seen the conversation's closing entry, or the conversation failed to start.
+    /// Whether the customer has received the transcript entry that closes the conversation. Also set if the
+    /// conversation failed to start.
     saw_end: bool,
     account: DeliveryLedger,
     said: [u32; 2],
@@ -119,17 +121,18 @@ pub(super) struct Agent {
     pub id: usize,
     pub plan: usize,
     pub tenant: usize,
-    /// The index of the agent's group, which consists of the agents with the same tenant and the same definition in the
-    /// scenario.
+    /// The index of the agent's group. Agents share a group if they have the same tenant and the same `[[agents]]`
+    /// definition in the scenario.
     pub group: usize,
     pub client: Client,
     pub available: bool,
-    /// The numbers of the conversations that count against the agent's capacity: offered, assigned or in wrap-up.
+    /// The conversations that count against the agent's capacity, identified by number. They may be offered, assigned
+    /// or in wrap-up.
     pub has: Vec<u32>,
     pub broke_us: Option<u64>,
 }
 
-/// The customers of one tenant that follow the same `[[customers]]` definition.
+/// A group of simulated customers that share a tenant and a `[[customers]]` definition in the scenario.
 pub(super) struct Class {
     pub plan: usize,
     pub tenant: usize,
@@ -138,10 +141,10 @@ pub(super) struct Class {
     /// The index of the customers' queue, unique across all tenants.
     queue: usize,
     standing: Vec<u32>,
-    /// The remaining send times of messages in this class's long-lived conversations, in seconds since the start of the
-    /// run.
+    /// The times of the messages still to be sent in these customers' long-lived conversations, in seconds since the
+    /// start of the run.
     talk: Times,
-    /// The number of send times taken from `talk` so far.
+    /// The number of scheduled messages processed so far. It seeds the random choice of the next sender.
     talked: u64,
 }
 
@@ -152,7 +155,7 @@ pub(crate) struct Lost {
     pub tenant: usize,
     pub customer: u32,
     pub conversation: Option<ConversationId>,
-    /// The sender's stream and the message's number within that stream.
+    /// Identifies the message by its sender (`Stream`) and its sequence number among that sender's messages.
     pub message: (Stream, u32),
     /// The message's position in the transcript, according to its acknowledgment.
     pub seq: u64,
@@ -199,7 +202,7 @@ pub(crate) struct RunCounters {
     pub commands: u64,
     /// The number of arrivals skipped because the generator had reached its limit on concurrent customers.
     pub dropped: u64,
-    /// The number of disconnections that the scenario did not request.
+    /// The number of unexpected disconnections. Those that the scenario causes on purpose are not counted.
     pub connections_lost: u64,
     /// The number of times an agent was unassigned for a reason other than a close or transfer.
     pub owners_lost: u64,
@@ -239,7 +242,7 @@ pub(super) struct World {
     pub(super) tenants: Vec<Tenant>,
     pub(super) wire: EventSender,
     pub(super) agents: Vec<Agent>,
-    /// The number of further conversations that each agent group has capacity for.
+    /// The spare capacity of each agent group, in conversations.
     pub(super) free: Vec<i64>,
     classes: Vec<Class>,
     schedule: Schedule,
@@ -251,7 +254,7 @@ pub(super) struct World {
     tasks: BinaryHeap<Reverse<(u64, u64, Task)>>,
     tasks_count: u64,
     started: Instant,
-    /// The time after which no new tasks run, in microseconds since the start of the run.
+    /// When the simulation stops running scheduled tasks, in microseconds since the start of the run.
     until_us: u64,
     outstanding: i64,
     record: Record,
@@ -275,7 +278,7 @@ pub(super) struct Parts {
     pub wire: EventSender,
     pub live: Arc<Mutex<Live>>,
     pub control: Arc<Control>,
-    /// The link to the coordinator, or `None` if this process simulates all participants.
+    /// The channels to the coordinator of a distributed run, or `None` if this process is the only load generator.
     pub company: Option<PeerLink>,
 }
 
@@ -288,10 +291,10 @@ pub(super) struct WorldResult {
     pub cut_us: Option<u64>,
 }
 
-/// Returns a random number generator derived only from the arguments.
+/// Returns a deterministic random number generator for one decision in the simulation.
 ///
-/// Each combination of purpose (`kind`), participant (`number`) and `turn` gets its own stream, so its values do not
-/// depend on the order of other events.
+/// `kind` is the type of decision, `number` is the participant, and `turn` distinguishes repeated decisions. Each
+/// combination has its own random sequence, so the result does not depend on the order of other events.
 pub(super) fn lot(seed: u64, kind: u64, number: u64, turn: u64) -> ChaCha8Rng {
     let mut mixed = seed;
     for part in [kind, number, turn] {
@@ -470,8 +473,8 @@ impl World {
         }
     }
 
-    /// Waits up to the scenario's settling time for outstanding responses and deliveries, then counts violations and
-    /// closes all clients.
+    /// Finishes the run. Waits up to the scenario's `settle_ms` for outstanding responses and deliveries, then counts
+    /// correctness violations and closes all clients.
     fn settle(&mut self, news: &Receiver<WorldEvent>) -> Result<()> {
         self.live
             .lock()
@@ -512,8 +515,8 @@ impl World {
         Ok(())
     }
 
-    /// Closes a conversation's delivery ledger and records its violations. Returns the number of unanswered messages,
-    /// which are already counted as outstanding commands.
+    /// Makes the final delivery check for a conversation, and records violations such as lost messages. Returns the
+    /// number of messages that got no response, so that the caller can avoid counting them twice.
     fn judge(&mut self, number: usize) -> u64 {
         let conversation = &mut self.conversations[number];
         let account = std::mem::take(&mut conversation.account);
@@ -575,7 +578,7 @@ impl World {
         }
     }
 
-    /// Records the schedule lag of an action that was due at `at_us` and is running now. Returns the current time in
+    /// Records how late an action is running, given that it was due at `at_us`. Returns the current time in
     /// microseconds since the start of the run.
     pub(super) fn done(&mut self, at_us: u64) -> u64 {
         let now_us = self.now_us();
@@ -583,8 +586,8 @@ impl World {
         now_us
     }
 
-    /// Returns whether conversation `number` exists, advancing the schedule if needed. Another generator may start a
-    /// conversation slightly before it is due here.
+    /// Reads ahead in the arrival schedule until conversation `number` exists locally, and returns `false` if the
+    /// schedule ends first. This is needed because another load generator may start a conversation slightly early.
     fn knows(&mut self, number: u32) -> bool {
         while self.conversations.len() <= number as usize {
             if !self.next_of_roll() {

@@ -129,8 +129,10 @@ impl Arrivals {
 }
 
 impl Schedule {
-    /// Returns the next arrival time, or `None` at the end of the schedule. It draws a gap for a unit-rate process and
-    /// advances until the integral of the rate equals that gap.
+    /// Returns the next arrival time, or `None` at the end of the schedule.
+    ///
+    /// To support a varying rate, it first draws the gap that would apply at one arrival per second. It then advances
+    /// time until the integral of the actual rate equals that gap.
     fn next_by_rate(&mut self) -> Option<f64> {
         let mut wanted = if self.arrivals.even {
             1.0

@@ -115,8 +115,8 @@ pub(crate) fn optional(
     Some(needed(reader, key, unit, errors))
 }
 
-/// Reads the constant or distribution at `key`, adding any errors to `errors`. Returns `None` if the key is absent or
-/// contains no distribution.
+/// Reads the value at `key` as a constant or a probability distribution, adding any problems to `errors`. Returns
+/// `None` if the key is absent or its table does not define a distribution.
 pub(crate) fn read(
     reader: &mut Reader<'_>,
     key: &'static str,

@@ -26,7 +26,8 @@ pub(super) struct Case {
 pub(super) enum Expectation {
     /// The steady-state mean of each listed quantity.
     Means(Vec<(Quantity, f64)>),
-    /// The mean number of customers in service at points in a period, as `(fraction of the period, exact mean)`.
+    /// The expected number of customers in service over one period of a sinusoidal arrival rate. Each entry in `at` is
+    /// `(fraction of the period, exact mean)`.
     Load { period: f64, at: Vec<(f64, f64)> },
 }
 
@@ -43,7 +44,8 @@ pub(super) struct Run {
     pub title: String,
     pub arrivals: u64,
     pub rows: Vec<Row>,
-    /// Whether no command was rejected and every conversation ended as the model allows.
+    /// Whether the simulation ran without anomalies, such as a rejected command or a conversation outcome that the
+    /// model does not allow.
     pub orderly: bool,
     pub took: Duration,
 }
@@ -112,7 +114,8 @@ impl Rates {
     }
 }
 
-/// Adds the checks that hold under any routing policy: Little's law and, if `theta` is positive, the abandonment law.
+/// Adds checks that must hold under any routing policy. Little's law is always checked. If customers can abandon, the
+/// abandonment probability must also equal `theta` times the mean wait.
 fn laws(wanted: &mut Vec<(Quantity, f64)>, classes: usize, theta: f64) {
     for class in 0..classes {
         wanted.push((Quantity::LittlesLaw(class), 0.0));
@@ -152,7 +155,8 @@ pub(super) fn erlang(lambda: f64, rates: Rates, target: f64) -> Result<Case> {
     })
 }
 
-/// Builds a V model case with one queue and one customer class per arrival rate, in descending priority.
+/// Builds a case in which several customer classes share one queue and are served by priority (the V model). `lambdas`
+/// holds each class's arrival rate, highest priority first.
 pub(super) fn priorities(lambdas: &[f64], rates: Rates) -> Result<Case> {
     ensure!(
         (1..=10).contains(&lambdas.len()),
@@ -225,8 +229,9 @@ pub(super) fn n_model(lambdas: [f64; 2], rates: Rates, dedicated: u32) -> Result
     })
 }
 
-/// Builds a V model case with two queues under fixed-queue-ratio routing. `shares` are the queues' target fractions of
-/// all waiting customers. Ties go to the first queue, which has the higher priority.
+/// Builds a case with two queues that share the same agents, where routing keeps the queue lengths in a fixed ratio.
+/// `shares` is each queue's target fraction of all waiting customers. Ties go to the first queue, which has the higher
+/// priority.
 pub(super) fn fixed_ratio(lambdas: [f64; 2], shares: [f64; 2], rates: Rates) -> Result<Case> {
     let station = rates.station(lambdas[0] + lambdas[1])?;
     ensure!(
@@ -280,8 +285,8 @@ fn ranked(rank: u8) -> CrossQueueTerms {
     }
 }
 
-/// Builds an M_t/M/∞ case with a sinusoidal arrival rate. It checks the arrival generator and the state's count of
-/// conversations in service.
+/// Builds a case with a sinusoidal arrival rate and unlimited agents (M_t/M/∞). It tests the arrival generator and the
+/// routing state's count of active conversations.
 pub(super) fn load(mean: f64, amplitude: f64, period: f64, mu: f64) -> Result<Case> {
     ensure!(
         mean > 0.0 && amplitude.abs() <= mean && period > 0.0 && mu > 0.0,
@@ -377,14 +382,16 @@ impl Case {
     }
 }
 
-/// Samples the number of customers in service at fixed points in every period except the first.
+/// Samples the number of customers in service at fixed points in each cycle of a sinusoidal arrival rate. The first
+/// cycle is skipped as a warm-up.
 struct Samples {
     period_ms: u64,
     moments_ms: Vec<u64>,
     taken: Vec<Batches>,
     begin_ms: u64,
     busy: u32,
-    /// The number of arrivals that remain. Sampling stops at 0, because the system then drains.
+    /// The number of customers still to arrive. Sampling stops after the last one, because the load then falls below
+    /// what the model predicts.
     to_come: u64,
     waited: u64,
 }

@@ -6,7 +6,8 @@ use anyhow::{Result, bail};
 
 /// The maximum number of Gauss-Seidel iterations.
 const SWEEPS_MAX: u32 = 200_000;
-/// The convergence threshold: the total change in probability in one iteration.
+/// The convergence threshold. The solver stops when one iteration changes the state probabilities by less than this in
+/// total.
 const PRECISION: f64 = 1e-12;
 
 /// Computes the stationary distribution of the states reachable from `first`, by Gauss-Seidel iteration. `moves`
@@ -59,7 +60,8 @@ pub(super) struct TwoClasses {
     pub occupancy: [f64; 2],
 }
 
-/// Returns the queue length at which a chain is truncated. With abandonment, longer queues have negligible probability.
+/// Returns the maximum queue length to model, which keeps the Markov chain finite. Longer queues are very unlikely
+/// because waiting customers abandon.
 fn longest(lambdas: [f64; 2], theta: f64, least: u32) -> u32 {
     // Without any service, the queue length would be Poisson distributed with this mean.
     let mean = (lambdas[0] + lambdas[1]) / theta;
@@ -124,10 +126,11 @@ pub(super) fn n_model(lambdas: [f64; 2], mu: f64, theta: f64, dedicated: u32, fl
     })
 }
 
-/// Solves the V model under fixed-queue-ratio routing (Gurvich and Whitt 2009).
+/// Computes the steady state of two customer classes that share `servers` under fixed-queue-ratio routing (Gurvich and
+/// Whitt 2009).
 ///
-/// A server that becomes free takes the class that is furthest above its target share of the waiting customers. `share`
-/// is the target for class 1, which also wins ties. Both classes have the same µ and θ.
+/// A free server picks the class that most exceeds its target share of the waiting customers. `share` is the target for
+/// class 1, which also wins ties. Both classes have the same service and abandonment rates.
 pub(super) fn fixed_ratio(lambdas: [f64; 2], mu: f64, theta: f64, servers: u32, share: f64) -> Result<TwoClasses> {
     type State = (u32, u32, u32); // busy servers, class 1 queue, class 2 queue
     let longest = longest(lambdas, theta, 60);

@@ -47,8 +47,8 @@ impl Station {
         self.theta > 0.0 || self.lambda < self.capacity()
     }
 
-    /// Returns, at index k, the steady-state probability that all servers are busy and k customers wait, divided by the
-    /// probability for k = 0. Negligible values at the end are omitted.
+    /// Returns the relative probability of each queue length while all servers are busy. Index k is for k waiting
+    /// customers, and index 0 is scaled to 1. Negligible values at the end are omitted.
     fn queue_weights(&self) -> Vec<f64> {
         let mut weights = vec![1.0];
         let mut last = 1.0;
@@ -64,8 +64,8 @@ impl Station {
         weights
     }
 
-    /// Returns P(W > 0), the probability that all servers are busy. Erlang B gives the weight of the states with a free
-    /// server.
+    /// Returns the probability that an arriving customer finds all servers busy and has to wait. `weights` is the
+    /// result of `queue_weights`.
     fn wait_probability(&self, weights: &[f64]) -> f64 {
         let b = erlang_b(self.lambda / self.mu, self.servers);
         let busy: f64 = weights.iter().sum();
@@ -112,11 +112,11 @@ impl Station {
         1.0 - wait_probability + simpson(served_after, target, 2_000)
     }
 
-    /// Returns the mean queue length `E[Q₁]` of a class with arrival rate `lambda` and non-preemptive priority over all
-    /// others.
+    /// Returns the mean queue length of the highest-priority customer class, whose arrival rate is `lambda`. Priority
+    /// is non-preemptive.
     ///
-    /// `self` describes all classes combined, which share µ and θ. While all servers are busy, the top class's queue is
-    /// a separate birth-death chain.
+    /// `self` describes all classes combined, which share the same service and abandonment rates. While all servers are
+    /// busy, the queue of the highest-priority class behaves as an independent birth-death chain.
     pub(crate) fn queue_of_the_first(&self, lambda: f64) -> f64 {
         let all = self.long_run();
         let first = Self { lambda, ..*self };

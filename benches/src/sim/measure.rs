@@ -24,8 +24,8 @@ impl Size {
         self.arrivals / 50
     }
 
-    /// Returns the total number of arrivals to simulate. It includes the warm-up and a short tail, so that the last
-    /// measured customers see the same load as the others.
+    /// Returns the total number of arrivals to simulate, including the warm-up. Extra arrivals at the end keep the load
+    /// steady while the last measured customers are served.
     pub(super) fn all(&self) -> u64 {
         self.warm_up() + self.arrivals + self.arrivals / 200 + 1
     }
@@ -36,7 +36,7 @@ impl Size {
     }
 }
 
-/// The totals for one customer class in one batch.
+/// The accumulated statistics of one customer class over one batch of consecutive arrivals.
 #[derive(Clone, Copy, Debug, Default)]
 struct ClassSums {
     arrivals: f64,
@@ -46,7 +46,8 @@ struct ClassSums {
     in_target: f64,
     served: f64,
     service: f64,
-    /// The time integral of the queue length, derived from events.
+    /// The queue length integrated over time. It is tracked from simulation events, independently of the routing
+    /// state's own count.
     queue: f64,
 }
 
@@ -78,13 +79,15 @@ pub(super) enum Quantity {
     QueueShare(usize),
     /// The fraction of an agent group's conversation capacity that is in use.
     Occupancy(usize),
-    /// The residual of Little's law, `E[Qᵢ] − λᵢE[Wᵢ]`, which is 0 under any policy (Little 1961).
+    /// The given class's deviation from Little's law: the mean queue length minus the arrival rate times the mean wait.
+    /// It should be 0 under any routing policy (Little 1961).
     LittlesLaw(usize),
-    /// The residual `P(abandon)ᵢ − θᵢE[Wᵢ]`, which is 0 under any policy if patience is exponentially distributed.
+    /// The given class's abandonment probability minus its abandonment rate times its mean wait. It should be 0 under
+    /// any routing policy if patience is exponentially distributed.
     AbandonmentLaw(usize),
 }
 
-/// A simulation sink that accumulates per-batch statistics.
+/// Observes a running simulation and accumulates statistics for each batch of consecutive arrivals.
 pub(super) struct Measure {
     size: Size,
     target: u64,
@@ -145,8 +148,9 @@ impl Measure {
         Batches { sums, controls }
     }
 
-    /// Returns a batch's control variates: the deviations from their expected values of each class's arrivals and of
-    /// the total service time. Their expectation is 0 under any routing policy.
+    /// Returns a batch's control variates, which reduce the variance of the estimates. They measure how far each
+    /// class's arrival count and the total service time deviate from their expected values. Each has a mean of 0 under
+    /// any routing policy.
     fn controls(&self, batch: &Batch) -> Vec<f64> {
         let came = batch
             .classes

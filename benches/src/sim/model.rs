@@ -14,8 +14,8 @@ use routing::settings::{
 };
 use routing::simulation::{Arrival, Input, InputKind, Patience, Service, World};
 
-/// The number of simulated milliseconds per unit of model time. It is large enough to make rounding negligible, and
-/// small enough that the routing state's 15-minute reporting intervals (9 units each) add little work.
+/// The number of simulated milliseconds per unit of model time. A smaller value would cause rounding errors. A larger
+/// one would slow the simulation, because the routing state does reporting work every 15 simulated minutes.
 pub(super) const TICKS: f64 = 100_000.0;
 /// The time at which a simulation starts, in units of model time.
 pub(super) const START: f64 = 10.0;
@@ -49,7 +49,8 @@ pub(super) struct Group {
     pub agents: u32,
     /// The number of concurrent conversations per agent.
     pub slots: u16,
-    /// The queues that the group serves, as `(queue index, position)`. Agents with a lower position are tried first.
+    /// The queues that these agents serve, as `(queue index, position)`. When several groups serve a queue, the one
+    /// with the lowest position is offered conversations first.
     pub serves: Vec<(usize, u16)>,
 }
 
@@ -241,8 +242,8 @@ impl Stream {
     }
 }
 
-/// The random streams of one customer class. Each purpose has its own stream, so that the same customers arrive
-/// regardless of the agent configuration.
+/// The random number generators of one customer class. Each random quantity has its own generator, so the same
+/// customers arrive regardless of the agent configuration.
 struct Streams {
     next: f64,
     coming: Stream,

@@ -6,9 +6,11 @@ use serde_json::{Value, json};
 
 use super::case::{Row, Run};
 
-/// The probability that a report wrongly fails a correct engine. It covers all rows together, by Bonferroni correction.
+/// The accepted probability that a report fails by chance although the routing engine is correct. It is divided evenly
+/// among the report's comparisons (Bonferroni correction).
 pub(super) const FALSE_ALARM: f64 = 0.01;
-/// The largest conclusive half-width of a 95% confidence interval, as a fraction of the exact value.
+/// The precision required for a conclusive result. If the 95% margin of error exceeds this fraction of the exact value,
+/// more arrivals are needed.
 const TOO_WIDE: f64 = 0.1;
 
 /// The result of comparing a simulated value with its exact value.
@@ -22,7 +24,8 @@ pub(super) enum Verdict {
     TooFew,
 }
 
-/// Returns the verdict for one row. `rows` is the report's total number of rows, for the Bonferroni correction.
+/// Compares one simulated value with its exact value. `rows` is the total number of comparisons in the report, and
+/// widens the confidence interval accordingly (Bonferroni correction).
 pub(super) fn verdict(row: &Row, rows: usize) -> Verdict {
     let difference = (row.simulated.mean - row.exact).abs();
     let allowed = row.simulated.half_width(FALSE_ALARM / rows.max(1) as f64);

@@ -5,8 +5,8 @@
 pub(crate) struct Batches {
     /// Each batch's `(numerator, denominator)` totals. The estimated mean is their overall ratio.
     pub sums: Vec<(f64, f64)>,
-    /// Each batch's control variates, which have an expected value of 0 and correlate with the batch's deviation. The
-    /// list is either empty or has the same number of values for every batch.
+    /// Each batch's control variates, used to reduce the variance of the estimate. Each has an expected value of 0 and
+    /// correlates with the batch's error. If the list is not empty, all batches have the same number of values.
     pub controls: Vec<Vec<f64>>,
 }
 

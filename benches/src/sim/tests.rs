@@ -31,7 +31,8 @@ fn run(cases: &[Case], arrivals: u64) -> Vec<Run> {
     run_all(cases, size, 2).expect("the cases are valid")
 }
 
-/// Asserts that every value matches the exact one, with an interval narrow enough to show it.
+/// Simulates the cases and asserts that every result agrees with queueing theory and is precise enough to be
+/// conclusive.
 fn agree(cases: &[Case], arrivals: u64) {
     let runs = run(cases, arrivals);
     assert!(report::good(&runs), "{}", report::text(&runs));

@@ -24,7 +24,7 @@ use crate::world::{SUPERVISOR, World};
 const EVERY: Duration = Duration::from_millis(60);
 /// The request timeout. A read that times out is recorded as rejected.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
-/// A reader picks the conversation to read from this many of the most recent conversations.
+/// The number of most recent conversations that are candidates for a random read.
 const LATEST: usize = 60;
 
 pub(super) struct Reader {

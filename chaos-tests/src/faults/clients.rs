@@ -1,5 +1,5 @@
-//! Misbehaving clients: flapping agents, shift changes, reconnect storms, clients that never read, and requests that
-//! never complete.
+//! Faults caused by clients: agents who repeatedly sign in and out, shift changes, mass reconnects, clients that never
+//! read, and requests that never complete.
 
 use std::time::Duration;
 
@@ -91,8 +91,8 @@ impl Fault for Flap {
     }
 }
 
-/// A fault that signs all agents out and then gradually signs them in again. It is the only fault that guarantees a
-/// backlog, which the check of queue order (invariant J) needs.
+/// A fault that signs all agents out and then gradually signs them in again. It is the only fault that guarantees that
+/// conversations queue up, which is needed to check queue order (invariant J).
 struct ShiftChange;
 
 #[async_trait(?Send)]
@@ -130,7 +130,8 @@ impl Fault for Storm {
 
 type Socket = WebSocketStream<MaybeTlsStream<TcpStream>>;
 
-/// Supervisor connections on every node that subscribe to recent conversations and never read.
+/// A fault that simulates stalled clients. It connects to every node as a supervisor, subscribes to recent
+/// conversations and never reads from the sockets.
 struct Stalled(Vec<Socket>);
 
 #[async_trait(?Send)]

@@ -1,4 +1,4 @@
-//! Jumps and drift of a node's wall clock. The monotonic clock is not affected.
+//! Faults that make a node's wall clock jump or drift. The monotonic clock is not affected.
 
 use anyhow::Result;
 use async_trait::async_trait;

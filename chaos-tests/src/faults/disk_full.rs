@@ -22,8 +22,8 @@ pub(super) const KINDS: &[Kind] = &[Kind {
     make: || Box::new(DiskFull::default()),
 }];
 
-/// The time within which a node must be ready after disk space is freed. A replica that was closed by a full disk polls
-/// for free space with backoff.
+/// How long a node may take to become ready after disk space is freed. Recovery is not immediate, because a replica
+/// stopped by a full disk polls for free space with backoff.
 const BACK_WITHIN: Duration = Duration::from_secs(60);
 
 #[derive(Default)]

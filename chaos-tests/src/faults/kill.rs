@@ -1,4 +1,5 @@
-//! `kill -9` of one node, of the leader, of each node in turn or of all nodes, and torn writes at the end of the log.
+//! Faults that crash nodes with `kill -9`: one node, the leader, each node in turn, or all at once. One variant also
+//! leaves a partially written record at the end of the Raft log.
 
 use std::time::Duration;
 
@@ -63,9 +64,9 @@ pub(super) const KINDS: &[Kind] = &[
 enum KillTarget {
     One,
     Leader,
-    /// One node, whose log is left with a partial record at the end.
+    /// Kills one node and appends a partial record to its Raft log, to simulate a torn write.
     Torn,
-    /// Every node, in quick succession.
+    /// Kills and restarts each node in turn, without waiting for the previous one to catch up.
     Rolling,
     All,
 }

@@ -1,4 +1,4 @@
-//! Membership changes and replica moves under load.
+//! Faults that add and remove nodes, or move shard replicas between nodes, while clients are active.
 
 use anyhow::Result;
 use async_trait::async_trait;

@@ -52,7 +52,8 @@ struct NetworkFault {
     how: fn(&mut FaultRng) -> Disturbance,
     count: fn(&LineCounters) -> u64,
     lines: Vec<Line>,
-    /// The number of affected packets that the targeted links had already counted when this fault was injected.
+    /// The targeted links' count of affected packets just before injection. It is the baseline for measuring this
+    /// fault's effect.
     before: u64,
 }
 
@@ -74,8 +75,8 @@ impl NetworkFault {
     }
 }
 
-/// A pair of functions: the first draws the parameters of a network fault, and the second reads the number of affected
-/// packets.
+/// Defines a type of network fault as two functions. The first picks random parameters for the fault, and the second
+/// reads how many packets it affected from a link's counters.
 type DisturbanceKind = (fn(&mut FaultRng) -> Disturbance, fn(&LineCounters) -> u64);
 
 const LOSS: DisturbanceKind = (

@@ -1,5 +1,5 @@
-//! A process pause: SIGSTOP, which can outlast the leader's lease, followed by SIGCONT. The node resumes with stale
-//! state.
+//! A fault that freezes a node with SIGSTOP and later resumes it with SIGCONT. The pause can outlast the Raft leader's
+//! lease, so the node resumes with stale state.
 
 use anyhow::Result;
 use async_trait::async_trait;

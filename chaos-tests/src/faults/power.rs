@@ -46,7 +46,8 @@ pub(super) const KINDS: &[Kind] = &[
     },
 ];
 
-/// How long the node runs with slowed fsync calls before the power is cut. Each fsync is delayed by the same duration.
+/// How long before a power cut the node's fsync calls are slowed down, and also the delay added to each call. This
+/// exposes writes that are acknowledged before they are durable.
 const BEFORE_THE_CUT: Duration = Duration::from_millis(150);
 
 struct PowerLoss {

@@ -135,7 +135,7 @@ fn select_build(testbed: &mut Testbed, node: u64, build: Build) -> Result<()> {
     Ok(())
 }
 
-/// Waits until clients receive another acknowledgment.
+/// Waits for the next acknowledgment to any client, which shows that the cluster is accepting writes.
 async fn serves(testbed: &mut Testbed) -> Result<()> {
     let before = testbed.clients.acknowledged().await;
     let served = async |testbed: &mut Testbed| testbed.clients.acknowledged().await > before;
@@ -168,8 +168,8 @@ async fn finalization_is_refused(testbed: &mut Testbed, node: u64) -> Result<()>
     Ok(())
 }
 
-/// Starts a node with the previous build after the upgrade is finalized, and checks that all of its replicas stop and
-/// report the log format version that they need.
+/// Checks that an outdated node cannot run after an upgrade is finalized. When the node starts with the previous build,
+/// all its replicas must stop and report the required log format version.
 async fn outdated_node_stops(testbed: &mut Testbed, node: u64) -> Result<()> {
     select_build(testbed, node, Build::Current)?;
     testbed.stop(node).await?;

@@ -63,8 +63,8 @@ impl Fault for SlowSyncs {
     }
 }
 
-/// A fault that throttles a block device. While active, it holds the throttle and the device's write count at
-/// injection.
+/// A fault that limits a block device's write rate. While active, it stores the throttle and the initial write count,
+/// which is used to report how many writes were throttled.
 struct SlowDevice(Option<(Throttle, u64)>);
 
 #[async_trait(?Send)]

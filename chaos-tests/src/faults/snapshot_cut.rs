@@ -1,5 +1,5 @@
-//! Interrupted snapshot transfers. A node falls behind the retained log, and is then killed or isolated while it
-//! receives a snapshot.
+//! Faults that interrupt a Raft snapshot transfer. A node is made to fall so far behind that it needs a snapshot, and
+//! is then killed or isolated while receiving it.
 
 use std::time::Duration;
 

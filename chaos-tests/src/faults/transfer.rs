@@ -1,4 +1,4 @@
-//! Leadership transfers under load.
+//! A fault that transfers Raft leadership to another node while clients are active.
 
 use anyhow::Result;
 use async_trait::async_trait;

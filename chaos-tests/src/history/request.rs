@@ -1,10 +1,11 @@
-//! The requests and responses that a history can contain, for conversations and for agents.
+//! The request and response types that are recorded for the linearizability check. They cover operations on
+//! conversations and on agents.
 
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-/// A cheaply cloned string in a history, such as an API identifier, a message text or a client name.
+/// A string that is cheap to clone. Recorded operations use it for IDs, message texts and client names.
 pub type Name = Arc<str>;
 
 /// The role in which a client acts on a conversation.
@@ -17,16 +18,16 @@ pub enum By {
     Owner {
         /// The ID of the agent who claims to be the assignee.
         agent: Name,
-        /// The assignment epoch (fencing token) that the request specified, or `None` if the request left it to the
-        /// node to supply the epoch.
+        /// The epoch (fencing token) of the assignment that the agent is acting under. `None` if the request omitted
+        /// it, in which case the node supplies it.
         epoch: Option<u64>,
     },
     /// A supervisor or another participant, whose requests are not checked against the assignment epoch.
     Other,
 }
 
-/// A client request in a history. Requests that only add a transcript entry and have no variant of their own use
-/// [`Input::Entry`].
+/// A client request, as recorded for the linearizability check. [`Input::Entry`] covers any request that only adds a
+/// transcript entry and has no dedicated variant.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Input {
@@ -42,8 +43,8 @@ pub enum Input {
     },
     /// Adds a transcript entry other than a message, such as a note, a whisper or a rating.
     ///
-    /// If the recorded acknowledgment has a sequence number, it must be that of the new entry. Record no number for
-    /// commands that can return an older entry's number, such as resuming a conversation or marking it as read.
+    /// A sequence number in the recorded acknowledgment must identify the new entry. Omit it for commands that may
+    /// return an older entry's number, such as resuming a conversation or marking it as read.
     Entry {
         /// The ID of the conversation that receives the entry.
         conversation: Name,
@@ -56,7 +57,7 @@ pub enum Input {
     Entries {
         /// The ID of the conversation whose transcript is read.
         conversation: Name,
-        /// The page contains the entries with a higher sequence number than this. Use 0 to start at the first entry.
+        /// Only entries after this sequence number are returned. Use 0 to start at the first entry.
         after: u64,
         /// Whether the reader is an agent or supervisor, and therefore sees every entry.
         staff: bool,
@@ -84,21 +85,22 @@ pub enum Input {
         /// The offer's epoch, a number that distinguishes it from other offers of the same conversation.
         epoch: u64,
     },
-    /// Assigns a conversation manually, either by the agent or by a supervisor.
+    /// Assigns a conversation to an agent manually. The request may come from that agent or from a supervisor.
     Assign {
         /// The ID of the conversation to assign.
         conversation: Name,
         /// The ID of the new assignee.
         agent: Name,
     },
-    /// Performs a cold transfer, which removes the conversation's assignee.
+    /// Performs a cold transfer: the current assignee leaves the conversation without waiting for another agent to
+    /// join.
     Transfer {
         /// The ID of the conversation to transfer.
         conversation: Name,
         /// The role of the caller. A supervisor who is not the assignee is [`By::Other`].
         by: By,
     },
-    /// Completes a warm transfer, which makes a participant the conversation's assignee.
+    /// Completes a warm transfer: an agent who has already joined the conversation takes over as its assignee.
     CompleteTransfer {
         /// The ID of the conversation to transfer.
         conversation: Name,
@@ -164,7 +166,7 @@ pub enum Input {
     },
 }
 
-/// A successful response to a client request in a history.
+/// A successful response to a client request, as recorded for the linearizability check.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Output {

@@ -1,5 +1,5 @@
-//! Invariant A: on every node, each acknowledged message is stored in its conversation at the sequence number that was
-//! acknowledged.
+//! Invariant A: no acknowledged message is lost. Every node stores it in its conversation, at the sequence number given
+//! in the acknowledgment.
 
 use anyhow::{Result, bail};
 

@@ -10,7 +10,8 @@ pub(super) fn check(evidence: &Evidence) -> Result<Coverage> {
     check_within(evidence, Budget::default())
 }
 
-/// Fails if an object is not linearizable, or if the search runs out of `budget` before it decides.
+/// Checks that the operations on each conversation and each agent are linearizable. Also fails if the search exhausts
+/// `budget` without reaching a result.
 pub(super) fn check_within(evidence: &Evidence, budget: Budget) -> Result<Coverage> {
     let rules = Rules {
         conversation: conversation::Rules {

@@ -1,7 +1,7 @@
-//! Invariant C: a conversation has at most one active assignment, which is fenced by its epoch.
+//! Invariant C: a conversation is assigned to at most one agent at a time.
 //!
-//! At most one agent may accept the offers of each epoch. At the end of the run, the agents' clients and the nodes must
-//! agree on which conversations are assigned.
+//! Each round of offers has an epoch number, and at most one agent may accept an offer in each epoch. At the end of the
+//! run, the agents' clients and the nodes must agree on which conversations are assigned.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,8 +18,8 @@ pub(super) fn check(evidence: &Evidence) -> Result<Coverage> {
     Ok(Coverage::At(evidence.client_log.offers.len() as u64))
 }
 
-/// Checks that at most one agent accepted each offer, and that an offer reported as taken by another agent really was
-/// accepted.
+/// Checks that at most one agent accepted each offer. If an agent was told that someone else took an offer, also checks
+/// that another agent did accept it.
 fn one_taker(evidence: &Evidence) -> Result<()> {
     let mut takers: BTreeMap<(ConversationId, Epoch), &String> = BTreeMap::new();
     for ((agent, id, epoch), offer) in &evidence.client_log.offers {

@@ -38,8 +38,8 @@ pub(super) fn check(evidence: &Evidence) -> Result<Coverage> {
     ))
 }
 
-/// Checks that the event feed is identical on all nodes, is numbered consecutively, and contains each transcript entry
-/// once and in order. Entries that predate the feed's first entry are ignored.
+/// Checks that all nodes serve the same event feed, with consecutive event numbers. The feed must contain each
+/// transcript entry once and in order, except for entries created before the feed began.
 fn feeds(evidence: &Evidence) -> Result<()> {
     let Some((first, feed)) = evidence.feeds.first_key_value() else {
         return Ok(());

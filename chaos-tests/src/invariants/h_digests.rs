@@ -1,4 +1,5 @@
-//! Invariant H: in every sample, replicas that report the same applied index also report the same state digest.
+//! Invariant H: replicas do not diverge. Whenever their status is sampled, replicas at the same applied log index must
+//! report the same hash of their state.
 
 use anyhow::Result;
 

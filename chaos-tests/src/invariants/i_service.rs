@@ -1,6 +1,7 @@
 //! Invariant I: timers fire on time and service recovers.
 //!
-//! - An offer expires between its deadline and the deadline plus the longest outage plus one second.
+//! - An offer never expires before its deadline. It may expire late by at most the run's longest outage plus one
+//!   second.
 //! - Every wrap-up ends.
 //! - No conversation keeps waiting while an eligible agent has free capacity (checked by [`crate::watch`]).
 //! - Service recovers in time after each fault (checked by [`mod@crate::run`]).
@@ -12,7 +13,7 @@ use super::Coverage;
 use crate::client_log::ClientLog;
 use crate::oracle::Evidence;
 
-/// How late a timer may fire in addition to the longest outage, in milliseconds.
+/// The tolerance for late timers, in milliseconds. The duration of the run's longest outage is added to it.
 const GRACE_MS: u64 = 1_000;
 
 /// Returns the number of offers that expired.

@@ -1,8 +1,10 @@
 //! Invariant J: conversations are offered in queue order.
 //!
-//! The test tenant has one FIFO queue, so a conversation that arrived earlier must get its first offer earlier,
-//! according to the log's timestamps. Repeated offers are ignored. The bound on overtaking is checked separately, by
-//! sampling on running leaders and after every command in the `routing` simulation.
+//! The test tenant has one FIFO queue, so conversations must get their first offers in order of arrival, according to
+//! the log's timestamps. Repeated offers are ignored.
+//!
+//! The limit on how far one conversation may overtake another is checked elsewhere: periodically on shard leaders, and
+//! after every command in the `routing` simulation.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,12 +14,12 @@ use routing::ids::{ConversationId, Epoch, Millis};
 use super::Coverage;
 use crate::oracle::Evidence;
 
-/// The tolerance for out-of-order offers, in milliseconds. The state machine may reject an offer, for example because
-/// the agent just left. That offer is retried immediately, but after the others in its batch.
+/// The tolerance for out-of-order offers, in milliseconds. It is needed because the state machine may reject an offer,
+/// for example if the agent just signed out. The retry then comes after the other offers in the same batch.
 const MADE_AGAIN_MS: Millis = 500;
 
-/// Returns the longest time between two consecutive transcript entries within `from_ms..to_ms`, in milliseconds. This
-/// estimates how long an election, a slow disk or a busy machine delayed the retry of a rejected offer.
+/// Returns the longest gap between the transcript timestamps `stamps` within `from_ms..to_ms`, in milliseconds. This
+/// estimates how long the cluster was stalled, for example by an election, and so how late an offer could be retried.
 fn longest_stall_ms(stamps: &BTreeSet<Millis>, from_ms: Millis, to_ms: Millis) -> Millis {
     let (mut longest_ms, mut previous_ms) = (0, from_ms);
     for stamp in stamps.range(from_ms..) {

@@ -1,5 +1,5 @@
-//! Invariant K: after a failed fsync or detected corruption, a node does not acknowledge writes to the affected file or
-//! sync it again until it restarts.
+//! Invariant K: a node stops using a file after a failed fsync or detected corruption. Until it restarts, it must not
+//! acknowledge writes to that file or sync it again.
 //!
 //! The disk faults check this when they are healed, and this module reports their findings. Invariant A covers the loss
 //! of acknowledged data.

@@ -1,5 +1,5 @@
-//! Invariant O: messages from a messaging channel are stored once and in order, and replies are delivered once and in
-//! order. A reply that was not delivered, or may not have been, is marked as failed.
+//! Invariant O: messages from an external messaging channel are stored once and in order, and replies are delivered
+//! once and in order. A reply is marked as failed if its delivery failed or is uncertain.
 
 use anyhow::Result;
 

@@ -1,5 +1,5 @@
-//! Invariant P: every acknowledged customer message is eventually shown to an agent or a bot, unless the customer ended
-//! the conversation or a rule that the tenant wrote closed it.
+//! Invariant P: every acknowledged customer message is eventually shown to an agent or a bot. The exceptions are
+//! conversations closed by the customer or by a tenant-defined rule.
 
 use anyhow::{Result, bail};
 

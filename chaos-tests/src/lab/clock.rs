@@ -165,8 +165,9 @@ impl Clock {
         all
     }
 
-    /// Replaces the control file atomically, because the process may read it at any time. The rate is always written,
-    /// because libfaketime otherwise keeps the previous one.
+    /// Writes the current offset and rate to libfaketime's control file. The file is replaced atomically because the
+    /// child process may read it at any time. The rate is always included, because libfaketime would otherwise keep the
+    /// previous one.
     fn write(&self) -> Result<()> {
         let sign = if self.offset_us < 0 { '-' } else { '+' };
         let (offset_s, offset_us) = (self.offset_us.abs() / 1_000_000, self.offset_us.abs() % 1_000_000);

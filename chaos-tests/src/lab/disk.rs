@@ -43,7 +43,7 @@ fn missing_tool(tools: &[&str]) -> Option<String> {
     Some(format!("{missing} is not installed"))
 }
 
-/// Fails a test whose prerequisite is missing.
+/// Panics if `missing` names an unmet prerequisite, so that the test fails instead of being skipped.
 #[cfg(test)]
 #[track_caller]
 fn require(missing: Option<String>) {

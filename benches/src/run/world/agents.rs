@@ -142,7 +142,8 @@ impl World {
         }
     }
 
-    /// Notes that a conversation reached an agent, and records the time to offer if this is the first time.
+    /// Marks a conversation as offered or assigned to an agent. The first time, records the routing latency if an agent
+    /// was immediately available when the customer arrived.
     fn reached(&mut self, number: u32, id: ConversationId, at_us: u64) {
         let (standing, shared) = (self.standing(number), self.shared());
         if let Some(event_log) = self.event_log.as_mut().filter(|_| !standing) {
@@ -235,7 +236,7 @@ impl World {
         }
     }
 
-    /// Transfers or closes a conversation at the end of its handle time.
+    /// Transfers or closes a conversation once the agent's simulated handling time has elapsed.
     pub(super) fn handle_over(&mut self, number: u32, epoch: u64, at_us: u64) {
         if !self.serves(number, epoch) {
             return;

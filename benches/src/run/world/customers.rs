@@ -12,12 +12,12 @@ use crate::run::events::{ClientId, Purpose, Turn, customer_name, text_of};
 use crate::run::record::{Count, Measure};
 use crate::scenario::{ArrivalPattern, tenants::KIND};
 
-/// The delay between the starts of the long-lived conversations that are opened before a run, in microseconds.
+/// The interval between opening one long-lived conversation and the next during setup, in microseconds.
 const STANDING_EVERY_US: u64 = 3_000;
 /// The delay between attempts to close the client of a finished conversation, in microseconds.
 const RETIRE_AFTER_US: u64 = 1_000_000;
-/// The number of attempts to close a finished conversation's client, after which outstanding messages are no longer
-/// awaited.
+/// The maximum number of times to check a finished conversation for outstanding messages before closing its client
+/// anyway.
 const RETIRE_TRIES: u32 = 20;
 
 /// Identifiers that give each kind of random decision its own stream of random numbers.
@@ -63,8 +63,8 @@ impl World {
         self.plan(self.record.interval_us(), Task::Tick);
     }
 
-    /// Schedules the start of the conversations that are opened before the run and stay open. Returns how many of their
-    /// customers this generator simulates.
+    /// Schedules the opening of the long-lived conversations, which start during setup and last for the whole run.
+    /// Returns the number of them whose customer is simulated by this load generator.
     pub(super) fn start_standing(&mut self) -> usize {
         let scenario = std::sync::Arc::clone(&self.scenario);
         let (mut count, mut mine) = (0, 0);
@@ -88,7 +88,7 @@ impl World {
         mine
     }
 
-    /// Processes all arrivals that are due at `at_us`, and schedules the next check.
+    /// Schedules the customer arrivals that are due by `at_us`, and sets a timer for the next one.
     pub(super) fn comes(&mut self, at_us: u64) {
         while self.schedule.due_us().is_some_and(|due_us| due_us <= at_us) && self.next_of_roll() {}
         if let Some(due_us) = self.schedule.due_us() {
@@ -96,8 +96,9 @@ impl World {
         }
     }
 
-    /// Numbers the next scheduled arrival and, if this generator simulates that customer, schedules their connection
-    /// and start. Returns `false` if the schedule is exhausted.
+    /// Takes the next arrival from the schedule and assigns it a conversation number. If this load generator simulates
+    /// the customer, also schedules the connection and the start of the conversation. Returns `false` if no arrivals
+    /// remain.
     pub(super) fn next_of_roll(&mut self) -> bool {
         let Some(arrival) = self.schedule.next() else {
             return false;
@@ -236,8 +237,8 @@ impl World {
         self.command(pending, ClientId::Customer(number), Purpose::Close(number));
     }
 
-    /// Marks a conversation as answered. If this is its first answer and it was not opened before the run, records its
-    /// wait time and returns `true`.
+    /// Marks a conversation as answered by an agent. On the first answer, records the customer's wait time and returns
+    /// `true`. Long-lived conversations opened during setup are not measured and always return `false`.
     pub(super) fn answers(&mut self, number: u32, at_us: u64) -> bool {
         let target_us = self.scenario.service_level_ms * 1_000;
         let standing = self.standing(number);
@@ -280,7 +281,7 @@ impl World {
         }
     }
 
-    /// Schedules the customer's first message for one think time after `at_us`.
+    /// Schedules the customer's first message, if any, after a random delay from `at_us` (the scenario's `think` time).
     pub(super) fn schedule_first_message(&mut self, number: u32, at_us: u64) {
         let conversation = &self.conversations[number as usize];
         if conversation.said[0] < conversation.to_say[0] {
@@ -289,7 +290,7 @@ impl World {
         }
     }
 
-    /// Draws the think time before the next message from `side`, in microseconds.
+    /// Returns a random delay before the customer or agent (`side`) sends their next message, in microseconds.
     pub(super) fn thinks(&self, number: u32, side: Side) -> u64 {
         let conversation = &self.conversations[number as usize];
         let turn = u64::from(conversation.said[side as usize]) + 1;
@@ -318,8 +319,8 @@ impl World {
         }
     }
 
-    /// Sends a scheduled message from the customer or agent of a random long-lived conversation in the customer class
-    /// `class`, and schedules the next message.
+    /// Sends one message in a randomly chosen long-lived conversation of the customer group `class`, and schedules the
+    /// next. The sender is either the customer or the agent, chosen at random.
     pub(super) fn talk(&mut self, class: usize, at_us: u64) {
         let turn = self.classes[class].talked;
         self.classes[class].talked += 1;
@@ -341,7 +342,8 @@ impl World {
         }
     }
 
-    /// Returns whether this generator simulates `side` of the conversation and that side sees it as assigned.
+    /// Returns whether the customer or agent (`side`) can send a message from this load generator. The participant must
+    /// be simulated here and must know that the conversation is assigned.
     fn served_here(&self, number: u32, side: Side) -> bool {
         let conversation = &self.conversations[number as usize];
         match side {
@@ -468,8 +470,8 @@ impl World {
         }
     }
 
-    /// Closes a finished conversation's client and ledger, or tries again later if an agent still holds it or messages
-    /// are outstanding.
+    /// Closes a finished conversation's client and makes its final delivery check. Retries later if the conversation
+    /// still counts against an agent's capacity or has undelivered messages.
     pub(super) fn retire(&mut self, number: u32, at_us: u64) {
         let shared = self.shared();
         let conversation = &mut self.conversations[number as usize];

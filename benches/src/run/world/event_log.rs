@@ -10,8 +10,7 @@ use super::schedule::Layout;
 /// A change in agent availability or queue length, or a customer's arrival.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Step {
-    /// A change in the number of conversations that an agent group has capacity for: the group index and the
-    /// difference.
+    /// A change in an agent group's spare capacity. Holds the group index and the change, in conversations.
     Free(u32, i32),
     /// A change in a queue's length: the queue index and the difference.
     Wait(u32, i32),
@@ -28,13 +27,13 @@ pub(crate) struct EventLog {
     pub offered: BTreeMap<u32, u64>,
     /// The time at which each conversation was first closed or transferred, by conversation number.
     pub moved: BTreeMap<u32, u64>,
-    /// Messages that were rejected although their conversation appeared active, as conversation number, error code and
-    /// time.
+    /// Messages that the server rejected although the sender believed the conversation to be active. Each holds the
+    /// conversation number, error code and time.
     pub refused: Vec<(u32, String, u64)>,
 }
 
-/// The conversation number and start time (µs) of a customer who arrived to an empty queue while an agent was
-/// available.
+/// A customer who did not have to wait, because the queue was empty and an agent was available. Holds the conversation
+/// number and its start time in microseconds.
 pub(crate) type ImmediateMatch = (u32, u64);
 
 /// Replays all generators' events in time order, and returns the customers who arrived to an empty queue while an agent
@@ -65,8 +64,8 @@ pub(crate) fn had_room(layout: &Layout, event_log: &[EventLog]) -> Vec<Immediate
     found
 }
 
-/// Classifies the rejected messages of all generators. Returns the unexplained rejections by error code, and the number
-/// that followed a close or transfer.
+/// Separates unexpected message rejections from those explained by an earlier close or transfer. Returns the count of
+/// unexpected rejections per error code, and the total of explained ones.
 pub(crate) fn refusals(event_log: &[EventLog]) -> (BTreeMap<String, u64>, u64) {
     let (mut refused, mut overtaken) = (BTreeMap::new(), 0);
     for (number, code, at_us) in event_log.iter().flat_map(|event_log| &event_log.refused) {

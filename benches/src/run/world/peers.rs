@@ -16,7 +16,7 @@ use crate::run::events::WorldEvent;
 pub(crate) enum WorldCommand {
     /// Starts the run at this instant, which is the same for all generators.
     Begin(Instant),
-    /// Requests the delivery ledgers of all conversations.
+    /// Requests each conversation's record of sent and received messages, so that the coordinator can check delivery.
     Account,
     /// Ends the simulation.
     End,
@@ -25,11 +25,12 @@ pub(crate) enum WorldCommand {
 /// A message from a generator's simulation to the coordinator.
 #[derive(Debug)]
 pub(crate) enum WorldReply {
-    /// All conversations that this generator opens before the run have been assigned.
+    /// Setup is complete: all of this generator's long-lived conversations have been assigned to agents.
     Ready,
-    /// No responses or deliveries are outstanding, or the settling time has elapsed.
+    /// The generator has finished waiting for outstanding responses and deliveries, because they all arrived or the
+    /// wait timed out.
     Settled,
-    /// The delivery ledgers, each with its conversation number.
+    /// The reply to `WorldCommand::Account`: each conversation's number and its record of sent and received messages.
     Accounts(Vec<(u32, DeliveryLedger)>),
 }
 
@@ -69,7 +70,7 @@ impl World {
         }
     }
 
-    /// Adds `change` to the number of further conversations that an agent group has capacity for.
+    /// Adjusts an agent group's spare capacity by `change` conversations.
     pub(super) fn frees(&mut self, group: usize, change: i64) {
         self.free[group] += change;
         self.step(Step::Free(group as u32, change as i32));
@@ -136,7 +137,8 @@ impl World {
         }
     }
 
-    /// Continues to receive other generators' messages and answer ledger requests until the coordinator ends the run.
+    /// Keeps the clients connected after this generator has finished, because other generators may still send them
+    /// messages. Answers the coordinator's requests for delivery records until it ends the run.
     ///
     /// # Errors
     ///

@@ -20,17 +20,18 @@ pub(crate) struct Share {
 }
 
 impl Share {
-    /// The share that includes all agents and customers.
+    /// Selects all agents and customers, for a run with a single load generator.
     pub(crate) const WHOLE: Self = Self { generator: 0, of: 1 };
 
-    /// Returns whether this share includes the participant with `number`, which is a customer's conversation number or
-    /// an agent's global number.
+    /// Returns whether this load generator simulates the given participant. `number` is the conversation number for a
+    /// customer, or the run-wide agent number for an agent.
     pub(crate) fn has(self, number: usize) -> bool {
         number % self.of == self.generator
     }
 }
 
-/// The customers of one tenant that follow the same `[[customers]]` definition, with their queue and eligible agents.
+/// A group of simulated customers that share a tenant and a `[[customers]]` definition. Also records their queue and
+/// the agents that can serve them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ClassPlan {
     pub plan: usize,
@@ -41,19 +42,20 @@ pub(crate) struct ClassPlan {
     pub queue: usize,
 }
 
-/// The customer classes, agent groups and queues of a run, numbered across all tenants.
+/// The customer groups, agent groups and queues of all tenants in a run, each identified by a run-wide index.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Layout {
     pub classes: Vec<ClassPlan>,
     /// The number of conversations that each agent group can handle at once. A group consists of the agents with the
     /// same tenant and the same definition in the scenario.
     pub places: Vec<i64>,
-    /// The number of queue indexes across all tenants.
+    /// The size of the queue index range: the number of tenants multiplied by the number of queue definitions.
     pub queues: usize,
 }
 
 impl Layout {
-    /// Computes the layout of `scenario`. `tenants` holds each tenant's index in `Scenario::tenants`.
+    /// Indexes the customer groups, agent groups and queues of `scenario`. For each tenant in the run, `tenants` holds
+    /// the index of its definition in `Scenario::tenants`.
     pub(crate) fn new(scenario: &Scenario, tenants: &[usize]) -> Self {
         let mut layout = Self {
             queues: tenants.len() * scenario.queues.len(),
@@ -88,8 +90,8 @@ impl Layout {
 /// An iterator over event times in ascending order, in seconds since the start of the run.
 pub(crate) type Times = Box<dyn Iterator<Item = f64> + Send>;
 
-/// Returns the event times of each customer class. These are arrival times, or message times for a class whose
-/// conversations stay open for the whole run.
+/// Returns a sequence of times for each customer group in `layout`. They are normally arrival times. If the group's
+/// conversations stay open for the whole run, they are the times to send messages.
 pub(crate) fn schedules(scenario: &Scenario, layout: &Layout, seed: u64, scale: f64, until_us: u64) -> Vec<Times> {
     let times = |(class, plan): (usize, &ClassPlan)| -> Times {
         match &scenario.customers[plan.plan].comes {
@@ -114,9 +116,9 @@ pub(crate) struct Arrival {
     pub connect_us: u64,
 }
 
-/// An iterator over the arrivals of all customer classes, in the order in which conversations are numbered.
+/// An iterator over the arrivals of all customer groups. Its order determines the conversation numbers.
 ///
-/// Arrivals are fetched one ahead: a class's next arrival is fetched at the time when its previous customer connects.
+/// Each group is read one arrival ahead: the next arrival is fetched when the group's previous customer connects.
 pub(crate) struct Schedule {
     classes: Vec<(Times, u64)>,
     due: BinaryHeap<Reverse<(u64, u64, usize)>>,
@@ -124,8 +126,8 @@ pub(crate) struct Schedule {
 }
 
 impl Schedule {
-    /// Creates a schedule from each class's arrival times and connection lead time in microseconds. `None` marks a
-    /// class without arrivals.
+    /// Creates a schedule with one entry per customer group, or `None` for a group without arrivals. An entry holds the
+    /// arrival times and how early customers connect, in microseconds.
     pub(crate) fn new(classes: Vec<Option<(Times, u64)>>) -> Self {
         let due = classes.iter().enumerate().filter(|(_, times)| times.is_some());
         let due = due.map(|(class, _)| Reverse((0, class as u64, class))).collect();

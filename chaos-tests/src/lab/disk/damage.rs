@@ -1,9 +1,9 @@
-//! Corruption of a stopped node's data directory with flipped bits, zeroed ranges and torn writes.
+//! Corrupts a stopped node's data directory with flipped bits, zeroed ranges and torn writes.
 //!
 //! ```text
 //!   <data>/identity                          Target::Identity
-//!   <data>/shards/<n>/log/wal/r-….wal        Target::LogRecords: followed by intact records, so unlike a torn write
-//!                                            Target::LogLastRecord: an acknowledged record that then looks like a torn write
+//!   <data>/shards/<n>/log/wal/r-….wal        Target::LogRecords: mid-log damage, distinguishable from a torn write
+//!                                            Target::LogLastRecord: damage that looks like a torn write
 //!   <data>/shards/<n>/snapshots/….snapshot   Target::Snapshot, the newest
 //!   <data>/rows/sled/db                      Target::Rows
 //! ```
@@ -28,7 +28,8 @@ const TRIES: usize = 10_000;
 /// The part of a node's data directory to corrupt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Target {
-    /// The records of a shard's Raft log that are followed by at least one intact record.
+    /// A record in a shard's Raft log other than the last. Because intact records follow it, the damage cannot be
+    /// mistaken for a torn write.
     LogRecords {
         /// The shard whose log is corrupted.
         shard: u32,
@@ -134,8 +135,8 @@ pub fn torn_zeros(data: &Path, shard: u32, seed: u64) -> Result<Damage> {
     apply(data, path, last.end, Vec::new(), zeros)
 }
 
-/// Corrupts a random range of the target by applying the function `to` to each byte. The range is at most `bytes` long
-/// and is chosen so that it does not contain only zeros.
+/// Corrupts up to `bytes` consecutive bytes at a random position in the target, by applying the function `to` to each.
+/// All-zero ranges are skipped because they may be unused space.
 fn strike(data: &Path, target: Target, dice: &mut ChaCha8Rng, bytes: u64, to: impl Fn(u8) -> u8) -> Result<Damage> {
     let (path, range) = place(data, target)?;
     let full = data.join(&path);
@@ -199,7 +200,8 @@ fn whole(data: &Path, path: PathBuf) -> Result<(PathBuf, Range<u64>)> {
     Ok((path, 0..length))
 }
 
-/// Lists the files with `extension` in descending name order, which is newest first for chunks and snapshots.
+/// Lists the files in `dir` that have `extension`, in descending name order. For Raft log files and snapshots, this
+/// puts the newest first.
 fn newest_first(data: &Path, dir: &Path, extension: &str) -> Result<Vec<PathBuf>> {
     let entries = fs::read_dir(data.join(dir)).with_context(|| dir.display().to_string())?;
     let mut paths = Vec::new();

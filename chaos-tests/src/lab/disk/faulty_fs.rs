@@ -13,13 +13,13 @@
 //!   them.
 //! - **Locks** (`flock`, `fcntl`) are handled by the kernel and released when their process exits.
 //! - **`sync_file_range`** is handled by the kernel and makes nothing durable, as on a real disk.
-//! - **Delayed calls** wait on dedicated threads, so a slow sync blocks only the writers of the same file. They wait
-//!   because the kernel locks the inode during a sync.
+//! - **Delayed calls** wait on dedicated threads and do not stall other calls. A slow sync still blocks writes to the
+//!   same file, because the kernel locks the inode during a sync.
 //! - Hard links, symbolic links, extended attributes and `fallocate` are not supported.
 //!
 //! With [`WriteBuffering::UntilSynced`], a power loss reverts each file to its content at the last sync. Directory
-//! changes behave as in a journaling file system. They are undone from the newest back to the last one that was made
-//! durable by a sync of an affected file or directory.
+//! changes behave as in a journaling file system. Syncing an affected file or directory makes a change durable, along
+//! with all earlier changes. A power loss undoes the rest.
 //!
 //! A failed sync discards the data that it should have written, as Linux does. The file keeps its length, reads return
 //! the old data or zeros, and the next sync succeeds without writing the lost data.
@@ -135,7 +135,7 @@ impl FaultyFs {
         self.layer.0.faults.clone()
     }
 
-    /// Returns the size in bytes of the unsynced pages that a power loss would discard now.
+    /// Returns how many bytes of buffered data have not been synced yet and would be lost in a power failure.
     pub fn unsynced_bytes(&self) -> u64 {
         self.layer.0.unsynced_bytes()
     }

@@ -26,9 +26,10 @@ use super::{missing_tool, run};
 const UNMOUNT_WITHIN: Duration = Duration::from_secs(10);
 /// The size of the smallest file system that `mkfs.xfs` can create, in bytes.
 const XFS_MIN_BYTES: u64 = 300 << 20;
-/// The name of the file that occupies the space on a full disk.
+/// The name of the filler file that is created to simulate a full disk.
 const BALLAST: &str = ".ballast";
-/// How many bytes the free space may differ from the requested amount after the disk is filled.
+/// The tolerance when filling a disk, in bytes. The remaining free space may differ from the requested amount by this
+/// much.
 const FILL_SLACK_BYTES: u64 = 64 << 10;
 
 /// The file system type of a [`LoopDisk`].

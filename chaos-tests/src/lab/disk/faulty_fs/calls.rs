@@ -1,4 +1,4 @@
-//! The file system operations behind the FUSE requests.
+//! Implements the operations of the fault-injecting file system, such as read, write, rename and sync.
 
 mod answers;
 
@@ -25,7 +25,8 @@ use super::{Options, WriteBuffering};
 #[derive(Clone)]
 pub(super) struct Layer(pub Arc<Shared>);
 
-/// The state of one mount. The tree is always locked before a file.
+/// The state of a mounted file system, shared by the threads that serve it. To avoid deadlocks, always lock `state`
+/// before locking an individual file.
 pub(super) struct Shared {
     underneath: PathBuf,
     options: Options,
@@ -35,8 +36,8 @@ pub(super) struct Shared {
     listings: Mutex<Listings>,
 }
 
-/// The cached entries of open directories, by handle. A listing that is read in several calls must not change between
-/// them.
+/// Snapshots of the contents of open directories, by handle. They keep a listing consistent when it is read in several
+/// calls.
 #[derive(Default)]
 struct Listings {
     last: u64,
@@ -132,7 +133,8 @@ impl Shared {
         below(&self.underneath, path)
     }
 
-    /// Returns the path of inode `number`, and the delay and error that the armed faults inject into `call`.
+    /// Checks whether any active fault applies to `call` on inode `number`. Returns the inode's path, and the delay and
+    /// error to inject.
     fn judge(&self, call: Call, number: u64) -> io::Result<(PathBuf, Injection)> {
         let path = self.powered()?.tree.path(number)?;
         let verdict = self.faults.judge(call, &path);
@@ -313,8 +315,8 @@ impl Shared {
         file.write(offset, bytes, self.holds(), || self.is_on())
     }
 
-    /// Syncs a file or directory, or fails as `verdict` requires, and records the result. `at` is the start time of the
-    /// call.
+    /// Syncs a file or directory and records the result. If `verdict` holds an injected error, discards the file's
+    /// unsynced data and fails instead. `at` is the start time of the call.
     fn sync(&self, number: u64, is_data_only: bool, at: Duration, path: PathBuf, verdict: Injection) -> io::Result<()> {
         let synced = match verdict.error {
             None => self.sync_underneath(number, &path, is_data_only),

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use rustix::io::Errno;
 
-/// The maximum number of records of each kind. The oldest are dropped first.
+/// The maximum length of the fault history and of the sync history. The oldest records are dropped first.
 const RECORDS_MAX: usize = 100_000;
 
 /// A predicate that selects the paths that a fault affects.
@@ -72,7 +72,7 @@ pub struct ArmedFault(usize);
 /// A record of one fault injected into one file system call.
 #[derive(Clone, Debug)]
 pub struct Firing {
-    /// The time of the injection, measured from the mount.
+    /// When the fault was injected, as the time elapsed since the file system was mounted.
     pub at: Duration,
     /// The ID of the armed fault that fired.
     pub armed: ArmedFault,
@@ -87,7 +87,7 @@ pub struct Firing {
 pub struct SyncRecord {
     /// The synced path, relative to the mount point.
     pub path: PathBuf,
-    /// The start time of the sync, measured from the mount.
+    /// When the sync started, as the time elapsed since the file system was mounted.
     pub at: Duration,
     /// The duration of the sync, including any injected delay.
     pub took: Duration,
@@ -99,7 +99,7 @@ pub struct SyncRecord {
     pub result: Result<(), Errno>,
 }
 
-/// The categories of file system calls that faults distinguish.
+/// A category of file system call, used to decide which faults apply to it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Call {
     Sync,
@@ -150,9 +150,10 @@ impl Faults {
         }
     }
 
-    /// Arms a fault for subsequent calls on the paths that match `paths`, and returns its ID.
+    /// Activates a fault for subsequent calls on the paths that match `paths`, and returns its ID.
     ///
-    /// If several faults match a call, their delays add up and the error of the fault that was armed first is returned.
+    /// If several faults match a call, their delays add up. The call fails with the error of the earliest activated
+    /// fault that has one.
     pub fn arm(&self, fault: Fault, times: Times, paths: PathMatch) -> ArmedFault {
         let left = match times {
             Times::First(count) => count,
@@ -195,10 +196,10 @@ impl Faults {
         self.lock().syncs.iter().cloned().collect()
     }
 
-    /// Returns the syncs of files and directories for which an earlier sync had failed.
+    /// Returns every sync that was attempted after an earlier sync of the same path had failed.
     ///
-    /// A sync that succeeds after a failed one does not make the lost data durable, so a process must restart instead
-    /// of retrying.
+    /// Such a retry indicates a bug: even if it succeeds, it does not recover the lost data. The process must restart
+    /// instead.
     pub fn syncs_after_failure(&self) -> Vec<SyncRecord> {
         let mut failed = BTreeSet::new();
         let mut again = Vec::new();
@@ -212,7 +213,7 @@ impl Faults {
         again
     }
 
-    /// Returns the time since the mount, which is the time base of all records.
+    /// Returns the time elapsed since the file system was mounted. Fault and sync records use the same clock.
     pub fn now(&self) -> Duration {
         self.inner.since.elapsed()
     }

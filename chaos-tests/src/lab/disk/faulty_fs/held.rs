@@ -35,8 +35,8 @@ pub(super) struct HeldFile {
 /// The changes to a file that the next sync will write.
 struct UnsyncedWrites {
     bytes: u64,
-    /// The number of bytes at the start of the backing file that are still valid. An unsynced truncation has removed
-    /// the rest.
+    /// The length of the valid prefix of the backing file, in bytes. Anything beyond it was removed by a truncation
+    /// that has not been synced yet.
     counts: u64,
     pages: BTreeMap<u64, Box<[u8; PAGE]>>,
 }
@@ -152,7 +152,8 @@ impl HeldFile {
         }
     }
 
-    /// Discards the unsynced changes that do not survive a power loss. `salt` varies the random choice between files.
+    /// Simulates a power loss for this file: writes the unsynced pages selected by `survivors` to the backing file and
+    /// discards the rest. `salt` makes the random selection differ between files.
     pub(super) fn lose(&self, survivors: Survivors, salt: u64) -> io::Result<()> {
         let Some(mut held) = self.lock().take() else {
             return Ok(());
@@ -203,7 +204,8 @@ impl UnsyncedWrites {
             .ok_or_else(|| io::Error::other("the buffered page is missing"))
     }
 
-    /// Reads the valid part of the backing file into `to`, and leaves the rest of `to` unchanged.
+    /// Reads from the backing file at `offset` into `to`. Stops at the point of any unsynced truncation, and leaves the
+    /// rest of `to` unchanged.
     fn read_underneath(&self, file: &File, to: &mut [u8], offset: u64) -> io::Result<()> {
         let counts = usize::try_from(self.counts.saturating_sub(offset)).unwrap_or(usize::MAX);
         let counts = counts.min(to.len());
@@ -261,7 +263,8 @@ mod tests {
         content
     }
 
-    /// Applies the same random operations to a buffered file and a vector, with syncs and power losses in between.
+    /// Checks that a buffered file has the same length and content as an in-memory `Vec` after random writes,
+    /// truncations, syncs and power losses.
     #[test]
     fn buffered_file_matches_reference_model() {
         for seed in 0..200 {

@@ -31,11 +31,12 @@ pub(super) enum Change {
 #[derive(Debug)]
 struct Entry {
     change: Change,
-    /// The inodes whose sync makes the change durable, which are the changed entry and its parent directories.
+    /// The inodes of the changed entry and its parent directories. Syncing any of them makes the change durable.
     concerned: Vec<u64>,
 }
 
-/// The pending directory changes, oldest first, and the directory that stores removed files.
+/// A journal of the directory changes that a simulated power loss would roll back. Removed files are kept in a separate
+/// directory so that they can be restored.
 #[derive(Debug)]
 pub(super) struct Names {
     underneath: PathBuf,
@@ -103,7 +104,8 @@ impl Names {
     }
 }
 
-/// Deletes the file that was stored in case `change` had to be rolled back.
+/// Deletes the saved copy of any file that `change` removed or overwrote. Called once the change can no longer be
+/// rolled back.
 fn forget(change: &Change) -> io::Result<()> {
     match change {
         Change::Removed { waits, .. }

@@ -40,7 +40,7 @@ impl Tree {
         tree
     }
 
-    /// Removes all nodes except the root. Inode numbers are not reused.
+    /// Removes all inodes except the root from the table. Their numbers are not reused.
     pub(super) fn clear(&mut self) {
         self.nodes.clear();
         self.nodes.insert(ROOT, Node::new(ROOT, OsStr::new(""), 0));
@@ -82,7 +82,7 @@ impl Tree {
         self.nodes.get(&number).map(|node| node.parent)
     }
 
-    /// Removes a directory entry and marks its node as unlinked.
+    /// Removes a directory entry and marks its inode as unlinked.
     pub(super) fn remove(&mut self, parent: u64, name: &OsStr) {
         let removed = self.nodes.get_mut(&parent).and_then(|node| node.children.remove(name));
         if let Some(number) = removed {
@@ -133,8 +133,8 @@ impl Tree {
         self.tidy(number);
     }
 
-    /// Cleans up an inode that has no open handles. Removes the node if it is unlinked, or closes its backing file if
-    /// it has no unsynced writes.
+    /// Releases an inode's resources if it has no open handles. An unlinked inode is removed from the table. Otherwise,
+    /// its backing file is closed unless it has unsynced writes.
     pub(super) fn tidy(&mut self, number: u64) {
         let Some(node) = self.nodes.get_mut(&number).filter(|node| node.opens == 0) else {
             return;

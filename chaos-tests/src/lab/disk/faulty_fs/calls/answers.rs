@@ -19,7 +19,7 @@ use super::{Found, Layer, Shared};
 
 /// A TTL of zero, which stops the kernel from caching names and attributes.
 const NO_CACHE_TTL: Duration = Duration::ZERO;
-/// The generation of every inode. One is enough because inode numbers are never reused.
+/// The FUSE generation number reported for every inode. It can be constant because inode numbers are never reused.
 const GENERATION: Generation = Generation(0);
 /// A placeholder file handle. Open files are identified by inode number instead.
 const NO_HANDLE: FileHandle = FileHandle(0);
@@ -39,7 +39,7 @@ impl Layer {
     }
 }
 
-/// Runs `call` after `delay` without blocking a serving thread.
+/// Runs `call` after `delay` without blocking the threads that serve FUSE requests.
 fn wait_for(delay: Duration, call: impl FnOnce() + Send + 'static) {
     if delay.is_zero() {
         return call();
